@@ -4,6 +4,7 @@ import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import takewhile
 
 from django.conf import settings
 
@@ -91,7 +92,7 @@ class _Attempt:
         if not parcels:
             return
         region = self._turn.job.region
-        lane = _lane_to(region)
+        lane = _lane_to(region, parcels)
         limit = throttling.lowest_limit(lane, (one.rule for one in parcels)) if lane else math.inf
         if remote_index.is_rs3gw(sender):
             divided = batches(parcels, client_for_overlap(sender), limit)
@@ -153,7 +154,7 @@ def batches(
     """Divide events into batches; only a `client` gets several large bodies with one."""
     start = 0
     while start < len(parcels):
-        candidates = parcels[start : start + BATCH_EVENTS_MAX]
+        candidates = _first_under_same_limits(parcels[start : start + BATCH_EVENTS_MAX])
         if client is None:
             count = plan_transfer(
                 [parcel.event.body_size_bytes for parcel in candidates],
@@ -172,23 +173,48 @@ def _batches_for_endpoint(
     """Divide events for an S3 endpoint; under a limit, a batch takes about a second."""
     window = window_of(region, is_upload=True)
     while parcels:
-        sizes = [parcel.event.body_size_bytes for parcel in parcels]
+        sizes = [parcel.event.body_size_bytes for parcel in _first_under_same_limits(parcels)]
         count = window.count_for_batch(sizes, limit)
         yield parcels[:count]
         parcels = parcels[count:]
+
+
+def _first_under_same_limits(parcels: Sequence[OutgoingEvent]) -> Sequence[OutgoingEvent]:
+    """Return the events that can share a batch: one that mixes rules has none of their limits."""
+    limited = {rule.name for rule in _rules_of(parcels) if throttling.rule_limits(rule)}
+    if not limited:
+        return parcels
+
+    def limited_rule(parcel: OutgoingEvent) -> str:
+        return parcel.rule.name if parcel.rule and parcel.rule.name in limited else ""
+
+    return list(takewhile(lambda one: limited_rule(one) == limited_rule(parcels[0]), parcels))
+
+
+def _rules_of(parcels: Sequence[OutgoingEvent]) -> list[Rule]:
+    return list({one.rule.name: one.rule for one in parcels if one.rule is not None}.values())
 
 
 def send_throttled(
     region: str, sender: Sender, batch: Sequence[OutgoingEvent], is_over: Callable[[], bool]
 ) -> tuple[int, Sequence[ItemResult]]:
     """Send one batch within the bandwidth limits; return the bytes sent and the results."""
-    return _wait_for_limits(_lane_to(region), sender, batch, is_over)()
+    return _wait_for_limits(_lane_to(region, batch), sender, batch, is_over)()
 
 
-def _lane_to(region: str) -> Lane | None:
-    """Return None if no rule has ever targeted the region; then it has no bandwidth limit."""
-    lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region)
-    return lanes.order_by("pk").first()
+def _lane_to(region: str, parcels: Sequence[OutgoingEvent]) -> Lane | None:
+    """Return the lane that counts a job's traffic; None if there is neither one nor a limit."""
+    kind = DestinationKind.REGION
+    if (
+        lane := Lane.objects.filter(destination_kind=kind, destination=region)
+        .order_by("pk")
+        .first()
+    ):
+        return lane
+    if throttling.region_limits(region) or any(map(throttling.rule_limits, _rules_of(parcels))):
+        # The job of a region's first rule may begin before the worker has made the lanes.
+        return Lane.objects.get_or_create(destination_kind=kind, destination=region, shard=0)[0]
+    return None
 
 
 def _wait_for_limits(
@@ -208,7 +234,5 @@ def _limiting_rule(batch: Sequence[OutgoingEvent]) -> Rule | None:
 
     Jobs are not urgent: they get the bandwidth share of bulk traffic.
     """
-    rules = {parcel.rule.name: parcel.rule for parcel in batch if parcel.rule is not None}
-    if len(rules) != 1:
-        return None
-    return replace(next(iter(rules.values())), priority_class=PriorityClass.BULK)
+    rules = _rules_of(batch)
+    return replace(rules[0], priority_class=PriorityClass.BULK) if len(rules) == 1 else None
