@@ -27,6 +27,8 @@ ONLY_PARKED = "This applies only to changes that are still parked."
 
 def pause_lane(lane: Lane, author: str = "") -> None:
     """Stop a lane after the batch under way; its events stay in the log."""
+    # The pause replaces the state that says what the region has missed.
+    _start_needed_copy(lane)
     pause = Pause(author, clock.utcnow()).to_json()
     Lane.objects.filter(pk=lane.pk).update(state=LaneState.PAUSED, pause=pause)
     lane.state = LaneState.PAUSED
@@ -34,13 +36,17 @@ def pause_lane(lane: Lane, author: str = "") -> None:
 
 def resume_lane(lane: Lane) -> None:
     """Start a paused lane where it stopped. If its region needs a new copy, start that too."""
-    if lane.state == LaneState.RESYNC and lane.destination_kind == DestinationKind.REGION:
-        region_hooks.start_resync(lane.destination)
+    _start_needed_copy(lane)
     Lane.objects.filter(pk=lane.pk).update(
         state=LaneState.RUNNING, next_attempt_at=None, attempts=0
     )
     lane.state = LaneState.RUNNING
     notifier.notify(lane.shard)
+
+
+def _start_needed_copy(lane: Lane) -> None:
+    if lane.state == LaneState.RESYNC and lane.destination_kind == DestinationKind.REGION:
+        region_hooks.start_resync(lane.destination)
 
 
 def retry_lane(lane: Lane) -> None:

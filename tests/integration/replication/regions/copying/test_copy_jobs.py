@@ -6,7 +6,7 @@ from replication.core.filters import ReplicationFilter
 from replication.core.job_state import JobSpec
 from replication.jobs import controls, turns
 from replication.log.errors import ControlError
-from replication.log.sending import lanes
+from replication.log.sending import lanes, operator_actions
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import CopyJob, Lane, ReplicationEventRecord
 from replication.regions.copying import compare_and_copy, job_scheduler, unchanged_copies
@@ -212,6 +212,20 @@ def test_region_marked_for_resync_gets_resync_job(regions, west, old, finish):
     assert finish("resync:eu-west-1").sent_objects == 1
     with regions.at(WEST):
         assert "missed" in texts("photos")
+
+
+def test_pause_of_a_lane_does_not_drop_the_copy_that_it_needs(regions, west, old, finish):
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
+    finish("backfill:out")
+    lanes.ensure_lanes()
+    put(old, "missed")
+    ReplicationEventRecord.objects.all().delete()
+    Lane.objects.update(state="resync")
+    operator_actions.pause_lane(Lane.objects.get())
+    assert Lane.objects.get().state == "paused"
+    operator_actions.resume_lane(Lane.objects.get())
+    job_scheduler.start_due_resyncs()
+    assert finish("resync:eu-west-1").sent_objects == 1
 
 
 def test_copies_are_verified_periodically(regions, west, old, finish, settings):
