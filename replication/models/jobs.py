@@ -239,7 +239,15 @@ class Comparison(DifferingKeys, Job):
         return f"Compare {self.bucket or 'all buckets'} with {self.peer}"
 
     def final_outcome(self) -> JobOutcome:
+        if self.bucket and not (self.total or self.keys_differing):
+            return JobOutcome.NOTHING_DONE
         return super().final_outcome() if self.is_clean else JobOutcome.DIFFERENCES_LEFT
+
+    @property
+    def explanation(self) -> str:
+        if self.outcome == JobOutcome.NOTHING_DONE:
+            return f"This node has no bucket {self.bucket}. Check its name."
+        return self.last_error
 
     @property
     def is_equal(self) -> bool:

@@ -348,7 +348,7 @@ class _ImportRun:
 
     def _note_difference(self, cause: str, key: str) -> None:
         # Count only keys that need an operator, not those that were changed here on purpose.
-        self._job.left += cause in (NOT_READ, NOT_STORED, NOT_SEARCHED)
+        self._job.left += cause not in (Step.WRITTEN_HERE, Step.DELETED_HERE, DELETED_AT_SOURCE)
         self._job.note_difference(cause, self._bucket.name, key)
 
     def _abort_if_halted(self) -> None:

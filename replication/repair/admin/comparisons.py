@@ -5,6 +5,7 @@ from django.utils.safestring import SafeString
 
 from replication.jobs.admin import JobAdmin
 from replication.models import Comparison, JobState
+from replication.models.jobs import JobOutcome
 from rs3gw.common.web.admin import badge, truncated_cell
 
 
@@ -45,7 +46,7 @@ class ComparisonAdmin(JobAdmin):
 
     @admin.display(description="Outcome", ordering="state")
     def status(self, job: Comparison) -> SafeString:
-        if job.state != JobState.DONE:
+        if job.state != JobState.DONE or job.outcome == JobOutcome.NOTHING_DONE:
             return super().status(job)
         if job.is_equal:
             return badge("Equal", "ok")
@@ -55,4 +56,4 @@ class ComparisonAdmin(JobAdmin):
     def why(self, job: Comparison) -> SafeString | str:
         causes = [f"{cause} {count}" for cause, count in sorted(job.causes.items())]
         control = [] if job.is_control_equal else ["settings or buckets differ"]
-        return truncated_cell(job.last_error or ", ".join([*control, *causes]))
+        return truncated_cell(job.explanation or ", ".join([*control, *causes]))

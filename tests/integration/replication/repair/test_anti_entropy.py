@@ -144,6 +144,14 @@ def test_identical_indexes_compare_equal(peer):
     assert ("POST", "/_cluster/digest") in peer.requests
 
 
+def test_comparison_of_an_unknown_bucket_is_not_shown_as_equal(peer, admin_client):
+    assert run_comparison(peer, bucket="photos").outcome == "complete"
+    job = run_comparison(peer, bucket="fotos", created_at=clock.utcnow())
+    job.save()
+    page = admin_client.get("/admin/replication/comparison/").text
+    assert ">Equal<" not in page and "Nothing done" in page and "no bucket fotos" in page
+
+
 def test_locally_lost_row_is_detected_and_restored_from_peer(bucket, peer):
     ObjectVersion.objects.filter(key="k3").delete()
     report = run_comparison(peer, repairs_max=0)

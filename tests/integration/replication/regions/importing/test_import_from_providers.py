@@ -49,3 +49,18 @@ def test_corrupt_large_download_is_fetched_again(connect):
     import_jobs.finish(job, author="ann")
     assert run_import(job).state == "done"
     assert (read("large"), entry_of("large").etag) == (large, tag)
+
+
+def test_key_that_cannot_be_stored_here_makes_the_import_incomplete(connect):
+    far = connect("amazon")
+    far.put("a", b"hello")
+    far.send()
+    objects = far.server.buckets["photos"]
+    objects["k" * 1025] = objects["a"]
+    job = import_jobs.start(
+        bucket="here", region="far", options=Options(source="photos"), author="ann"
+    )
+    assert run_import(job).causes == {"its key is not allowed here": 1}
+    assert "except 1 that cannot be copied" in import_jobs.operator_advice(job)
+    import_jobs.finish(job, author="ann")
+    assert run_import(job).outcome == "incomplete"
