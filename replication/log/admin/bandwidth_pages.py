@@ -5,7 +5,7 @@ from typing import Any
 
 from django import forms
 from django.contrib import admin
-from django.db.models import QuerySet
+from django.db.models import Exists, OuterRef, QuerySet
 from django.http import HttpRequest
 from django.utils.safestring import SafeString
 
@@ -19,6 +19,8 @@ from rs3gw.common.units import format_rate
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, titled_filter
 from rs3gw.common.web.form_fields import RateField
 from rs3gw.common.web.results import apply_to_selected
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import SERVED_STATES
 
 
 class LimitForm(forms.ModelForm):  # type: ignore[type-arg]
@@ -106,9 +108,12 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
         apply_to_selected(request, queryset, partial(_lift, seconds=0), "applied again")
 
     def warnings_about(self, row: BandwidthLimit) -> list[str]:
-        rules = BucketReplicationConfig.in_effect.filter(bucket=row.name, is_enabled=True)
-        if row.scope == LimitScope.BUCKET and not rules.exists():
-            return [f"No rule copies {row.name} to another region, and clients are not limited."]
+        if reason := _why_no_traffic(row):
+            return [reason]
+        if not row.bytes_per_second and not any(
+            w.bytes_per_second for w in row.to_limit().schedule
+        ):
+            return ["It limits nothing: it has no rate at any hour."]
         if clock.now() < row.to_limit().lifted_until:
             return [f"It is lifted until {self.lifted(row)}."]
         return []
@@ -126,6 +131,26 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
         bandwidth_limits.delete_limit(limit=obj, author=request.user.get_username())
         self.log_deleted(request, obj)
+
+
+def _why_no_traffic(limit: BandwidthLimit) -> str:
+    """Return why this region sends no objects that a limit applies to; "" if it may."""
+    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True)
+    if limit.scope == LimitScope.BUCKET:
+        rules = rules.filter(bucket=limit.name)
+        if not rules.exists():
+            return f"No rule copies {limit.name} to another region, and clients are not limited."
+    elif limit.scope == LimitScope.REGION:
+        rules = rules.filter(region__name=limit.name)
+        if not rules.exists():
+            return f"No rule copies to {limit.name}, and what comes from there is not limited."
+    standby_copies = Bucket.objects.filter(
+        name=OuterRef("bucket"), state__in=SERVED_STATES, writes_held_for=OuterRef("region__name")
+    )
+    main = rules.values_list("region__name", flat=True).first()
+    if main and not rules.filter(~Exists(standby_copies)).exists():
+        return f"This standby only receives, and that is not limited. Set the limit in {main} too."
+    return ""
 
 
 def _lift(limit: BandwidthLimit, *, seconds: float, author: str) -> None:

@@ -2,10 +2,12 @@
 
 from django.urls import reverse
 
-from replication.log.sending import link_breakers, operator_actions
+from replication.log.sending import lanes, link_breakers, operator_actions
 from replication.log.writes import bandwidth_limits, bucket_writes
-from replication.models import DeliveryState, Lane, PeerLink
+from replication.models import BandwidthLimit, CopyJob, DeliveryState, Lane, PeerLink
 from replication.regions.pauses import region_pauses
+from replication.regions.rules import rule_writes
+from rs3gw.storage.models import Bucket
 from tests.integration.admin_messages import said_after
 
 
@@ -59,3 +61,27 @@ def test_limit_of_a_bucket_without_rules_gets_a_warning(console, bucket):
     fields = {"scope": "bucket", "name": "photos", "bytes_per_second": "1 MB/s"}
     said = said_after(console, "/admin/replication/bandwidthlimit/add/", fields)
     assert said.startswith("warning: Created") and "No rule copies photos" in said
+
+
+def test_limit_that_limits_nothing_gets_a_warning(console, bucket, region):
+    def save(**fields):
+        BandwidthLimit.objects.all().delete()
+        return said_after(console, "/admin/replication/bandwidthlimit/add/", fields)
+
+    to_region = {"scope": "region", "name": region.name, "bytes_per_second": "1 MB/s"}
+    assert "No rule copies to eu-west-1" in save(**to_region)
+    rule_writes.save_rule(name="out", bucket="photos", region=region)
+    assert save(**to_region).startswith("success")
+    assert "It limits nothing" in save(scope="node")
+    assert save(scope="node", schedule="Mon-Fri 08:00-18:00, 10 MB/s").startswith("success")
+    Bucket.objects.update(writes_held_for=region.name)
+    assert "Set the limit in eu-west-1" in save(**to_region)
+
+
+def test_pause_of_a_lane_says_that_a_job_goes_on(console, bucket, region):
+    rule_writes.save_rule(name="out", bucket="photos", region=region)
+    lanes.ensure_lanes()
+    lane = Lane.objects.filter(destination=region.name).first()
+    assert "Jobs still copy to eu-west-1" in act(console, "pause", lane)
+    CopyJob.objects.update(state="done")
+    assert act(console, "pause", lane).startswith("success")
