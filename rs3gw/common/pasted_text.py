@@ -10,8 +10,10 @@ _QUOTED = re.compile(r"[\"'`‘‚“„«»<]{1,3}(.+?)[\"'`‘’“”«»>]{
 # `Backup key: `, `"SecretAccessKey": ` or `export RS3GW_TOKEN=`, but not the start of `key=1`.
 _LABEL = re.compile(
     r"\"?[\w -]{0,30}(?:key|key[ _]?id|secret|token)(?:\":|:\s|[\t\r\n])"
+    r"|(?:[\w -]{0,30}pass(?:word|phrase)|root(?:user|pass)):\s"
+    r"|(?:export )?minio_root_(?:user|password)[=:]"
     r"|(?:export )?\w{1,30}_(?:key|key_id|secret|token) ?="
-    r"|(?:backup|pairing|secret|access|secret access) key(?: id)?[ :]",
+    r"|(?:backup|pairing|secret|access|secret access) key(?: id)?(?: [-:=] |[ :])",
     re.IGNORECASE,
 )
 

@@ -12,11 +12,12 @@ PORT_MAX = 65_535
 _LABEL = r"[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9_])?"
 _HOST_AND_PORT = re.compile(rf"(\[[0-9a-f:.]+\]|{_LABEL}(?:\.{_LABEL})*\.?)(?::([0-9]{{1,9}}))?")
 _GLUED_PORT = re.compile(r"(.+)([-._;,])([0-9]{2,5})")
+_USUAL_ENDS = (".com", ".org", ".net", ".io", ".lan", ".local", ".internal", ".localhost")
 # No top-level domain is one character or begins with a digit. Names such as `minio.1` and
 # `10.0.0.5.example.com` exist.
 _NEARLY_IPV4 = re.compile(
     r"[0-9].*\.[0-9]+"
-    r"|(?:[0-9]+|x+)(?:\.(?:[0-9]+|[a-z*]|x+)){1,3}\.(?:[^a-z.][^.]*|[a-z][0-9]*|x+)"
+    r"|(?:[0-9]+|x+)(?:\.(?:[0-9]+|[a-z*]|x+)){1,3}\.(?:[^a-z.][^.]*|[a-z][0-9]*|n+|x+|y+|ip)"
     r"|[0-9lox]{1,3}(?:[.,][0-9]+){3}"
 )
 
@@ -27,7 +28,7 @@ def host_and_port(typed: str) -> tuple[str, int | None]:
     if port := re.fullmatch(r":?([0-9]{1,5})", text):
         raise Unreadable(f"{text} is only a port. Put the host before it: HOST:{port[1]}.")
     if "/" in text:
-        bare = text.rpartition("://")[2].partition("/")[0] or "10.0.0.5"
+        bare = re.sub(r"^.*://|^https?:?/+", "", text).partition("/")[0] or "10.0.0.5"
         raise Unreadable(f"{text} is more than a host and a port. Write it like {bare}.")
     start, _, end = text.rpartition(":")
     if _is_ipv6(start) and re.fullmatch(r"[0-9]{4,5}", end):
@@ -62,7 +63,7 @@ def _host_problem(host: str) -> str:
         start, sign, port = glued.groups()
         if sign == "." and len(port) >= 4 and (_is_ipv4(start) or start[-1].isalpha()):
             return f"{host} has a dot before its port. Write {start}:{port}."
-        if sign != "." and (_is_ipv4(start) or start.endswith((".com", ".org"))):
+        if sign != "." and (_is_ipv4(start) or f".{start}".endswith(_USUAL_ENDS)):
             return f"{host} is not an address. Did you mean {start}:{port}?"
     if not _NEARLY_IPV4.fullmatch(host.removesuffix(".")):
         return ""

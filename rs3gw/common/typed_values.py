@@ -27,7 +27,15 @@ _SECONDS = {
     }.items()
     for name in names.split()
 }
-_INTERVALS = {"hourly": "1 h", "daily": "1 d", "nightly": "1 d", "weekly": "1 w"}
+_INTERVALS = {"hourly": "h", "daily": "d", "nightly": "d", "everyday": "d", "weekly": "w"}
+_NUMBER_WORDS = "one two three four five six seven eight nine ten eleven twelve".split()  # noqa: SIM905
+_IN_DIGITS = {
+    **{word: str(value) for value, word in enumerate(_NUMBER_WORDS, 1)},
+    "once": "1 times",
+    "twice": "2 times",
+    "other": "2",
+    "night": "day",
+}
 _LONG_PREFIX = re.compile(
     r"(kilo|kibi|mega|mebi|giga|gibi|tera|tebi|peta|pebi)[ -]?(?=byte)|(kilo|mega|giga) ?(?=bit)",
     re.IGNORECASE,
@@ -84,14 +92,20 @@ def number(text: str) -> Decimal:
     raise Unreadable("Write a number, such as 1500 or 1.5.")
 
 
+def _without_punctuation(text: str) -> str:
+    """Remove the quotes around a value, and the full stop after its unit."""
+    text = re.sub(r"^[\"'`“„](.+)[\"'`“”]$", r"\1", normalize(text))
+    return re.sub(r"(?<=[a-zA-Z])\.$", "", text).strip()
+
+
 def _with_short_prefix(text: str) -> str:
     """Turn `gigabytes` into `gbytes`, and `megabits` into `mbits`."""
-    return _LONG_PREFIX.sub(lambda found: found[0][0], normalize(text))
+    return _LONG_PREFIX.sub(lambda found: found[0][0], _without_punctuation(text))
 
 
 def size(text: str) -> int:
     """Read bytes. `1 GB`, `1 gigabyte` and `1 GiB` all mean 1024 MiB."""
-    text = _with_short_prefix(text).lower()
+    text = re.sub(r"(?<=g)igs?$|(?<=m)egs?$|(?<=[kmgt]b)s$", "", _with_short_prefix(text).lower())
     match = re.fullmatch(rf"({_NUMBER}) ?(?:([kmgtp])i?)?(?:b|o|bytes?)?", text)
     if not match:
         raise Unreadable("Write a size such as 500 GiB or 1.5 TiB.")
@@ -102,7 +116,7 @@ def size(text: str) -> int:
 
 def require_unit(text: str, units: Sequence[str]) -> None:
     """Refuse a bare number but 0: in a form, people seldom mean bytes or seconds by it."""
-    bare = normalize(text)
+    bare = _without_punctuation(text)
     if units and re.fullmatch(_NUMBER, bare) and bare.strip("0"):
         raise Unreadable(f"Add a unit, such as {' or '.join(f'{bare} {one}' for one in units)}.")
 
@@ -139,11 +153,19 @@ def rate(text: str) -> int:
 
 def duration(text: str, *, unit_seconds: int = 1) -> float:
     """Read seconds from `1,5 h`, `1 h 30 min`, `daily`, or a bare number of `unit_seconds`."""
-    text = normalize(text).lower()
+    text = _without_punctuation(text).lower()
     if re.fullmatch(_NUMBER, text):
         return float(number(text) * unit_seconds)
-    text = _INTERVALS.get(text.removeprefix("@"), text)
-    text = re.sub(r"^(?:once )?(?:every|each|per|an?|one) (?=[a-z]+$)", "1 ", text)
+    text = " ".join(_IN_DIGITS.get(word, word) for word in text.removeprefix("@").split())
+    if often := re.fullmatch(
+        r"([1-9]\d{0,2}) ?(?:times|x) ((?:every|each|per|an?) .+|\w+ly)", text
+    ):
+        return duration(often[2]) / int(often[1])
+    text = re.sub(r"(?<=\d)-(?=[a-z])", " ", text)
+    text = re.sub(r"(?<=\d )hourly$", "h", text)
+    text = f"1 {_INTERVALS[text]}" if text in _INTERVALS else text
+    text = re.sub(r"^half an? (?=[a-z]+$)", "0.5 ", text)
+    text = re.sub(r"^(?:every|each|per|an?) (?=[a-z]+$)", "1 ", text)
     text = re.sub(r"^every |(?<=[a-z])(?:,? and|,)(?= )", "", text)
     if re.search("month|year", text):
         raise Unreadable("Months and years vary. Write a duration such as 5 min, 4 h or 30 days.")

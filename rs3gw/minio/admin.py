@@ -11,9 +11,10 @@ from rest_framework.fields import empty
 
 from replication.models import CopyJob, CopyKind
 from replication.regions.importing import import_jobs
+from rs3gw.common import pasted_text
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.web.form_fields import RateField
+from rs3gw.common.web.form_fields import PastedKeyField, RateField
 from rs3gw.common.web.pages import page, respond
 from rs3gw.minio import services
 from rs3gw.minio.import_request import FIELDS, ImportRequest
@@ -25,12 +26,14 @@ ARCHIVES = ("bucket_export", "iam_export")
 ARCHIVE_BYTES_MAX = 2**20
 
 
-def _text_field(name: str, **options: Any) -> forms.CharField:
+def _text_field(
+    name: str, kind: type[forms.CharField] = forms.CharField, **options: Any
+) -> forms.CharField:
     """Return a field with the limit, default and help text that it has in the REST API."""
     rest = FIELDS[name]
     initial = None if rest.default is empty else rest.default
     options.setdefault("help_text", rest.help_text or "")
-    return forms.CharField(max_length=rest.max_length, initial=initial, **options)
+    return kind(max_length=rest.max_length, initial=initial, **options)
 
 
 class ImportForm(forms.Form):
@@ -39,9 +42,10 @@ class ImportForm(forms.Form):
         label="MinIO's address",
         widget=forms.TextInput({"placeholder": "https://minio-1.example.com:9000"}),
     )
-    access_key = _text_field("access_key", label="Root user", help_text="")
+    access_key = _text_field("access_key", PastedKeyField, label="Root user", help_text="")
     secret_key = _text_field(
         "secret_key",
+        PastedKeyField,
         label="Root password",
         widget=forms.PasswordInput({"autocomplete": "new-password"}),
     )
@@ -67,6 +71,9 @@ class ImportForm(forms.Form):
             self.kept = {}
         for name in self.kept:
             self.fields[name].required = False
+
+    def clean_endpoint(self) -> str:
+        return pasted_text.unwrap(self.cleaned_data["endpoint"])
 
     def clean(self) -> dict[str, Any]:
         given = self.cleaned_data

@@ -4,6 +4,7 @@ An empty optional field gives None. Every field takes `min_value` and `max_value
 """
 
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import UTC, date, datetime
 from typing import Any
 
@@ -13,7 +14,7 @@ from django.utils.safestring import SafeString
 
 from rs3gw.common import clock, pasted_text, typed_values
 from rs3gw.common.json_text import NotJson, read_json
-from rs3gw.common.typed_fields import TEXT_CHARS_MAX
+from rs3gw.common.typed_fields import DAYS, PERCENT, TEXT_CHARS_MAX
 from rs3gw.common.units import (
     format_exact_duration,
     format_exact_number,
@@ -64,11 +65,28 @@ class CountField(TypedField):
     read = staticmethod(typed_values.count)
 
 
+class DaysField(TypedField):
+    """Whole days: `30`, `30 days` or `2 weeks`."""
+
+    def read(self, text: str) -> int:
+        with suppress(typed_values.Unreadable):
+            return typed_values.count(text)
+        typed_values.duration(text)  # Refuses a sign, which `whole_number` would take.
+        return DAYS.whole_number(text)
+
+
 class NumberField(TypedField):
     """A float from 0 on."""
 
     widget = forms.TextInput(attrs={"inputmode": "decimal"})
     read = staticmethod(lambda text: float(typed_values.number(text)))
+    write = staticmethod(format_exact_number)
+
+
+class PercentField(TypedField):
+    """A float from 0 on, with or without `%`."""
+
+    read = staticmethod(PERCENT.parse)
     write = staticmethod(format_exact_number)
 
 

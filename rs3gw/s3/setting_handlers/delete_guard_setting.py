@@ -6,7 +6,7 @@ from typing import Any
 from replication.regions.delete_guard import delete_counts, held_deletes
 from replication.regions.delete_guard.core import limits_from_json
 from rs3gw.common.units import format_duration
-from rs3gw.common.web.form_fields import CountField, DurationField, NumberField
+from rs3gw.common.web.form_fields import CountField, DurationField, PercentField
 from rs3gw.s3.setting_handlers.form_base import JsonForm, Values
 from rs3gw.s3.setting_handlers.handler_base import JsonSettingHandler, Tab
 from rs3gw.storage.models import Bucket
@@ -16,7 +16,7 @@ class DeleteGuardForm(JsonForm):
     count = CountField(
         label="Deletes that need no approval", required=False, help_text="0 turns the guard off."
     )
-    percent = NumberField(
+    percent = PercentField(
         label="Or this percentage of the objects, if that is more", required=False, max_value=100
     )
     window_seconds = DurationField(label="Within, such as 10 min", required=False)

@@ -7,7 +7,7 @@ from xml.dom import minidom
 
 from django import forms
 
-from rs3gw.common.web.form_fields import CountField
+from rs3gw.common.web.form_fields import DaysField
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core import object_lock
 from rs3gw.storage.models import Bucket
@@ -24,9 +24,9 @@ def flag_field(label: str) -> forms.BooleanField:
     return forms.BooleanField(label=label, required=False)
 
 
-def days_field(label: str, help_text: str = "") -> CountField:
+def days_field(label: str, help_text: str = "") -> DaysField:
     most = object_lock.DAYS_MAX
-    return CountField(label=label, help_text=help_text, required=False, min_value=1, max_value=most)
+    return DaysField(label=label, help_text=help_text, required=False, min_value=1, max_value=most)
 
 
 def format_count(number: int | None, unit: str) -> str:

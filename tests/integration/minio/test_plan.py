@@ -209,6 +209,11 @@ def test_admin_runs_import_from_dry_run_to_completion(move, admin_client):
     secrets = {name: BytesIO(order.pop(name)) for name in ("bucket_export", "iam_export")}
     secrets["secret_key"] = order.pop("secret_key")
     order |= {"name": "minio", "signing_region": "us-east-1", "bytes_per_second": "9 MiB/s"}
+    order |= {
+        "endpoint": f"<{order['endpoint']}>",
+        "access_key": f"RootUser: {order['access_key']}",
+    }
+    secrets["secret_key"] = f'MINIO_ROOT_PASSWORD="{SECRET_KEY}"'
 
     page = admin_client.post(PAGE, order | secrets).text
     assert "Dry run, nothing" in page and SECRET_KEY not in page and not users.find_user("ann")

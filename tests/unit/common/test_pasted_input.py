@@ -78,6 +78,9 @@ def test_unambiguous_address_is_read():
         *((text, "four numbers") for text in ("127.0.0.1o", "l27.0.0.1", "x.x.x.x", "127.0.0.1.")),
         *((f"127.0.0.5{sign}9000", "Did you mean 127.0.0.5:9000?") for sign in "-_"),
         ("s3.example.com-443", "Did you mean s3.example.com:443?"),
+        *((f"{host}-9000", f"{host}:9000?") for host in ("localhost", "a.example.net", "a.lan")),
+        *((text, "four numbers") for text in ("127.0.0.nn", "127.0.0.yyy", "127.0.0.ip")),
+        *((text, "like 127.0.0.5.") for text in ("http//127.0.0.5", "http:/127.0.0.5")),
         ("127.0.0.5/8", "like 127.0.0.5."),
         ("127.0.0.5:90000", "1 to 65535"),
         ("::1:9000", "[::1]:9000"),
@@ -128,13 +131,17 @@ def test_recipients_are_read_as_mail_programs_write_them():
         *('"{}"', "„{}“", "```\n{}\n```", "\u200b{} ", "Backup key: {}", "'Backup key: {}'"),
         *("Backup key\n{}", "Access key ID {}", '"SecretAccessKey": "{}",'),
         *("export AWS_SECRET_ACCESS_KEY='{}'", "aws_access_key_id = {}"),
+        *("Backup key = {}", "Backup key : {}", "Backup key - {}", "Passphrase: {}"),
+        *("MINIO_ROOT_USER={}", "MINIO_ROOT_PASSWORD: {}", "RootUser: {}", "RootPass: {}"),
     ],
 )
 def test_key_is_read_without_its_quotes_and_label(paste):
     assert PastedKeyField().clean(paste.format(SECRET)) == SECRET
 
 
-@pytest.mark.parametrize("key", ["secret=1", "monkey:1", "'tis a key", "a+b/Key=", "ends>"])
+@pytest.mark.parametrize(
+    "key", ["secret=1", "monkey:1", "'tis a key", "a+b/Key=", "ends>", "password=1"]
+)
 def test_key_keeps_its_own_punctuation(key):
     assert PastedKeyField().clean(key) == key
 
@@ -143,3 +150,7 @@ def test_key_keeps_its_own_punctuation(key):
 def test_code_fence_around_a_document_is_named(read):
     with pytest.raises((NotJson, Rs3gwError), match="line 1, column 1: remove the backticks"):
         read("```json\n{}\n```")
+
+
+def test_key_after_a_label_keeps_its_first_sign():
+    assert PastedKeyField().clean("Backup key -abc") == "-abc"
