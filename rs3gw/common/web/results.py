@@ -31,7 +31,11 @@ def passed_over(count: int, selected: int, why: str) -> list[str]:
 
 
 def apply_to_selected(
-    request: HttpRequest, rows: Iterable[object], change: Callable[..., object], done: str
+    request: HttpRequest,
+    rows: Iterable[object],
+    change: Callable[..., object],
+    done: str,
+    warnings: Callable[[], Sequence[str]] = tuple,
 ) -> None:
     """Apply `change` to each selected row; report each failure and the number of changed rows."""
     count = 0
@@ -42,4 +46,4 @@ def apply_to_selected(
         except Rs3gwError as error:
             messages.error(request, f"{row}: {error.message}")
     if count:
-        messages.success(request, f"{count} {done}.")
+        show_result(request, f"{count} {done}.", warnings())

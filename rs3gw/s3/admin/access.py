@@ -14,9 +14,10 @@ from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.pages import errors_as_messages, page, respond
+from rs3gw.common.web.results import show_result
 from rs3gw.s3.accounts import access_keys, cached_users, makers, sessions, users
 from rs3gw.s3.accounts.iam_entities import label_of
-from rs3gw.s3.admin import policy_warnings
+from rs3gw.s3.admin import access_warnings, policy_warnings
 from rs3gw.s3.admin.addresses import admin_url, require_permission
 from rs3gw.s3.admin.forms import GrantForm, UserWithKeyForm
 from rs3gw.s3.admin.keys import show_secret
@@ -104,11 +105,11 @@ def _policy_warnings(user: S3User) -> list[str]:
     named = S3Policy.objects.filter(name__in=names).order_by("name")
     keys = AccessKey.objects.filter(owner=user.user_id).exclude(policy="")
     texts = [
-        *((f"Inline policy {name}", text) for name, text in sorted(user.policies.items())),
         *((f"Named policy {one.name}", one.document) for one in named),
         *((f"Policy of the key {key.access_key_id}", key.policy) for key in keys),
     ]
-    return [f"{title}. {warning}" for title, text in texts for warning in warnings(text)]
+    others = [f"{title}. {warning}" for title, text in texts for warning in warnings(text)]
+    return policy_warnings.about_inline_policies(user) + others
 
 
 @page("access/user/", "access-user")
@@ -146,6 +147,8 @@ def _key_row(key: AccessKey, now: datetime) -> KeyRow:
     is_usable = key.is_enabled and not key.has_ended(now)
     if not key.is_enabled:
         state = ("Disabled", "off")
+    elif is_usable and cached_users.is_disabled(key.owner):
+        state = ("User or team disabled", "off")
     elif key.ends_at is None:
         state = ("In use", "ok")
     elif is_usable:
@@ -167,11 +170,13 @@ def _change_user(request: HttpRequest, user: S3User) -> HttpResponse:
             created = access_keys.create_access_key(name=name, owner=user.user_id, author=author)
             return show_secret(request, *created)
         require_permission(request, "s3.change_s3user")
+        obstacles = []
         if action == "grant":
             form = GrantForm(request.POST)
             if not form.is_valid():
                 return _render_user(request, user, form)
             add_template_policy(user, form.cleaned_data, author)
+            obstacles = access_warnings.about_permission(user.user_id, form.cleaned_data["bucket"])
         elif action == "revoke":
             users.delete_user_policy(user, request.POST.get("policy", ""), author=author)
         elif action in ("disable", "enable"):
@@ -179,7 +184,9 @@ def _change_user(request: HttpRequest, user: S3User) -> HttpResponse:
         else:
             messages.error(request, "Unknown action.")
             return here
-        messages.success(request, "Saved. Other nodes follow within seconds.")
+        if action in ("grant", "enable"):
+            obstacles = access_warnings.about_users([user.user_id]) or obstacles
+        show_result(request, "Saved. Other nodes follow within seconds.", obstacles)
     return here
 
 
@@ -201,6 +208,10 @@ def new_user(request: HttpRequest) -> HttpResponse:
         except Rs3gwError as error:
             form.add_error(None, error.message)
         else:
+            for warning in access_warnings.about_permission(
+                created[0].owner, form.cleaned_data["bucket"]
+            ):
+                messages.warning(request, warning)
             return show_secret(request, *created)
     context = {"title": "New user", "form": form, "bucket_names": bucket_names()}
     return respond(request, "s3/new_user.html", context)
@@ -248,7 +259,11 @@ def change_key(request: HttpRequest) -> HttpResponse:
         else:
             messages.error(request, "Unknown action.")
             return back
-        messages.success(request, f"Saved {key.access_key_id}. Other nodes follow within seconds.")
+        show_result(
+            request,
+            f"Saved {key.access_key_id}. Other nodes follow within seconds.",
+            [] if action == "disable" else access_warnings.about_users([key.owner]),
+        )
     return back
 
 

@@ -9,11 +9,13 @@ from django.http import HttpRequest, HttpResponse
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
+from rs3gw.common import clock
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, secret_page
 from rs3gw.common.web.limited_filters import LimitedValuesFilter
+from rs3gw.common.web.results import show_result
 from rs3gw.s3 import new_key_details
 from rs3gw.s3.accounts import access_keys
-from rs3gw.s3.admin import policy_warnings
+from rs3gw.s3.admin import access_warnings, policy_warnings
 from rs3gw.s3.admin.addresses import admin_url
 from rs3gw.s3.admin.forms import PolicyField
 from rs3gw.s3.core.policies.review import review
@@ -21,6 +23,8 @@ from rs3gw.s3.models import AccessKey, S3User
 
 
 def show_secret(request: HttpRequest, key: AccessKey, secret: str, more: str = "") -> HttpResponse:
+    for warning in access_warnings.about_keys([key]):
+        messages.warning(request, warning)
     intro = "Enter these in the application that will use the key. The secret is not shown again."
     context = {
         "title": "New access key",
@@ -68,6 +72,8 @@ class AccessKeyAdmin(ServiceModelAdmin):
     @admin.display(description="State", ordering="is_enabled")
     def status(self, key: AccessKey) -> SafeString:
         state = badge("Enabled", "ok") if key.is_enabled else badge("Disabled", "bad")
+        if key.is_enabled and key.has_ended(clock.utcnow()):
+            state = badge("Ended", "off")
         return format_html("{} {}", state, policy_warnings.warning_badge([review(key.policy)]))
 
     def warnings(self, key: AccessKey) -> SafeString:
@@ -122,4 +128,4 @@ class AccessKeyAdmin(ServiceModelAdmin):
     def enable(self, request: HttpRequest, queryset: QuerySet[AccessKey]) -> None:
         for key in queryset:
             access_keys.enable_access_key(key, author=request.user.get_username())
-        messages.success(request, f"Enabled {len(queryset)}.")
+        show_result(request, f"Enabled {len(queryset)}.", access_warnings.about_keys(queryset))

@@ -13,6 +13,7 @@ from rs3gw.common.web.own_urls import public_url
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.people.members import NotForMember
 from rs3gw.s3 import bucket_settings, member_access
+from rs3gw.s3.access_check import Attempt, explain_access
 from rs3gw.s3.admin.addresses import (
     admin_url,
     requested_bucket,
@@ -126,9 +127,24 @@ def _presigned_link(request: HttpRequest, bucket: Bucket, key: str, version_id: 
     if version_id:
         query["versionId"] = version_id
     endpoint = public_url(request)
-    return make_link(
+    link = make_link(
         bucket, LinkRequest(key=key, expires_seconds=seconds, query=query), endpoint=endpoint
     )
+    # A member gets no link that the policies refuse; staff are not bound by them.
+    if request.user.is_staff:
+        download = Attempt(
+            action="GetObjectVersion" if version_id else "GetObject",
+            bucket=bucket.name,
+            key=key,
+            version_id=version_id or "",
+            access_key_id=link.access_key_id,
+            source_ip=request.META.get("REMOTE_ADDR", ""),
+            is_secure=endpoint.startswith("https:"),
+        )
+        with errors_as_messages(request):
+            if not (why := explain_access(download)).is_allowed:
+                messages.warning(request, f"S3 refuses this link from your address. {why.summary}")
+    return link
 
 
 def _render_object(

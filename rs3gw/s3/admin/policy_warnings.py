@@ -9,6 +9,7 @@ from replication.log import registers
 from rs3gw.common.web.admin import badge
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core.policies.review import Review, review
+from rs3gw.s3.models import S3User
 from rs3gw.storage.models import Bucket
 
 
@@ -18,6 +19,19 @@ def warning_badge(reviews: Iterable[Review]) -> SafeString:
     if any(one.never_matches for one in found):
         return badge("A statement never matches", "warn")
     return badge("Policy warning", "warn") if found else SafeString()
+
+
+def about_inline_policies(user: S3User) -> list[str]:
+    if user.is_account() and user.policies:
+        return [
+            "An inline policy of a team has no effect. Give it to a user or a key of the team, or "
+            "write a bucket policy."
+        ]
+    return [
+        f"Inline policy {name}. {warning}"
+        for name, text in sorted(user.policies.items())
+        for warning in review(text).warnings
+    ]
 
 
 def review_bucket_policy(bucket: Bucket) -> Review:

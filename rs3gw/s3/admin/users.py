@@ -13,6 +13,7 @@ from django.utils.safestring import SafeString
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, table
 from rs3gw.common.web.results import apply_to_selected
 from rs3gw.s3.accounts import users
+from rs3gw.s3.admin import access_warnings, policy_warnings
 from rs3gw.s3.admin.addresses import admin_url
 from rs3gw.s3.admin.forms import NEW_NAME, NEW_TEXT, POLICY_PREFIX, NewUserForm, user_form_class
 from rs3gw.s3.models import AccessKey, S3User
@@ -110,6 +111,9 @@ class S3UserAdmin(ServiceModelAdmin):
             else:
                 users.delete_user_policy(obj, name, author=author)
 
+    def warnings_about(self, row: Any) -> list[str]:
+        return policy_warnings.about_inline_policies(users.get_user(row.user_id))
+
     def response_post_save_change(self, request: HttpRequest, obj: Any) -> HttpResponseRedirect:
         return HttpResponseRedirect(admin_url("access-user", user=obj.user_id))
 
@@ -127,4 +131,10 @@ class S3UserAdmin(ServiceModelAdmin):
 
     @admin.action(description="Enable again", permissions=["operate"])
     def enable(self, request: HttpRequest, queryset: QuerySet[S3User]) -> None:
-        apply_to_selected(request, queryset, partial(users.update_user, is_enabled=True), "enabled")
+        apply_to_selected(
+            request,
+            queryset,
+            partial(users.update_user, is_enabled=True),
+            "enabled",
+            warnings=lambda: access_warnings.about_users(user.user_id for user in queryset),
+        )

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from django.conf import settings
+from django.db.models import F
 
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
@@ -56,7 +57,7 @@ def make_link(bucket: Bucket, spec: LinkRequest, *, endpoint: str) -> Link:
     else:
         key = _signing_key(bucket, spec.access_key_id)
     now, seconds = clock.utcnow(), spec.expires_seconds
-    if ends_at := current_login.ends_at():
+    for ends_at in filter(None, (current_login.ends_at(), key.ends_at)):
         seconds = min(seconds, max(1, int((ends_at - now).total_seconds())))
     url = presigned_url(
         signer=Signer(key.access_key_id, decrypt_secret(key), settings.RS3GW_REGION, endpoint),
@@ -83,7 +84,9 @@ def can_sign(bucket: Bucket) -> bool:
 def _signing_key(bucket: Bucket, access_key_id: str | None) -> AccessKey:
     keys = usable_keys()
     if access_key_id is None:
-        key = keys.filter(owner=bucket.owner, policy="").order_by("created_at").first()
+        # A link ends with its key, so one that is being replaced comes last.
+        keys = keys.order_by(F("ends_at").desc(nulls_first=True), "created_at")
+        key = keys.filter(owner=bucket.owner, policy="").first()
     else:
         key = keys.filter(access_key_id=access_key_id).first()
     if key is None:
