@@ -11,9 +11,10 @@ from django.shortcuts import redirect
 from django.urls import reverse
 from django.views.decorators.http import require_POST, require_safe
 
+from rs3gw.common import pasted_text
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import secret_page
-from rs3gw.common.web.form_fields import CountField
+from rs3gw.common.web.form_fields import CountField, DaysField
 from rs3gw.common.web.pages import page, respond
 from rs3gw.common.web.results import show_result
 from rs3gw.notifications import status, targets
@@ -49,7 +50,7 @@ class TargetForm(forms.Form):
     has_token = forms.BooleanField(label="Keep the stored token", required=False, initial=True)
     message_format = forms.ChoiceField(choices=list(FORMATS.items()), required=False)
     accounts = forms.CharField(label="Teams", required=False)
-    retention_days = CountField(label="Days to retry")
+    retention_days = DaysField(label="Days to retry")
     queue_limit = CountField(label="Queue limit")
     is_enabled = forms.BooleanField(label="Send events", required=False)
 
@@ -66,6 +67,9 @@ class TargetForm(forms.Form):
             del self.fields["name"]
         if not (target and target.sealed_token):
             del self.fields["has_token"]
+
+    def clean_endpoint(self) -> str:
+        return pasted_text.unwrap(self.cleaned_data["endpoint"])
 
     def clean_message_format(self) -> str:
         return str(self.cleaned_data["message_format"] or self.initial["message_format"])
@@ -125,10 +129,10 @@ def _response_after_save(
 ) -> HttpResponse:
     """Test the target, and show its secret if one was generated."""
     problem = _try_out(target)
-    if problem:
-        show_result(request, f"Saved {target}.", [problem])
-    else:
-        messages.success(request, f"Saved {target}. It accepted a test.")
+    warnings = [problem] if problem else []
+    if not target.accounts:
+        warnings.append("No bucket can use it until you enter teams, or * for all.")
+    show_result(request, f"Saved {target}.{'' if problem else ' It accepted a test.'}", warnings)
     if not secret:
         return redirect("admin:notifications")
     context = {

@@ -92,6 +92,9 @@ class StorageClassAdmin(ServiceModelAdmin):
                 obj, brings_back=obj.brings_back, endpoint_class=obj.endpoint_class, author=author
             )
 
+    def warnings_about(self, row: Any) -> list[str]:
+        return classes.pause_warnings(row)
+
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
         classes.remove(obj, author=request.user.get_username())
         self.log_deleted(request, obj)

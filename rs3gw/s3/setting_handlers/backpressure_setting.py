@@ -62,3 +62,14 @@ class Handler(JsonSettingHandler):
             f"Clients are warned above {soft}.",
         ]
         return lines if self.stored_text(bucket) else [f"{lines[0]} This is the region's default."]
+
+    def warnings(self, bucket: Bucket) -> list[str]:
+        found, values = super().warnings(bucket), self.values(bucket)
+        has_hard_limit = "hard_events" in values or "hard_age_seconds" in values
+        is_idle = bucket_settings.for_bucket(bucket).backpressure.policy == "none"
+        if has_hard_limit and is_idle and "policy" not in values:
+            found.append(
+                "The hard limit has no effect: the region's default is to do nothing. Choose to "
+                "delay or refuse writes."
+            )
+        return found

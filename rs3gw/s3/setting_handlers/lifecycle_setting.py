@@ -11,7 +11,7 @@ from django import forms
 
 from replication.models import StorageClass
 from rs3gw.common.units import format_bytes
-from rs3gw.common.web.form_fields import CountField, PrefixField
+from rs3gw.common.web.form_fields import CountField, DaysField, PrefixField
 from rs3gw.s3.lifecycle.core import expiry_decisions, rule_warnings
 from rs3gw.s3.lifecycle.core.expiry_decisions import LifecycleRule
 from rs3gw.s3.lifecycle.core.lifecycle_xml import lifecycle_xml, parse_lifecycle, referenced_classes
@@ -30,6 +30,7 @@ from rs3gw.s3.setting_handlers.form_base import (
     format_count,
 )
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
+from rs3gw.s3.tiers.classes import pause_warnings
 from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import Bucket
 
@@ -41,8 +42,8 @@ class LifecycleForm(RuleForm):
         label="For keys that start with", help_text="Such as logs/. Empty for all objects."
     )
     move_to = forms.ChoiceField(label="Move to the storage class", required=False)
-    move_days = CountField(label="Move objects after … days", required=False)
-    move_older_days = CountField(label="Move older versions after … days", required=False)
+    move_days = DaysField(label="Move objects after … days", required=False)
+    move_older_days = DaysField(label="Move older versions after … days", required=False)
     days = days_field("Delete objects after … days")
     older_days = days_field(
         "Delete older versions after … days", "Counted from when a version was replaced."
@@ -165,8 +166,10 @@ def _warnings(bucket: Bucket, rules: Sequence[LifecycleRule]) -> list[str]:
             found.append(
                 f"No data moves to {name}: this region has no endpoint for that storage class."
             )
-        elif StorageClass.objects.filter(name=name, brings_back=True).exists():
-            found.append(f"No data moves to {name} while its objects are being brought back.")
+        for tier in StorageClass.objects.filter(name=name):
+            if tier.brings_back:
+                found.append(f"No data moves to {name} while its objects are being brought back.")
+            found += pause_warnings(tier)
     return found
 
 

@@ -65,6 +65,12 @@ def get(name: str) -> StorageClass:
     return tier
 
 
+def pause_warnings(tier: StorageClass) -> list[str]:
+    if not ENDPOINTS.filter(name=tier.endpoint, is_enabled=False).exists():
+        return []
+    return [f"No data moves to or from {tier} while its endpoint {tier.endpoint} is paused."]
+
+
 def create(values: Mapping[str, Any], *, author: str) -> StorageClass:
     """Try the endpoint, and save a class whose `values` the model has validated."""
     # Objects that are moved there can be deleted there, whatever protects them here.

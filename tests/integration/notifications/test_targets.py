@@ -112,10 +112,13 @@ def test_long_queue_of_a_removed_target_is_deleted(hook, admin_client, monkeypat
 def test_admin_tests_a_target_when_it_is_saved(hook, admin_client):
     url = "/admin/notifications/target/"
     form = {"endpoint": hook.url, "retention_days": 3, "queue_limit": 100, "is_enabled": "on"}
+    form |= {"accounts": "root"}
     assert said_after(admin_client, f"{url}?name=hook", form).startswith("success")
     minio = form | {"message_format": "minio"}
     assert "not tested" in said_after(admin_client, f"{url}?name=hook", minio)
     assert len(hook.messages) == 1
+    pasted = form | {"endpoint": f'"{hook.url}"', "retention_days": "1 week", "accounts": ""}
+    assert "No bucket can use it" in said_after(admin_client, f"{url}?name=hook", pasted)
     hook.status = 404
     said = said_after(admin_client, url, form | {"name": "wrong"})
     assert said.startswith("warning: Saved wrong") and "404" in said

@@ -7,7 +7,7 @@ from django.test import RequestFactory
 
 from cluster import selectors as cluster
 from replication.log.writes import bucket_writes
-from replication.models import StorageClass
+from replication.models import RegionKind, ReplicationRegion, StorageClass
 from rs3gw.common import cache
 from rs3gw.kms import services as keys
 from rs3gw.s3 import views
@@ -51,6 +51,9 @@ def rest_warnings(console, name):
     [
         (None, ("lifecycle", RULE | {"older_days": 7}), "versioning is off"),
         (None, ("lifecycle", RULE | {"days": 7, "start": "/logs/"}), "begin with /"),
+        (None, ("lifecycle", RULE | {"days": 7, "start": "logs/ "}), "space or a quote"),
+        (None, ("lifecycle", RULE | {"days": 7, "start": '"logs/"'}), "space or a quote"),
+        (None, ("backpressure", {"hard_age_seconds": "10 min"}), "hard limit has no effect"),
         (VERSIONING, ("lifecycle", RULE | {"days": 7}), "frees no space"),
         (("history", {"days": 30}), ("lifecycle", RULE | {"older_days": 7}), "keeps them longer"),
         (RESTRICT, PUBLIC, "admits nobody outside"),
@@ -79,6 +82,10 @@ def test_settings_that_work_get_no_warning(save):
         ("public_access_block", {"block_public_acls": "on"}),
         PUBLIC,
         ("quota", {"quota_objects": 5}),
+        ("history", {"days": "1 week"}),
+        ("backpressure", {"soft_age_seconds": "1 min"}),
+        ("backpressure", {"policy": "reject", "hard_age_seconds": "10 min"}),
+        ("delete_guard", {"percent": "10 %"}),
         ("logging", {"bucket": "photos", "prefix": "logs/"}),
     ):
         assert save(*setting).startswith("success: Saved"), setting
@@ -137,6 +144,12 @@ def test_transition_that_moves_nothing_gets_a_warning(console, bucket):
     StorageClass.objects.create(name="GLACIER", uid="1", brings_back=True)
     cache.invalidate()
     assert "brought back" in rest_warnings(console, "lifecycle")
+    ReplicationRegion.objects.create(name="cold", kind=RegionKind.S3, is_enabled=False)
+    StorageClass.objects.update(brings_back=False, endpoint="cold")
+    assert "endpoint cold is paused" in rest_warnings(console, "lifecycle")
+    url = f"/admin/replication/storageclass/{StorageClass.objects.get().pk}/change/"
+    said = said_after(console, url, {"brings_back": "on"})
+    assert said.startswith("warning: Saved") and "endpoint cold is paused" in said
 
 
 def test_disabled_default_key_gets_a_warning(console, save):
