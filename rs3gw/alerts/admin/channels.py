@@ -22,9 +22,11 @@ from rs3gw.alerts.core.channel_choice import Channel
 from rs3gw.alerts.core.service_formats import JSON, SERVICES
 from rs3gw.alerts.errors import AlertError, ChannelError, NoSuchAlert
 from rs3gw.alerts.models import AlertChannel, ChannelKind
+from rs3gw.alerts.webhook import WEB_PAGE
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import secret_page
 from rs3gw.common.web.pages import page, redirect_back, respond
+from rs3gw.common.web.results import show_result
 
 CHANGE_PERMISSION = "alerts.change_alertchannel"
 TITLES = {ChannelKind.WEBHOOK: "New webhook", ChannelKind.MAIL: "New mail channel"}
@@ -61,13 +63,18 @@ def _save(request: HttpRequest, draft: Channel, generated_secret: str) -> HttpRe
         return redirect("admin:mail-server")
     if draft.is_enabled:
         answer = services.store_after_test(draft, author=author)
-        messages.success(request, f"Saved {name}. It accepted a test. {answer}".strip())
+        _show_test(request, f"Saved {name}. It accepted a test.", answer)
     else:
         services.store_channel(draft, author=author)
         messages.info(request, f"Saved {name}. It gets no alerts until you enable it.")
     if generated_secret and draft.format == JSON:
         return _show_secret(request, name, generated_secret)
     return redirect("admin:alerts")
+
+
+def _show_test(request: HttpRequest, done: str, answer: str) -> None:
+    doubt = "This may not be a webhook: check that the test has arrived."
+    show_result(request, f"{done} {answer}".strip(), [doubt] if WEB_PAGE in answer else [])
 
 
 def _channel_in_query(request: HttpRequest) -> AlertChannel | None:
@@ -116,7 +123,7 @@ def channel_action(request: HttpRequest, action: str) -> HttpResponse:
     try:
         if action == "test":
             answer = services.test_channel(name)
-            messages.success(request, f"{name} accepted the test. {answer}".strip())
+            _show_test(request, f"{name} accepted the test.", answer)
         elif action in ("on", "off"):
             author = request.user.get_username()
             services.set_channel_enabled(name, is_enabled=action == "on", author=author)

@@ -15,12 +15,14 @@ from django.views.decorators.http import require_POST, require_safe
 from rs3gw.alerts import selectors, services
 from rs3gw.alerts.admin.forms import MUTE_DURATIONS, RuleForm, add_error
 from rs3gw.alerts.core.alert_rules import Rule
+from rs3gw.alerts.core.measures import highest_value
 from rs3gw.alerts.errors import AlertError, NoSuchAlert
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.form_fields import MomentField
 from rs3gw.common.web.pages import page, redirect_back, respond
+from rs3gw.common.web.results import show_result
 from rs3gw.common.web.undo import Undo, show_success
 from rs3gw.conditions.core.condition import format_value
 
@@ -88,8 +90,22 @@ def _save_rule(request: HttpRequest, form: RuleForm) -> bool:
     except AlertError as error:
         add_error(form, error)
         return False
-    messages.success(request, f"Saved “{rule.title}” on every node of the region.")
+    show_result(request, f"Saved “{rule.title}” on every node of the region.", _warnings(rule))
     return True
+
+
+def _warnings(rule: Rule) -> list[str]:
+    """Return why an enabled rule notifies nobody."""
+    if not rule.is_enabled:
+        return []
+    found, highest = [], highest_value(rule.measure_spec)
+    if rule.threshold >= highest:
+        found.append(f"It never fires: its value is at most {highest:g}. Lower “Fires above”.")
+    if rule.muted_until > clock.now():
+        found.append("It is muted.")
+    if rule.name not in {one.name for one in selectors.rules_by_reach()[0]}:
+        found.append("No working channel gets its alerts. Add, enable or test one.")
+    return found
 
 
 @page("alerts/preview/", "alert-preview")

@@ -1,7 +1,9 @@
 """The conditions that alert rules can watch, and how exactly their values are kept."""
 
+import math
+
 from rs3gw.conditions.core.condition import Condition, Subject, Unit
-from rs3gw.conditions.core.declared import CONDITIONS
+from rs3gw.conditions.core.declared import CONDITIONS, DISK_USED
 
 MEASURES = {
     one.id: one
@@ -11,6 +13,13 @@ MEASURES = {
 }
 _TWO_DIGITS = 100.0
 _SECONDS_MIN = 5.0
+
+
+def highest_value(measure: Condition) -> float:
+    if measure.unit is Unit.STATE:
+        return 1.0
+    # A quota can be exceeded.
+    return 100.0 if measure is DISK_USED else math.inf
 
 
 def round_down(measure: Condition, value: float) -> float:

@@ -26,6 +26,7 @@ class Receiver(BaseHTTPRequestHandler):
         self.send_response(self.server.status)
         self.send_header("Location", f"{self.server.url}/elsewhere")
         self.end_headers()
+        self.wfile.write(getattr(self.server, "answer", b""))
 
     def log_message(self, *_):
         """Say nothing."""

@@ -8,6 +8,7 @@ from cluster import selectors as cluster
 from rs3gw.alerts import alert_registers, channel_list, selectors, services
 from rs3gw.alerts.models import AlertMessage
 from rs3gw.console.checklist import readiness
+from tests.integration.admin_messages import said_after
 from tests.integration.alerts.receivers import MailServer, Receiver, serving
 from tests.integration.rest_requests import send
 
@@ -88,3 +89,34 @@ def test_node_beside_an_older_one_replicates_no_result(console, hook, monkeypatc
     monkeypatch.setattr(cluster, "nodes_below", lambda _: ["node-2"])
     save(console, hook.url)
     assert is_ticked() and not alert_registers.DELIVERIES.read_all()
+
+
+def save_rule(console, **changes):
+    fields = {"title": "Mine", "measure": "disk_used", "threshold": "90 %", "severity": "warning"}
+    fields |= {"for_seconds": "0", "repeat_seconds": "0", "is_enabled": "on"}
+    return said_after(console, "/admin/alerts/rule/?rule=Rs3gwDiskFull", fields | changes)
+
+
+def test_rule_that_notifies_nobody_is_saved_with_a_warning(console, hook):
+    assert "No working channel" in save_rule(console)
+    assert save_rule(console, is_enabled="").startswith("success")
+    save(console, hook.url)
+    services.save_webhook("old", url=hook.url, is_enabled=False, author="")
+    assert save_rule(console).startswith("success")
+    assert "No working channel" in save_rule(console, channels="old")
+    services.mute("Rs3gwDiskFull", seconds=3600, author="")
+    assert "is muted" in save_rule(console)
+
+
+@pytest.mark.parametrize(("measure", "threshold"), [("disk_used", "100 %"), ("worker_down", "1")])
+def test_rule_that_cannot_fire_is_saved_with_a_warning(console, hook, measure, threshold):
+    save(console, hook.url)
+    said = save_rule(console, measure=measure, threshold=threshold)
+    assert said.startswith("warning: Saved") and "never fires" in said
+
+
+def test_address_of_a_web_page_gets_a_warning(console, hook):
+    hook.answer = b"<!DOCTYPE html><title>Log in</title>"
+    saved = said_after(console, FORM, {"name": "ops", "url": hook.url, "is_enabled": "on"})
+    for said in (saved, said_after(console, f"{FORM}test/", {"channel": "ops"})):
+        assert said.startswith("warning:") and "may not be a webhook" in said
