@@ -13,7 +13,7 @@ from django.contrib.auth.admin import UserAdmin
 from django.contrib.auth.forms import AdminPasswordChangeForm, AdminUserCreationForm, UsernameField
 from django.contrib.auth.models import Group, User
 from django.db.models import Model, Q, QuerySet
-from django.http import HttpRequest
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
@@ -21,7 +21,7 @@ from django.utils.safestring import SafeString
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, ServiceModelAdmin, badge
 from rs3gw.common.web.search import HITS_MAX, Hit, register_finder
-from rs3gw.people import current_login, members, passwords, services
+from rs3gw.people import current_login, members, passwords, services, sso_roles
 from rs3gw.people.core.roles import ROLE_DESCRIPTIONS, Role, TeamRole
 from rs3gw.people.login import PASSWORD_HELP
 from rs3gw.people.models import ApiToken
@@ -251,6 +251,32 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
         services.set_accounts(obj, form.cleaned_data["accounts"])
         if "is_active" in form.changed_data:
             services.spread_block(obj)
+
+    def warnings_about(self, row: User) -> list[str]:
+        user = User.objects.get(pk=row.pk)
+        account = SocialAccount.objects.filter(user=user).first()
+        if not user.is_active:
+            return []
+        if account and sso_roles.differs_from_groups(user, sso_roles.claims_of(account)):
+            return [
+                "Their next login by single sign-on sets role and teams from their groups again. "
+                "Change the groups at the provider."
+            ]
+        if not account and not user.has_usable_password():
+            return [
+                f"{user} cannot log in without a password. Single sign-on never leads to this "
+                "login: it creates one of its own."
+            ]
+        return []
+
+    def user_change_password(
+        self, request: HttpRequest, id: str, form_url: str = ""
+    ) -> HttpResponse:
+        response = super().user_change_password(request, id, form_url)
+        if isinstance(response, HttpResponseRedirect) and (user := self.get_object(request, id)):
+            for warning in self.warnings_about(user):
+                self.message_user(request, warning, "warning")
+        return response
 
     def delete_model(self, request: HttpRequest, obj: User) -> None:
         services.remove_person(obj)

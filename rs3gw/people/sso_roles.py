@@ -51,11 +51,19 @@ def apply(user: User, subject: str, claims: Mapping[str, Any]) -> None:
         user.is_active &= not sources.is_blocked(sign_on_id)
         user.save(update_fields=["is_active"])
     services.set_role(user, role_of(claims), member_id=sign_on_id)
-    teams = {name: role for name, role in _teams_of(claims).items() if _can_join(name)}
+    teams = _existing_teams_of(claims)
     _refuse_blocked(user)
     if teams != members.assigned_accounts(user):
         services.set_accounts(user, teams)
         _refuse_blocked(user)
+
+
+def differs_from_groups(user: User, claims: Mapping[str, Any]) -> bool:
+    """Return whether a login with these claims would change a person's role or teams."""
+    role = role_of(claims)
+    return services.role_of(user) != role or (
+        role == Role.MEMBER and members.assigned_accounts(user) != _existing_teams_of(claims)
+    )
 
 
 def _refuse_blocked(user: User) -> None:
@@ -82,6 +90,10 @@ def id_of(subject: str) -> str:
 
 def _teams_of(claims: Mapping[str, Any]) -> dict[str, TeamRole]:
     return teams_from_claims(claims, settings.RS3GW_OIDC_CLAIM, settings.OIDC_TEAMS)
+
+
+def _existing_teams_of(claims: Mapping[str, Any]) -> dict[str, TeamRole]:
+    return {name: role for name, role in _teams_of(claims).items() if _can_join(name)}
 
 
 def _can_join(account: str) -> bool:

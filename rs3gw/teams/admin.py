@@ -1,8 +1,9 @@
 """The pages of teams: their members, and the form for a new one."""
 
+from collections.abc import Sequence
+
 from django import forms
 from django.conf import settings
-from django.contrib import messages
 from django.db.models import F
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
@@ -10,10 +11,11 @@ from django.views.decorators.http import require_safe
 
 from rs3gw.common.web.form_fields import SizeField
 from rs3gw.common.web.pages import errors_as_messages, page, respond
+from rs3gw.common.web.results import show_result
 from rs3gw.people import members
 from rs3gw.people.core.roles import TeamRole
 from rs3gw.people.login import PASSWORD_HELP
-from rs3gw.s3.accounts import makers
+from rs3gw.s3.accounts import cached_users, makers
 from rs3gw.s3.admin.addresses import require_permission
 from rs3gw.s3.models import S3User
 from rs3gw.storage.core.quotas import Quota
@@ -117,7 +119,7 @@ def change_member(request: HttpRequest) -> HttpResponse:
     if form.is_valid():
         data = {"username": username, "password": "", **form.cleaned_data}
         with team_forms.errors_in(form):
-            return _done(request, _save_member(request, team.account, **data))
+            return _save_member(request, team.account, **data)
     title = f"{username} in {team.account}" if username else f"Add a member to {team.account}"
     context = {"title": title, "form": form, "button": "Save", "member": username}
     if username and (request.user.is_staff or account in members.owned_accounts(request.user)):
@@ -139,14 +141,20 @@ def leave_team(request: HttpRequest) -> HttpResponse:
 
 def _save_member(
     request: HttpRequest, team: str, *, username: str, password: str, role: str
-) -> str:
+) -> HttpResponse:
     if "remove" in request.POST:
         services.remove_member(team, username, by=request.user)
-        return f"Removed {username} from {team}. Their keys and links no longer work."
+        return _done(
+            request, f"Removed {username} from {team}. Their keys and links no longer work."
+        )
     services.put_member(team, username, role=TeamRole(role), password=password, by=request.user)
-    return f"{username} has the role {role} in {team}."
+    is_shut_out = cached_users.is_disabled(team) or any(
+        (one.username, one.state) == (username, "blocked") for one in services.memberships_in(team)
+    )
+    warning = "They have no access while an admin has blocked them or disabled the team."
+    return _done(request, f"{username} has the role {role} in {team}.", [warning] * is_shut_out)
 
 
-def _done(request: HttpRequest, text: str) -> HttpResponse:
-    messages.success(request, text)
+def _done(request: HttpRequest, text: str, warnings: Sequence[str] = ()) -> HttpResponse:
+    show_result(request, text, warnings)
     return HttpResponseRedirect(reverse("admin:teams"))

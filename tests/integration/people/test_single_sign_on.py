@@ -19,6 +19,7 @@ from rs3gw.people.services import find_valid_token, role_of
 from rs3gw.s3.accounts import cached_users, users
 from rs3gw.s3.models import AccessKey
 from rs3gw.shared_people.people_registers import publish_changes
+from tests.integration.admin_messages import said_after
 from tests.integration.rest_requests import send
 from tests.servers import SignOnServer
 from tests.team_members import logged_in, make_member
@@ -71,6 +72,29 @@ def test_sso_user_gets_role_mapped_from_group(signed_on):
     ada.groups.clear()
     log_in_via_provider("1")
     assert role_of(ada) == Role.OPERATOR
+
+
+def test_role_that_the_next_login_replaces_gets_a_warning(signed_on, console):
+    log_in_via_provider("1")
+    ada = User.objects.get(username="ada")
+    url, fields = f"/admin/auth/user/{ada.pk}/change/", {"username": "ada", "is_active": "on"}
+
+    assert said_after(console, url, fields | {"role": "operator"}).startswith("success")
+    said = said_after(console, url, fields | {"role": "viewer"})
+    log_in_via_provider("1")
+
+    assert role_of(User.objects.get(username="ada")) == Role.OPERATOR
+    assert said.startswith("warning: Saved") and "next login" in said
+
+
+def test_person_whom_an_admin_leaves_without_a_password_gets_a_warning(signed_on, console):
+    fields = {"username": "ada", "usable_password": "false", "role": "admin"}
+    said = said_after(console, "/admin/auth/user/add/", fields)
+    assert log_in_via_provider("1")[1].wsgi_request.user.username != "ada"
+    assert said.startswith("warning: Created") and "cannot log in" in said
+
+    url = f"/admin/auth/user/{make_member('bob').pk}/password/"
+    assert "cannot log in" in said_after(console, url, fields | {"unset-password": "1"})
 
 
 def test_sso_user_in_unmapped_group_is_denied_login(signed_on):

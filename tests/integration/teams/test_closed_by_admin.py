@@ -7,6 +7,7 @@ from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.accounts import groups_and_policies, memberships, users
 from rs3gw.storage.selectors import get_bucket
+from tests.integration.admin_messages import said_after
 from tests.integration.rest_requests import send
 from tests.integration.s3.iam.iam_clients import iam_of, new_user
 from tests.integration.s3.sample_policies import READ, client_of, outcome, policy
@@ -151,3 +152,13 @@ def test_member_who_returns_keeps_an_admins_deny(ada, s3, how):
     bob = client_of(user.user_id)
     assert outcome(bob.list_objects, Bucket="site") == "AccessDenied"
     assert outcome(bob.put_object, Bucket="site", Key="new") == "ok"
+
+
+@pytest.mark.parametrize("is_team_closed", [False, True])
+def test_role_for_somebody_who_is_shut_out_gets_a_warning(ada, console, is_team_closed):
+    url = "/admin/teams/member/?team=blue&member=ada"
+    assert said_after(console, url, {"role": "writer"}).startswith("success")
+    closed = "blue" if is_team_closed else memberships.user_id_of(ada, "blue")
+    users.update_user(users.get_user(closed), is_enabled=False)
+    said = said_after(console, url, {"role": "reader"})
+    assert said.startswith("warning: ada has the role") and "no access" in said
