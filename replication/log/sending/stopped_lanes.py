@@ -45,5 +45,15 @@ def reasons_for(kind: str, *destinations: str) -> list[str]:
     return reasons(Lane.objects.filter(destination_kind=kind, destination__in=destinations))
 
 
+def reasons_for_jobs(*regions: str) -> list[str]:
+    """Return what stops jobs to these regions; the state of a lane does not."""
+    return reasons(Lane(destination_kind=DestinationKind.REGION, destination=to) for to in regions)
+
+
+def reasons_for_rules(*regions: str) -> list[str]:
+    """Return what stops rules to these regions, also before they have lanes."""
+    return sorted({*reasons_for(DestinationKind.REGION, *regions), *reasons_for_jobs(*regions)})
+
+
 def reasons_for_deliveries(deliveries: Iterable[Delivery]) -> list[str]:
     return reasons(Lane.objects.filter(pk__in={one.lane_id for one in deliveries}))

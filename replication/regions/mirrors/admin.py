@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable
+from fnmatch import fnmatchcase
 from typing import Any
 
 from django import forms
@@ -19,6 +20,7 @@ from replication.regions.core.pairing_tokens import TOKEN_CHARS_MAX
 from replication.regions.kept_deletes import undo_choice, wave_registers
 from replication.regions.mirrors import (
     core,
+    mirror_rules,
     mirror_states,
     mirror_steps,
     preconditions,
@@ -162,9 +164,14 @@ def new(request: HttpRequest) -> HttpResponse:
 
     def save(*, region: str, author: str, **fields: Any) -> HttpResponse | None:
         terms = mirror_steps.checked_terms(**fields)
+        unmatched = _unmatched_warning([*terms.include, *terms.exclude])
         if region == NEW_REGION:
-            return _token_page(request, mirror_steps.invite(terms, author=author))
-        _flash_result(request, "Made the offer.", mirror_steps.offer(region, terms, author=author))
+            invitation = mirror_steps.invite(terms, author=author)
+            if unmatched:
+                messages.warning(request, unmatched)
+            return _token_page(request, invitation)
+        warning = mirror_steps.offer(region, terms, author=author)
+        _flash_result(request, "Made the offer.", f"{warning} {unmatched}".strip())
         return None
 
     context = {"title": "Mirror this region", "button": "Offer the mirror", "is_new": True}
@@ -251,7 +258,9 @@ def change(request: HttpRequest, region: str) -> HttpResponse:
     initial = {"include": status.include, "exclude": status.exclude, "writes": status.writes}
 
     def save(**fields: Any) -> None:
-        _flash_result(request, "Saved the terms.", mirror_steps.change(region, **fields))
+        warning, known = mirror_steps.change(region, **fields), {*status.include, *status.exclude}
+        added = [one for one in (*fields["include"], *fields["exclude"]) if one not in known]
+        _flash_result(request, "Saved the terms.", f"{warning} {_unmatched_warning(added)}".strip())
 
     context = {"title": f"Change the mirror with {region}", "button": "Save", "status": status}
     form = TermsForm(request.POST or None, initial=initial)
@@ -303,6 +312,15 @@ def _status_or_404(region: str, *, for_offer: bool = False) -> MirrorStatus:
         return progress.status_of(region, for_offer=for_offer)
     except NoSuchMirror:
         raise Http404 from None
+
+
+def _unmatched_warning(patterns: list[str]) -> str:
+    """Name the patterns that may be mistyped. They are accepted, for buckets that come later."""
+    names = [bucket.name for bucket in mirror_rules.served_buckets()]
+    unmatched = [one for one in patterns if not any(fnmatchcase(name, one) for name in names)]
+    if not unmatched:
+        return ""
+    return f"No bucket here matches {', '.join(unmatched)}. That applies to future buckets only."
 
 
 def _flash_result(request: HttpRequest, done: str, warning: str) -> None:

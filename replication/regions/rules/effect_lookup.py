@@ -12,9 +12,10 @@ from replication.log import bucket_owners
 from replication.log.core.owner_periods import ownership_status
 from replication.log.sending.throttling import cached_limits
 from replication.models import BucketReplicationConfig, LimitScope, RegionKind, ReplicationRegion
-from replication.regions.agreed import mirror_buckets, mirror_terms
-from replication.regions.core.mirror_agreement import Terms
+from replication.regions.agreed import mirror_buckets, mirror_terms, pairing_keys
+from replication.regions.core.mirror_agreement import WRITES_BOTH, Terms
 from replication.regions.core.mirror_rule_checks import is_made_by_mirror
+from replication.regions.core.shares import Share
 from replication.regions.rules.core.rule_effects import Effect, Surroundings, effect_of
 from rs3gw.common import clock
 from rs3gw.storage.models import Bucket
@@ -55,8 +56,8 @@ def effects(
             siblings=[one for one in routes[rule.bucket, rule.region] if one.name != rule.name],
             is_mirrored=_is_mirrored(rule, bucket, planned),
             writes_held_for=bucket.writes_held_for if bucket else "",
-            copy_of=bucket.region if bucket and bucket.region != settings.RS3GW_REGION else "",
-            other_limits=_other_limits(rule),
+            copy_of=_other_writing_region(rule, bucket) if bucket else "",
+            other_limits=other_limits(rule),
             is_limit_lifted=_limit(LimitScope.RULE, rule.name).lifted_until > clock.now(),
             functions=[path.partition(":")[2] for path in settings.RS3GW_TRANSFORMS],
             is_plain_http=rule.region in plain_http,
@@ -96,6 +97,15 @@ def _is_mirrored(rule: Rule, bucket: Bucket | None, planned: TermsByRegion) -> b
     return is_member and bucket.name not in mirror.foreign
 
 
+def _other_writing_region(rule: Rule, bucket: Bucket) -> str:
+    for mirror in mirror_terms.mirrors_with_bucket(bucket):
+        writes_too = mirror.writes == WRITES_BOTH and mirror.region != rule.region
+        # A region that shares the rule applies it to its own writes.
+        if writes_too and mirror.region not in pairing_keys.partners(Share.RULES):
+            return mirror.region
+    return bucket.region if bucket.region != settings.RS3GW_REGION else ""
+
+
 def _plain_http_endpoints() -> set[str]:
     rows = ReplicationRegion.objects.filter(kind=RegionKind.S3).values_list("name", "endpoints")
     return {name for name, urls in rows if any(url.startswith("http://") for url in urls)}
@@ -105,7 +115,8 @@ def _limit(scope: LimitScope, name: str) -> Limit:
     return cached_limits.get().get((scope.value, name), Limit())
 
 
-def _other_limits(rule: Rule) -> dict[str, int]:
+def other_limits(rule: Rule) -> dict[str, int]:
+    """Return the bytes per second that other limits allow a rule now, by whose they are."""
     limits = {
         "each node": _limit(LimitScope.NODE, ""),
         f"the region {rule.region}": _limit(LimitScope.REGION, rule.region),

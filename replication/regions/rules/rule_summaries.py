@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from replication.log.core.owner_periods import BucketStatus
+from replication.log.sending import stopped_lanes
 from replication.models import BucketReplicationConfig
 from replication.regions.copying.coverage import Coverage, incomplete_rules
 from replication.regions.rules import effect_lookup
@@ -45,11 +46,15 @@ def summarize(rules: Iterable[BucketReplicationConfig]) -> list[RuleSummary]:
     regions = {row.region.name for row in parsed if row.is_enabled}
     lags = {region: bucket_arrival.longest_lags(region) for region in regions}
     incomplete = {rule.name: coverage for rule, coverage in incomplete_rules()}
+    behind = {row.region.name for row in parsed if row.region.is_enabled and states[row.pk].waiting}
+    stopped = {region: " ".join(stopped_lanes.reasons_for_rules(region)) for region in behind}
     summaries = []
     for row, rule in parsed.items():
         state, effect = states[row.pk], effects[rule.name]
         lag_seconds = 0.0 if effect.is_none else lags[rule.region].get(rule.target_bucket)
-        label, tone = _chip(row, state, effect, incomplete.get(rule.name), lag_seconds)
+        stop = stopped.get(rule.region, "") if state.waiting else ""
+        coverage = incomplete.get(rule.name)
+        label, tone = _chip(row, state, effect, coverage, lag_seconds, is_stopped=bool(stop))
         which = describe_filter(rule.filter) or "all objects"
         is_in_label = effect.has(Cause.OFF, Cause.NO_BUCKET)
         summaries.append(
@@ -60,7 +65,7 @@ def summarize(rules: Iterable[BucketReplicationConfig]) -> list[RuleSummary]:
                 label=label,
                 tone=tone,
                 reasons=[] if is_in_label else [one.reason for one in effect.shortfalls],
-                problem=state.problem,
+                problem=state.problem or stop,
                 lag_seconds=state.lag_seconds or lag_seconds or 0.0,
             )
         )
@@ -73,6 +78,8 @@ def _chip(
     effect: Effect,
     coverage: Coverage | None,
     bucket_lag_seconds: float | None,
+    *,
+    is_stopped: bool,
 ) -> tuple[str, str]:
     missing = _BUCKET_LABELS.get(state.bucket_status, "")
     need = "change needs" if state.parked == 1 else "changes need"
@@ -86,6 +93,7 @@ def _chip(
         (rule.is_paused, f"Paused, {state.waiting:,} waiting", "warn"),
         (state.parked, f"{state.parked:,} {need} you", "bad"),
         (state.problem, "Failing", "bad"),
+        (is_stopped, f"Stopped, {state.waiting:,} waiting", "warn"),
         (state.waiting, f"Copying, {state.waiting:,} waiting", "ok"),
         (bucket_lag_seconds, "Changes are waiting", "info"),
         (coverage in (Coverage.LOST, Coverage.WITH_GAPS), "Objects are missing", "bad"),

@@ -112,7 +112,8 @@ def _run_action(request: HttpRequest, data: dict[str, Any]) -> None:
     if region := data["copy"]:
         bucket, author = get_bucket(data["bucket"]), request.user.get_username()
         single_object.copy_once(bucket=bucket, key=data["key"], region=region, author=author)
-        messages.success(request, f"The object is being copied to {region}.")
+        stopped = stopped_lanes.reasons_for_jobs(region)
+        show_result(request, f"The object is being copied to {region}.", stopped)
     elif region := data["hurry"]:
         operator_actions.retry_failures(
             cause="", kind=DestinationKind.REGION, destination=region, state=failures.WAITING

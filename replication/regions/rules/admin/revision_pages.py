@@ -12,13 +12,15 @@ from django.views.decorators.http import require_POST
 
 from replication.core.rules import OnDeselect
 from replication.log.errors import ObjectsLeave
+from replication.log.sending import stopped_lanes
 from replication.models import BucketReplicationConfig
-from replication.regions.rules import rule_revisions
+from replication.regions.rules import effect_lookup, rule_revisions
 from replication.regions.rules.admin.preview_panel import option_label
 from replication.regions.rules.core.rule_wording import SINCE, Change, format_option, option_changes
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import AdminMixin
 from rs3gw.common.web.pages import respond
+from rs3gw.common.web.results import show_result
 
 _NAME = "replication_bucketreplicationconfig"
 
@@ -57,13 +59,15 @@ class RuleHistoryMixin(AdminMixin):
             raise PermissionDenied
         revision, left = request.POST.get("revision", ""), request.POST.get("left", "")
         try:
-            rule_revisions.restore_rule(
+            restored = rule_revisions.restore_rule(
                 rule,
                 revision,
                 left=OnDeselect(left) if left in set(OnDeselect) else None,
                 author=request.user.get_username(),
             )
-            messages.success(request, f"Restored an earlier revision of {rule.name}.")
+            warnings = effect_lookup.effect(restored.to_rule()).warnings()
+            warnings += stopped_lanes.reasons_for_rules(restored.region.name)
+            show_result(request, f"Restored an earlier revision of {rule.name}.", warnings)
         except ObjectsLeave:
             context = {"title": "What happens to the copies?", "rule": rule, "revision": revision}
             return respond(request, "replication/rule_restore.html", context)

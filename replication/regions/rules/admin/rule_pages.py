@@ -18,6 +18,7 @@ from replication.core.rules import OnDeselect
 from replication.jobs import controls
 from replication.log.core.owner_periods import BucketStatus, describe
 from replication.log.errors import ControlError
+from replication.log.sending import stopped_lanes
 from replication.log.writes import bandwidth_limits
 from replication.models import BucketReplicationConfig, CopyKind
 from replication.regions.core.mirror_rule_checks import exclusion_hint
@@ -28,7 +29,7 @@ from replication.regions.rules import (
     rule_summaries,
     rule_writes,
 )
-from replication.regions.rules.admin import mirror_offer
+from replication.regions.rules.admin import mirror_offer, rule_obstacles
 from replication.regions.rules.admin.preview_panel import RulePreviewMixin
 from replication.regions.rules.admin.revision_pages import RuleHistoryMixin
 from replication.regions.rules.admin.rule_form import FIELDSETS, RuleForm
@@ -37,8 +38,8 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.admin import AdminMixin, ServiceModelAdmin, badge, truncated_cell
 from rs3gw.common.web.pages import redirect_back
-from rs3gw.common.web.results import apply_to_selected
-from rs3gw.common.web.undo import Undo, show_success
+from rs3gw.common.web.results import apply_to_selected, show_result
+from rs3gw.common.web.undo import Undo
 
 _NAME = "replication_bucketreplicationconfig"
 COLUMNS = ["name", "route", "status", "lag", "pause_button"]
@@ -116,11 +117,13 @@ class RuleListMixin(AdminMixin):
             if action == "pause":
                 rule_writes.pause_rule(rule, author=author)
                 message, opposite = f"Paused {rule.name}; its changes wait.", "resume"
+                warnings = rule_obstacles.to_pausing([rule])
             else:
                 rule_writes.resume_rule(rule, author=author)
                 message, opposite = f"Resumed {rule.name}.", "pause"
+                warnings = rule_obstacles.to_sending([rule])
             url = reverse(f"admin:{_NAME}_steer", args=[rule_id, opposite])
-            show_success(request, message, Undo(url, "rule", rule.name))
+            show_result(request, message, warnings, Undo(url, "rule", rule.name))
         except Rs3gwError as error:
             messages.error(request, error.message)
         return redirect_back(request, f"admin:{_NAME}_changelist")
@@ -133,6 +136,12 @@ def _start_comparison(rule: BucketReplicationConfig, *, is_dry_run: bool, author
         kind=CopyKind.VERIFY, region=rule.region.name, bucket=rule.bucket, is_dry_run=is_dry_run
     )
     controls.start(order, "asked for", author=author)
+
+
+def _compare_selected(request: HttpRequest, rules: Rules, done: str, *, is_dry_run: bool) -> None:
+    start = partial(_start_comparison, is_dry_run=is_dry_run)
+    stopped = partial(stopped_lanes.reasons_for_jobs, *{rule.region.name for rule in rules})
+    apply_to_selected(request, rules, start, done, stopped)
 
 
 def _warn_of_shortfalls(request: HttpRequest, rule: BucketReplicationConfig) -> HttpResponse | None:
@@ -173,7 +182,8 @@ class BucketReplicationConfigAdmin(
                 seconds=bandwidth_limits.LIFT_SECONDS_DEFAULT,
                 author=request.user.get_username(),
             )
-        messages.success(request, f"Rules whose limit is lifted for an hour: {len(queryset)}.")
+        done = f"Rules whose limit is lifted for an hour: {len(queryset)}."
+        show_result(request, done, rule_obstacles.to_lifting(queryset))
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> list[str]:
         return ["name", "home", "of_mirror"] if obj else []
@@ -216,6 +226,9 @@ class BucketReplicationConfigAdmin(
         for warning in warnings:
             messages.warning(request, warning)
 
+    def warnings_about(self, row: BucketReplicationConfig) -> list[str]:
+        return stopped_lanes.reasons_for_rules(row.region.name) if row.is_enabled else []
+
     def response_add(
         self, request: HttpRequest, obj: Any, post_url_continue: str | None = None
     ) -> HttpResponse:
@@ -226,23 +239,21 @@ class BucketReplicationConfigAdmin(
 
     @admin.action(description="Pause", permissions=["operate"])
     def pause(self, request: HttpRequest, queryset: Rules) -> None:
-        apply_to_selected(request, queryset, rule_writes.pause_rule, "paused")
+        obstacles = partial(rule_obstacles.to_pausing, queryset)
+        apply_to_selected(request, queryset, rule_writes.pause_rule, "paused", obstacles)
 
     @admin.action(description="Resume", permissions=["operate"])
     def resume(self, request: HttpRequest, queryset: Rules) -> None:
-        apply_to_selected(request, queryset, rule_writes.resume_rule, "resumed")
+        obstacles = partial(rule_obstacles.to_sending, queryset)
+        apply_to_selected(request, queryset, rule_writes.resume_rule, "resumed", obstacles)
 
     @admin.action(description="Compare with the copy", permissions=["operate"])
     def compare(self, request: HttpRequest, queryset: Rules) -> None:
-        apply_to_selected(
-            request, queryset, partial(_start_comparison, is_dry_run=True), "being compared"
-        )
+        _compare_selected(request, queryset, "being compared", is_dry_run=True)
 
     @admin.action(description="Compare and repair the copy", permissions=["operate"])
     def repair(self, request: HttpRequest, queryset: Rules) -> None:
-        apply_to_selected(
-            request, queryset, partial(_start_comparison, is_dry_run=False), "being repaired"
-        )
+        _compare_selected(request, queryset, "being repaired", is_dry_run=False)
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
         rule_writes.delete_rule(rule=obj, author=request.user.get_username())

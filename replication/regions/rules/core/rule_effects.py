@@ -92,7 +92,7 @@ class Surroundings:
         siblings: The other rules from its bucket to its region, also those that are off.
         is_mirrored: Whether a mirror with that region covers the bucket; its rule may come later.
         writes_held_for: The region that takes the bucket's writes instead of this one, or "".
-        copy_of: The other region in which the bucket was made, or "".
+        copy_of: The other region in which the bucket was made or takes writes too, or "".
         other_limits: The bytes per second that other limits allow now, by whose they are.
         functions: The names of the custom transforms that this node has.
         is_plain_http: Whether the destination is an S3 endpoint without TLS.

@@ -7,7 +7,7 @@ from django.contrib.auth import get_user_model
 from django.contrib.auth.models import Permission
 from django.test import Client
 
-from replication.models import ReplicationRegion
+from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.sync_status import remote_copies
 from rs3gw.people import services as people
 from tests import command_lines
@@ -18,6 +18,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     exchange_reports,
     fail_over,
     mirror,
+    pair,
     repair,
     work,
 )
@@ -261,3 +262,42 @@ def test_rule_is_not_up_to_date_before_its_first_copy_is_confirmed(regions):
     with us.entered():
         assert remote_copies.summary().partial == ["app"]
     assert "Up to date" in page(us, RULES)
+
+
+def test_pause_of_a_rule_says_that_the_mirror_goes_on(mirrored):
+    us, eu = mirrored
+    us.api("POST", "rules/", RULE)
+    with us.entered():
+        pk = BucketReplicationConfig.objects.get(name="logs").pk
+    told = page(us, f"{RULES}{pk}/pause-now/", {"press": "1"})
+    assert arriving(us, eu) == ["logs/new", "private/new"]
+    assert "The mirror still copies app" in told
+
+
+@pytest.mark.parametrize("writes", ["main", "both"])
+def test_rule_to_a_third_region_says_that_it_lacks_the_other_sites_writes(
+    regions, new_region, writes
+):
+    us, eu = regions
+    third = new_region("ap-south-1")
+    pair(us, third)
+    us.put("app")
+    mirror(us, eu, writes=writes)
+    rule = us.api("POST", "rules/", {"name": "out", "bucket": "app", "region": third.region})
+    if writes == "main":
+        assert rule["effect"] == "full"
+        return
+    assert eu.put("app/there", "there") == 200
+    work(us, eu, third)
+    assert (us.get("app/there"), third.get("app/there")) == ("there", 404)
+    assert f"written in {EU}" in str(rule["warnings"])
+    assert us.api("PATCH", "rules/out/", {"forwards": True})["effect"] == "full"
+    work(us, eu, third)
+    assert third.get("app/there") == "there"
+
+
+def test_mistyped_name_in_the_terms_gets_a_warning(mirrored):
+    us, _ = mirrored
+    path = f"mirrors/{EU}/change/"
+    assert "No bucket here matches ap." in page(us, path, {"writes": "main", "exclude": "ap"})
+    assert "No bucket here" not in page(us, path, {"writes": "main", "exclude": "ap, ap*"})
