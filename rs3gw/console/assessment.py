@@ -147,10 +147,7 @@ def read_facts(tasks: Sequence[TaskStatus], watch: WatchReport) -> Facts:
     lanes = replication.lanes_overview(events_read_max=EVENTS_READ_MAX)
     signals = _collect_signals(tasks)
     links = _with_targets_and_limits(link_facts(lanes, reported_links(reports, nodes)))
-    links = [
-        _with_reachability(link, nodes, watch, signals)
-        for link in _with_rule_bandwidth_limit(links)
-    ]
+    links = [_with_reachability(link, nodes, watch, signals) for link in links]
     return Facts(
         at=clock.utcnow(),
         nodes=nodes,
@@ -201,7 +198,8 @@ def _with_targets_and_limits(links: Sequence[LinkFacts]) -> list[LinkFacts]:
         target, limit = settings.RS3GW_LAG_TARGET_SECONDS, None
         if link.kind == "region":
             target = strictest.get(link.destination, target)
-            limit = None if link.node else throttling.tightest_limit(link.destination)
+        if link.kind == "region" and not link.node:
+            limit = throttling.tightest_limit(link.destination, link.slow_bucket)
         completed.append(
             replace(
                 link,
@@ -229,20 +227,6 @@ def _with_reachability(
     elif contact is not None and watch.is_stale:
         stale = region_findings.last_check_text(watch)
     return replace(link, is_cut=is_down or (contact is not None and contact.is_lost), stale=stale)
-
-
-def _with_rule_bandwidth_limit(links: list[LinkFacts]) -> list[LinkFacts]:
-    """Give the slowest link to a region the bandwidth limit of a rule, if that is tighter."""
-    to_regions = [link for link in links if link.kind == "region" and not link.node]
-    slowest = max(to_regions, key=lambda link: link.lag_seconds, default=None)
-    rule_limit = None if slowest is None else throttling.tightest_rule_limit(slowest.destination)
-    if slowest is None or rule_limit is None:
-        return links
-    if 0 < slowest.limit_bytes_per_second <= rule_limit.bytes_per_second:
-        return links
-    limit = int(rule_limit.bytes_per_second)
-    limited = replace(slowest, limit_name=rule_limit.name, limit_bytes_per_second=limit)
-    return [limited if link is slowest else link for link in links]
 
 
 def _expects_worker() -> bool:

@@ -62,6 +62,7 @@ def _link_from_lanes(
     held = [lane for lane in lanes if lane.state in ("held", "resync")]
     paused = [lane for lane in lanes if lane.state == "paused"]
     successes = [lane.last_success_at for lane in lanes if lane.last_success_at is not None]
+    slowest = max(group, key=lambda status: status.lag_seconds)
     if failing and cause is NOT_BLOCKED:
         cause = failures.BlockedLink(
             why=explain(Cause.UNREACHABLE, failing[0].last_error), blocked=""
@@ -71,7 +72,8 @@ def _link_from_lanes(
         kind=str(kind),
         waiting=sums.events_pending,
         waiting_bytes=sums.bytes_pending,
-        lag_seconds=max(status.lag_seconds for status in group),
+        lag_seconds=slowest.lag_seconds,
+        slow_bucket=slowest.oldest_stream_bucket,
         rate_bytes_per_second=sums.bandwidth_bytes_per_second,
         parked=sums.events_parked,
         lanes=len(lanes),

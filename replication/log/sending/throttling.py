@@ -16,7 +16,6 @@ from contextvars import ContextVar
 from typing import TypeVar
 
 from django.conf import settings
-from django.db.models import QuerySet
 
 from cluster.rpc import peer_threads
 from replication.core.bandwidth_schedule import BadLimit, Limit, parse_schedule
@@ -34,7 +33,7 @@ from replication.log.errors import TransferInterrupted as TransferInterrupted
 from replication.log.senders import OutgoingEvent
 from replication.log.sending import lanes, throttle_state
 from replication.log.sending.throttle_state import Store
-from replication.log.status import lane_counters
+from replication.log.status import lane_counters, rule_index
 from replication.log.transfers.transfer_runs import Pacing
 from replication.models import (
     BandwidthLimit,
@@ -46,7 +45,7 @@ from replication.models import (
 )
 from rs3gw.common import clock, process_state, stopping
 from rs3gw.common.cache import Expiring
-from rs3gw.common.prepared_query import prepared, prepared_for_arguments
+from rs3gw.common.prepared_query import prepared
 
 REFRESH_SECONDS = 1.0
 logger = logging.getLogger(__name__)
@@ -103,22 +102,21 @@ def region_limits(region: str) -> tuple[ActiveLimit, ...]:
     return _active_limits({"/".join(name): limits.get(name, Limit()) for name in names})
 
 
-def tightest_limit(region: str) -> ActiveLimit | None:
-    """Return the lowest limit of a region, None if there is none; its name is `scope/name`."""
-    return min(region_limits(region), key=lambda bound: bound.bytes_per_second, default=None)
+def tightest_limit(region: str, bucket: str) -> ActiveLimit | None:
+    """Return the lowest limit on all that a bucket sends to a region; its name is `scope/name`."""
+    rules = rule_index.rules_to_region(region).by_bucket.get(bucket, ()) if bucket else ()
+    by_rule = [_lowest(rule_limits(rule)) for rule in rules]
+    # Any of the bucket's rules may be the one that sends, so only the most generous one is sure.
+    of_rules = max(by_rule, key=_rate_of, default=None)
+    return _lowest([*region_limits(region), of_rules])
 
 
-def tightest_rule_limit(region: str) -> ActiveLimit | None:
-    """Return the limit of the only rule that leads to a region, None if there are several."""
-    rules = _first_two_rules(region)
-    bounds = rule_limits(rules[0].to_rule()) if len(rules) == 1 else ()
-    return min(bounds, key=lambda bound: bound.bytes_per_second, default=None)
+def _lowest(limits: Iterable[ActiveLimit | None]) -> ActiveLimit | None:
+    return min(limits, key=_rate_of, default=None)
 
 
-@prepared_for_arguments
-def _first_two_rules(region: str) -> QuerySet[BucketReplicationConfig]:
-    enabled = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
-    return enabled.select_related("region")[:2]
+def _rate_of(limit: ActiveLimit | None) -> float:
+    return limit.bytes_per_second if limit else math.inf
 
 
 def rule_limits(rule: Rule | None) -> tuple[ActiveLimit, ...]:

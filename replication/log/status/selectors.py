@@ -171,6 +171,7 @@ class LaneStatus:
         waiting_seconds: Age of the oldest pending event; 0 if there is none.
         left_out: Number of events after the cursor that no rule sends; they are not pending.
         waiting_since: Date of the oldest other event after the cursor.
+        oldest_stream_bucket: Bucket of the oldest event that was left to a stream; "" if none was.
     """
 
     lane: Lane
@@ -182,6 +183,7 @@ class LaneStatus:
     waiting_seconds: float = 0.0
     left_out: int = 0
     waiting_since: datetime | None = None
+    oldest_stream_bucket: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -279,12 +281,14 @@ def lanes_overview(
         size_bytes = lane.waiting_bytes
         if is_measured:
             size_bytes = waiting.size_bytes + stream_bytes.get(lane.pk, 0)
-        pending = [waiting.since, _waiting_since(lane, dates.get(row["oldest_in_streams"]))]
+        in_stream = dates.get(row["oldest_in_streams"])
+        pending = [waiting.since, _waiting_since(lane, in_stream)]
         statuses.append(
             LaneStatus(
                 lane=lane,
                 left_out=unread.events - waiting.changes,
                 waiting_since=waiting.since,
+                oldest_stream_bucket=in_stream[0] if in_stream else "",
                 pending=waiting.changes + row["in_streams"],
                 pending_bytes=size_bytes,
                 lag_seconds=_age_seconds(

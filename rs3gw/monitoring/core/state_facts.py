@@ -50,7 +50,8 @@ class LinkFacts:
         parked: Changes that the destination refused.
         pause: Who paused it and why; `is_region_paused` says whether for all nodes.
         error: Why the last attempt failed; "" if it succeeded.
-        limit_name: Scope and name of the tightest bandwidth limit; "" for none.
+        slow_bucket: The bucket that waits longest for bandwidth or a large body; "" for none.
+        limit_name: Scope and name of the tightest bandwidth limit on that; "" for none.
         p50_seconds: Median lag of the changes of the last minute.
         node: The other node that the link belongs to; "" for this node.
         is_cut: Whether the destination does not answer.
@@ -73,6 +74,7 @@ class LinkFacts:
     error: str = ""
     last_success_at: datetime | None = None
     target_seconds: float = LAG_TARGET_SECONDS
+    slow_bucket: str = ""
     limit_name: str = ""
     limit_bytes_per_second: int = 0
     p50_seconds: float | None = None

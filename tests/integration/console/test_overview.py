@@ -93,18 +93,37 @@ def test_overview_headline_offers_to_suspend_saturated_bandwidth_limit(
     assert "There is no region" in console.get("/admin/").content.decode()
 
 
-def test_overview_offers_to_suspend_bandwidth_limit_of_only_rule(
-    console, region, bucket, make_events
+@pytest.mark.parametrize(
+    ("limits", "named"),
+    [
+        ({"photos": [500_000]}, "rule/photos-0"),
+        ({"photos": [500_000], "mirrored": [0], "slower": [2000]}, "rule/photos-0"),
+        ({"photos": [0], "slower": [2000]}, ""),
+        ({"photos": [2000, 0]}, ""),
+    ],
+)
+def test_overview_names_the_limit_of_the_rule_whose_changes_wait(
+    console, region, bucket, make_events, limits, named
 ):
-    rule_writes.save_rule(
-        name="out", bucket="photos", region=region, bandwidth_bytes_per_second=500_000
-    )
+    for name, rates in limits.items():
+        for number, rate in enumerate(rates):
+            rule_writes.save_rule(
+                name=f"{name}-{number}", bucket=name, region=region, bandwidth_bytes_per_second=rate
+            )
     ensure_lanes()
     BucketReplicationConfig.objects.update(selects_since_ms=0)
-    make_events(9, age_seconds=70)
-    now = clock.utcnow()
-    Lane.objects.update(cursor=999, rate_bytes_per_second=490_000, last_success_at=now)
-    assert 'value="rule/out"' in live(console)["verdict"]
+    now, lane = clock.utcnow(), Lane.objects.get(destination=region.name, shard=0)
+    Delivery.objects.bulk_create(
+        Delivery(lane=lane, event=event, state="retry", stream="photos-0", created_at=now)
+        for event in make_events(9, age_seconds=70)
+    )
+    Lane.objects.update(cursor=2000, rate_bytes_per_second=490_000, last_success_at=now)
+
+    verdict = live(console)["verdict"]
+
+    assert "behind: 9 changes" in verdict
+    assert ("The bandwidth limit of 488.3 KiB/s slows it down" in verdict) == bool(named)
+    assert re.findall(r'name="limit" value="(.*?)"', verdict) == ([named] if named else [])
 
 
 def test_deliveries_parked_for_same_cause_are_retried_together(console, make_events, park):

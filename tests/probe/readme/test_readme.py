@@ -1,5 +1,6 @@
 """The demo, and the commands of the README on it."""
 
+import os
 import re
 import shutil
 
@@ -68,6 +69,25 @@ def test_sample_rule_copies_only_the_logs(demo):
     assert {key.split("/")[0] for key in keys_in(demo, west, "sample-logs")} == {"logs"}
     rule = demo.api(east, "GET", "/api/rules/sample-logs-to-eu-west-1/")
     assert (rule["effect"], rule["bandwidth_bytes_per_second"]) == ("full", 200 * 1024)
+
+
+def test_overview_names_the_limit_that_delays_the_logs(demo):
+    east, west = demo.node("us-east-1-1"), demo.node("eu-west-1-1")
+    # A minute and a half at the limit.
+    demo.s3(east).put_object(Bucket="sample-logs", Key="logs/large", Body=os.urandom(18 * 2**20))
+
+    with demo.log_in(east) as session:
+        wait_until(
+            lambda: "limit of 200.0 KiB/s slows" in session.get(east["admin_url"], timeout=90).text,
+            SECONDS,
+            "the overview names the limit",
+        )
+
+    wait_for_a_write(demo, west, "sample-orders")
+    assert "logs/large" not in keys_in(demo, west, "sample-logs")
+    limit = {"scope": "rule", "name": "sample-logs-to-eu-west-1"}
+    demo.api(east, "POST", "/api/bandwidth/lift", limit)
+    wait_until(lambda: "logs/large" in keys_in(demo, west, "sample-logs"), SECONDS, "it arrives")
 
 
 def test_printed_activation_line_enables_management_commands(demo):
