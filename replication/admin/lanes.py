@@ -18,12 +18,9 @@ from replication.log.admin.estimate_columns import AdminWithEstimates
 from replication.log.sending import operator_actions, stopped_lanes
 from replication.log.status import selectors
 from replication.models import (
-    CopyJob,
-    CopyKind,
     Delivery,
     DeliveryState,
     DestinationKind,
-    JobState,
     Lane,
     LaneState,
     ReplicationEventRecord,
@@ -55,16 +52,6 @@ def _attach_backlogs(lanes: Iterable[Any]) -> None:
     statuses = {status.lane.pk: status for status in selectors.lanes_overview()}
     for lane in lanes:
         lane.backlog = statuses.get(lane.pk)
-
-
-def _jobs_that_go_on(lanes: Iterable[Lane]) -> list[str]:
-    regions = {one.destination for one in lanes if one.destination_kind == DestinationKind.REGION}
-    jobs = CopyJob.objects.filter(state=JobState.RUNNING, region__in=regions, is_dry_run=False)
-    names = jobs.exclude(kind=CopyKind.IMPORT).values_list("region", flat=True)
-    return [
-        f"Jobs still copy to {name}. To stop them too, pause the region under Regions."
-        for name in sorted(set(names))
-    ]
 
 
 @admin.register(Lane)
@@ -179,7 +166,7 @@ class LaneAdmin(AdminWithEstimates):
         for lane in queryset:
             operator_actions.pause_lane(lane, request.user.get_username())
         done = f"Lanes paused: {len(queryset)}. Waiting changes are kept."
-        show_result(request, done, _jobs_that_go_on(queryset))
+        show_result(request, done, stopped_lanes.jobs_that_go_on(queryset))
 
     @admin.action(description="Resume", permissions=["operate"])
     def resume(self, request: HttpRequest, queryset: QuerySet[Lane]) -> None:

@@ -46,8 +46,8 @@ def change_link(request: HttpRequest, action: str) -> HttpResponse:
     for lane in lanes:
         change(lane)
     undo = Undo(reverse("admin:link", args=[undo_action]), "link", link) if undo_action else None
-    stopped = [] if action == "pause" else stopped_lanes.reasons(lanes)
-    show_result(request, success.format(destination), stopped, undo)
+    obstacles = stopped_lanes.jobs_that_go_on if action == "pause" else stopped_lanes.reasons
+    show_result(request, success.format(destination), obstacles(lanes), undo)
     return redirect_back(request)
 
 

@@ -5,8 +5,11 @@ from collections.abc import Iterable
 from replication.log.core.circuit_breaker import BreakerState
 from replication.log.sending import link_breakers
 from replication.models import (
+    CopyJob,
+    CopyKind,
     Delivery,
     DestinationKind,
+    JobState,
     Lane,
     LaneState,
     PeerLink,
@@ -57,3 +60,14 @@ def reasons_for_rules(*regions: str) -> list[str]:
 
 def reasons_for_deliveries(deliveries: Iterable[Delivery]) -> list[str]:
     return reasons(Lane.objects.filter(pk__in={one.lane_id for one in deliveries}))
+
+
+def jobs_that_go_on(lanes: Iterable[Lane]) -> list[str]:
+    """Return a warning for each region that jobs copy to, although these lanes are paused."""
+    regions = {one.destination for one in lanes if one.destination_kind == DestinationKind.REGION}
+    jobs = CopyJob.objects.filter(state=JobState.RUNNING, region__in=regions, is_dry_run=False)
+    names = jobs.exclude(kind=CopyKind.IMPORT).values_list("region", flat=True)
+    return [
+        f"Jobs still copy to {name}. To stop them too, pause the region under Regions."
+        for name in sorted(set(names))
+    ]

@@ -83,5 +83,8 @@ def test_pause_of_a_lane_says_that_a_job_goes_on(console, bucket, region):
     lanes.ensure_lanes()
     lane = Lane.objects.filter(destination=region.name).first()
     assert "Jobs still copy to eu-west-1" in act(console, "pause", lane)
+    link = {"link": "region:eu-west-1"}
+    overview = console.post(reverse("admin:link", args=["pause"]), link, follow=True)
+    assert "Jobs still copy to eu-west-1" in overview.text
     CopyJob.objects.update(state="done")
     assert act(console, "pause", lane).startswith("success")
