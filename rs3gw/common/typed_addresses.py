@@ -63,7 +63,9 @@ def _host_problem(host: str) -> str:
         start, sign, port = glued.groups()
         if sign == "." and len(port) >= 4 and (_is_ipv4(start) or start[-1].isalpha()):
             return f"{host} has a dot before its port. Write {start}:{port}."
-        if sign != "." and (_is_ipv4(start) or f".{start}".endswith(_USUAL_ENDS)):
+        # `minio.net-01` is a container in a numbered network.
+        is_port = len(port) >= 4 or port in ("80", "443")
+        if sign != "." and (_is_ipv4(start) or (is_port and f".{start}".endswith(_USUAL_ENDS))):
             return f"{host} is not an address. Did you mean {start}:{port}?"
     if not _NEARLY_IPV4.fullmatch(host.removesuffix(".")):
         return ""

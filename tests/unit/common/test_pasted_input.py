@@ -93,7 +93,16 @@ def test_mistake_in_an_address_is_named(text, cause):
 
 
 @pytest.mark.parametrize(
-    "host", ["127.0.0.5.example.com", "127-0-0-5", "node-9000", "minio.1", "1.2.3.test", "1.s3.dc1"]
+    "host",
+    [
+        "127.0.0.5.example.com",
+        "127-0-0-5",
+        "node-9000",
+        "minio.1",
+        "minio.net-01",
+        "1.2.3.test",
+        "1.s3.dc1",
+    ],
 )
 def test_host_name_with_numbers_is_accepted(host):
     assert Address.parse(host) == Address(host)
