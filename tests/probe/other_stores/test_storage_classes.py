@@ -19,6 +19,7 @@ QUICK = {
     "RS3GW_LIFECYCLE_DAY_SECONDS": "6",
     "RS3GW_BLOB_GRACE": "2s",
     "RS3GW_HEAL_INTERVAL": "2s",
+    "RS3GW_COMPARE_MARGIN": "0s",
     # Canaries leave files on the disks.
     "RS3GW_CANARY_INTERVAL": "1h",
 }
