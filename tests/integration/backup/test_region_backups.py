@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from django.contrib.auth import get_user_model
 from django.core.management import CommandError
-from django.db import connections
+from django.db import connection, connections
 from django.urls import reverse
 
 from cluster import selectors as cluster
@@ -178,10 +178,12 @@ def test_restore_chooses_by_time_and_names_what_is_wrong(folder, monkeypatch):
 
     assert "oldest backup" in refusal(folder, "--at", "3 days ago")
     assert "no backups" in refusal(folder.parent)
-    with monkeypatch.context() as patch:
-        full = shutil.disk_usage(folder)._replace(free=1000)
-        patch.setattr(shutil, "disk_usage", lambda _: full)
-        assert "larger disk" in refusal(folder)
+    # PostgreSQL keeps the index on a disk of its own.
+    if connection.vendor == "sqlite":
+        with monkeypatch.context() as patch:
+            full = shutil.disk_usage(folder)._replace(free=1000)
+            patch.setattr(shutil, "disk_usage", lambda _: full)
+            assert "larger disk" in refusal(folder)
     key = (folder.parent / "key").read_text()
     (folder.parent / "key").write_text("x" * 64)
     assert "key is wrong" in refusal(folder) and "key is wrong" in refusal(first)

@@ -10,6 +10,7 @@ from replication.log.writes import bandwidth_limits
 from replication.models import Lane
 from rs3gw.common import clock
 from tests.integration.replication.fake_clock import Clock
+from tests.integration.replication.regions.s3_endpoints.servers import NodeServer
 
 KIB, MIB = 1024, 2**20
 
@@ -43,8 +44,10 @@ def test_throttled_large_body_does_not_block_small_changes(far, monkeypatch):
     [waiting] = large_transfers.due_streams()
     large_transfers.send_stream(*waiting)
     assert large_transfers.due_streams() == []
+    # moto and SeaweedFS take the body before they refuse the request.
+    sent_bytes = len(data) * (1 if isinstance(far.server, NodeServer) else 2)
     # That is longer than a turn: what a server has of a single request would be lost.
-    assert clock.monotonic() - began == pytest.approx(5 * MIB / (50 * KIB), rel=0.05)
+    assert clock.monotonic() - began == pytest.approx(sent_bytes / (50 * KIB), rel=0.05)
     assert max(pauses) < 1
     assert far.read("large") == data
 
