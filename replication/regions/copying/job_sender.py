@@ -205,11 +205,8 @@ def send_throttled(
 def _lane_to(region: str, parcels: Sequence[OutgoingEvent]) -> Lane | None:
     """Return the lane that counts a job's traffic; None if there is neither one nor a limit."""
     kind = DestinationKind.REGION
-    if (
-        lane := Lane.objects.filter(destination_kind=kind, destination=region)
-        .order_by("pk")
-        .first()
-    ):
+    lanes = Lane.objects.filter(destination_kind=kind, destination=region)
+    if lane := lanes.order_by("pk").first():
         return lane
     if throttling.region_limits(region) or any(map(throttling.rule_limits, _rules_of(parcels))):
         # The job of a region's first rule may begin before the worker has made the lanes.

@@ -200,13 +200,18 @@ def test_copy_job_waits_for_unreachable_region(regions, west, old, finish):
     assert finish("backfill:out").state == "done"
 
 
-def test_region_marked_for_resync_gets_resync_job(regions, west, old, finish):
+@pytest.fixture
+def missed_change(regions, west, old, finish):
+    """The log has lost a change that the other region lacks."""
     rule_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
     lanes.ensure_lanes()
     put(old, "missed")
     ReplicationEventRecord.objects.all().delete()
     Lane.objects.update(state="resync")
+
+
+def test_region_marked_for_resync_gets_resync_job(regions, missed_change, finish):
     job_scheduler.start_due_resyncs()
     assert set(Lane.objects.values_list("state", flat=True)) == {"running"}
     assert finish("resync:eu-west-1").sent_objects == 1
@@ -214,13 +219,7 @@ def test_region_marked_for_resync_gets_resync_job(regions, west, old, finish):
         assert "missed" in texts("photos")
 
 
-def test_pause_of_a_lane_does_not_drop_the_copy_that_it_needs(regions, west, old, finish):
-    rule_writes.save_rule(name="out", bucket="photos", region=west)
-    finish("backfill:out")
-    lanes.ensure_lanes()
-    put(old, "missed")
-    ReplicationEventRecord.objects.all().delete()
-    Lane.objects.update(state="resync")
+def test_pause_of_a_lane_does_not_drop_the_copy_that_it_needs(missed_change, finish):
     operator_actions.pause_lane(Lane.objects.get())
     assert Lane.objects.get().state == "paused"
     operator_actions.resume_lane(Lane.objects.get())
