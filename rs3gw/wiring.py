@@ -40,7 +40,7 @@ from replication.log.core.body_spans import Span
 from replication.log.receiving import applier
 from replication.log.sending import drain, lane_routes
 from replication.log.status import link_reports, member_progress
-from replication.log.writes import bucket_writes
+from replication.log.writes import bucket_consistency, bucket_writes
 from replication.models import Comparison, CopyJob, CopyKind, JobKind
 from replication.regions import applied_registers
 from replication.regions.agreed import (
@@ -235,6 +235,7 @@ def _connect_log() -> None:
     region_bodies.find.connect(body_sources.find)
     region_bodies.read.connect(body_reads.read)
     lane_routes.region_route.connect(region_routes.region_route)
+    lane_routes.is_bucket_pushed.connect(bucket_consistency.is_pushed)
     applier.repair_damaged_rows.connect(index_repair.repair_rows)
     member_progress.tombstone_retention_reason.connect(comparison_jobs.tombstone_cleanup_blocker)
     post_save.connect(rule_owners.on_bucket_saved, sender=Bucket)

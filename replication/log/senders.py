@@ -78,7 +78,8 @@ class Route:
 
     Attributes:
         connect: Opens a connection, or raises PeerError.
-        head_start_seconds: Age that an event must have before the lane sends it.
+        count_before_push: Where writers push their changes themselves: how many of these events
+            come before the first one that its writer may still be pushing.
         events_max: Most events in one batch.
         small_bytes_max: Bodies up to this size are sent with the lane, several at once; 0 for the
             limit of bodies that are sent inside their batch.
@@ -89,7 +90,7 @@ class Route:
 
     connect: Callable[[], Sender]
     select: Select
-    head_start_seconds: float = 0.0
+    count_before_push: Callable[[Sequence[LogEntry]], int] | None = None
     events_max: int = 500
     small_bytes_max: int = 0
     follows_rules: bool = False

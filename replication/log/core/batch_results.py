@@ -4,7 +4,6 @@ Every event that was sent is then delivered, to be retried, or parked; none is l
 position moves past all of them, so an event that failed never blocks the others.
 """
 
-import math
 import random
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -70,24 +69,19 @@ def new_events_per_batch(events_max: int, retries: int) -> int:
 
 
 def plan_batch(
-    events: Iterable[ReplicationEvent],
-    *,
-    small_bytes_max: int,
-    total_bytes_max: int,
-    newest_ms: float = math.inf,
+    events: Iterable[ReplicationEvent], *, small_bytes_max: int, total_bytes_max: int
 ) -> int:
     """Return how many of the next events of the log go into a lane's batch.
 
     Args:
         small_bytes_max: Larger bodies do not count, because streams send them.
         total_bytes_max: Most bytes of small bodies; the first event always fits.
-        newest_ms: The batch ends before an event that was created after this time.
     """
     count = total_bytes = 0
     for event in events:
         size_bytes = event.body_size_bytes
         total_bytes += size_bytes if size_bytes <= small_bytes_max else 0
-        if event.created_at_ms > newest_ms or (count and total_bytes > total_bytes_max):
+        if count and total_bytes > total_bytes_max:
             break
         count += 1
     return count

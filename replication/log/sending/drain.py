@@ -257,6 +257,7 @@ class BatchPipeline:
             sender, leased.link, is_ordered=True, on_wait=leased.keep_lease
         )
         self._retries_in_flight: set[int] = set()
+        self._waits_for_push = False
 
     def is_current(self) -> bool:
         """Return whether rules and link still allow this connection; members get everything."""
@@ -290,8 +291,8 @@ class BatchPipeline:
                 elif not self._send(batch):
                     return False
                 if batch is None or (batch.is_last and not self._has_grown_since(batch)):
-                    # Events that are too young yet are found by the sweep.
-                    return not self._route.head_start_seconds
+                    # If the push fails, its writer or the sweep starts the lane again.
+                    return not self._waits_for_push
                 position = batch.end
         return True
 
@@ -314,12 +315,12 @@ class BatchPipeline:
         bytes_max = window.of(max(BATCH_BODY_BYTES_MAX, small_bytes_max))
         if self._is_to_region:
             bytes_max = throttling.batch_bytes(lane, None, bytes_max)
-        head_start = route.head_start_seconds
+        ready = route.count_before_push(read) if route.count_before_push else len(read)
+        self._waits_for_push = ready < len(read)
         count = batch_results.plan_batch(
-            [entry.event for entry in read],
+            [entry.event for entry in read[:ready]],
             small_bytes_max=small_bytes_max,
             total_bytes_max=bytes_max,
-            newest_ms=(clock.now() - head_start) * 1000 if head_start else math.inf,
         )
         new = read[: self._fit_to_line(read, count)]
         if not new and not retries:
@@ -538,7 +539,7 @@ def _skip_confirmed(leased: LeasedLane, route: Route, sender: Sender) -> None:
     if not isinstance(sender, PeerSender):
         return
     lane = leased.lane
-    is_pushed = route.head_start_seconds > 0
+    is_pushed = route.count_before_push is not None
     is_short = event_log.last_position(lane.shard) - lane.cursor <= RESEND_EVENTS_MAX
     if is_short and not is_pushed:
         return

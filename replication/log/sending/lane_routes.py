@@ -1,5 +1,8 @@
 """Resolves the current route to each lane's destination."""
 
+from collections.abc import Sequence
+from functools import cache
+
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from cluster.conf import default_write_mode
@@ -9,12 +12,15 @@ from replication.log.senders import OutgoingEvent, Route
 from replication.log.sending.event_transport import PeerSender
 from replication.log.status import member_progress
 from replication.models import DestinationKind, Lane
+from rs3gw.common import clock, identity
 from rs3gw.common.slots import Slot
 
 # In quorum and sync mode the writer pushes its changes itself; the lane sends what is left.
 PUSH_HEAD_START_SECONDS = 2.0
 # The route to the region of this name; rules and pairings decide it.
 region_route: Slot[[str], Route | None] = Slot()
+# Whether writers push their changes of the bucket with this name; its write mode decides it.
+is_bucket_pushed: Slot[[str], bool] = Slot()
 
 
 def route_of(lane: Lane) -> Route | None:
@@ -34,9 +40,25 @@ def route_of(lane: Lane) -> Route | None:
     return Route(
         lambda: PeerSender(cluster_transport.client(node)),
         select,
-        head_start_seconds=member_head_start_seconds(),
+        count_before_push=_count_before_push if member_head_start_seconds() else None,
     )
 
 
 def member_head_start_seconds() -> float:
     return 0.0 if default_write_mode() == ReplicationMode.ASYNCHRONOUS else PUSH_HEAD_START_SECONDS
+
+
+def _count_before_push(entries: Sequence[LogEntry]) -> int:
+    """Return how many entries come before the first one that its writer may still be pushing.
+
+    Nobody pushes changes of another region or of an `async` bucket. They are on one disk only
+    until the lane sends them, so they do not wait.
+    """
+    own_actor, is_pushed = identity.load().actor, cache(is_bucket_pushed)
+    young_after_ms = clock.now_ms() - PUSH_HEAD_START_SECONDS * 1000
+    for count, entry in enumerate(entries):
+        event = entry.event
+        is_own = event.actor & ~member_progress.SHARD_MASK == own_actor
+        if is_own and event.created_at_ms > young_after_ms and is_pushed(event.bucket):
+            return count
+    return len(entries)

@@ -7,7 +7,7 @@ from uuid import UUID
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
-from cluster.conf import WRITE_MODES
+from cluster.conf import WRITE_MODES, default_write_mode
 from cluster.core.config import ReplicationMode
 from replication.log import bucket_state, registers, write_holds
 from replication.log.core.consistency_and_quorum_sizes import (
@@ -89,6 +89,14 @@ def preflight(bucket: Bucket) -> None:
 def requires_acks(bucket: Bucket) -> bool:
     """Return whether other members acknowledge writes to a bucket before the response."""
     return write_mode(bucket) != ReplicationMode.ASYNCHRONOUS
+
+
+def is_pushed(bucket_name: str) -> bool:
+    """Return whether writers push changes to the members; without a bucket, the default decides."""
+    bucket = selectors.find_bucket(bucket_name)
+    if bucket is None:
+        return default_write_mode() != ReplicationMode.ASYNCHRONOUS
+    return requires_acks(bucket)
 
 
 def downtimes_seconds() -> list[float]:

@@ -121,14 +121,12 @@ def test_events_are_split_into_transfers_within_size_limit(sizes):
     assert plan_transfer([], inline_max_bytes=16, total_max_bytes=50) == 0
 
 
-@given(st.lists(st.tuples(st.integers(0, 40), st.integers(0, 10)), max_size=20), st.integers(0, 50))
-def test_batch_is_the_longest_prefix_within_the_limits_of_size_and_age(pairs, total_bytes_max):
-    events = [SimpleNamespace(body_size_bytes=size, created_at_ms=at) for size, at in pairs]
+@given(st.lists(st.integers(0, 40), max_size=20), st.integers(0, 50))
+def test_batch_is_the_longest_prefix_within_the_size_limit(sizes, total_bytes_max):
+    events = [SimpleNamespace(body_size_bytes=size) for size in sizes]
 
     def fits(batch):
-        small_bytes = sum(size for size, _ in batch if size <= 16)
-        is_old_enough = all(at <= 9 for _, at in batch)
-        return is_old_enough and (len(batch) <= 1 or small_bytes <= total_bytes_max)
+        return len(batch) <= 1 or sum(size for size in batch if size <= 16) <= total_bytes_max
 
-    count = plan_batch(events, small_bytes_max=16, total_bytes_max=total_bytes_max, newest_ms=9)
-    assert count == max(end for end in range(len(pairs) + 1) if fits(pairs[:end]))
+    count = plan_batch(events, small_bytes_max=16, total_bytes_max=total_bytes_max)
+    assert count == max(end for end in range(len(sizes) + 1) if fits(sizes[:end]))
