@@ -40,7 +40,7 @@ def test_conflict_has_one_winner_and_one_record_until_resolved(cluster, east, bu
     cluster.api(east[0], "PUT", f"{path}/conflict-resolution/", {"strategy": "first_write_wins"})
     wait_until(
         lambda: (
-            not cluster.api(east[1], "GET", f"{path}/conflict-resolution/")["rollout"]["waiting"]
+            not cluster.api(east[0], "GET", f"{path}/conflict-resolution/")["rollout"]["waiting"]
         ),
         60,
         "the strategy is in force everywhere",

@@ -16,7 +16,8 @@ SECONDS = 60
 
 
 def test_deleted_versions_can_be_downloaded_and_restored(cluster, east, west, tmp_path):
-    source, copy, report = cluster.s3(west), cluster.s3(east[1]), cluster.report
+    source, report = cluster.s3(west), cluster.report
+    copies = [cluster.s3(node) for node in east]
     env = {"RS3GW_URL": east[0]["s3_url"], "RS3GW_TOKEN_FILE": str(tmp_path / "token")}
 
     def rs3gw(line, typed=None):
@@ -30,7 +31,7 @@ def test_deleted_versions_can_be_downloaded_and_restored(cluster, east, west, tm
     cluster.api(west, "POST", "/api/rules/", rule)
     # aws-cli would not download what it takes for archived.
     good = source.put_object(Bucket="vault", Key="up/a", Body=b"good", StorageClass="GLACIER")
-    wait_until(lambda: list_all(copy, "vault"), SECONDS, "the copy arrives")
+    wait_until(lambda: all(list_all(s3, "vault") for s3 in copies), SECONDS, "the copy arrives")
     rs3gw(f"login --user {report['admin_user']}", report["admin_password"])
     rs3gw("buckets keep-history vault 30 --delete-older true")
     assert json.loads(rs3gw("buckets history vault --json"))["delete_older"] is True
@@ -46,7 +47,7 @@ def test_deleted_versions_can_be_downloaded_and_restored(cluster, east, west, tm
     source.put_object(Bucket="vault", Key="up/a", Body=b"encrypted")
     source.delete_object(Bucket="vault", Key="up/a", VersionId=good["VersionId"])
     source.put_object(Bucket="vault", Key="up/note", Body=b"pay")
-    for s3 in (copy, cluster.s3(east[0])):
+    for s3 in copies:
         wait_until(lambda c=s3: read(c, "vault", "up/note"), SECONDS, "the changes arrive")
 
     for kind in (AwsCli, Rclone, S3cmd):
@@ -55,4 +56,4 @@ def test_deleted_versions_can_be_downloaded_and_restored(cluster, east, west, tm
         kind(east[1], report, tmp_path).download(point_in_time_name("vault", moment), folder)
         assert {path.name: path.read_bytes() for path in folder.iterdir()} == {"a": b"good"}
     rs3gw(f"buckets restore vault --as-of {moment:%FT%TZ} --prefix up/ --delete-newer true")
-    wait_until(lambda: list_all(copy, "vault") == {"up/a": 4}, SECONDS, "the job restores it")
+    wait_until(lambda: list_all(copies[1], "vault") == {"up/a": 4}, SECONDS, "the job restores it")

@@ -52,11 +52,12 @@ def test_versions_and_their_updates_replicate_everywhere(cluster, east, west):
     third.put_object_acl(**named, ACL="public-read")
     retention = {"Mode": "GOVERNANCE", "RetainUntilDate": UNTIL}
     third.put_object_retention(**named, Retention=retention)
+    versions = _versions(third, bucket)
+    assert len(versions) == 3
 
     for node in (*east, west):
         s3, name = cluster.s3(node), node["node_id"]
-        wait_until(lambda s3=s3: len(_versions(s3, bucket)) == 3, SECONDS, f"versions on {name}")
-        assert _versions(s3, bucket) == _versions(third, bucket)
+        wait_until(lambda s3=s3: _versions(s3, bucket) == versions, SECONDS, f"versions on {name}")
         assert s3.get_object(Bucket=bucket, Key="k", VersionId=new)["Body"].read() == b"two"
         for call in (
             s3.get_object_tagging,
