@@ -25,7 +25,7 @@ class Sites:
         self.east, self.east_2 = cluster.in_region(EAST)[0], cluster.in_region(EAST)[-1]
         (self.west,) = cluster.in_region(WEST)
         self.s3 = {node["node_id"]: cluster.s3(node) for node in cluster.nodes}
-        self.cables, self.promised = [], {}
+        self.cables, self.promised, self.unanswered = [], {}, {}
         for here, there in ((self.east, self.west), (self.west, self.east)):
             self.cables.append(cable := stack.enter_context(Cable(there)))
             path = f"/api/regions/{there['region']}/"
@@ -42,7 +42,11 @@ class Sites:
 
     def write(self, node, key):
         body = f"{key} at {node['node_id']}".encode() * (2000 if key.endswith("0") else 1)
-        self.s3[node["node_id"]].put_object(Bucket=BUCKET, Key=key, Body=body)
+        try:
+            self.s3[node["node_id"]].put_object(Bucket=BUCKET, Key=key, Body=body)
+        except BotoCoreError:
+            self.unanswered[key] = body
+            raise
         self.promised[key] = body
 
     @contextmanager
@@ -156,6 +160,9 @@ def test_planned_failover_drains_every_node_and_survives_restarts(sites):
             step(sites.east["node_id"])
             step(west["node_id"])
         sites.wait(lambda: sites.row(west)["main_site"] == WEST, "the west takes over")
-    assert sites.content(west) == sites.promised
+    found = sites.content(west)
+    # A node may store a write and be killed before it answers.
+    sites.promised |= {key: body for key, body in sites.unanswered.items() if key in found}
+    assert found == sites.promised
     sites.expect_main(WEST)
     assert "passed" in cluster.manage(sites.east_2["node_id"], "drill")
