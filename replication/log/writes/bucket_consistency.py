@@ -4,10 +4,8 @@ import logging
 from functools import lru_cache
 from uuid import UUID
 
-from django.conf import settings
-
 from cluster import selectors as cluster_selectors
-from cluster.conf import WRITE_MODES, default_write_mode
+from cluster.conf import default_write_mode
 from cluster.core.config import ReplicationMode
 from replication.log import bucket_state, registers, write_holds
 from replication.log.core.consistency_and_quorum_sizes import (
@@ -60,7 +58,7 @@ def fetch_key_before_write(bucket: Bucket, key: str) -> None:
 
 def write_mode(bucket: Bucket) -> ReplicationMode:
     """Return the effective write mode of a bucket."""
-    wanted, default = consistency_of(bucket), WRITE_MODES[settings.RS3GW_REPLICATION_MODE]
+    wanted, default = consistency_of(bucket), default_write_mode()
     if wanted.degrade_after_seconds:
         return effective_write_mode(wanted, default, downtimes_seconds())
     return wanted.write or default

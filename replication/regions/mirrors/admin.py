@@ -37,6 +37,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.admin import secret_page
 from rs3gw.common.web.pages import errors_as_messages, page, respond
+from rs3gw.common.web.results import show_result
 
 admins_only = permission_required(PERMISSION, raise_exception=True)
 NAMES_SHOWN = 20
@@ -171,7 +172,7 @@ def new(request: HttpRequest) -> HttpResponse:
                 messages.warning(request, unmatched)
             return _token_page(request, invitation)
         warning = mirror_steps.offer(region, terms, author=author)
-        _flash_result(request, "Made the offer.", f"{warning} {unmatched}".strip())
+        _flash_result(request, "Made the offer.", warning, unmatched)
         return None
 
     context = {"title": "Mirror this region", "button": "Offer the mirror", "is_new": True}
@@ -260,7 +261,7 @@ def change(request: HttpRequest, region: str) -> HttpResponse:
     def save(**fields: Any) -> None:
         warning, known = mirror_steps.change(region, **fields), {*status.include, *status.exclude}
         added = [one for one in (*fields["include"], *fields["exclude"]) if one not in known]
-        _flash_result(request, "Saved the terms.", f"{warning} {_unmatched_warning(added)}".strip())
+        _flash_result(request, "Saved the terms.", warning, _unmatched_warning(added))
 
     context = {"title": f"Change the mirror with {region}", "button": "Save", "status": status}
     form = TermsForm(request.POST or None, initial=initial)
@@ -323,9 +324,8 @@ def _unmatched_warning(patterns: list[str]) -> str:
     return f"No bucket here matches {', '.join(unmatched)}. That applies to future buckets only."
 
 
-def _flash_result(request: HttpRequest, done: str, warning: str) -> None:
-    level = messages.WARNING if warning else messages.SUCCESS
-    messages.add_message(request, level, f"{done} {warning}".strip())
+def _flash_result(request: HttpRequest, done: str, *warnings: str) -> None:
+    show_result(request, done, [one for one in warnings if one])
 
 
 def _form_page(
