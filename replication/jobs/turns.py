@@ -1,6 +1,7 @@
 """Runs jobs in turns: one process at a time works on a job, for a limited time."""
 
 import logging
+import math
 import uuid
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
@@ -12,7 +13,7 @@ from django.db.models import Q
 from replication.core.job_state import DesiredState, JobSpec
 from replication.jobs.job_registers import publish_job, publish_progress
 from replication.log import job_owners
-from replication.log.errors import TransferInterrupted
+from replication.log.errors import ControlError, TransferInterrupted
 from replication.models import CopyJob, Job, JobState
 from rs3gw.common import clock, identity, stopping
 from rs3gw.common.errors import Rs3gwError
@@ -23,6 +24,7 @@ TURN_SECONDS_MAX = 25.0
 ROUND_SECONDS_MAX = 120.0
 POLL_SECONDS = 0.5
 PROBLEM_CHARS_MAX = 2000
+_RUNNABLE_STATES = (JobState.WAITING, JobState.RUNNING)
 
 
 class Turn(Generic[J]):
@@ -45,12 +47,27 @@ class Turn(Generic[J]):
         """Begin a turn; return None when the job does not run, or another process works on it."""
         now = clock.utcnow()
         is_free = Q(lease_until=None) | Q(lease_until__lt=now)
-        free = _job_queryset(job).filter(is_free, state__in=[JobState.WAITING, JobState.RUNNING])
+        free = _job_queryset(job).filter(is_free, state__in=_RUNNABLE_STATES)
         taken = free.update(
             state=JobState.RUNNING, lease_token=uuid.uuid4().hex, lease_until=_lease_end(job)
         )
         job.refresh_from_db()
         return cls(job, seconds_max) if taken else None
+
+    @classmethod
+    def take_over(cls, job: J) -> "Turn[J] | None":
+        """End the turn of another process, and begin one without a time limit.
+
+        Returns None when the job does not run. Raises `ControlError` if its lease does not end.
+        """
+        deadline = clock.monotonic() + 2 * job.LEASE_SECONDS
+        while (turn := cls.take(job, math.inf)) is None and job.state in _RUNNABLE_STATES:
+            if clock.monotonic() > deadline:
+                raise ControlError("Another process holds the job. Cancel it, and start it again.")
+            # As at a pause, the other process stops and saves its position.
+            _job_queryset(job).filter(state=JobState.RUNNING).update(state=JobState.WAITING)
+            clock.sleep(POLL_SECONDS)
+        return turn
 
     def should_continue(self) -> bool:
         """Return whether there is time left and the job should keep running."""

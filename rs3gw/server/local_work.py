@@ -4,8 +4,7 @@ from collections.abc import Callable, Mapping
 
 from cluster.services import leaving
 from replication.jobs import turns
-from replication.log.errors import ControlError
-from replication.models import Comparison, HealingJob, JobState
+from replication.models import Comparison, HealingJob
 from replication.repair.healing import scrub
 
 
@@ -15,10 +14,7 @@ def _compare(job_id: int) -> None:
 
 def _scrub_at_full_speed(job_id: int) -> None:
     job = HealingJob.objects.get(pk=job_id)
-    while job.state == JobState.RUNNING:
-        turn = turns.Turn.take(job)
-        if turn is None:
-            raise ControlError("The worker is running the scrub now, and continues by itself.")
+    while turn := turns.Turn.take_over(job):
         try:
             scrub.run_scrub(turn, tranquility=0.0)
         finally:

@@ -74,7 +74,9 @@ def _with_outcome(run: Mapping[str, Any]) -> dict[str, Any]:
 
 @procedure(
     "scrub",
-    flag("--now", "On the machine: check in this process, at full speed."),
+    flag(
+        "--now", "On the machine: check in this process, at full speed. Takes over a running scrub."
+    ),
     flag(
         "--give-up-entries",
         "Remove damaged index entries that have no good copy on any node, so that "

@@ -34,6 +34,9 @@ def test_corrupt_entry_is_never_served_and_is_repaired_from_peer(cluster, east, 
     put_many(cluster.s3(east[0]), bucket, bodies)
     s3, keys = cluster.s3(east[1]), sorted(bodies)
     wait_for_bodies(s3, bucket, bodies, DETECTION_SECONDS, "the second node")
+    # A scrub that is under way may have passed these entries already.
+    done_scrubs = "/api/cluster/healing/jobs/?kind=scrub&state=done"
+    wait_until(lambda: cluster.api(east[1], "GET", done_scrubs)["results"], 90, "the first scrub")
     assert sizes_on(east[1], keys, further_bytes=-5) == [OBJECT_BYTES - 5] * 3
 
     assert s3.head_object(Bucket=bucket, Key=keys[0])["ContentLength"] == OBJECT_BYTES

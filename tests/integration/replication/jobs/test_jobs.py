@@ -52,6 +52,28 @@ def test_only_one_process_works_on_a_job(job):
     assert Turn.take(job) is not None
 
 
+def test_job_of_killed_process_is_taken_over_when_its_lease_ends(job, monkeypatch):
+    Turn.take(CopyJob.objects.get())
+    monkeypatch.setattr(
+        clock, "sleep", lambda _: CopyJob.objects.update(lease_until=clock.utcnow())
+    )
+    assert Turn.take_over(job).should_continue()
+    assert job.state == "running"
+
+
+def test_paused_job_is_not_taken_over(job):
+    controls.pause(job, author="ann")
+    assert Turn.take_over(job) is None
+    assert job.state == "paused"
+
+
+def test_taking_over_gives_up_if_the_lease_does_not_end(job, monkeypatch):
+    Turn.take(CopyJob.objects.get())
+    monkeypatch.setattr(CopyJob, "LEASE_SECONDS", 0.0)
+    with pytest.raises(ControlError, match="Another process holds the job"):
+        Turn.take_over(job)
+
+
 def test_progress_saved_after_pause_is_kept(job):
     turn = Turn.take(CopyJob.objects.get())
     controls.pause(job, author="ann")

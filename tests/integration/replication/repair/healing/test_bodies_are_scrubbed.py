@@ -9,7 +9,7 @@ from django.contrib.auth import get_user_model
 
 from cluster import selectors
 from cluster.models import Node
-from replication.jobs.turns import run_time_slice
+from replication.jobs.turns import Turn, run_time_slice
 from replication.log import bodies, body_holders
 from replication.log.writes import object_writes
 from replication.models import DamagedBody, DropMark, HealingItem, HealingJob, JobState
@@ -232,6 +232,28 @@ def test_scrub_command_runs_immediately_and_reports(region, put):
     out = StringIO()
     call_rs3gw("scrub", stdout=out)
     assert "is running: 0 of 0 files read" in out.getvalue()
+
+
+def test_scrub_command_takes_over_from_worker_and_keeps_its_findings(region, put, monkeypatch):
+    first, second = sorted(put(key)[0] for key in "ab")
+    corrupt_file(first, flip)
+    corrupt_file(second, flip)
+    worker = Turn.take(healing_jobs.start_scrub(healing_jobs.REGULAR_SCRUB))
+
+    def worker_reads_one_file(_):
+        with monkeypatch.context() as patch:
+            patch.setattr(worker, "should_continue", lambda: not worker.job.done_bodies)
+            scrub.run_scrub(worker)
+        worker.save()
+        assert worker.is_halted()
+        worker.release()
+
+    monkeypatch.setattr(clock, "sleep", worker_reads_one_file)
+    out = StringIO()
+    call_rs3gw("scrub", "--now", "--json", stdout=out)
+    found = json.loads(out.getvalue())
+    assert (found["id"], found["state"]) == (worker.job.pk, "done")
+    assert (found["done_bodies"], found["damaged_bodies"]) == (2, 2)
 
 
 def test_body_inventory_does_not_confirm_missing_or_soon_deleted_bodies(region, put, bucket):
