@@ -51,14 +51,15 @@ def member_head_start_seconds() -> float:
 def _count_before_push(entries: Sequence[LogEntry]) -> int:
     """Return how many entries come before the first one that its writer may still be pushing.
 
-    Nobody pushes changes of another region or of an `async` bucket. They are on one disk only
-    until the lane sends them, so they do not wait.
+    Changes of another region, of an `async` bucket and of registers wait for no quorum. They may
+    be on one disk only until the lane sends them, so they get no head start.
     """
     own_actor, is_pushed = identity.load().actor, cache(is_bucket_pushed)
     young_after_ms = clock.now_ms() - PUSH_HEAD_START_SECONDS * 1000
     for count, entry in enumerate(entries):
         event = entry.event
         is_own = event.actor & ~member_progress.SHARD_MASK == own_actor
-        if is_own and event.created_at_ms > young_after_ms and is_pushed(event.bucket):
+        is_young = event.created_at_ms > young_after_ms
+        if is_own and is_young and event.bucket and is_pushed(event.bucket):
             return count
     return len(entries)

@@ -7,10 +7,11 @@ from replication.log import event_log
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.consistency_and_quorum_sizes import make_consistency
 from replication.log.sending import drain, lane_routes, lanes
-from replication.log.writes import bucket_writes
+from replication.log.writes import bucket_writes, register_writes
 from replication.models import Lane
 from rs3gw.common import clock, hlc
 from rs3gw.common.vector_clock import VectorClock
+from rs3gw.notifications import targets
 from rs3gw.storage import rows, selectors
 
 pytestmark = pytest.mark.usefixtures("one_shard")
@@ -68,6 +69,12 @@ def test_change_of_an_async_bucket_is_sent_at_once(send, region, bucket, fast):
     region.put(bucket, "pushed")
 
     assert send() == ["not pushed"]
+
+
+def test_change_of_a_register_is_sent_at_once(send):
+    event = register_writes.write_register(targets.TARGETS, "hook", None)
+
+    assert send() == [event.key]
 
 
 def test_pushed_change_is_sent_only_after_its_head_start(send, region, bucket, monkeypatch):
