@@ -197,7 +197,11 @@ def test_large_bucket_is_emptied_and_deleted(page, s3):
     see(page, "holds 600 objects")
     press(page, "Delete 600 objects and the bucket")
     see(page, "The bucket was deleted.")
-    assert "scratch" not in [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]]
+    wait_until(
+        lambda: "scratch" not in [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]],
+        30,
+        "the other node has deleted it too",
+    )
 
 
 def test_usage_reports_and_access_logs_cover_all_nodes(page, s3, world):

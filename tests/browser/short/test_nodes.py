@@ -64,7 +64,8 @@ def test_node_is_admitted_without_leaving_page(fleet, open_page):
 def test_search_is_navigable_by_keyboard(fleet, open_page):
     page = open_page()
     page.keyboard.press("Control+k")
-    page.keyboard.type("photos")
+    # At once: the hits of half the word would end the wait too.
+    page.keyboard.insert_text("photos")
     page.locator("#search a.hit", has_text="photos-to-dublin").wait_for()
     shoot(page, "search")
     page.keyboard.press("ArrowDown")

@@ -54,14 +54,17 @@ def test_exhausted_database_connections_return_503(tmp_path):
         client.ask("PUT", "crowded")
         client.ask("PUT", "crowded", "key", body=b"kept")
         with connect(autocommit=True) as first:
-            with contextlib.suppress(psycopg.OperationalError):
-                while True:
-                    taken.append(connect())
-            # The node loses what it had, and others are quicker to take its places.
-            while first.execute(END_OTHERS).rowcount:
+            (places,) = first.execute("SHOW max_connections").fetchone()
+
+            def take_all_places():
+                # The node loses what it had, and others are quicker to take its places.
+                first.execute(END_OTHERS)
                 with contextlib.suppress(psycopg.OperationalError):
                     while True:
                         taken.append(connect())
+                return len([first, *taken]) == int(places)
+
+            wait_until(take_all_places, 60, "the test has all connections")
             for method in ("GET", "PUT", "DELETE", "HEAD"):
                 assert client.send(method, "crowded", "key").status == 503
         for connection in taken:

@@ -111,8 +111,9 @@ def test_replica_bucket_survives_deletion_of_source_bucket(cluster, east, west, 
     here.put_object(Bucket=bucket, Key="b", Body=b"two")
     wait_until(lambda: status(there, bucket, "b") == "REPLICA", SECONDS, "the rule was resumed")
     assert there.get_object(Bucket=bucket, Key="a", VersionId=version)["Body"].read() == b"one"
+    wait_until(lambda: status(here, bucket, "b") == "COMPLETED", SECONDS, "the source knows")
 
     for listed in there.list_object_versions(Bucket=bucket)["Versions"]:
         there.delete_object(Bucket=bucket, Key=listed["Key"], VersionId=listed["VersionId"])
     there.delete_bucket(Bucket=bucket)
-    wait_until(lambda: status(here, bucket, "b") == "COMPLETED", SECONDS, "the source knows")
+    assert here.get_object(Bucket=bucket, Key="b")["Body"].read() == b"two"
