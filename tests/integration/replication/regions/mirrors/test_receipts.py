@@ -120,6 +120,21 @@ def test_region_of_an_ordinary_rule_is_rebuilt_and_paired_again(regions, network
     assert (claims(survivor), rebuilt.get("books/a")) == expected
 
 
+def test_deleted_copy_is_pending_until_its_rule_is_paused_and_resumed(regions):
+    us, eu = regions
+    assert us.put("books") == us.put("books/a", "old") == 200
+    us.api("POST", "rules/", {"name": "out", "bucket": "books", "region": EU})
+    work(us, eu)
+    assert eu.delete("books/a") == eu.delete("books") == 204
+    with us.entered():
+        fetch_statements()
+    assert (header(us), claims(us)) == ("PENDING", set())
+    for action in ("pause", "resume"):
+        us.api("POST", f"rules/out/{action}/")
+    work(us, eu)
+    assert (claims(us), eu.get("books/a")) == (ALL - {"copied"}, "old")
+
+
 def test_rebuilt_main_region_counts_only_after_its_refill(mirrored, network, tmp_path):
     _, eu = mirrored
     network.sites[US] = us = Region(US, tmp_path / "new", connection.connection).set_up()
