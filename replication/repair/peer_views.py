@@ -37,12 +37,12 @@ from replication.log.member_endpoints import (
     Versions,
     WriterQuery,
 )
-from replication.log.receiving import copy_on_join
+from replication.log.receiving import copy_on_join, future_changes
 from replication.log.status import member_progress, selectors
 from replication.log.writes import key_claims, quorum_reads
 from replication.models import DropMark, HealingItem
 from replication.repair import catch_up, index_repair, returned_members
-from replication.repair.anti_entropy import future_changes, index_queries
+from replication.repair.anti_entropy import index_queries
 from replication.repair.anti_entropy.index_comparison import DOTS_PER_BATCH
 from rs3gw.common import database
 from rs3gw.storage import blobs, rows, unused_bodies

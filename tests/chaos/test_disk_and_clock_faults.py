@@ -110,3 +110,11 @@ def test_cluster_recovers_from_clock_that_was_ahead(run, mode, seconds):
         experiment.converge()
     experiment.require(checkers.all_accepted(experiment.history, OTHERS, *window))
     experiment.check()
+
+
+def test_others_take_writes_while_a_clock_is_two_minutes_ahead(run):
+    """The node is not cut off, so the others meet its timestamps on every key that it writes."""
+    with run("quorum") as experiment:
+        window = run_with_fault(experiment, faults.wrong_clock(experiment.cluster, VICTIM, 120))
+    experiment.require(checkers.all_accepted(experiment.history, OTHERS, *window))
+    experiment.check()

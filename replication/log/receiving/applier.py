@@ -42,7 +42,7 @@ from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.core.batch_encoding import Batch, ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.notification_hooks import NOTIFY
-from replication.log.receiving import attached_bodies, stand_ins
+from replication.log.receiving import attached_bodies, future_changes, stand_ins
 from replication.log.region_hooks import Gate
 from replication.log.sending.worker_wakeup import notifier
 from rs3gw.common import clock, database, hlc
@@ -243,7 +243,7 @@ def _validate_events(
     """
     accepted: list[ReplicationEvent] = []
     refused: dict[Dot, ItemResult] = {}
-    newest_hlc = hlc.pack(clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000))
+    newest_hlc = future_changes.newest_hlc()
     # Those of another region wait until the gate has admitted their events.
     stored = attached_bodies.store_all(batch.attached_bodies) if gate is None else None
     for arrived in batch.events:

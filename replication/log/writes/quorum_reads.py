@@ -23,7 +23,7 @@ from replication.log.member_endpoints import (
     READ_KEY,
     KeyRequest,
 )
-from replication.log.receiving import copy_on_join
+from replication.log.receiving import copy_on_join, future_changes
 from replication.log.sending import link_breakers
 from replication.log.status.selectors import frontiers
 from replication.log.writes.session_tokens import is_satisfied
@@ -91,7 +91,13 @@ def encode_key_response(bucket: Bucket | None, key: str, known_digest: str) -> b
 
 
 def _decode_key_response(data: bytes) -> Batch | None:
-    return decode_batch(data) if data else None
+    if not data:
+        return None
+    batch = decode_batch(data)
+    if len(future_changes.acceptable_entries(batch).events) < len(batch.events):
+        # Without these versions the answer could be stale, so it does not count.
+        raise transport.PeerError("The node has versions from a clock that is ahead of this one.")
+    return batch
 
 
 # None if the member has the same versions as this node.

@@ -31,6 +31,7 @@ from replication.log.bodies import BLOB_PATH, fetch_body
 from replication.log.core.body_copies import BodyCopies
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.consistency_and_quorum_sizes import AckTracker
+from replication.log.receiving import future_changes
 from replication.log.sending import deliveries, event_transport, link_breakers, pushed_progress
 from replication.log.sending.deferral import Deferral
 from replication.log.transfers import body_offers
@@ -152,6 +153,10 @@ class PendingWrite:
         """Record that a member has the write but serves a newer value."""
         if not self.can_be_overtaken or any(newer.seen.covers(*dot) for dot in self.dots):
             self.confirm(node_id)
+            return
+        if newer.hlc > future_changes.newest_hlc():
+            # Its clock or this node's is wrong. If that value was confirmed, others show it too.
+            self.fail(node_id)
             return
         with self._lock:
             self._showing_newer.add(node_id)

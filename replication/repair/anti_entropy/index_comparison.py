@@ -25,12 +25,12 @@ from replication.log.member_endpoints import (
     Dots,
     RegisterQuery,
 )
-from replication.log.receiving import copy_on_join
+from replication.log.receiving import copy_on_join, future_changes
 from replication.log.sending.event_transport import read_frontiers
 from replication.log.status.selectors import frontiers
 from replication.models import Comparison
 from replication.repair import index_repair
-from replication.repair.anti_entropy import future_changes, index_queries
+from replication.repair.anti_entropy import index_queries
 from replication.repair.anti_entropy.index_queries import CONTROL, KEYS_MAX, RANGES_MAX, IndexQuery
 from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Range, differing_ranges
 from rs3gw.common import clock, hlc

@@ -8,11 +8,10 @@ from django.core.management import call_command
 
 from cluster.models import ClusterSecret
 from replication.clocks import clock_recovery, tasks
-from replication.log.receiving import copy_on_join
+from replication.log.receiving import copy_on_join, future_changes
 from replication.log.writes import bandwidth_limits, bucket_writes
 from replication.models import BandwidthLimit, ClockReading, Lane, PeerLink
 from replication.models.link import LinkTraffic
-from replication.repair.anti_entropy import future_changes
 from rs3gw.common import clock, identity
 from rs3gw.common.background_tasks.next_run import IDLE
 from rs3gw.console.clock_findings import clock_findings

@@ -15,6 +15,7 @@ from cluster.core.placement import Member
 from cluster.core.voting_sets import Electorate
 from cluster.rpc import peer_threads
 from replication.log import bodies, body_holders
+from replication.log.core.batch_encoding import encode_batch
 from replication.log.core.body_placement import Plan
 from replication.log.core.consistency_and_quorum_sizes import make_consistency
 from replication.log.errors import KeyClaimed, ReadRefused, WriteIndeterminate, WriteRefused
@@ -43,6 +44,7 @@ from tests.answers import members_answer
 from tests.integration.replication.member_nodes import node
 
 PEERS = ("east-2", "east-3")
+DAY_MS = 86_400_000
 
 
 @pytest.fixture
@@ -224,6 +226,31 @@ def test_write_already_seen_and_overwritten_gets_no_later_timestamp(region, buck
     assert len(region.pushed) == 2
 
 
+def tomorrows_value():
+    return ConcurrentWinner(hlc.pack(clock.now_ms() + DAY_MS), VectorClock({77: 3}))
+
+
+def test_write_does_not_follow_a_member_whose_clock_is_ahead(region, bucket):
+    region.on_push = lambda write, peer: (
+        write.record_newer(peer, tomorrows_value()) if peer == "east-2" else None
+    )
+    with pytest.raises(WriteIndeterminate):
+        put(bucket, "while east-3 is silent")
+    region.on_push = lambda write, peer: (
+        write.record_newer(peer, tomorrows_value()) if peer == "east-2" else write.confirm(peer)
+    )
+    put(bucket, "confirmed by east-3")
+    assert len(region.pushed) == 2
+    assert hlc.physical_ms(region.pushed[-1].hlc) <= clock.now_ms()
+
+
+def test_write_is_not_confirmed_below_a_value_that_is_ahead_at_all_members(region, bucket):
+    region.on_push = lambda write, peer: write.record_newer(peer, tomorrows_value())
+    with pytest.raises(WriteIndeterminate):
+        put(bucket)
+    assert len(region.pushed) == 1
+
+
 def test_write_gets_no_new_timestamp_that_would_beat_later_local_write(region, bucket):
     ahead = ConcurrentWinner(hlc.pack(clock.now_ms() + 5000), VectorClock({77: 3}))
 
@@ -308,6 +335,21 @@ def test_quorum_read_repairs_local_state_from_peers(region, bucket):
     read_repair.prepare_read(bucket, "k")
     found = selectors.find_entry(bucket, "k")
     assert b"".join(bodies.open_body(found)) == b"new"
+
+
+def test_quorum_read_does_not_count_a_member_whose_clock_is_ahead(region, bucket):
+    bucket_writes.save_consistency(bucket=bucket, wanted=make_consistency("quorum", "quorum"))
+    bucket = selectors.get_bucket("photos")
+    own = put(bucket)
+    batch = quorum_reads.versions_batch(bucket, "k")
+    ahead = replace(batch.events[0], actor=1024, seq=1, hlc=hlc.pack(clock.now_ms() + DAY_MS))
+    region.answers = {"east-2": encode_batch(replace(batch, events=(ahead,))), "east-3": b""}
+    read_repair.prepare_read(bucket, "k")
+    assert selectors.find_entry(bucket, "k").hlc == own.hlc
+    assert hlc.physical_ms(put(bucket, "next").hlc) <= clock.now_ms()
+    region.answers["east-3"] = None
+    with pytest.raises(ReadRefused):
+        read_repair.prepare_read(bucket, "k")
 
 
 def test_quorum_read_is_refused_without_majority(region, bucket):

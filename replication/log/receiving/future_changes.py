@@ -1,6 +1,7 @@
-"""Leaves out of a repair what a clock that is ahead has stamped.
+"""Keeps out what a clock that is ahead has stamped; its lane delivers it later.
 
-Its lane delivers it later. Once another node has it, its writer can no longer correct its time.
+A node that took it would stamp its own changes as late, and the others would refuse these too. Its
+writer could also no longer correct its time.
 """
 
 from dataclasses import replace
@@ -14,7 +15,7 @@ from rs3gw.common import clock, hlc
 
 
 def acceptable_entries(batch: Batch) -> Batch:
-    limit = _newest_hlc()
+    limit = newest_hlc()
     events = [
         event
         for event in batch.events
@@ -25,11 +26,12 @@ def acceptable_entries(batch: Batch) -> Batch:
 
 
 def acceptable_settings(snapshot: ControlSnapshot) -> ControlSnapshot:
-    limit = _newest_hlc()
+    limit = newest_hlc()
     buckets = [one for one in snapshot["buckets"] if (one["delete_hlc"] or one["hlc"]) <= limit]
     registers = [one for one in snapshot["registers"] if one["hlc"] <= limit]
     return {**snapshot, "buckets": buckets, "registers": registers}
 
 
-def _newest_hlc() -> int:
+def newest_hlc() -> int:
+    """Return the latest timestamp that this node takes from another one."""
     return hlc.pack(clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000))
