@@ -1,5 +1,7 @@
 """Disks that fill up or fail, clocks that are wrong, and services that die."""
 
+import math
+
 import pytest
 
 from tests.chaos import checkers, faults
@@ -115,6 +117,6 @@ def test_cluster_recovers_from_clock_that_was_ahead(run, mode, seconds):
 def test_others_take_writes_while_a_clock_is_two_minutes_ahead(run):
     """The node is not cut off, so the others meet its timestamps on every key that it writes."""
     with run("quorum") as experiment:
-        window = run_with_fault(experiment, faults.wrong_clock(experiment.cluster, VICTIM, 120))
-    experiment.require(checkers.all_accepted(experiment.history, OTHERS, *window))
+        begin, _ = run_with_fault(experiment, faults.wrong_clock(experiment.cluster, VICTIM, 120))
+    experiment.require(checkers.all_accepted(experiment.history, OTHERS, begin, math.inf))
     experiment.check()
