@@ -21,7 +21,7 @@ from replication.models import (
     JobState,
     ReplicationRegion,
 )
-from replication.models.jobs import OBJECT_KINDS
+from replication.models.jobs import OBJECT_KINDS, RUNNABLE_STATES
 from rs3gw.common import clock
 from rs3gw.storage.selectors import find_bucket
 
@@ -106,7 +106,7 @@ def start_local(
 
 def pause(job: Job, *, author: str) -> None:
     """Pause a running job. It finishes its current step and keeps its position."""
-    _set_desired_state(job, DesiredState.PAUSE, author, [JobState.WAITING, JobState.RUNNING])
+    _set_desired_state(job, DesiredState.PAUSE, author, RUNNABLE_STATES)
 
 
 def resume(job: Job, *, author: str) -> None:

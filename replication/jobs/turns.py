@@ -15,6 +15,7 @@ from replication.jobs.job_registers import publish_job, publish_progress
 from replication.log import job_owners
 from replication.log.errors import ControlError, TransferInterrupted
 from replication.models import CopyJob, Job, JobState
+from replication.models.jobs import RUNNABLE_STATES
 from rs3gw.common import clock, identity, stopping
 from rs3gw.common.errors import Rs3gwError
 
@@ -24,7 +25,6 @@ TURN_SECONDS_MAX = 25.0
 ROUND_SECONDS_MAX = 120.0
 POLL_SECONDS = 0.5
 PROBLEM_CHARS_MAX = 2000
-_RUNNABLE_STATES = (JobState.WAITING, JobState.RUNNING)
 
 
 class Turn(Generic[J]):
@@ -47,7 +47,7 @@ class Turn(Generic[J]):
         """Begin a turn; return None when the job does not run, or another process works on it."""
         now = clock.utcnow()
         is_free = Q(lease_until=None) | Q(lease_until__lt=now)
-        free = _job_queryset(job).filter(is_free, state__in=_RUNNABLE_STATES)
+        free = _job_queryset(job).filter(is_free, state__in=RUNNABLE_STATES)
         taken = free.update(
             state=JobState.RUNNING, lease_token=uuid.uuid4().hex, lease_until=_lease_end(job)
         )
@@ -61,7 +61,7 @@ class Turn(Generic[J]):
         Returns None when the job does not run. Raises `ControlError` if its lease does not end.
         """
         deadline = clock.monotonic() + 2 * job.LEASE_SECONDS
-        while (turn := cls.take(job, math.inf)) is None and job.state in _RUNNABLE_STATES:
+        while (turn := cls.take(job, math.inf)) is None and job.state in RUNNABLE_STATES:
             if clock.monotonic() > deadline:
                 raise ControlError("Another process holds the job. Cancel it, and start it again.")
             # As at a pause, the other process stops and saves its position.

@@ -19,7 +19,8 @@ class JobState(models.TextChoices):
     FAILED = "failed", "Failed"
 
 
-OPEN_STATES = (JobState.WAITING, JobState.RUNNING, JobState.PAUSED)
+RUNNABLE_STATES = (JobState.WAITING, JobState.RUNNING)
+OPEN_STATES = (*RUNNABLE_STATES, JobState.PAUSED)
 
 
 class JobOutcome(models.TextChoices):

@@ -7,6 +7,7 @@ from django.conf import settings
 from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import Endpoint, call, json_of
 from replication.log import bucket_state
+from replication.log.receiving import future_changes
 from replication.log.sending import event_transport
 from replication.models import ReplicationRegion
 from replication.regions.agreed import lost_changes, mirror_terms, region_identity
@@ -101,7 +102,7 @@ def _find_deleted(mirror: Mirror, copies: dict[str, Copy]) -> Deletions:
 def _newest_accepted_hlc(mirror: Mirror) -> int:
     """Return up to when the other region's deletions count; 0 if none does."""
     if mirror_terms.roles(mirror).takes_writes(mirror.region):
-        return hlc.pack(clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000))
+        return future_changes.newest_hlc()
     is_refill = lost_changes.is_refilling_here(mirror)
     return region_identity.load_own().lost_before_hlc if is_refill else 0
 

@@ -17,7 +17,8 @@ from replication.jobs.turns import POLL_SECONDS, Turn
 from replication.log import bodies
 from replication.log.errors import TransferInterrupted
 from replication.log.tiered_bodies import find_tiered_version
-from replication.models import HealingJob, ItemKind, JobKind, JobState, StorageClass
+from replication.models import HealingJob, ItemKind, JobKind, StorageClass
+from replication.models.jobs import RUNNABLE_STATES
 from replication.repair.healing import body_requests, fetch_and_rebalance, outside_copies
 from rs3gw.common import clock
 from rs3gw.storage import blobs, rows, s3_bodies, unused_bodies
@@ -60,7 +61,7 @@ def is_due(job: HealingJob) -> bool:
 def _is_refill_urgent() -> bool:
     """Return whether a refill is in its first pass; later ones only retry what has failed."""
     refills = HealingJob.objects.filter(kind=JobKind.REFILL, phase=0)
-    return refills.filter(state__in=[JobState.WAITING, JobState.RUNNING]).exists()
+    return refills.filter(state__in=RUNNABLE_STATES).exists()
 
 
 def _failed_disks() -> set[str]:
