@@ -50,6 +50,10 @@ def _registers() -> tuple[dict[str, Schedule], dict[str, Report], dict[str, Orde
     return (schedules, REPORTS.read_all(), ORDERS.read_all()) if schedules else ({}, {}, {})
 
 
+def schedules() -> dict[str, Schedule]:
+    return _registers()[0]
+
+
 def statuses() -> list[NodeBackup]:
     schedules, reports, orders = _registers()
     return [
@@ -77,7 +81,8 @@ def schedule_to_switch() -> str:
 
 @cached_while_quiet
 def sources() -> list[Source]:
-    return list(SOURCES.read_all().values())
+    """Return those with the newest backups first: a former destination may be gone."""
+    return sorted(SOURCES.read_all().values(), key=lambda one: one.backups[-1:], reverse=True)
 
 
 def has_sources() -> bool:

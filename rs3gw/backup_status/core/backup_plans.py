@@ -7,6 +7,8 @@ from enum import StrEnum
 from pathlib import PurePosixPath
 from typing import Any
 
+from rs3gw.backup_status.core.backup_health import Verdict
+from rs3gw.backup_status.core.backup_lines import EndedLine
 from rs3gw.backup_status.core.retention import Promise
 from rs3gw.common import pasted_text, typed_values
 from rs3gw.common.errors import Rs3gwError
@@ -107,6 +109,8 @@ class Schedule(Plan):
         promises: Those of the plans that it had before.
         released_at: When a command on a node last ended all promises.
         node_id: The node that makes the region's backups while it is up.
+        key_line: The instance in which a person last gave the backup key.
+        restored_from: The destination and the name of its backup that the region came from.
     """
 
     id: str
@@ -114,6 +118,9 @@ class Schedule(Plan):
     promises: tuple[Promise, ...] = ()
     released_at: float = 0.0
     node_id: str = ""
+    key_line: str = ""
+    restored_from: str = ""
+    ended_lines: tuple[EndedLine, ...] = ()
 
     @property
     def plan(self) -> Plan:
@@ -127,6 +134,11 @@ class Source:
     Attributes:
         id: The same on all nodes that use that destination and key.
         serves_restore: The region was restored from them, so they may have its only copies.
+        backups: The names of those that can be opened.
+        verdicts: Of those, and of the lost ones that would still be kept.
+        key_arns: The encryption keys that any of them needs.
+        checked_through: Where the reading of all packs in turn goes on.
+        problem: Why the last check could not look at the destination.
     """
 
     id: str
@@ -136,6 +148,21 @@ class Source:
     backup_secrets: str
     backups: tuple[str, ...] = ()
     serves_restore: bool = False
+    verdicts: tuple[Verdict, ...] = ()
+    key_arns: tuple[str, ...] = ()
+    checked_at: float = 0.0
+    checked_through: str = ""
+    problem: str = ""
+
+    @property
+    def all_verdicts(self) -> tuple[Verdict, ...]:
+        """Stored up to bb614e83: only names."""
+        return self.verdicts or tuple(Verdict(name=name) for name in self.backups)
+
+    def is_at(self, plan: Plan) -> bool:
+        """Return whether a plan writes the region's backups to this destination."""
+        is_same = (plan.destination, plan.endpoint) == (self.plan.destination, self.plan.endpoint)
+        return is_same and plan.is_regional
 
     @property
     def register_name(self) -> str:
