@@ -15,6 +15,7 @@ from replication.core.events import EventKind
 from replication.log.status import selectors as replication
 from replication.models import CopyJob, DestinationKind, ReplicationEventRecord, StorageClass
 from replication.models.jobs import OPEN_STATES
+from replication.regions.agreed import region_instance
 from replication.regions.mirrors import region_catch_up
 from replication.repair import writer_ids
 from rs3gw.backup import unknown_report
@@ -105,6 +106,8 @@ def confirm(*, author: str, is_forced: bool = False) -> None:
     # A node that has not started since its restore has not noted that yet.
     unknown_report.record_start()
     renew_shared_writer_id()
+    if not _returns_to_running_region():
+        region_instance.begin(author)
     region_catch_up.record_restore()
     node_confirmation.confirm(by=author)
     for tier in StorageClass.objects.all():
@@ -123,6 +126,12 @@ def renew_shared_writer_id() -> None:
     if all(row.state == Lifecycle.LEFT for row in others):
         writer_ids.renew_writer_id()
         node_confirmation.save(replace(mark, shared_actor=0), is_update=True)
+
+
+def _returns_to_running_region() -> bool:
+    rows = cluster.read_fresh_snapshot().rows.values()
+    members = [row.address for row in rows if not row.is_self and row.state != Lifecycle.LEFT]
+    return bool(members and readmission.answering_nodes(members))
 
 
 def _unconfirmed_since(mark: Mark) -> datetime:

@@ -3,7 +3,12 @@
 import logging
 
 from replication.log.status import member_progress
-from replication.regions.agreed import mirror_notices, mirror_terms, region_identity
+from replication.regions.agreed import (
+    mirror_notices,
+    mirror_terms,
+    region_identity,
+    region_instance,
+)
 from replication.regions.copying import job_scheduler
 from replication.regions.mirrors import (
     lasting_differences,
@@ -59,6 +64,7 @@ def repair_mirrors(**_: object) -> NextRun:
     has_work = False
     if member_progress.is_active_member():
         region_identity.publish_local()
+        region_instance.publish_local()
     for mirror in mirror_terms.active_mirrors():
         try:
             has_work |= _repair(mirror)

@@ -90,6 +90,7 @@ SCOPES_WITHOUT_BUCKETS = {
     "receipt-reset:",
     "region:",
     "region-identity:",
+    "region-instance:",
     "region-tls:",
     "s3_group:",
     "session_end:",
