@@ -7,6 +7,8 @@ import shutil
 import tempfile
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
+from dataclasses import dataclass
+from datetime import datetime
 from pathlib import Path
 from typing import Protocol
 
@@ -25,6 +27,15 @@ UNFINISHED = ".partial"
 Throttle = Callable[[Iterable[bytes]], Iterable[bytes]]
 
 
+@dataclass(frozen=True, slots=True)
+class Lock:
+    """The Object Lock of a file that was written at `since`, by the provider's clock."""
+
+    mode: str
+    since: datetime
+    until: datetime
+
+
 class Destination(Protocol):
     """A folder or a prefix in a bucket. Each method raises `BackupError`."""
 
@@ -33,6 +44,14 @@ class Destination(Protocol):
 
     def sizes(self, folder: str = "") -> dict[str, int]:
         """Return the size of each file at the top or in `folder/`, by its whole name."""
+
+    def deleted_sizes(self, folder: str = "") -> dict[str, int]:
+        """Like `sizes`, for the files behind delete markers. `read` still yields them."""
+
+    def lock_of(self, name: str) -> Lock | None: ...
+
+    def extend_lock(self, name: str, lock: Lock) -> float:
+        """Lock a file for at least so long; return until when, or 0 if it is missing."""
 
     def write(self, name: str, chunks: Iterable[bytes], expected_bytes: int) -> None:
         """Write a file, which appears whole or not at all."""
@@ -81,6 +100,15 @@ class FolderDestination:
                     if entry.is_file(follow_symlinks=False):
                         found[folder + entry.name] = entry.stat().st_size
         return found
+
+    def deleted_sizes(self, folder: str = "") -> dict[str, int]:
+        return {}
+
+    def lock_of(self, name: str) -> Lock | None:
+        return None
+
+    def extend_lock(self, name: str, lock: Lock) -> float:
+        raise BackupError(f"{self._path} is a folder, which has no locks.")
 
     def write(self, name: str, chunks: Iterable[bytes], expected_bytes: int) -> None:
         self._write(name, chunks, next_check=0)

@@ -38,7 +38,7 @@ def require_usual_disk(schedule: Schedule) -> None:
         last = json_codec.decode(_Place, json.loads(path.read_bytes()))
     except (FileNotFoundError, ValueError):
         return
-    if last.folder != folder or Path(folder, last.file).exists():
+    if last.folder != folder or not Path(folder).is_dir() or Path(folder, last.file).exists():
         return
     now = _place(folder, last.file)
     # In a container or under systemd, the folder is a mount of whatever the host has there.

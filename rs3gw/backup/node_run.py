@@ -7,13 +7,20 @@ from django.conf import settings
 
 from replication.models import JobKind
 from replication.repair.healing import body_checks
-from rs3gw.backup import body_inventory, chunk_reader, folder_mounts, services
-from rs3gw.backup.backup_encryption import BackupKey
+from rs3gw.backup import (
+    body_inventory,
+    chunk_reader,
+    expired_backups,
+    folder_mounts,
+    restored_schedules,
+    services,
+)
+from rs3gw.backup.backup_encryption import BackupKey, WrongKey
 from rs3gw.backup.core.backup_format import BackupError, DamagedBackup
 from rs3gw.backup.core.backup_names import Series
 from rs3gw.backup.destinations import Destination
 from rs3gw.backup.scheduled_run import Run
-from rs3gw.backup_status import node_backups
+from rs3gw.backup_status import node_backups, other_instances
 from rs3gw.backup_status.core import retention
 from rs3gw.backup_status.core.backup_plans import Contents, Schedule
 from rs3gw.backup_status.core.backup_states import BackupState, Report
@@ -24,7 +31,8 @@ from rs3gw.storage import backup_holds, unused_bodies
 class NodeRun(Run):
     def __init__(self, schedule: Schedule, before: Report, order_id: str) -> None:
         super().__init__(schedule, before, order_id)
-        self._series = Series(identity.load().node_id, schedule.contents, schedule.id)
+        line = other_instances.own_line()
+        self._series = Series(identity.load().node_id, schedule.contents, schedule.id, line)
         self._interrupted_file = "" if before.state is BackupState.DONE else before.file
         self._update(file=self._series.name_at(clock.utcnow()))
 
@@ -33,7 +41,13 @@ class NodeRun(Run):
         if self._series.includes(self._interrupted_file):
             with suppress(BackupError):
                 destination.discard_unfinished(self._interrupted_file)
-        earlier = self._series.times_of(destination.sizes())
+        if self.report.problem and self.report.last:
+            # The last attempt may have found the destination full.
+            self._delete_expired(destination, self.report.last.file)
+        self._prepare(destination)
+        earlier = self._series.of_all_lines(destination.sizes())
+        if self._note_lines(earlier) and earlier:
+            self._require_current_key(destination, earlier[-1], key)
         if self.report.file in earlier:
             raise BackupError(f"{self.report.file} exists already. Check the node's clock.")
         stream = services.BackupStream(
@@ -50,6 +64,15 @@ class NodeRun(Run):
         if contents is Contents.EVERYTHING:
             self._record_losses(stream, earlier)
         self._finish(destination, stream)
+
+    def _require_current_key(self, destination: Destination, newest: str, key: str) -> None:
+        if not restored_schedules.has_restored_key(self.schedule):
+            return
+        try:
+            with suppress(DamagedBackup), chunk_reader.as_file(destination.read(newest)) as file:
+                services.read_manifest(file, BackupKey(key, is_passphrase=False))
+        except WrongKey:
+            raise restored_schedules.waiting_for_key(self.schedule) from None
 
     def _write_and_check(self, destination: Destination, stream: services.BackupStream) -> None:
         name = self.report.file
@@ -84,7 +107,7 @@ class NodeRun(Run):
 
     def _finish(self, destination: Destination, stream: services.BackupStream) -> None:
         size_bytes, damaged = self.report.total_bytes, len(stream.left_out)
-        notes = [*self._limits(stream), *self._delete_expired(destination)]
+        notes = [*self._limits(stream), *self._delete_expired(destination, self.report.file)]
         problem = (
             f"It is incomplete. Files that are damaged or missing were left out: {damaged:,}. The "
             "last backups that have them are kept. Get those objects out with `rs3gw backup open`, "
@@ -100,13 +123,14 @@ class NodeRun(Run):
         ):
             yield f"Large objects that would be lost with the data directory: {count:,}."
 
-    def _delete_expired(self, destination: Destination) -> list[str]:
+    def _delete_expired(self, destination: Destination, newest: str) -> list[str]:
         """Return a note if that fails: a destination may forbid deletes on purpose."""
         spared = [self.report.whole_file, *self.report.losses.spared]
         try:
-            made_at = self._series.times_of(destination.sizes())
-            for name in self._expired(made_at, self.report.file, spared):
-                destination.delete(name)
+            names = self._series.of_all_lines(destination.sizes())
+            if newest in names:
+                for name in expired_backups.among(self.schedule.id, names, newest, spared):
+                    destination.delete(name)
         except BackupError as error:
             return [f"Older backups were not deleted. {error.message}"]
         return []

@@ -1,8 +1,10 @@
 """Keeps backups in a bucket of an S3 endpoint. It loads boto3."""
 
+import re
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import replace
+from itertools import islice
 from typing import Any, TypeVar
 
 from botocore.exceptions import BotoCoreError, ClientError
@@ -11,7 +13,7 @@ from urllib3.exceptions import HTTPError
 
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile
 from rs3gw.backup.core.part_sizes import part_sizes
-from rs3gw.backup.destinations import READ_BYTES, Throttle
+from rs3gw.backup.destinations import READ_BYTES, Lock, Throttle
 from rs3gw.backup.s3_retries import ATTEMPTS_MIN, Retries
 from rs3gw.backup_status.core.backup_plans import Plan, bucket_and_prefix
 from rs3gw.common import clock
@@ -27,6 +29,11 @@ LISTED_PAGES_MAX = 20_000
 CONNECTIONS = 16
 # Alibaba's and Tencent's answers to a bucket's name in the path.
 _PATH_REFUSALS = frozenset({"SecondLevelDomainForbidden", "PathStyleDomainForbidden"})
+# A lock is extended by so much more than it must be, so that not each backup renews all.
+LOCK_MARGIN_SHARE = 0.25
+_NO_VERSIONS = frozenset({"AccessDenied", "NotImplemented", "MethodNotAllowed"})
+# Providers have many codes for a full bucket.
+_FULL = re.compile("quota|storagefull|insufficient|cap.?exceeded", re.IGNORECASE)
 _ADVICE = {
     "SlowDown": "The provider is busy. Try again later.",
     "NoSuchBucket": "Create the bucket first.",
@@ -81,6 +88,28 @@ class S3Destination:
         with self._explained():
             return self._in_either_style(lambda: self._list_sizes(folder))
 
+    def deleted_sizes(self, folder: str = "") -> dict[str, int]:
+        with self._explained():
+            return {name: one["Size"] for name, one in self._behind_markers(folder).items()}
+
+    def lock_of(self, name: str) -> Lock | None:
+        found = self._head(name)
+        until = found.get("ObjectLockRetainUntilDate")
+        return Lock(found["ObjectLockMode"], found["LastModified"], until) if until else None
+
+    def extend_lock(self, name: str, lock: Lock) -> float:
+        if not (found := self._head(name)):
+            return 0.0
+        until = found.get("ObjectLockRetainUntilDate")
+        if until is None or until < lock.until:
+            # The mode of a lock that lasts may not be changed.
+            mode = found["ObjectLockMode"] if until and until > lock.since else lock.mode
+            until = lock.until + LOCK_MARGIN_SHARE * (lock.until - lock.since)
+            retention = {"Mode": mode, "RetainUntilDate": until.replace(microsecond=0)}
+            with self._explained():
+                self._send("put_object_retention", **self._location(name), Retention=retention)
+        return float(until.timestamp())
+
     def write(self, name: str, chunks: Iterable[bytes], expected_bytes: int) -> None:
         parts = _parts(chunks, part_sizes(self._options.url, expected_bytes))
         with self._explained():
@@ -126,14 +155,45 @@ class S3Destination:
     def shares_disk_with_index(self) -> bool:
         return False
 
-    def _get(self, name: str, start: int, end: int | None) -> Any:
+    def _get(self, name: str, start: int, end: int | None, **version: str) -> Any:
         wanted = {"Range": f"bytes={start}-{end - 1 if end else ''}"} if start or end else {}
         try:
-            return self._send("get_object", **self._location(name), **wanted)["Body"]
+            return self._send("get_object", **self._location(name), **wanted, **version)["Body"]
         except ClientError as error:
-            if code_of(error) in ("NoSuchKey", "InvalidRange"):
-                raise DamagedFile(f"{name} in {self._description}") from None
-            raise
+            code = code_of(error)
+            # The last: a lifecycle rule has archived it.
+            is_useless = code in (
+                "NoSuchKey",
+                "NoSuchVersion",
+                "InvalidRange",
+                "InvalidObjectState",
+            )
+            if not is_useless and not (version and code in _NO_VERSIONS):
+                raise
+        if code == "NoSuchKey" and not version and (last := self._behind_markers(name).get(name)):
+            return self._get(name, start, end, VersionId=last["VersionId"])
+        raise DamagedFile(f"{name} in {self._description}")
+
+    def _head(self, name: str) -> dict[str, Any]:
+        """Return nothing for a missing file."""
+        with self._explained():
+            try:
+                return dict(self._send("head_object", **self._location(name)))
+            except ClientError as error:
+                if code_of(error) not in ("404", "NoSuchKey"):
+                    raise
+                return {}
+
+    def _behind_markers(self, start: str) -> dict[str, Any]:
+        """Return the last version of each deleted file whose name starts like that."""
+        last: dict[str, Any] = {}
+        try:
+            for one in self._listed("list_object_versions", "Versions", start):
+                last.setdefault(one["Key"].removeprefix(self._prefix), one)
+        except ClientError as error:
+            if code_of(error) not in _NO_VERSIONS:
+                raise
+        return {name: one for name, one in last.items() if not one["IsLatest"]}
 
     def _new_client(self) -> Any:
         try:
@@ -158,14 +218,15 @@ class S3Destination:
         return request()
 
     def _list_sizes(self, folder: str) -> dict[str, int]:
-        pages = self._client.get_paginator("list_objects_v2").paginate(
-            Bucket=self._bucket, Prefix=self._prefix + folder, Delimiter="/"
+        found = self._listed("list_objects_v2", "Contents", folder)
+        return {one["Key"].removeprefix(self._prefix): one["Size"] for one in found}
+
+    def _listed(self, operation: str, field: str, start: str) -> Iterator[Any]:
+        pages = self._client.get_paginator(operation).paginate(
+            Bucket=self._bucket, Prefix=self._prefix + start, Delimiter="/"
         )
-        return {
-            one["Key"].removeprefix(self._prefix): one["Size"]
-            for _, page in zip(range(LISTED_PAGES_MAX), pages, strict=False)
-            for one in page.get("Contents", [])
-        }
+        for page in islice(pages, LISTED_PAGES_MAX):
+            yield from page.get(field, [])
 
     def _location(self, name: str) -> dict[str, str]:
         return {"Bucket": self._bucket, "Key": f"{self._prefix}{name}"}
@@ -177,6 +238,8 @@ class S3Destination:
         except ClientError as error:
             code = printable(code_of(error))[:80]
             advice = _ADVICE.get(code, "Check the address, the signing region and the endpoint.")
+            if _FULL.search(str(error)):
+                advice = "It is full. Raise its quota, or keep fewer backups."
             raise BackupError(
                 f"{self._description} answers {error.operation_name} with {code}. {advice}"
             ) from None

@@ -9,11 +9,12 @@ from rest_framework.views import APIView
 from replication.models import CopyJob
 from replication.regions.copying.api import CopyJobSerializer
 from rs3gw.backup import scheduling
-from rs3gw.backup.region import object_restore
+from rs3gw.backup.region import backup_sources, object_restore
 from rs3gw.backup.scheduling import MAY_CHANGE, MAY_SEE
-from rs3gw.backup_status import node_backups
+from rs3gw.backup_status import kept_backups, node_backups
 from rs3gw.backup_status.backup_registers import SCHEDULES
 from rs3gw.backup_status.core.backup_plans import DEFAULT_NAME, Contents, Plan, Scope
+from rs3gw.backup_status.kept_backups import KeptBackup
 from rs3gw.backup_status.node_backups import NodeBackup
 from rs3gw.common.rest.api_access import Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
@@ -34,6 +35,7 @@ class Backups:
 
     schedules: list[BackupSchedule]
     nodes: list[NodeBackup]
+    kept: list[KeptBackup]
     generated_key: str
 
 
@@ -49,6 +51,15 @@ serializer_of(
     last_sent_bytes="What that backup has added to the destination.",
     needed_keys="The encryption keys that objects needed at the last trial restore.",
     trial_passed_at="When the index of a region's backup was last restored as a trial.",
+)
+serializer_of(
+    KeptBackup,
+    instance="The restored instance of the region that made it; empty for the original.",
+    health="Only a `whole` one restores everything; `problem` says why another does not.",
+    size_bytes="Of its objects. Backups share them at the destination.",
+    lost_count="The versions that it cannot restore; `lost` names the first.",
+    key_arns="The encryption keys that its objects need; null if it does not say.",
+    needs_attention="Whether it raises the condition `backup_damaged`.",
 )
 BackupsSerializer = serializer_of(
     Backups, generated_key="Only in the answer that creates a schedule. A restore needs it."
@@ -97,6 +108,14 @@ class SaveBackupScheduleSerializer(BackupScheduleNameSerializer):
     key = _text("Encrypts the backups; at least 32 characters. By default it is generated.")
 
 
+class TakeOverBackupsSerializer(BackupScheduleNameSerializer):
+    """The schedule whose destination has backups of other instances of the region."""
+
+    expire_others = serializers.BooleanField(
+        default=False, help_text="Let those expire like its own. Only for a command on a node."
+    )
+
+
 class BackupOrderSerializer(Serializer):
     """Which backups to start or stop."""
 
@@ -136,6 +155,7 @@ def _backups(*, name: str = "", node: str = "", generated_key: str = "") -> Back
             if name in ("", one.schedule)
             and (node in ("", one.node_id) or one.scope == Scope.REGION)
         ],
+        kept=[one for one in kept_backups.of_region() if name in ("", one.schedule)],
         generated_key=generated_key,
     )
 
@@ -172,6 +192,26 @@ class UnscheduleView(APIView):
     def post(self, request: Request, data: Data) -> Backups:
         """Remove a schedule. Its backups stay."""
         scheduling.remove(data["name"], author=request.user.get_username())
+        return _backups()
+
+
+class TakeOverView(APIView):
+    access = Access(change=MAY_CHANGE)
+
+    @operation("backups_take_over", body=TakeOverBackupsSerializer, answer=BackupsSerializer)
+    def post(self, request: Request, data: Data) -> Backups:
+        """Say that the region's other instances at a destination have ended, and back up."""
+        scheduling.take_over(**data, author=request.user.get_username())
+        return _backups(name=data["name"])
+
+
+class AcceptLossesView(APIView):
+    access = Access(change=MAY_CHANGE)
+
+    @operation("backups_accept_losses", answer=BackupsSerializer)
+    def post(self, request: Request) -> Backups:
+        """End the condition about the backups that are damaged or missing now."""
+        backup_sources.accept_losses()
         return _backups()
 
 
@@ -212,6 +252,8 @@ urlpatterns = [
     api_path("backups", BackupsView.as_view(), "backups"),
     api_path("backups/schedule", ScheduleView.as_view(), "backups-schedule"),
     api_path("backups/unschedule", UnscheduleView.as_view(), "backups-unschedule"),
+    api_path("backups/take-over", TakeOverView.as_view(), "backups-take-over"),
+    api_path("backups/accept-losses", AcceptLossesView.as_view(), "backups-accept-losses"),
     api_path("backups/now", NowView.as_view(), "backups-now"),
     api_path("backups/stop", StopView.as_view(), "backups-stop"),
     api_path("backups/restore-objects", RestoreObjectsView.as_view(), "backups-restore-objects"),

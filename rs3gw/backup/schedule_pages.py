@@ -11,7 +11,7 @@ from django.shortcuts import redirect
 from django.urls import reverse
 from django.views.decorators.http import require_POST
 
-from rs3gw.backup import scheduling
+from rs3gw.backup import kept_pages, scheduling
 from rs3gw.backup.scheduling import MAY_CHANGE, MAY_SEE
 from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.backup_registers import SCHEDULES
@@ -141,6 +141,7 @@ def _row(one: NodeBackup) -> dict[str, Any]:
     action = ("Stop", "stop") if one.is_running else ("Back up", "now")
     return {
         "node": one,
+        "folder": one.last_file.rpartition("/")[0],
         "label": label,
         "tone": tone,
         "next_seconds": one.next_backup_at and max(1, one.next_backup_at.timestamp() - clock.now()),
@@ -160,6 +161,7 @@ def backups_page(request: HttpRequest) -> HttpResponse:
             "interval": format_exact_duration(schedule.interval_seconds),
             "limit": format_exact_rate(schedule.limit_bytes_per_second),
             "rows": [_row(one) for one in statuses if one.schedule == name],
+            "kept": kept_pages.card_part(name, schedule, shows_all="all" in request.GET),
             "buttons": [
                 _order_button("Back up now", "now", name),
                 Button("Change", "admin:backup-change", args=(name,), permission=MAY_CHANGE),

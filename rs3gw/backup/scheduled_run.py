@@ -1,9 +1,9 @@
-"""What every scheduled backup has: a thread, progress, a bandwidth limit, a stop and retention."""
+"""What every scheduled backup has: a thread, progress, a bandwidth limit and a stop."""
 
 import logging
 import threading
 from abc import ABC, abstractmethod
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
@@ -13,8 +13,8 @@ from replication.jobs.job_throttling import RateLimiter
 from replication.log.errors import TransferInterrupted
 from rs3gw.backup import folder_mounts, scheduling
 from rs3gw.backup.destinations import Destination
-from rs3gw.backup_status.backup_registers import ORDERS, SCHEDULES, key_of
-from rs3gw.backup_status.core import backup_states, retention
+from rs3gw.backup_status import node_backups, other_instances
+from rs3gw.backup_status.core import backup_lines, backup_states
 from rs3gw.backup_status.core.backup_plans import Schedule
 from rs3gw.backup_status.core.backup_states import SAME_DISK, BackupState, Checked, Report
 from rs3gw.common import clock, identity
@@ -46,6 +46,7 @@ class Run(threading.Thread, ABC):
             started_at=clock.now(),
             attempts=before.attempts + 1,
             total_bytes=0,
+            steady_time=backup_states.steady_time_at(schedule, before, clock.now()),
         )
 
     @property
@@ -59,9 +60,6 @@ class Run(threading.Thread, ABC):
             destination = scheduling.destination_of(
                 self.schedule, own.secret_key, pause=self._pause, throttle=self._paced
             )
-            destination.prepare()
-            if not self.schedule.is_s3:
-                folder_mounts.require_usual_disk(self.schedule)
             self._back_up(destination, own.key)
         except TransferInterrupted:
             self._end(BackupState.STOPPED, self.report.problem)
@@ -87,6 +85,16 @@ class Run(threading.Thread, ABC):
     def _back_up(self, destination: Destination, key: str) -> None:
         """Write and check the backup, and call `_succeed`."""
 
+    def _prepare(self, destination: Destination) -> None:
+        destination.prepare()
+        if not self.schedule.is_s3:
+            folder_mounts.require_usual_disk(self.schedule)
+
+    def _note_lines(self, names: list[str]) -> bool:
+        """Note who else has backups there; return whether this instance has none yet."""
+        self._update(last_of_lines=other_instances.last_of_lines(names))
+        return other_instances.own_line() not in map(backup_lines.line_of, names)
+
     def _update(self, **fields: Any) -> None:
         self._report = replace(self._report, **fields)
 
@@ -103,6 +111,7 @@ class Run(threading.Thread, ABC):
         *,
         sent_bytes: int,
     ) -> None:
+        notes = [*notes, *self._lasting_lines()]
         last = Checked(
             destination=self.schedule.destination,
             file=self.report.file,
@@ -115,6 +124,14 @@ class Run(threading.Thread, ABC):
         logger.info("the backup %s is written and checked", last.file)
         self._update(last=last)
         self._end(BackupState.DONE, problem)
+
+    def _lasting_lines(self) -> Iterator[str]:
+        own, ended = other_instances.own_line(), self.schedule.ended_lines
+        if not all(backup_lines.may_expire(n, own, ended) for n in self.report.last_of_lines):
+            yield (
+                "The backups of other instances of the region stay, until you run `rs3gw backup "
+                f"take-over{node_backups.name_option(self.schedule.id)} --expire-others` on a node."
+            )
 
     def _go_on(self) -> None:
         if self.must_stop.is_set():
@@ -141,21 +158,3 @@ class Run(threading.Thread, ABC):
                 yield from self._limit.paced(pieces, self.must_stop.is_set)
             else:
                 yield chunk
-
-    def _expired(
-        self, made_at: Mapping[str, float], newest: str, spared: Collection[str]
-    ) -> list[str]:
-        # The schedule may have changed during the backup.
-        schedule = {one.id: one for one in SCHEDULES.read_all().values()}.get(self.schedule.id)
-        if schedule is None:
-            return []
-        order, now = ORDERS.read(key_of(self.schedule, self.report.node_id)), clock.now()
-        periods = replace(schedule.promise(now), age_seconds=0)
-        return retention.expired(
-            made_at,
-            newest=newest,
-            keep=schedule.keep,
-            now=now,
-            promises=(periods, *backup_states.promises(schedule, order)),
-            spared=spared,
-        )

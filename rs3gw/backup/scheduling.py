@@ -11,9 +11,10 @@ from replication.log.writes.register_writes import write_register
 from rs3gw.backup.backup_encryption import KEY_BYTES_MIN, BackupKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.destinations import Destination, FolderDestination
-from rs3gw.backup_status import node_backups
+from rs3gw.backup_status import node_backups, other_instances
 from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, SOURCES, key_of
 from rs3gw.backup_status.core import backup_plans, retention
+from rs3gw.backup_status.core.backup_lines import EndedLine, line_of, time_of
 from rs3gw.backup_status.core.backup_plans import (
     Plan,
     Schedule,
@@ -78,7 +79,8 @@ def save(name: str, fields: Mapping[str, Any], *, author: str) -> str:
 
     Args:
         fields: Those of `Plan` and `Secrets`. Omitted ones and empty secrets stay as they are.
-            `keep` applies to the existing backups only if a command on a node gives it.
+            `keep` applies to the existing backups only if a command on a node gives it, and
+            the schedule keeps no more than before.
     """
     _require_allowed(name)
     old = SCHEDULES.read(name)
@@ -98,18 +100,23 @@ def save(name: str, fields: Mapping[str, Any], *, author: str) -> str:
     has_new_target = old is None or own != former or old.plan.target != plan.target
     if has_new_target:
         _test_target(plan, own)
+    line, is_same_place = other_instances.own_line(), old and old.destination == plan.destination
     schedule = Schedule(
         **asdict(plan),
         id=old.id if old else secrets.token_hex(4),
+        key_line=old.key_line if old and not given.key else line,
+        restored_from=old.restored_from if old and is_same_place else "",
+        ended_lines=old.ended_lines if old else (),
         backup_secrets=old.backup_secrets if old and own == former else own.sealed(),
         # This node has tried the destination.
         node_id=old.node_id if old and old.target == plan.target else identity.load().node_id,
     )
     if old is not None:
-        schedule = _with_promises(schedule, old, may_shorten="keep" in fields and not _is_login())
+        may_shorten = "keep" in fields and not _is_login() and not plan.keeps_more_than(old)
+        schedule = _with_promises(schedule, old, may_shorten=may_shorten)
     if schedule != old:
         write_register(SCHEDULES, name, schedule, author=author)
-    if has_new_target:
+    if has_new_target or (old and old.key_line != schedule.key_line):
         _give_orders(schedule, _node_ids(""), is_stop=False, is_first=old is None)
     return generated
 
@@ -125,8 +132,14 @@ def _with_promises(new: Schedule, old: Schedule, *, may_shorten: bool) -> Schedu
     new = replace(new, promises=old.promises, released_at=old.released_at)
     if new == old:
         return old
-    promises = retention.with_promise(old.promises, old.promise(clock.now()))
+    # The clock may be behind the backups, or far ahead.
+    times = [clock.now(), *(one.steady_time for one in node_backups.reports_of(old))]
+    promises = retention.with_promise(old.promises, old.promise(_after_backups(old)), min(times))
     return replace(new, promises=tuple(promises))
+
+
+def _after_backups(schedule: Schedule) -> float:
+    return max([clock.now(), *(one.ended_at for one in node_backups.reports_of(schedule))])
 
 
 def _require_allowed(name: str) -> None:
@@ -175,6 +188,30 @@ def remove(name: str, *, author: str) -> None:
         for key, source in SOURCES.read_all().items():
             if source.schedule_id == schedule.id and not source.serves_restore:
                 write_register(SOURCES, key, None)
+
+
+def take_over(name: str, *, expire_others: bool = False, author: str) -> None:
+    """Say that this instance is the region, and that the others at the destination have ended.
+
+    Args:
+        expire_others: Their backups then expire like its own. Otherwise they stay.
+    """
+    _require_allowed(name)
+    if expire_others and _is_login():
+        raise BackupError(
+            "Only a command on a node lets another instance's backups expire, so that a stolen "
+            "login cannot: run `rs3gw backup take-over --expire-others` there, without --url."
+        )
+    old = _chosen(name)[name]
+    ended = {(one.line, one.expires): one for one in old.ended_lines}
+    for last in other_instances.last_backups(old):
+        one = EndedLine(line=line_of(last), until=time_of(last), expires=expire_others)
+        ended[one.line, one.expires] = one
+    file = old.restored_from and f"{old.destination}/{old.restored_from.rpartition('/')[2]}"
+    schedule = replace(old, ended_lines=tuple(ended.values()), restored_from=file)
+    write_register(SCHEDULES, name, schedule, author=author)
+    # That backup tells a later restore which line is the region's.
+    _give_orders(schedule, _node_ids(""), is_stop=False)
 
 
 def order(*, is_stop: bool, name: str = "", node: str = "") -> None:

@@ -33,9 +33,9 @@ def back_up(**_: object) -> NextRun:
         from rs3gw.backup import due_backups
 
         due_backups.run_all()
-    elif node_backups.has_sources():
+    elif node_backups.has_sources() and not cluster.write_refusal_reason():
         from rs3gw.backup.region import source_upkeep
 
-        if not source_upkeep.rebuild_catalogs():
+        if not source_upkeep.look_at_sources():
             first = min(first, now + source_upkeep.RETRY_SECONDS)
     return NextRun(0.0 if is_restored else max(0.0, first - now))

@@ -29,6 +29,9 @@ class KeptBackup:
     key_arns: list[str] | None = None
     needs_attention: bool = False
 
+    def summary(self) -> str:
+        return f"{self.made_at:%F %T} UTC: {self.problem}"
+
 
 def of_region() -> list[KeptBackup]:
     """Return the newest first. Of a backup that is at several destinations, the best counts."""
@@ -69,10 +72,9 @@ def _last_files_of_nodes() -> Iterator[KeptBackup]:
 
 
 def _describe(source: Source, found: Verdict, *, is_up: bool) -> KeptBackup:
-    schedules = node_backups.schedules()
-    schedule = next((n for n, one in schedules.items() if one.id == source.schedule_id), "")
+    schedule = node_backups.name_of(source.schedule_id)
     # People clear a former destination themselves.
-    is_in_use = bool(schedule) and source.is_at(schedules[schedule])
+    is_in_use = bool(schedule) and source.is_at(node_backups.schedules()[schedule])
     is_loss = is_in_use if found.health is BackupHealth.MISSING else not found.health.is_as_written
     obstacle = source.problem if is_up else f"Only {source.node_id} reads it, which is down."
     is_unreachable = obstacle and found.health.is_as_written

@@ -6,10 +6,14 @@ from datetime import datetime
 from cluster import selectors as cluster
 from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, SOURCES, key_of
 from rs3gw.backup_status.core import backup_states
-from rs3gw.backup_status.core.backup_plans import Contents, Schedule, Scope, Source
-from rs3gw.backup_status.core.backup_states import BackupState, Order, Report
+from rs3gw.backup_status.core.backup_plans import DEFAULT_NAME, Contents, Schedule, Scope, Source
+from rs3gw.backup_status.core.backup_states import SAME_DISK, BackupState, Order, Report
 from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.commit_detection import cached_while_quiet
+
+REGION_ON_SAME_DISK = (
+    "It is on the same disk as the data directory. Copy the whole folder to another machine."
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,6 +56,24 @@ def _registers() -> tuple[dict[str, Schedule], dict[str, Report], dict[str, Orde
 
 def schedules() -> dict[str, Schedule]:
     return _registers()[0]
+
+
+def name_of(schedule_id: str) -> str:
+    """Return "" for a schedule that was removed."""
+    return next((name for name, one in schedules().items() if one.id == schedule_id), "")
+
+
+def name_option(schedule_id: str) -> str:
+    """Return what a command needs to choose a schedule."""
+    name = name_of(schedule_id)
+    return "" if name == DEFAULT_NAME else f" --name {name}"
+
+
+def reports_of(schedule: Schedule) -> list[Report]:
+    reports = _registers()[1]
+    return [
+        reports[key] for key in {key_of(schedule, node) for node in node_ids()} & reports.keys()
+    ]
 
 
 def statuses() -> list[NodeBackup]:
@@ -108,11 +130,19 @@ def is_region_backed_up(*, on_another_disk: bool = False) -> bool:
         one
         for schedule, one in with_objects()
         if one.last_file.rpartition("/")[0] == schedule.destination
-        if not one.is_overdue and not one.problem
-        if not (on_another_disk and backup_states.SAME_DISK in one.notes)
+        if not one.is_overdue and not one.problem and not _is_damaged(one.last_file)
+        if not (on_another_disk and {SAME_DISK, REGION_ON_SAME_DISK}.intersection(one.notes))
     ]
     has_all = any(one.scope == Scope.REGION for one in recent)
     return has_all or {one.node_id for one in recent} == set(node_ids())
+
+
+def _is_damaged(file: str) -> bool:
+    return any(
+        file == f"{source.plan.destination}/{one.name}" and not one.health.is_as_written
+        for source in sources()
+        for one in source.verdicts
+    )
 
 
 def _status(
@@ -123,6 +153,7 @@ def _status(
     last, due_at = report.last, backup_states.due_at(schedule, known, order, now)
     is_up = node_confirmation.is_confirmed() and node_id in {n.node_id for n in cluster.routable()}
     is_waiting = not is_up if report.is_running else backup_states.is_ordered(report, order)
+    reworded = {SAME_DISK: REGION_ON_SAME_DISK} if schedule.is_regional else {}
     return NodeBackup(
         schedule=name,
         node_id=node_id,
@@ -137,7 +168,7 @@ def _status(
         last_file=f"{last.destination}/{last.file}" if last else "",
         last_size_bytes=last.size_bytes if last else 0,
         last_duration_seconds=round(last.ended_at - last.started_at, 1) if last else 0.0,
-        notes=last.notes if last else [],
+        notes=[reworded.get(note, note) for note in last.notes] if last else [],
         scope=schedule.scope,
         last_sent_bytes=last.sent_bytes if last else 0,
         needed_keys=list(report.needed_keys),

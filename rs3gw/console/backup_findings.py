@@ -2,15 +2,35 @@
 
 from collections.abc import Iterator
 
-from rs3gw.backup_status import node_backups
+from rs3gw.backup_status import kept_backups, node_backups, other_instances
 from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
+from rs3gw.people.core.roles import ADMIN_ONLY
 
 OPEN_BACKUPS = Button("Open backups", "admin:backups")
+BACKUPS_NAMED_MAX = 3
 
 
 def backup_findings() -> Iterator[Finding]:
+    yield from _run_findings()
+    damaged = kept_backups.needing_attention()
+    for name, schedule in node_backups.schedules().items():
+        if some := [one.summary() for one in damaged if one.schedule == name]:
+            detail = " ".join(some[:BACKUPS_NAMED_MAX])
+            yield declared.BACKUP_DAMAGED.finding(
+                detail=detail, buttons=[OPEN_BACKUPS], about=name, value=len(some)
+            )
+        if mended := "".join(one.mended for one in node_backups.reports_of(schedule)):
+            yield declared.BACKUP_MENDED.finding(detail=mended, buttons=[OPEN_BACKUPS], about=name)
+        if rivals := other_instances.rivals(schedule):
+            choose = Button("Choose", "admin:backup-take-over", args=(name,), permission=ADMIN_ONLY)
+            yield declared.BACKUP_OF_TWO_INSTANCES.finding(
+                detail=other_instances.describe(schedule, rivals), buttons=[choose], about=name
+            )
+
+
+def _run_findings() -> Iterator[Finding]:
     for one in node_backups.statuses():
         if not one.is_up:
             continue

@@ -1,15 +1,17 @@
 """The backup of `rs3gw setup --restore`. `rs3gw backup` finds and restores it."""
 
 import json
+import sys
 import tempfile
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
+from rs3gw.backup.core.backup_names import NAME_ONE
 from rs3gw.common.environment.systemd_node import HIDDEN_FROM_SERVICES
 from rs3gw.common.text_files import decode_text
-from rs3gw.setup import node_processes
+from rs3gw.setup import node_processes, questions
 from rs3gw.setup.core.choices import SetupError
 from rs3gw.setup.node_files import NodeFiles
 
@@ -74,6 +76,17 @@ def find(flags: Mapping[str, Any]) -> FoundBackup:
     """Look at the destination; nothing changes on this machine."""
     key, secret_file = _read_secret(flags["key_file"]), flags["secret_key_file"]
     variables = {"AWS_SECRET_ACCESS_KEY": _read_secret(secret_file)} if secret_file else {}
+    try:
+        return _find(flags, key, variables)
+    except SetupError as error:
+        question, *choices = error.message.splitlines() or [""]
+        if not (question.endswith(NAME_ONE) and sys.stdin.isatty()):
+            raise
+    file = questions.choose(question, list(map(str.strip, choices))).rpartition("  ")[0]
+    return _find({**flags, "restore": file, "at": ""}, key, variables)
+
+
+def _find(flags: Mapping[str, Any], key: str, variables: Mapping[str, str]) -> FoundBackup:
     options = ["--first-node", *_options(flags, *_OF_ENDPOINT)]
     with tempfile.TemporaryDirectory() as folder:
         key_file = Path(folder, "backup.key")

@@ -46,6 +46,11 @@ def complete(choices: Choices) -> Choices:
     return replace(choices, address=address, disks=choices.disks or _ask(question, "", parse_disks))
 
 
+def choose(question: str, choices: list[str]) -> str:
+    click.echo("\n".join([question, *(f"  {n}. {one}" for n, one in enumerate(choices, 1))]))
+    return choices[int(click.prompt("Number", type=click.IntRange(1, len(choices)))) - 1]
+
+
 def read_pasted() -> str:
     """Return a token from standard input, which may have been broken into several lines."""
     if sys.stdin.isatty():

@@ -6,7 +6,18 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 
+from rs3gw.backup_status.core.backup_lines import (
+    LINE_PATTERN,
+    TIME_PATTERN,
+    line_of,
+    name_ending,
+    time_of,
+)
+
 SUFFIX = ".rs3gw-backup"
+# Ends the first line of an error; each further line begins with a backup that a person may choose.
+NAME_ONE = "Name one:"
+_NAME = re.compile(rf"(.+)-{TIME_PATTERN}-([a-z]+)-([0-9a-f]{{8}}){LINE_PATTERN}\{SUFFIX}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,22 +30,27 @@ class Series:
     node_id: str
     contents: str
     schedule_id: str
+    line: str = ""
+
+    @classmethod
+    def beside(cls, file: str, names: Iterable[str]) -> list[str]:
+        """Return `of_all_lines` for the series of a file; nothing if no schedule has made it."""
+        found = _NAME.fullmatch(file)
+        return cls(*found.groups("")).of_all_lines(names) if found else []
 
     def name_at(self, moment: datetime) -> str:
-        return f"{self.node_id}-{moment:%Y%m%dT%H%M%SZ}{self._ending()}"
+        ids = f"{self.contents}-{self.schedule_id}{name_ending(self.line)}"
+        return f"{self.node_id}-{moment:%Y%m%dT%H%M%SZ}-{ids}{SUFFIX}"
 
     def includes(self, name: str) -> bool:
-        pattern = rf"{re.escape(self.node_id)}-[0-9]{{8}}T[0-9]{{6}}Z{re.escape(self._ending())}"
-        return re.fullmatch(pattern, name) is not None
+        return bool(self.of_all_lines([name])) and line_of(name) == self.line
 
-    def times_of(self, names: Iterable[str]) -> dict[str, float]:
-        """Return when each of its backups among these files was made, in Unix seconds."""
+    def of_all_lines(self, names: Iterable[str]) -> list[str]:
+        """Return its backups among these files, and those of other instances, the oldest first."""
+        ids = f"{self.contents}-{self.schedule_id}{LINE_PATTERN}"
+        pattern = re.compile(rf"{re.escape(self.node_id)}-{TIME_PATTERN}-{ids}\{SUFFIX}")
         times = {}
-        for name in filter(self.includes, names):
-            moment = name.removeprefix(f"{self.node_id}-").removesuffix(self._ending())
+        for name in filter(pattern.fullmatch, names):
             with suppress(ValueError):
-                times[name] = datetime.strptime(moment, "%Y%m%dT%H%M%S%z").timestamp()
-        return times
-
-    def _ending(self) -> str:
-        return f"-{self.contents}-{self.schedule_id}{SUFFIX}"
+                times[name] = time_of(name)
+        return sorted(times, key=times.__getitem__)

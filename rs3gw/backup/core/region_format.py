@@ -13,6 +13,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile, Totals
+from rs3gw.backup_status.core.backup_lines import LINE_PATTERN, TIME_PATTERN, name_ending
 from rs3gw.common import json_codec
 from rs3gw.storage.core.copy_wanted import is_removed
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
@@ -22,7 +23,9 @@ MAGIC = b"rs3gw region backup 1\n"
 HEAD_SUFFIX = ".rs3gw-region"
 NONCE_BYTES = 12
 VERSIONS, BUCKETS = "storage.objectversion", "storage.bucket"
-_NAME = re.compile(rf"([0-9]{{8}}T[0-9]{{6}}Z)-([0-9a-f]{{8}})-([0-9a-f]{{8}})\{HEAD_SUFFIX}")
+KEPT_BODIES = "storage.keptbody"
+_ID = "([0-9a-f]{8})"
+_NAME = re.compile(rf"({TIME_PATTERN})-{_ID}-{_ID}{LINE_PATTERN}\{HEAD_SUFFIX}")
 # Large enough to find each row of a block in its base.
 _FAR_MATCHES = zstandard.ZstdCompressionParameters.from_level(3, window_log=24, hash_log=20)
 Row = Mapping[str, Any]
@@ -30,14 +33,16 @@ Row = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True, order=True)
 class HeadName:
-    """The file name of a backup. Backups with the same two IDs share their packs."""
+    """The file name of a backup. Backups with the same two IDs share packs, in all lines."""
 
     made_at: datetime
     schedule_id: str
     key_id: str
+    line: str = ""
 
     def __str__(self) -> str:
-        return f"{self.made_at:%Y%m%dT%H%M%SZ}-{self.schedule_id}-{self.key_id}{HEAD_SUFFIX}"
+        ids = f"{self.schedule_id}-{self.key_id}{name_ending(self.line)}"
+        return f"{self.made_at:%Y%m%dT%H%M%SZ}-{ids}{HEAD_SUFFIX}"
 
     @classmethod
     def among(cls, files: Iterable[str]) -> list[Self]:
@@ -45,7 +50,7 @@ class HeadName:
         names = []
         for found in filter(None, map(_NAME.fullmatch, files)):
             with suppress(ValueError):
-                names.append(cls(datetime.fromisoformat(found[1]), found[2], found[3]))
+                names.append(cls(datetime.fromisoformat(found[1]), *found.groups("")[1:]))
         return sorted(names)
 
 
@@ -93,6 +98,10 @@ class Index:
     columns: dict[str, list[str]] = field(default_factory=dict)
     blocks: list[Block] = field(default_factory=list)
 
+    @property
+    def twins(self) -> list[Twins]:
+        return [one for block in self.blocks for one in (block.base, block.changes) if one]
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Head:
@@ -100,18 +109,25 @@ class Head:
 
     Attributes:
         packs: All that it needs.
-        checked_through: The last of the older packs that it has checked.
     """
 
     manifest: dict[str, Any] = field(default_factory=dict)
     totals: Totals = field(default_factory=Totals)
     index: Index = field(default_factory=Index)
     packs: list[str] = field(default_factory=list)
-    checked_through: str = ""
 
     @property
     def absent_nodes(self) -> list[str]:
         return list(self.manifest.get("absent_nodes", ()))
+
+    @property
+    def has_heard_most(self) -> bool:
+        return 2 * len(self.absent_nodes) <= len(self.manifest.get("nodes", ()))
+
+    @property
+    def lacking(self) -> list[str]:
+        """The first objects whose bytes no node had, as `bucket/key`."""
+        return list(self.manifest.get("lacking", ()))
 
     def was_apart_from(self, other: "Head") -> bool:
         """Return whether their nodes did not reach each other, so neither has all writes."""

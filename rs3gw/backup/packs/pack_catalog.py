@@ -22,11 +22,14 @@ CREATE TABLE IF NOT EXISTS pack (id INTEGER PRIMARY KEY, name TEXT UNIQUE, size,
 CREATE TABLE IF NOT EXISTS piece (
     digest, copy, number, total, size, pack INTEGER, start, PRIMARY KEY (digest, pack, start)
 ) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS lock (name PRIMARY KEY, until) WITHOUT ROWID;
 """
 _PLACES = (
     "SELECT name, start, digest, copy, number, total, piece.size "
-    "FROM piece JOIN pack ON pack.id = piece.pack WHERE digest = ?"
+    "FROM piece JOIN pack ON pack.id = piece.pack"
 )
+# The size of a pack of which only some pieces are left, so that no file matches it.
+_DAMAGED = -1
 
 
 class Catalog:
@@ -43,25 +46,21 @@ class Catalog:
 
     def copies(self, sha256: str, without: Collection[str] = ()) -> list[list[Place]]:
         """Return the whole copies of a body, the newest first, `without` some packs."""
-        rows = self._database.execute(_PLACES, (bytes.fromhex(sha256),)).fetchall()
-        return whole_copies(
-            Place(row[0], row[1], Piece._make(row[2:])) for row in rows if row[0] not in without
-        )
+        places = self._places("digest", bytes.fromhex(sha256))
+        return whole_copies(one for one in places if one.pack not in without)
+
+    def whole_among(self, packs: Mapping[str, int]) -> set[str]:
+        """Return the packs that have the right size, and no known damage."""
+        return {name for name, _ in self.sizes().items() & packs.items()}
 
     def add(self, tables: Iterable[Sequence[Place]]) -> None:
-        with self._database as database:
+        with self._database:
             for places in tables:
-                whole = (one.piece.size_bytes for one in places if one.piece.total == 1)
-                facts = places[0].pack, places[-1].end, min(whole, default=PIECE_BYTES + 1)
-                pack = database.execute("INSERT INTO pack VALUES (NULL, ?, ?, ?)", facts).lastrowid
-                rows = [(*one.piece, pack, one.offset) for one in places]
-                database.executemany("INSERT INTO piece VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
+                self._insert(places[0].pack, places[-1].end, places)
 
     def forget(self, packs: Collection[str]) -> None:
-        if packs:
-            with self._database as database:
-                database.executemany("DELETE FROM pack WHERE name = ?", [(one,) for one in packs])
-                database.execute("DELETE FROM piece WHERE pack NOT IN (SELECT id FROM pack)")
+        with self._database:
+            self._delete(packs)
 
     def update(
         self, store: Store, packs: Mapping[str, int], between: Callable[[], None] = lambda: None
@@ -75,7 +74,49 @@ class Catalog:
                 between()
                 tables = readers.map(partial(_intact_table, store), new[start : start + READERS])
                 self.add(list(filter(None, tables)))
-        return {name for name, _ in self.sizes().items() & packs.items()}
+        return self.whole_among(packs)
+
+    def check(self, store: Store, pack: str) -> None:
+        """Read a pack, and let it have only the pieces that are intact."""
+        try:
+            pieces = [(place, data is not None) for place, data in store.read_pack(pack)]
+            intact = [place for place, is_intact in pieces if is_intact]
+            size_bytes = intact[-1].end if len(intact) == len(pieces) else _DAMAGED
+        except DamagedFile:
+            # Its table is lost there, but perhaps not here.
+            intact, size_bytes = store.intact_among(pack, self._places("name", pack)), _DAMAGED
+        known = self._database.execute("SELECT size FROM pack WHERE name = ?", (pack,)).fetchone()
+        if known == (size_bytes,) and size_bytes != _DAMAGED:
+            return
+        with self._database:
+            self._delete([pack] if known else [])
+            self._insert(pack, size_bytes, intact)
+
+    def locked_until(self, moment: float) -> set[str]:
+        """Return the files that are known to be locked for so long, and forget the others."""
+        with self._database as database:
+            database.execute("DELETE FROM lock WHERE until < ?", (moment,))
+        return {name for (name,) in database.execute("SELECT name FROM lock")}
+
+    def record_locks(self, ends: Iterable[tuple[str, float]]) -> None:
+        with self._database as database:
+            database.executemany("INSERT OR REPLACE INTO lock VALUES (?, ?)", ends)
+
+    def _places(self, column: str, value: object) -> list[Place]:
+        rows = self._database.execute(f"{_PLACES} WHERE {column} = ?", (value,))
+        return [Place(row[0], row[1], Piece._make(row[2:])) for row in rows]
+
+    def _insert(self, name: str, size_bytes: int, places: Sequence[Place]) -> None:
+        whole = (one.piece.size_bytes for one in places if one.piece.total == 1)
+        facts = name, size_bytes, min(whole, default=PIECE_BYTES + 1)
+        pack = self._database.execute("INSERT INTO pack VALUES (NULL, ?, ?, ?)", facts).lastrowid
+        rows = [(*one.piece, pack, one.offset) for one in places]
+        self._database.executemany("INSERT INTO piece VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
+
+    def _delete(self, packs: Collection[str]) -> None:
+        if packs:
+            self._database.executemany("DELETE FROM pack WHERE name = ?", [(one,) for one in packs])
+            self._database.execute("DELETE FROM piece WHERE pack NOT IN (SELECT id FROM pack)")
 
 
 def _intact_table(store: Store, pack: str) -> list[Place]:

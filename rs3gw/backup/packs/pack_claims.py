@@ -6,6 +6,9 @@ nobody else has a claim. At least one of them sees the other.
 
 The claim of a dead node is deleted after some hours. Should the node be alive after all, it notices
 that, and gives its backup up if any of its packs was retired. So wrong clocks damage no backup.
+
+A full destination takes no list of retired packs. A few packs are then deleted without one, which
+makes room for it. A backup needs room too, and looks for all its packs when it ends.
 """
 
 from collections.abc import Collection
@@ -20,6 +23,10 @@ from rs3gw.common import clock
 CLAIM, RETIRED = ".claim", ".retired"
 RENEW_SECONDS = 3600
 STALE_SECONDS = 6 * 3600
+UNRETIRED_DELETES_MAX = 32
+# Release 0.3.0 does not see the backups of a restored region, and would delete their packs. It
+# takes this file for a claim that never gets old.
+LASTING_CLAIM = f"ffffffffffff-restored{CLAIM}"
 
 
 def retired_packs(store: Store) -> set[str]:
@@ -48,10 +55,9 @@ class Claim:
         self._store, self._destination, self._suffix = store, store.destination, f".{owner}{CLAIM}"
         self._files: list[str] = []
         self._renewed_at = 0.0
-        self.renew()
 
     def renew(self) -> None:
-        """Call this often; it writes once an hour."""
+        """Call this before a backup looks at the packs, and then often; it writes once an hour."""
         if not self._files or clock.monotonic() - self._renewed_at >= RENEW_SECONDS:
             self._renewed_at = clock.monotonic()
             self._files.append(self._store.new_name(self._suffix))
@@ -65,6 +71,9 @@ class Claim:
 
     def commit(self, name: HeadName, head: Head) -> None:
         """Make a backup visible, if all its packs are there and will stay."""
+        lasting = self._store.folder + LASTING_CLAIM
+        if name.line and lasting not in self._store.files(CLAIM):
+            self._destination.put(lasting, b"\n")
         self._require_whole(head)
         self._store.write_head(name, head)
         try:
@@ -73,31 +82,45 @@ class Claim:
             self._destination.delete(str(name))
             raise
 
+    def commit_mended(self, name: HeadName, head: Head, new_packs: Collection[str]) -> None:
+        self._require_whole(Head(packs=list(new_packs)))
+        self._store.replace_head(name, head)
+
     def delete_unused_packs(self, before: float | None = None) -> set[str]:
         """Return the packs that were deleted: none while another backup runs."""
         files = list(self._store.files(""))
         if before is not None:
             files = [name for name in files if name < self._store.names_from(before)]
         unused = self._unused({name for name in files if name.endswith((PACK_SUFFIX, UNFINISHED))})
-        if self._has_rivals() or not unused:
-            return set()
-        self.retire(unused - retired_packs(self._store))
-        if self._has_rivals():
-            return set()
-        # Another backup may have ended meanwhile.
-        unused = self._unused(unused)
-        for name in sorted(unused):
-            self._destination.delete(name)
-        retired, left = _retired(self._store), self._store.files().keys()
-        for name in [name for name, packs in retired.items() if left.isdisjoint(packs)]:
-            self._destination.delete(name)
-        return unused
+        deleted: set[str] = set()
+        while unused and not self._has_rivals():
+            is_retired = self._try_to_retire(unused)
+            if self._has_rivals():
+                break
+            # Another backup may have ended meanwhile.
+            unused = self._unused(unused)
+            for name in sorted(unused)[: None if is_retired else UNRETIRED_DELETES_MAX]:
+                self._destination.delete(name)
+                deleted.add(name)
+            unused -= deleted
+        if deleted:
+            retired, left = _retired(self._store), self._store.files().keys()
+            for name in [name for name, packs in retired.items() if left.isdisjoint(packs)]:
+                self._destination.delete(name)
+        return deleted
 
     def close(self) -> None:
         """End this claim, and those that the owner's interrupted backups have left."""
         with suppress(BackupError):
             for name in self._store.files(self._suffix):
                 self._destination.delete(name)
+
+    def _try_to_retire(self, packs: set[str]) -> bool:
+        try:
+            self.retire(packs - retired_packs(self._store))
+        except BackupError:
+            return False
+        return True
 
     def _require_whole(self, head: Head) -> None:
         there = self._store.files("").keys()
@@ -112,7 +135,8 @@ class Claim:
         return files
 
     def _has_rivals(self) -> bool:
-        others = [name for name in self._store.files(CLAIM) if not name.endswith(self._suffix)]
+        harmless = self._suffix, LASTING_CLAIM
+        others = [name for name in self._store.files(CLAIM) if not name.endswith(harmless)]
         if any(name > self._store.names_from(clock.now() - STALE_SECONDS) for name in others):
             return True
         for name in others:

@@ -1,14 +1,22 @@
-"""Collects the packs of a new backup: it uses intact older ones again, and writes the rest."""
+"""Collects the packs of a new or mended backup: it uses intact ones again, and writes the rest."""
 
 import hashlib
-import math
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
+from functools import partial
 
 from rs3gw.backup.core.backup_format import DamagedBackup, DamagedFile
-from rs3gw.backup.core.region_format import Block, Head, HeadName, Twins, compress, decompress
+from rs3gw.backup.core.region_format import (
+    KEPT_BODIES,
+    Block,
+    Head,
+    HeadName,
+    Twins,
+    compress,
+    decompress,
+)
 from rs3gw.backup.packs import pack_reads
 from rs3gw.backup.packs.pack_catalog import Catalog
 from rs3gw.backup.packs.pack_claims import Claim, retired_packs
@@ -19,17 +27,16 @@ from rs3gw.backup.packs.packer import Packer
 USED_SHARE_MIN = 0.5
 # A block gets a new base when its changes are larger.
 CHANGES_SHARE_MAX = 0.25
+# Given a hash and a size, yields a body as far as it can be read.
+ReadChunks = Callable[[str, int], Iterable[bytes]]
 
 
 class PackSet:
-    """Call its methods in their order here.
+    """Check the store first. For a new backup, call the methods up to `commit` in their order.
 
     Args:
         stack: Ends the claim and the threads.
         between: Called often; it may raise to stop the backup.
-
-    Attributes:
-        damaged: The older packs that turned out to be missing or damaged.
     """
 
     def __init__(
@@ -43,30 +50,14 @@ class PackSet:
     ) -> None:
         self._store, self._catalog, self._between = store, catalog, between
         self._claim = stack.enter_context(closing(Claim(store, owner)))
+        self._claim.renew()
         self._packers = [stack.enter_context(closing(Packer(store, catalog))) for _ in range(2)]
         self._avoided = retired_packs(store)
         self._previous = next((head for _, head in store.intact_heads()), Head())
         self._sizes = store.files()
         self._used_bytes: Counter[str] = Counter()
         self._blocks: list[Block] = []
-        self._checked_through = ""
-        self.damaged: set[str] = set()
-
-    def check_older_packs(self, share: float, on_read: Callable[[int], None]) -> None:
-        """Read a share of the last backup's packs in turn, and all that an interrupted one left."""
-        older, usable = set(self._previous.packs), self._sizes.keys() - self._avoided
-        last = self._previous.checked_through
-        in_turn = sorted(older & usable, key=lambda name: (_turn(name) <= last, _turn(name)))
-        due = in_turn[: math.ceil(share * len(in_turn))]
-        self._checked_through = _turn(due[-1]) if due else last
-        for pack in (*due, *(usable - older - self._catalog.sizes().keys())):
-            self._go_on()
-            if not self._store.is_intact(pack):
-                self._give_up({pack})
-            on_read(self._sizes[pack])
-        self._give_up(
-            (older | usable) - self._catalog.update(self._store, self._sizes, self._go_on)
-        )
+        self._give_up(catalog.sizes().keys() - catalog.whole_among(self._sizes))
 
     def add_blocks(self, blocks: Iterable[tuple[str, str, bytes]]) -> None:
         """Store the index, given the table, the label and the compressed rows of each block."""
@@ -118,13 +109,58 @@ class PackSet:
             written |= packer.written
         packs, sizes = sorted({*self._used_bytes, *written}), self._sizes | written
         index = replace(head.index, blocks=self._blocks)
-        self._claim.commit(
-            name, replace(head, index=index, packs=packs, checked_through=self._checked_through)
-        )
+        self._claim.commit(name, replace(head, index=index, packs=packs))
         return sum(sizes[pack] for pack in packs), sum(written.values())
 
-    def delete_unused_packs(self) -> None:
-        self._catalog.forget(self._claim.delete_unused_packs())
+    def mend(self, name: HeadName, read_live: ReadChunks) -> None:
+        """Store again what a damaged backup lacks, and let its head name the packs that have it.
+
+        While anything is lost, the head also names the bad packs: a person may put them back.
+        """
+        head = self._store.read_head(name)
+        tried: set[str] = set()
+        for body, packer, read in self._bodies_of(head, read_live):
+            self._go_on()
+            if body[0] not in tried and not self._catalog.copies(body[0], self._avoided):
+                tried.add(body[0])
+                if not packer.add_body(*body, self._read_stored(*body)):
+                    packer.add_body(*body, read(*body))
+        for packer in self._packers:
+            packer.flush()
+            self._sizes |= packer.written
+        packs, is_whole = self._catalog.whole_among(self._sizes).intersection(head.packs), True
+        for (sha256, _), *_ in self._bodies_of(head, read_live):
+            self._go_on()
+            copies = self._catalog.copies(sha256, self._avoided)
+            options = [{place.pack for place in copy} - packs for copy in copies]
+            packs |= min(options, key=len, default=set())
+            is_whole &= bool(copies)
+        named = sorted(packs if is_whole else packs.union(head.packs))
+        if named != head.packs or name not in self._store.heads():
+            self._claim.commit_mended(name, replace(head, packs=named), packs - set(head.packs))
+
+    def _bodies_of(
+        self, head: Head, read_live: ReadChunks
+    ) -> Iterator[tuple[tuple[str, int], Packer, ReadChunks]]:
+        """Yield each body of a backup, the packer for it, and where else its bytes are."""
+        read = pack_reads.body_reader(self._store, self._catalog)
+
+        def from_twin(twins: Twins, sha256: str, _size_bytes: int) -> list[bytes]:
+            return [bytes([twins.names.index(sha256)]), pack_reads.read_twins(read, twins)]
+
+        for twins in head.index.twins:
+            for sha256, packer in zip(twins.names, self._packers, strict=True):
+                yield (sha256, twins.size_bytes), packer, partial(from_twin, twins)
+        for _, bodies in pack_reads.stored_versions(read, head):
+            yield from ((body, self._packers[0], read_live) for body in bodies)
+        # Their rows have no size, so only what is left of them can be stored again.
+        for row in pack_reads.read_rows(read, head.index, KEPT_BODIES):
+            for copy in self._catalog.copies(row["sha256"])[:1]:
+                size_bytes = sum(place.piece.size_bytes for place in copy)
+                yield (row["sha256"], size_bytes), self._packers[0], read_live
+
+    def _read_stored(self, sha256: str, size_bytes: int) -> Iterator[bytes]:
+        return pack_reads.read_range(self._store, self._catalog.copies(sha256), 0, size_bytes)
 
     def _go_on(self) -> None:
         self._between()
@@ -134,7 +170,6 @@ class PackSet:
         packs = packs - self._avoided
         self._claim.retire(packs & self._sizes.keys())
         self._avoided |= packs
-        self.damaged |= packs
 
     def _changed_block(self, before: Block, sha256: str, packed: bytes) -> Block | None:
         """Return a block with the base of the earlier one, if that is intact and still helps."""
@@ -167,8 +202,3 @@ class PackSet:
                     raise DamagedFile(pack)
                 self._packers[0].add_piece(place.piece, data)
         self.end_pack()
-
-
-def _turn(pack: str) -> str:
-    """Order packs by the random end of their names, or new ones would always come next."""
-    return pack.rpartition("-")[2]

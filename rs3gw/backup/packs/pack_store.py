@@ -1,7 +1,7 @@
 """The heads and packs that one schedule has written to a destination with one key."""
 
 import secrets
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
 
@@ -9,7 +9,7 @@ from rs3gw.backup.core import pack_format, region_format
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile
 from rs3gw.backup.core.pack_format import PackCipher, Piece, Place
 from rs3gw.backup.core.region_format import Head, HeadName
-from rs3gw.backup.destinations import Destination
+from rs3gw.backup.destinations import UNFINISHED, Destination
 from rs3gw.common import clock
 from rs3gw.common.crypto.secretbox import derive_key
 
@@ -32,8 +32,8 @@ class Store:
         self._head_key = derive_key(secret, f"backup-heads/{schedule_id}")
         self._pack_key = derive_key(secret, f"backup-packs/{schedule_id}")
 
-    def name_at(self, moment: datetime) -> HeadName:
-        return HeadName(moment.replace(microsecond=0), self.schedule_id, self.key_id)
+    def name_at(self, moment: datetime, line: str = "") -> HeadName:
+        return HeadName(moment.replace(microsecond=0), self.schedule_id, self.key_id, line)
 
     def heads(self, *, of_any_key: bool = False) -> list[HeadName]:
         """Return the backups of the schedule, the oldest first."""
@@ -54,15 +54,26 @@ class Store:
                 yield name, self.read_head(name)
 
     def write_head(self, name: HeadName, head: Head) -> None:
-        nonce = secrets.token_bytes(region_format.NONCE_BYTES)
-        self._put_and_check(
-            str(name), region_format.seal_head(head, str(name), self._head_key, nonce)
-        )
+        self._put_and_check(str(name), self._sealed(name, head))
+
+    def replace_head(self, name: HeadName, head: Head) -> None:
+        """The old one may still be of use, so the destination must first keep a draft intact."""
+        stored, draft = self._sealed(name, head), self.new_name(UNFINISHED)
+        self._put_and_check(draft, stored)
+        with suppress(BackupError):
+            self.destination.delete(draft)
+            self.destination.discard_unfinished(str(name))
+        self.destination.put(str(name), stored)
 
     def files(self, suffix: str = PACK_SUFFIX) -> dict[str, int]:
         """Return the sizes of the packs, or of other files beside them."""
         sizes = self.destination.sizes(self.folder)
         return {name: size for name, size in sizes.items() if name.endswith(suffix)}
+
+    def deleted_packs(self, packs: Collection[str]) -> dict[str, int]:
+        """Return the sizes of those that can still be read behind a delete marker."""
+        sizes = self.destination.deleted_sizes(self.folder) if packs else {}
+        return {name: sizes[name] for name in sizes.keys() & packs}
 
     def new_name(self, suffix: str) -> str:
         return f"{self.names_from(clock.now())}-{secrets.token_hex(12)}{suffix}"
@@ -106,6 +117,21 @@ class Store:
             return all(data is not None for _, data in self.read_pack(pack))
         except DamagedFile:
             return False
+
+    def intact_among(self, pack: str, places: Sequence[Place]) -> list[Place]:
+        """Return the pieces of a pack that can be read without its table."""
+        intact, cipher = [], PackCipher(self._pack_key, pack)
+        with suppress(DamagedFile):
+            stored = self._read(pack, 0, None)
+            for place in places:
+                with suppress(DamagedFile):
+                    cipher.open_piece(place, stored)
+                    intact.append(place)
+        return intact
+
+    def _sealed(self, name: HeadName, head: Head) -> bytes:
+        nonce = secrets.token_bytes(region_format.NONCE_BYTES)
+        return region_format.seal_head(head, str(name), self._head_key, nonce)
 
     def _read(self, name: str, start: int, end: int | None) -> bytes:
         return b"".join(self.destination.read(name, start, end))

@@ -1,19 +1,22 @@
 """Finds the backups at a destination that a key opens, and chooses one by its time."""
 
 import logging
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import IO, Any
 
 from rs3gw.backup import chunk_reader, services
 from rs3gw.backup.backup_encryption import BackupKey, WrongKey
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile
-from rs3gw.backup.core.backup_names import SUFFIX
+from rs3gw.backup.core.backup_names import NAME_ONE, SUFFIX, Series
 from rs3gw.backup.core.region_format import HeadName, newest_first
 from rs3gw.backup.destinations import Destination
 from rs3gw.backup.packs.pack_store import Store, key_id
 from rs3gw.backup.region.stored_backup import RegionBackup
+from rs3gw.backup_status.core import backup_lines
+from rs3gw.backup_status.core.backup_lines import line_of, time_of
 from rs3gw.backup_status.core.backup_plans import Plan
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes
@@ -60,7 +63,7 @@ def by_name(location: Location, file: str) -> Found:
 
 def newest(location: Location, at: datetime | None = None, region: str = "") -> Found:
     """Return the newest backup up to a time. One with objects goes before any without."""
-    files, where = location.destination.sizes(), location.plan.destination
+    files, where = readable_files(location.destination), location.plan.destination
     heads = newest_first(HeadName.among(files), clock.utcnow())[::-1]
     opened, of_nodes = [n for n in heads if _key_of(n, location.key)], list(node_files(location))
     if not opened and not of_nodes:
@@ -81,9 +84,53 @@ def newest(location: Location, at: datetime | None = None, region: str = "") -> 
         raise BackupError(f"{where} has backups of {', '.join(regions)}. Choose one with --region.")
     chosen = (one for one in found if region in ("", one.manifest["region"]))
     best = max(chosen, key=lambda one: (one.manifest["has_bodies"], one.made_at))
+    _require_one_line(where, best, files, at or clock.utcnow() + timedelta(days=1))
     if best.of_region and best.of_region.head.absent_nodes:
         _refuse_to_guess(where, best.of_region)
     return best
+
+
+def readable_files(destination: Destination) -> dict[str, int]:
+    """Return the files at the top, and the backups behind delete markers that have not expired.
+
+    A backup expires only after a newer one of its line was made.
+    """
+    files = destination.sizes()
+    last = {_series(name): name for name in sorted(files)}
+    deleted = destination.deleted_sizes().items()
+    return files | {name: size for name, size in deleted if name > last.get(_series(name), "")}
+
+
+def _series(name: str) -> str:
+    """Return what the names of a line's backups have in common, whatever their key."""
+    for head in HeadName.among([name]):
+        return f"{head.schedule_id} {head.line}"
+    return re.sub(backup_lines.TIME_PATTERN, "", name)
+
+
+def _require_one_line(where: str, best: Found, files: Iterable[str], at: datetime) -> None:
+    """Refuse to choose, unless the newest backup's instance has replaced all the others."""
+    own = line_of(best.file)
+    if best.of_region:
+        schedule_id = best.of_region.name.schedule_id
+        names = [str(one) for one in HeadName.among(files) if one.schedule_id == schedule_id]
+        ends = best.manifest.get("ended_lines", {})
+    else:
+        # The file of a node does not say. A line that ended before this one began was replaced.
+        names = Series.beside(best.file, files)
+        begun = min((time_of(name) for name in names if line_of(name) == own), default=0)
+        ends = {line_of(name): begun for name in names if own}
+    names = [name for name in names if time_of(name) <= at.timestamp()]
+    if others := backup_lines.rivals(names, own, ends, 0):
+        raise BackupError(
+            f"{where} has backups from several instances of the region, which ran apart. Each may "
+            f"have objects that the others lack. {NAME_ONE}"
+            + "".join(f"\n  {where}/{name}  {made_by(name)}" for name in (*others, best.file))
+        )
+
+
+def made_by(name: str) -> str:
+    return f"by {backup_lines.describe(line_of(name))}"
 
 
 def _refuse_to_guess(where: str, last: RegionBackup) -> None:
@@ -91,7 +138,7 @@ def _refuse_to_guess(where: str, last: RegionBackup) -> None:
     if before and before[1].was_apart_from(last.head):
         both = before, (last.name, last.head)
         raise BackupError(
-            "The last two backups are from nodes that did not reach each other. Name one:"
+            f"The last two backups are from nodes that did not reach each other. {NAME_ONE}"
             + "".join(f"\n  {where}/{n}  without {', '.join(h.absent_nodes)}" for n, h in both)
         )
 
@@ -110,6 +157,8 @@ def describe(location: Location, found: Found) -> dict[str, Any]:
 def _sentences(location: Location, found: Found) -> Iterator[str]:
     manifest = found.manifest
     yield f"Found a backup of {manifest['region']} from {found.made_at:%F %T} UTC."
+    if line_of(found.file):
+        yield f"It was made {made_by(found.file)}."
     if found.of_region is None:
         yield f"It is the file of {manifest['node_id']}; the files beside it add their objects."
         return
@@ -121,6 +170,7 @@ def _sentences(location: Location, found: Found) -> Iterator[str]:
         yield "It is incomplete; --at chooses an earlier one."
     if _has_newer_of_other_key(location, found.of_region.name):
         yield "There are newer backups, but they need another key."
+        yield "So this backup key was replaced, and the schedule will wait until you give it a key."
 
 
 def _has_newer_of_other_key(location: Location, own: HeadName) -> bool:
@@ -131,7 +181,7 @@ def _has_newer_of_other_key(location: Location, own: HeadName) -> bool:
 
 
 def node_files(location: Location) -> Iterator[Found]:
-    for file in location.destination.sizes():
+    for file in readable_files(location.destination):
         if file.endswith(SUFFIX):
             try:
                 yield by_name(location, file)

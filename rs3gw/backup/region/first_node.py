@@ -1,5 +1,6 @@
 """Brings a lost region back as one node, which others can then join."""
 
+from contextlib import suppress
 from dataclasses import replace
 
 from django.conf import settings
@@ -12,17 +13,15 @@ from cluster.services import removal
 from replication.log.writes.register_writes import write_register
 from rs3gw.backup import scheduling, services
 from rs3gw.backup.core.backup_format import BackupError
-from rs3gw.backup.region import backup_sources, file_merging
+from rs3gw.backup.packs.pack_catalog import open_catalog
+from rs3gw.backup.packs.pack_store import Store
+from rs3gw.backup.region import backup_sources, file_merging, source_checks
 from rs3gw.backup.region.finding import Found, Location
 from rs3gw.backup.region.stored_backup import RegionBackup
 from rs3gw.backup_status.backup_registers import SCHEDULES, SOURCES
-from rs3gw.backup_status.core import retention
-from rs3gw.backup_status.core.backup_plans import DAY_SECONDS, Source
-from rs3gw.common import clock, identity, node_confirmation
+from rs3gw.backup_status.core.backup_plans import Source
+from rs3gw.common import identity, node_confirmation
 from rs3gw.common.environment import join_grant
-
-# For so long, a restored region deletes no backup that is newer than the one it came from.
-SECOND_THOUGHTS_SECONDS = 30 * DAY_SECONDS
 
 
 def restore(
@@ -37,12 +36,13 @@ def restore(
         )
         path = backup_sources.catalog_path(source_id)
         backup.restore(path, is_replacing=is_replacing, allows_damage=allows_damage)
-        _start_alone(found)
-        _read_bodies_from(location, backup, source_id)
+        former = list(SOURCES.read_all().values())
+        _start_alone(location, found)
+        _read_bodies_from(location, backup, source_id, former)
         return services.Summary.of(found.manifest, backup.head.totals), []
     with location.open(found.file) as file:
         summary = services.restore(file, location.key, is_replacing=is_replacing)
-    _start_alone(found)
+    _start_alone(location, found)
     return summary, file_merging.add_bodies_of_other_nodes(location, found)
 
 
@@ -57,17 +57,15 @@ def _require_unused_database() -> None:
         )
 
 
-def _start_alone(found: Found) -> None:
+def _start_alone(location: Location, found: Found) -> None:
     _remove_other_members()
     for name in SOURCES.read_all():
         write_register(SOURCES, name, None)
-    now = clock.now()
-    age_seconds = int(now - found.made_at.timestamp()) + SECOND_THOUGHTS_SECONDS
+    own, file = identity.load().node_id, f"{location.plan.destination}/{found.file}"
     for name, schedule in SCHEDULES.read_all().items():
-        promise = retention.Promise(at=now, age_seconds=age_seconds)
-        promises = tuple(retention.with_promise(schedule.promises, promise))
-        own = identity.load().node_id
-        write_register(SCHEDULES, name, replace(schedule, promises=promises, node_id=own))
+        has_made_it = found.of_region and found.of_region.name.schedule_id == schedule.id
+        origin = file if has_made_it else ""
+        write_register(SCHEDULES, name, replace(schedule, node_id=own, restored_from=origin))
 
 
 def _remove_other_members() -> None:
@@ -85,7 +83,9 @@ def _remove_other_members() -> None:
     cluster.invalidate_cache()
 
 
-def _read_bodies_from(location: Location, backup: RegionBackup, source_id: str) -> None:
+def _read_bodies_from(
+    location: Location, backup: RegionBackup, source_id: str, former: list[Source]
+) -> None:
     source = Source(
         id=source_id,
         node_id=identity.load().node_id,
@@ -94,4 +94,15 @@ def _read_bodies_from(location: Location, backup: RegionBackup, source_id: str) 
         backup_secrets=scheduling.Secrets(location.key.secret, location.secret_key).sealed(),
         serves_restore=True,
     )
-    backup_sources.offer(source, backup.store.heads())
+    # The backup has the earlier keys of its schedule, and so opens their backups too.
+    earlier = [
+        backup_sources.moved(one, source) for one in former if one.schedule_id == source.schedule_id
+    ]
+    for one in {one.id: one for one in (*earlier, source)}.values():
+        store = Store(location.destination, scheduling.secrets_of(one).key, one.schedule_id)
+        # It may be behind a delete marker.
+        expected = replace(one, backups=(str(backup.name),) if one is source else ())
+        backup_sources.offer(expected, expected.all_verdicts)
+        # The node serves without this check, and makes it again once it is confirmed.
+        with suppress(BackupError), open_catalog(backup_sources.catalog_path(one)) as catalog:
+            source_checks.check(expected, store, catalog)

@@ -46,6 +46,7 @@ class IndexSnapshot:
     def __init__(self, database: sqlite3.Connection) -> None:
         self._database = database
         self.columns: dict[str, list[str]] = {}
+        self.key_arns: set[str] = set()
         self.version_count = self._row_count = self._text_bytes = 0
         self._bucket_names: dict[int, str] = {}
 
@@ -120,7 +121,9 @@ class IndexSnapshot:
 
     def _noting_bodies(self, versions: Iterator[tuple[Any, ...]]) -> Iterator[tuple[Any, ...]]:
         while batch := list(islice(versions, BATCH_ROWS)):
-            named = (dict(zip(self.columns[VERSIONS], one, strict=True)) for one in batch)
+            named = [dict(zip(self.columns[VERSIONS], one, strict=True)) for one in batch]
+            live = (row["headers"].get("encryption") for row in named if row["state"] == "live")
+            self.key_arns.update(one["arn"] for one in live if one and "arn" in one)
             self._add_bodies(
                 [(*body, row["bucket_id"], row["key"]) for row in named for body in bodies_of(row)]
             )

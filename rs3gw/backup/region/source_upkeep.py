@@ -1,4 +1,4 @@
-"""Keeps the backups readable when a catalog, or the node that was restored from them, is lost."""
+"""Looks at the backups between two runs, and when a catalog or the node that read them is lost."""
 
 import logging
 import shutil
@@ -8,28 +8,36 @@ from functools import lru_cache
 from django.conf import settings
 
 from cluster import selectors as cluster
+from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.packs.pack_catalog import open_catalog
-from rs3gw.backup.region import backup_sources, trial_restore
+from rs3gw.backup.region import backup_sources, source_checks, trial_restore
 from rs3gw.backup_status import node_backups
-from rs3gw.backup_status.backup_registers import SCHEDULES
+from rs3gw.backup_status.backup_registers import SCHEDULES, SOURCES
+from rs3gw.backup_status.core.backup_health import BackupHealth
 from rs3gw.backup_status.core.backup_plans import Source
-from rs3gw.common import clock, identity, process_state
-from rs3gw.common.errors import Rs3gwError
+from rs3gw.common import check_hours, clock, identity, process_state
+from rs3gw.common.errors import Rs3gwError, SealError
 
 logger = logging.getLogger(__name__)
 RETRY_SECONDS = 600
+LOOK_SECONDS = 3600
+# Longer than a day, so that a daily backup needs no second listing of its packs.
+CHECK_SECONDS = 25 * 3600
 
 
-def rebuild_catalogs() -> bool:
-    """Return whether this node has all that it should have."""
-    own, sources = identity.load().node_id, node_backups.sources()
-    up = {node.node_id for node in cluster.routable()}
-    served = {one.id for one in sources if one.node_id in up}
-    lost = [s for s in sources if s.node_id == own and not backup_sources.catalog_path(s).exists()]
-    deserted = [one for one in sources if one.serves_restore and one.id not in served]
-    period = clock.monotonic() // RETRY_SECONDS
-    results = [_rebuild(replace(one, node_id=own), period) for one in (*lost, *deserted)]
-    return all(results)
+def look_at_sources() -> bool:
+    """Return whether this node has all catalogs that it should have."""
+    own, sources, now = identity.load().node_id, node_backups.sources(), clock.monotonic()
+    up, members = {node.node_id for node in cluster.routable()}, node_backups.node_ids()
+    served, has_all = {one.id for one in sources if one.node_id in up}, True
+    for one in sources:
+        is_deserted = one.id not in served and (one.serves_restore or one.node_id not in members)
+        if one.node_id == own and backup_sources.catalog_path(one).exists():
+            if check_hours.is_now() and not node_backups.is_region_backup_running():
+                _look(one.register_name, now // LOOK_SECONDS)
+        elif one.node_id == own or is_deserted:
+            has_all &= _rebuild(replace(one, node_id=own), now // RETRY_SECONDS)
+    return has_all
 
 
 def delete_leftovers() -> None:
@@ -45,17 +53,35 @@ def delete_leftovers() -> None:
 
 @process_state.resettable
 @lru_cache(maxsize=64)
+def _look(register_name: str, _period: float) -> None:
+    """List the backups; list their packs only if that shows a change, or once a day."""
+    if (source := SOURCES.read(register_name)) is None:
+        return
+    there = {one.name for one in source.verdicts if one.health is not BackupHealth.MISSING}
+    is_recent = 0 <= clock.now() - source.checked_at < CHECK_SECONDS and not source.problem
+    try:
+        store = backup_sources.open_store(source)
+        if not is_recent or there != set(map(str, store.heads())):
+            with open_catalog(backup_sources.catalog_path(source)) as catalog:
+                source_checks.check(source, store, catalog)
+    except (BackupError, SealError) as error:
+        backup_sources.record_problem(source, error.message)
+
+
+@process_state.resettable
+@lru_cache(maxsize=64)
 def _rebuild(source: Source, _period: float) -> bool:
     path = backup_sources.catalog_path(source)
     try:
         store = backup_sources.open_store(source)
-        # A folder of that name need not be the same one.
-        if heads := store.heads():
-            with open_catalog(path.with_suffix(".new")) as catalog:
-                catalog.update(store, store.files())
-            path.with_suffix(".new").replace(path)
-            backup_sources.offer(source, heads)
+        # A folder of that name need not be the one that another node had.
+        if not store.heads() and SOURCES.read(source.register_name) is None:
+            return False
+        with open_catalog(path.with_suffix(".new")) as catalog:
+            source_checks.check(source, store, catalog)
+        path.with_suffix(".new").replace(path)
     except Rs3gwError as error:
         logger.warning("this node cannot read the region's backups: %s", error.message)
+        backup_sources.record_problem(source, error.message)
         return False
-    return bool(heads)
+    return True

@@ -12,12 +12,11 @@ from django.db import connection
 
 from rs3gw.backup import services
 from rs3gw.backup.core.backup_format import BackupError, Consumer, Totals
-from rs3gw.backup.core.region_format import BUCKETS, VERSIONS, HeadName, bodies_of
+from rs3gw.backup.core.region_format import HeadName
 from rs3gw.backup.packs import pack_reads
 from rs3gw.backup.packs.pack_catalog import Catalog, open_catalog
 from rs3gw.backup.packs.pack_store import Store
 from rs3gw.common import clock, database
-from rs3gw.common.connection_errors import printable
 from rs3gw.common.units import format_bytes
 from rs3gw.storage import disk_reserve, rows, unused_bodies
 
@@ -36,7 +35,7 @@ class RegionBackup:
             tempfile.TemporaryDirectory() as folder,
             open_catalog(Path(folder, "packs")) as catalog,
         ):
-            sizes = self.store.files()
+            sizes = self._sizes()
             catalog.update(self.store, {n: sizes[n] for n in self.head.packs if n in sizes})
             damaged = [pack for pack in self.head.packs if not self.store.is_intact(pack)]
             self._refuse_damage(catalog, damaged)
@@ -53,7 +52,7 @@ class RegionBackup:
         def read(consumer: Consumer) -> Totals:
             with open_catalog(catalog_path) as catalog:
                 self._require_space(has_small_bodies=has_small_bodies)
-                damaged = set(self.head.packs) - catalog.update(self.store, self.store.files())
+                damaged = set(self.head.packs) - catalog.update(self.store, self._sizes())
                 self._refuse_damage(catalog, () if allows_damage else damaged)
                 totals = self._read_index(catalog, consumer)
                 if has_small_bodies:
@@ -62,6 +61,10 @@ class RegionBackup:
             return totals
 
         services.restore_from(read, is_replacing=is_replacing)
+
+    def _sizes(self) -> dict[str, int]:
+        sizes = self.store.files()
+        return sizes | self.store.deleted_packs(set(self.head.packs) - sizes.keys())
 
     def _read_index(self, catalog: Catalog, consumer: Consumer) -> Totals:
         index, read = self.head.index, pack_reads.body_reader(self.store, catalog)
@@ -113,10 +116,7 @@ class RegionBackup:
         raise BackupError("\n".join(lines))
 
     def _lost(self, catalog: Catalog, damaged: Collection[str]) -> Iterator[str]:
-        rows_of = partial(
-            pack_reads.read_rows, pack_reads.body_reader(self.store, catalog), self.head.index
-        )
-        buckets = {row["id"]: row["name"] for row in rows_of(BUCKETS)}
-        for row in rows_of(VERSIONS):
-            if not all(catalog.copies(name, damaged) for name, _ in bodies_of(row)):
-                yield printable(f"{buckets[row['bucket_id']]}/{row['key']}")
+        read = pack_reads.body_reader(self.store, catalog)
+        for name, bodies in pack_reads.stored_versions(read, self.head):
+            if not all(catalog.copies(sha256, damaged) for sha256, _ in bodies):
+                yield name

@@ -28,6 +28,10 @@ def name_ending(line: str) -> str:
     return f"-i{line}" if line else ""
 
 
+def describe(line: str) -> str:
+    return f"the restored instance {line}" if line else "the original instance"
+
+
 def line_of(name: str) -> str:
     found = re.search(rf"{LINE_PATTERN}\.[^.]*\Z", name)
     return (found and found[1]) or ""

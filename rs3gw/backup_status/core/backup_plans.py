@@ -4,6 +4,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
+from operator import gt
 from pathlib import PurePosixPath
 from typing import Any
 
@@ -89,10 +90,18 @@ class Plan:
         where = self.destination, self.endpoint, self.signing_region, self.access_key
         return self.contents, self.scope, *where
 
+    @property
+    def periods(self) -> tuple[int, ...]:
+        return self.keep_days, self.keep_weeks, self.keep_months
+
     def promise(self, at: float) -> Promise:
         """Return how long the backups of that moment stay if nobody interferes."""
-        periods = self.keep_days, self.keep_weeks, self.keep_months
-        return Promise(at=at, age_seconds=self.keep * self.interval_seconds, periods=periods)
+        return Promise(at=at, age_seconds=self.keep * self.interval_seconds, periods=self.periods)
+
+    def keeps_more_than(self, former: "Plan") -> bool:
+        """Return whether a change from `former` is meant to keep more, and not to make room."""
+        is_longer = any(map(gt, self.promise(0).ages, former.promise(0).ages))
+        return self.keep > former.keep or (self.keep == former.keep and is_longer)
 
     def next_start(self, after: float) -> float:
         hours, minutes = map(int, self.start_time.split(":"))

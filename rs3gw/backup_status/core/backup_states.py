@@ -62,6 +62,9 @@ class Report:
         attempts: How many have begun since the last success.
         problem: Why the last one failed or is incomplete. It stays until one succeeds.
         whole_file: The last backup of everything that left nothing out.
+        steady_time: The time by which promises end; see `steady_time_at`.
+        last_of_lines: The newest backup of each instance at the destination.
+        mended: What the last backup has found damaged at the destination, and has mended.
     """
 
     since: float
@@ -80,6 +83,9 @@ class Report:
     node_id: str = ""
     trial_passed_at: float = 0.0
     needed_keys: tuple[str, ...] = ()
+    steady_time: float = 0.0
+    last_of_lines: tuple[str, ...] = ()
+    mended: str = ""
 
     @property
     def is_running(self) -> bool:
@@ -102,6 +108,16 @@ def promises(schedule: Schedule, order: Order | None) -> tuple[Promise, ...]:
     if order is None or order.by_login_at <= schedule.released_at:
         return schedule.promises
     return *schedule.promises, schedule.promise(order.by_login_at)
+
+
+def steady_time_at(plan: Plan, before: Report, now: float) -> float:
+    """Return a time that follows the clock, but by at most two intervals with each attempt.
+
+    So a clock that jumps ahead ends no promise, and after a real pause it catches up.
+    """
+    last = before.steady_time or before.started_at or now
+    passed_seconds = min(max(0.0, now - before.started_at), plan.interval_seconds)
+    return max(last, min(now, last + 2 * passed_seconds))
 
 
 def due_at(plan: Plan, report: Report | None, order: Order | None, now: float) -> float:

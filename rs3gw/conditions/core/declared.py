@@ -882,6 +882,46 @@ BACKUP_FAILED = Condition(
     subject=Subject.BACKUP,
     alerts=[Alert("Rs3gwBackupFailed", "A backup has failed", for_seconds=2 * _MINUTE)],
 )
+BACKUP_DAMAGED = Condition(
+    id="backup_damaged",
+    tone="bad",
+    sentence="Kept backups of “{about}” that are damaged or missing: {value}",
+    advice="Check the destination, put back any files that you have a copy of, and run "
+    "`rs3gw backup now`. If they are lost for good, run `rs3gw backup accept-losses`.",
+    subject=Subject.BACKUP,
+    unit=Unit.COUNT,
+    is_of_region=True,
+    alerts=[
+        Alert("Rs3gwBackupDamaged", "A kept backup is damaged", _CRITICAL, for_seconds=2 * _MINUTE)
+    ],
+)
+BACKUP_MENDED = Condition(
+    id="backup_mended",
+    tone="warn",
+    sentence="The destination of the backup “{about}” has lost files, which were written again",
+    advice="Check its disk, its lifecycle rules, and who may delete there. This ends with the "
+    "next backup that finds no damage.",
+    subject=Subject.BACKUP,
+    is_of_region=True,
+    alerts=[Alert("Rs3gwBackupMended", "A backup had to be mended", for_seconds=2 * _MINUTE)],
+)
+BACKUP_OF_TWO_INSTANCES = Condition(
+    id="backup_of_two_instances",
+    tone="bad",
+    sentence="Another instance of this region also makes the backup “{about}”",
+    advice="Neither deletes the other's backups. Stop the one that is not the region, and run "
+    "`rs3gw backup take-over` on the one that is.",
+    subject=Subject.BACKUP,
+    is_of_region=True,
+    alerts=[
+        Alert(
+            "Rs3gwBackupOfTwoInstances",
+            "Two instances of the region make backups",
+            _CRITICAL,
+            for_seconds=_MINUTE,
+        )
+    ],
+)
 BACKUP_OVERDUE = Condition(
     id="backup_overdue",
     tone="warn",

@@ -91,6 +91,26 @@ def unschedule(name: str) -> None:
     invocation.show(left, lambda _: [f"Removed the schedule {name}. Its backups stay."])
 
 
+@procedure(
+    "backup take-over",
+    _NAME,
+    flag("--expire-others", "Let their backups expire like this instance's own."),
+    _NO_WAIT,
+)
+def take_over(*, no_wait: bool, **fields: object) -> None:
+    """Say that the region's other instances have ended, and back up.
+
+    Their backups stay, unless you give --expire-others on a node.
+    """
+    _show_outcome(invocation.api().send("POST", f"{PATH}/take-over", body=fields), no_wait=no_wait)
+
+
+@procedure("backup accept-losses")
+def accept_losses() -> None:
+    """End the alert about damaged or missing backups."""
+    invocation.show(invocation.api().send("POST", f"{PATH}/accept-losses"), _lines)
+
+
 def _show_outcome(backups: dict[str, Any], *, no_wait: bool) -> None:
     try:
         if not no_wait:
@@ -119,8 +139,9 @@ def _wait(backups: dict[str, Any]) -> None:
         if clock.monotonic() - moved_at > seconds_max:
             raise RemoteError("The backups make no progress. Check the workers: `rs3gw tasks`.")
         clock.sleep(invocation.POLL_SECONDS)
-        found = invocation.api().send("GET", PATH)["nodes"]
-        nodes = [one for one in found if _subject(one) in chosen]
+        found = invocation.api().send("GET", PATH)
+        backups["kept"] = found.get("kept", [])
+        nodes = [one for one in found["nodes"] if _subject(one) in chosen]
         if nodes != backups["nodes"]:
             backups["nodes"], moved_at = nodes, clock.monotonic()
 
@@ -146,6 +167,10 @@ def _lines(backups: Backups) -> Iterator[str]:
         for node in backups["nodes"]:
             if node["schedule"] == one["name"]:
                 yield from _node_lines(node)
+        if kept := [each for each in backups.get("kept", ()) if each["schedule"] == one["name"]]:
+            faulty = [each for each in kept if each["problem"]]
+            yield f"  Kept backups: {len(kept):,}; whole: {len(kept) - len(faulty):,}."
+            yield from (f"    {each['name']}: {each['problem']}" for each in faulty)
 
 
 def _periods(schedule: Mapping[str, Any]) -> Iterator[str]:
@@ -178,8 +203,9 @@ def _node_lines(node: Mapping[str, Any]) -> Iterator[str]:
         trial = cell("at", node["trial_passed_at"]) if node["trial_passed_at"] else "none yet"
         sent = format_bytes(node["last_sent_bytes"])
         yield f"    It covers the whole region; {sent} were new. Last trial restore: {trial}."
+        yield f"    A restore needs the whole folder {node['last_file'].rpartition('/')[0]}."
     if keys := node.get("needed_keys"):
         yield f"    A restore needs these encryption keys: {', '.join(keys)}."
 
 
-COMMANDS = (schedule, status, now, stop, unschedule)
+COMMANDS = (schedule, status, now, stop, unschedule, take_over, accept_losses)

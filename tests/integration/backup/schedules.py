@@ -1,6 +1,7 @@
 """Makes scheduled backups in this process."""
 
 import io
+import os
 
 from django.core.management import call_command
 
@@ -10,9 +11,12 @@ from rs3gw.backup_status import node_backups
 from rs3gw.common import clock
 from rs3gw.console.machine_findings import machine_findings
 from rs3gw.storage import selectors, unused_bodies
+from tests.integration.storage.disks.disk_helpers import put
 from tests.servers import wait_until
 
 KEY = "k" * 64
+LARGE, SMALL = 2**21 + 5, 900
+MONTH_SECONDS = 30 * 86_400
 
 
 def schedule(destination, **fields):
@@ -57,3 +61,17 @@ def delete(key):
 def collect(sweeps=2):
     for _ in range(sweeps):
         unused_bodies.collect(now=clock.now() + 5, grace_seconds=0)
+
+
+def put_some(**sizes):
+    return {key: put(key, os.urandom(size)) for key, size in sizes.items()}
+
+
+def packs(folder):
+    return sorted(folder.glob("*/*.pack"), key=lambda path: path.stat().st_size)
+
+
+def flip(path, offset=-1):
+    data = bytearray(path.read_bytes())
+    data[offset] ^= 1
+    path.write_bytes(data)

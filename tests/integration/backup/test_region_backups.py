@@ -32,24 +32,23 @@ from rs3gw.storage import blobs, selectors
 from tests.command_lines import run
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.integration.backup.schedules import (
+    LARGE,
+    MONTH_SECONDS,
+    SMALL,
     back_up,
     collect,
     command,
     conditions,
     delete,
+    flip,
+    packs,
+    put_some,
     schedule,
     work,
 )
 from tests.integration.replication.regions.s3_endpoints.servers import client_of
 from tests.integration.storage.disks.disk_helpers import entry, put, read, read_all
 from tests.servers import wait_until
-
-LARGE, SMALL = 2**21 + 5, 900
-MONTH_SECONDS = 30 * 86_400
-
-
-def put_some(**sizes):
-    return {key: put(key, os.urandom(size)) for key, size in sizes.items()}
 
 
 def file_of(key):
@@ -58,16 +57,6 @@ def file_of(key):
 
 def exists(key):
     return selectors.find_entry(selectors.find_bucket("photos"), key) is not None
-
-
-def packs(folder):
-    return sorted(folder.glob("*/*.pack"), key=lambda path: path.stat().st_size)
-
-
-def flip(path, offset=-1):
-    data = bytearray(path.read_bytes())
-    data[offset] ^= 1
-    path.write_bytes(data)
 
 
 def heal(key):
@@ -273,7 +262,7 @@ def test_node_takes_over_from_one_whose_worker_is_down(folder, monkeypatch, is_d
 def test_damaged_head_is_a_condition(folder):
     schedule(folder)
     flip(head := Path(work().last_file))
-    assert head.name in back_up().problem and conditions() == {"backup_failed"}
+    assert head.name in back_up().problem and conditions() == {"backup_failed", "backup_damaged"}
 
 
 def test_collector_waits_while_the_region_is_backed_up(folder):

@@ -9,6 +9,7 @@ from contextlib import ExitStack, suppress
 from datetime import UTC, datetime, timedelta
 from itertools import count
 from pathlib import Path
+from weakref import WeakKeyDictionary
 
 import pytest
 
@@ -18,16 +19,20 @@ from rs3gw.backup.core.pack_format import PIECE_BYTES
 from rs3gw.backup.core.region_format import Head, compress
 from rs3gw.backup.packs import expiry, pack_reads
 from rs3gw.backup.packs.pack_catalog import open_catalog
+from rs3gw.backup.packs.pack_checks import Check
+from rs3gw.backup.packs.pack_claims import Claim
 from rs3gw.backup.packs.pack_set import PackSet
 from rs3gw.backup.packs.pack_store import Store
 from rs3gw.backup.region import finding
 from rs3gw.backup_status.core import retention
+from rs3gw.backup_status.core.backup_lines import time_of
 from rs3gw.backup_status.core.backup_plans import Plan
 from rs3gw.common import clock
 
 IN_MEMORY = Path(":memory:")
 SEEDS = int(os.environ.get("BACKUP_SEEDS", "25"))
 _seconds = count()
+_cursors = WeakKeyDictionary()
 
 
 class Killed(Exception):
@@ -45,6 +50,9 @@ class Provider:
         return {
             n: len(data) for n, data in self.files.copy().items() if n[: n.find("/") + 1] == folder
         }
+
+    def deleted_sizes(self, folder=""):
+        return {}
 
     def put(self, name, data, **_):
         self.before()
@@ -72,8 +80,12 @@ def new_bodies(chance, number, size_bytes=2000):
 
 def steps_of_backup(store, bodies, *, owner="a", keep=1, share=0.1, **facts):
     with ExitStack() as stack:
-        packs = PackSet(store, stack.enter_context(open_catalog(IN_MEMORY)), stack, owner=owner)
-        packs.check_older_packs(share, lambda _: None)
+        catalog = stack.enter_context(open_catalog(IN_MEMORY))
+        check = Check(store, catalog)
+        _cursors[store] = check.read_packs(share, _cursors.get(store, ""))
+        check.verdicts()
+        yield
+        packs = PackSet(store, catalog, stack, owner=owner)
         yield
         name = store.name_at(datetime(2020, 1, 1, tzinfo=UTC) + timedelta(seconds=next(_seconds)))
         rows = [[sha256, len(data)] for sha256, data in bodies.items()]
@@ -85,12 +97,17 @@ def steps_of_backup(store, bodies, *, owner="a", keep=1, share=0.1, **facts):
         yield
         _, sent_bytes = packs.commit(name, Head(**facts))
         yield
-        rule = {"newest": str(name), "keep": keep, "now": 0}
-        expiry.delete_expired(
-            store, name, lambda at, _, stay: retention.expired(at, spared=stay, **rule)
+
+    def expired(names, stay):
+        made_at, rule = (
+            {one: time_of(one) for one in (*names, str(name))},
+            retention.Rule(keep=keep),
         )
-        packs.delete_unused_packs()
-    yield sent_bytes, packs.damaged
+        return retention.expired(made_at, rule, newest=str(name), now=0, spared=stay)
+
+    list(expiry.delete_expired(store, name, expired))
+    Claim(store, owner).delete_unused_packs()
+    yield sent_bytes, check.bad_packs
 
 
 def back_up(store, bodies, **options):
@@ -146,7 +163,8 @@ def test_checks_reach_every_older_pack_in_turn():
         back_up(store_of(files), bodies := bodies | new_bodies(chance, 2))
     large = {name for name in files if len(files[name]) > 4000}
     files |= {name: files[name][:-16] + bytes(16) for name in large}
-    found = [back_up(store_of(files), bodies, share=0.25)[1] for _ in range(12)]
+    store = store_of(files)
+    found = [back_up(store, bodies, share=0.25)[1] for _ in range(12)]
     assert len(large) == 6 and len(found[0]) <= 3 and set().union(*found) == large
     assert restore_all(files) == [set(bodies)]
 
@@ -243,7 +261,12 @@ def test_both_sides_of_a_partition_keep_their_backup_and_a_restore_asks():
     store = store_of({})
     for node, absent in ("ab", "ba") * 2:
         manifest = {"node_id": node, "absent_nodes": [absent], "region": "r", "has_bodies": True}
-        back_up(store, {}, owner=node, manifest=manifest | {"created_at": "2020-01-01"})
+        back_up(
+            store,
+            {},
+            owner=node,
+            manifest=manifest | {"created_at": "2020-01-01", "nodes": ["a", "b"]},
+        )
     assert [head.absent_nodes for _, head in store.intact_heads()] == [["a"], ["b"]]
     location = finding.Location(Plan(), store.destination, BackupKey("k" * 64, is_passphrase=False))
     with pytest.raises(BackupError, match="Name one"):

@@ -16,6 +16,7 @@ from django.conf import settings
 from django.core.management.base import CommandError
 
 from rs3gw.backup import (
+    backup_listing,
     body_inventory,
     chunk_reader,
     region_settings,
@@ -157,16 +158,10 @@ class Command(ReportCommand):
 
     def _list(self, options: dict[str, Any]) -> None:
         place = options["file"].rstrip("/") or "/"
-        sizes = sorted(_destination(place, options).sizes().items())
-        found = [
-            (f"{place}/{name}", size)
-            for name, size in sizes
-            if name.endswith((SUFFIX, HEAD_SUFFIX))
-        ]
+        found = backup_listing.backups_in(_destination(place, options), place)
         self.show(
-            {"backups": [{"file": file, "size_bytes": size} for file, size in found]},
-            [f"{printable(file)}  {_kind_or_size(file, size)}" for file, size in found]
-            or [f"There are no backups in {place}."],
+            {"backups": list(map(asdict, found))},
+            list(backup_listing.lines(found)) or [f"There are no backups in {place}."],
         )
 
     def _create(self, key: BackupKey, options: dict[str, Any]) -> None:
@@ -251,10 +246,6 @@ def _unreadable_objects() -> Iterator[str]:
         yield from sorted(f"  {bucket}/{printable(key)}" for bucket, key in names)
 
 
-def _kind_or_size(file: str, size_bytes: int) -> str:
-    return "the whole region" if file.endswith(HEAD_SUFFIX) else format_bytes(size_bytes)
-
-
 def _moment(text: str) -> datetime:
     try:
         return typed_values.moment(text, now=clock.utcnow())
@@ -268,7 +259,7 @@ def _is_of_region(options: dict[str, Any]) -> bool:
     if name.endswith(HEAD_SUFFIX) or options.get("first_node") or options["at"]:
         return True
     if name.startswith("s3://") and not name.endswith(SUFFIX):
-        return bool(_destination(name.rstrip("/"), options).sizes())
+        return bool(finding.readable_files(_destination(name.rstrip("/"), options)))
     return name != "-" and os.path.isdir(name)  # noqa: PTH112  (it never raises)
 
 

@@ -1,0 +1,150 @@
+"""Looks after all kept backups of a schedule while it runs: checks, mends, expires and locks."""
+
+import hashlib
+from collections.abc import Callable, Collection, Iterator
+from contextlib import ExitStack, closing, contextmanager, suppress
+
+from replication.log import bodies
+from replication.log.core.body_spans import Span
+from rs3gw.backup import expired_backups, scheduling
+from rs3gw.backup.core.backup_format import BackupError, DamagedBackup, DamagedFile
+from rs3gw.backup.core.region_format import HeadName, newest_first
+from rs3gw.backup.destinations import Destination
+from rs3gw.backup.packs import expiry, pack_locks
+from rs3gw.backup.packs.pack_catalog import Catalog, open_catalog
+from rs3gw.backup.packs.pack_claims import Claim
+from rs3gw.backup.packs.pack_set import PackSet
+from rs3gw.backup.packs.pack_store import Store
+from rs3gw.backup.region import backup_sources, source_checks, source_reads
+from rs3gw.backup_status import other_instances
+from rs3gw.backup_status.core.backup_health import BackupHealth, Verdict
+from rs3gw.backup_status.core.backup_plans import DAY_SECONDS, Schedule, Source
+from rs3gw.common import clock, identity
+from rs3gw.common.errors import SealError
+from rs3gw.storage import unused_bodies
+from rs3gw.storage.errors import StorageError
+
+CHECK_ALL_SECONDS = 30 * DAY_SECONDS
+
+
+class Care:
+    """Backups of an earlier key get the same care. Those at a former destination are only checked.
+
+    Args:
+        on_read: Called often, with the bytes that were read; it may raise to stop.
+
+    Attributes:
+        store: Where the next backup goes.
+        bad_packs: What the checks have found damaged or deleted at the destination.
+    """
+
+    def __init__(
+        self, schedule: Schedule, destination: Destination, on_read: Callable[[int], None]
+    ) -> None:
+        self._schedule, self._destination, self._on_read = schedule, destination, on_read
+        self._share = schedule.interval_seconds / CHECK_ALL_SECONDS
+        self._source = backup_sources.of(schedule)
+        self.store = self._store_of(self._source)
+        self.bad_packs: set[str] = set()
+        maker = f"{scheduling.secrets_of(schedule).key} {identity.load().actor}"
+        self._owner = hashlib.sha256(maker.encode()).hexdigest()[:16]
+
+    def check(self, *, reads_packs: bool) -> None:
+        share = self._share if reads_packs else 0.0
+        for source in self._sources():
+            with self._opened(source) as (store, catalog):
+                self.bad_packs |= source_checks.check(source, store, catalog, share, self._on_read)
+
+    def check_former_destinations(self) -> None:
+        for source in backup_sources.earlier(self._schedule):
+            if not source.is_at(self._schedule):
+                path = backup_sources.catalog_path(source)
+                with suppress(BackupError, SealError), open_catalog(path) as catalog:
+                    store = backup_sources.open_store(source)
+                    source_checks.check(source, store, catalog, self._share, self._on_read)
+
+    def sound(self) -> set[str]:
+        return {one.name for one in self._verdicts() if one.health.is_as_written}
+
+    def damaged(self) -> set[str]:
+        return {one.name for one in self._verdicts() if not one.health.is_as_written}
+
+    @contextmanager
+    def writing(self, source: Source | None = None) -> Iterator[PackSet]:
+        with self._opened(source or self._source) as (store, catalog), ExitStack() as stack:
+            yield PackSet(store, catalog, stack, owner=self._owner, between=self._go_on)
+
+    def mend(self) -> None:
+        for source in self._sources():
+            found = backup_sources.with_last_findings(source).verdicts
+            if names := [one.name for one in found if one.health is BackupHealth.DAMAGED]:
+                with self.writing(source) as packs:
+                    for name in reversed(HeadName.among(names)):
+                        # The next check names a backup that was lost meanwhile.
+                        with suppress(DamagedBackup, DamagedFile):
+                            packs.mend(name, _live_bytes)
+
+    def make_room(self) -> None:
+        """Expire without a new backup, which may not fit. What the last attempt wrote stays."""
+        sound = HeadName.among(self.sound())
+        own = [name for name in sound if name.line == other_instances.own_line()]
+        # Until the region has a backup of its own, that one may have the only copies.
+        spared = [] if own else [self._schedule.restored_from.rpartition("/")[2]]
+        for last in newest_first(own or sound, clock.utcnow())[:1]:
+            self.delete_expired(last, spared)
+            self.delete_unused_packs(before=last.made_at.timestamp())
+
+    def delete_expired(self, last: HeadName, spared: Collection[str] = ()) -> None:
+        def expired(names: Collection[str], complete: Collection[str]) -> list[str]:
+            stay = *spared, *complete
+            return expired_backups.among(self._schedule.id, names, str(last), stay, self.damaged())
+
+        store = next(s for s in map(self._store_of, self._sources()) if s.key_id == last.key_id)
+        deleted: list[str] = []
+        try:
+            deleted.extend(expiry.delete_expired(store, last, expired))
+        finally:
+            backup_sources.withdraw(self._schedule, deleted)
+
+    def delete_unused_packs(self, before: float | None = None) -> None:
+        for source in self._sources():
+            with (
+                self._opened(source) as (store, catalog),
+                closing(Claim(store, self._owner)) as claim,
+            ):
+                catalog.forget(claim.delete_unused_packs(before))
+
+    def extend_locks(self, newest: HeadName) -> None:
+        """The provider's clock has dated the newest lock, so a wrong one here locks nothing."""
+        if lock := self._destination.lock_of(str(newest)):
+            for source in self._sources():
+                with self._opened(source) as (store, catalog):
+                    pack_locks.extend_locks(store, catalog, lock, self._go_on)
+
+    def _sources(self) -> list[Source]:
+        earlier = backup_sources.earlier(self._schedule)
+        return [self._source, *(one for one in earlier if one.is_at(self._schedule))]
+
+    def _verdicts(self) -> list[Verdict]:
+        sources = map(backup_sources.with_last_findings, self._sources())
+        return [one for source in sources for one in source.verdicts]
+
+    def _store_of(self, source: Source) -> Store:
+        return Store(self._destination, scheduling.secrets_of(source).key, source.schedule_id)
+
+    @contextmanager
+    def _opened(self, source: Source) -> Iterator[tuple[Store, Catalog]]:
+        with open_catalog(backup_sources.catalog_path(source)) as catalog:
+            yield self._store_of(source), catalog
+
+    def _go_on(self) -> None:
+        self._on_read(0)
+
+
+def _live_bytes(sha256: str, size_bytes: int) -> Iterator[bytes]:
+    """Yield a body as far as an object of the region, or another backup, has it."""
+    with suppress(StorageError):
+        if unused_bodies.is_referenced(sha256):
+            yield from bodies.read_body_range(sha256, size_bytes, 0, size_bytes)
+        else:
+            yield from source_reads.read(Span(sha256, size_bytes, 0, size_bytes))

@@ -1,0 +1,61 @@
+"""Checks the backups of a source, and tells the region what it has found."""
+
+from collections.abc import Callable, Collection
+from dataclasses import replace
+
+from rs3gw.backup import expired_backups
+from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.core.region_format import HeadName, newest_first
+from rs3gw.backup.packs.pack_catalog import Catalog
+from rs3gw.backup.packs.pack_checks import Check
+from rs3gw.backup.packs.pack_store import Store
+from rs3gw.backup.region import backup_sources
+from rs3gw.backup_status import node_backups, other_instances
+from rs3gw.backup_status.core.backup_health import to_bits
+from rs3gw.backup_status.core.backup_lines import line_of
+from rs3gw.backup_status.core.backup_plans import Source
+from rs3gw.common import clock
+
+
+def check(
+    source: Source,
+    store: Store,
+    catalog: Catalog,
+    share: float = 0.0,
+    on_read: Callable[[int], None] = lambda _: None,
+) -> set[str]:
+    """Look for all files and read a share of the packs; return those that are bad."""
+    source = backup_sources.with_last_findings(source)
+    try:
+        listed = store.heads(of_any_key=True)
+        gone = _deleted_by_others(source, listed)
+        expected = HeadName.among({one.name for one in source.all_verdicts} - gone)
+        found = Check(store, catalog, expected, on_read)
+        if share:
+            cursor = found.read_packs(share, source.checked_through)
+            source = replace(source, checked_through=cursor)
+        verdicts = found.verdicts()
+    except BackupError as error:
+        backup_sources.record_problem(source, error.message)
+        raise
+    arns = tuple(sorted({arn for some in found.key_arns.values() for arn in some}))
+    bits = {name: to_bits(some, arns) for name, some in found.key_arns.items()}
+    backup_sources.offer(
+        replace(source, key_arns=arns, checked_at=clock.now(), problem=""),
+        [replace(one, key_bits=bits.get(one.name)) for one in verdicts],
+    )
+    return found.bad_packs
+
+
+def _deleted_by_others(source: Source, listed: Collection[HeadName]) -> set[str]:
+    """Return the missing backups that are no loss: they have expired, here or at their instance."""
+    missing = {one.name for one in source.all_verdicts}.difference(map(str, listed))
+    schedule = node_backups.schedules().get(node_backups.name_of(source.schedule_id))
+    if not missing or schedule is None:
+        return set()
+    own, names = other_instances.own_line(), [*missing, *map(str, listed)]
+    alive = set(map(line_of, other_instances.rivals(schedule, names)))
+    gone = {name for name in missing if line_of(name) in alive}
+    for newest in newest_first((one for one in listed if one.line == own), clock.utcnow())[:1]:
+        gone |= missing.intersection(expired_backups.among(schedule.id, names, str(newest)))
+    return gone

@@ -1,0 +1,167 @@
+"""Every kept backup is checked, and is mended or named."""
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+from django.urls import reverse
+
+from rs3gw.backup import tasks
+from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.destinations import FolderDestination
+from rs3gw.backup_status import kept_backups, node_backups
+from rs3gw.common import clock, process_state
+from rs3gw.console.machine_findings import machine_findings
+from tests.command_lines import run
+from tests.integration.backup.schedules import (
+    LARGE,
+    MONTH_SECONDS,
+    back_up,
+    collect,
+    command,
+    conditions,
+    delete,
+    flip,
+    packs,
+    put_some,
+    schedule,
+    work,
+)
+from tests.servers import wait_until
+
+
+def healths():
+    return [one.health for one in reversed(kept_backups.of_region())]
+
+
+def cut_short(path):
+    os.truncate(path, path.stat().st_size // 2)
+
+
+def flip_table(path):
+    flip(path, 9)
+
+
+def first_backup(folder, **fields):
+    """Return its file, and the pack with its object."""
+    put_some(cat=LARGE)
+    schedule(folder, interval_seconds=MONTH_SECONDS, **fields)
+    return Path(work().last_file), packs(folder)[-1]
+
+
+@pytest.mark.parametrize("damage", [flip, flip_table, cut_short, Path.unlink])
+def test_older_backup_is_mended_from_the_live_object(folder, damage):
+    first, pack = first_backup(folder)
+    damage(packs(folder)[0]), damage(pack)
+
+    assert back_up().problem == "" and conditions() == {"backup_mended"}
+
+    assert healths() == ["whole", "whole"] and "is intact" in command(folder, "verify", first)
+    back_up()
+    assert not conditions() and not pack.exists()
+
+
+def test_deleted_object_is_saved_from_a_pack_that_has_lost_its_table(folder):
+    first, pack = first_backup(folder)
+    delete("cat"), collect(), flip_table(pack), back_up()
+    assert "is intact" in command(folder, "verify", first)
+
+
+@pytest.mark.parametrize("damage", [flip, Path.unlink])
+def test_lost_object_is_named_until_its_pack_is_put_back(folder, damage, admin_client):
+    first, pack = first_backup(folder)
+    copy = pack.read_bytes()
+    delete("cat"), collect(), back_up(), damage(pack)
+
+    assert back_up().problem == "" and healths() == ["damaged", "whole", "whole"]
+
+    [finding] = (one for one in machine_findings() if one.id == "backup_damaged")
+    page = admin_client.get(reverse("admin:backups")).text
+    assert all("photos/cat" in text for text in (finding.detail, page, run("backup status")[1]))
+    pack.write_bytes(copy), back_up()
+    assert not conditions() and "is intact" in command(folder, "verify", first)
+
+
+def test_accepted_loss_stays_listed_and_a_further_one_is_a_condition_again(folder, admin_client):
+    first, pack = first_backup(folder)
+    delete("cat"), pack.unlink(), back_up()
+    assert "photos/cat" in admin_client.get(reverse("admin:backup-losses")).text
+
+    admin_client.post(reverse("admin:backup-losses")), back_up()
+
+    assert not conditions() and healths()[0] == "damaged"
+    first.unlink(), back_up()
+    assert conditions() == {"backup_damaged"} and healths()[0] == "missing"
+    assert not run("backup accept-losses")[0] and set(healths()) == {"whole"}
+
+
+def test_deleted_backups_are_noticed_between_runs_and_forgotten_when_they_expire(folder):
+    first, _ = first_backup(folder, keep=2)
+    first.unlink(), process_state.reset(), tasks.back_up()
+    assert conditions() == {"backup_damaged"} and not node_backups.is_region_backed_up()
+    back_up()
+    assert healths() == ["missing", "whole"]
+    back_up()
+    assert healths() == ["whole", "whole"] and not conditions()
+
+
+def test_damaged_backup_pushes_no_whole_one_out(folder):
+    first_backup(folder, keep=2)
+    put_some(dog=2 * LARGE), back_up(), delete("dog"), packs(folder)[-1].unlink(), back_up()
+    assert healths() == ["whole", "damaged", "whole"]
+
+
+def test_backup_of_an_earlier_key_is_mended_too(folder):
+    first, pack = first_backup(folder)
+    schedule(folder, key="x" * 64), work(), flip(pack), back_up()
+    assert healths() == ["whole"] * 3 and "is intact" in command(folder, "verify", first)
+
+
+def test_former_destination_stays_listed_and_may_be_cleared(folder):
+    first_backup(folder)
+    schedule(folder.with_name("new")), work()
+    assert healths() == ["whole", "whole"]
+    shutil.rmtree(folder), back_up()
+    assert healths() == ["unreachable", "whole", "whole"] and not conditions()
+    assert not run("backup accept-losses")[0] and healths() == ["whole", "whole"]
+
+
+@pytest.mark.parametrize("more", [{"keep": 2}, {"keep": 1, "keep_months": 3}])
+def test_keeping_more_ends_no_promise(folder, admin_client, more):
+    first_backup(folder), back_up(), back_up()
+    admin_client.post("/api/backups/schedule", {"keep": 1}, "application/json")
+    schedule(folder, **more), back_up()
+    assert len(healths()) == 4
+
+
+@pytest.mark.parametrize("scope", ["region", "node"])
+def test_room_is_made_at_a_destination_that_takes_no_write(folder, monkeypatch, scope):
+    put_some(cat=LARGE), schedule(folder, scope=scope), work()
+    expiring = max(folder.rglob("*"), key=lambda path: path.stat().st_size)
+    wait_until(lambda: clock.now() > expiring.stat().st_mtime + 1, seconds=5, what="a second")
+    put_some(cat=LARGE), back_up()
+
+    def refused_while_full(real):
+        def write(*arguments, **options):
+            if expiring.exists():
+                raise BackupError("It is full.")
+            real(*arguments, **options)
+
+        return write
+
+    for name in ("prepare", "put", "write"):
+        monkeypatch.setattr(
+            FolderDestination, name, refused_while_full(getattr(FolderDestination, name))
+        )
+    assert back_up().problem == "It is full."
+    schedule(folder, keep=1)
+    assert back_up().problem == "" and "is intact" in command(folder, "verify", folder)
+
+
+def test_list_notices_a_copy_without_its_packs(folder):
+    first, pack = first_backup(folder)
+    shutil.copy(first, folder.parent)
+    assert f"the whole region, with {pack.parent.name}" in command(folder, "list", folder)
+    assert "cannot be restored" in command(folder, "list", folder.parent)
+    assert f"the whole folder {folder}." in " ".join(run("backup status")[1].split())
