@@ -16,9 +16,9 @@ from django.conf import settings
 from django.core.management.base import CommandError
 
 from rs3gw.backup import (
-    backup_listing,
     body_inventory,
     chunk_reader,
+    listed_backups,
     region_settings,
     scheduling,
     serve_backup,
@@ -158,10 +158,10 @@ class Command(ReportCommand):
 
     def _list(self, options: dict[str, Any]) -> None:
         place = options["file"].rstrip("/") or "/"
-        found = backup_listing.backups_in(_destination(place, options), place)
+        found = listed_backups.backups_in(_destination(place, options), place)
         self.show(
             {"backups": list(map(asdict, found))},
-            list(backup_listing.lines(found)) or [f"There are no backups in {place}."],
+            list(listed_backups.lines(found)) or [f"There are no backups in {place}."],
         )
 
     def _create(self, key: BackupKey, options: dict[str, Any]) -> None:
