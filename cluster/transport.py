@@ -306,10 +306,12 @@ class PeerClient:
         return response
 
     def _require_confirmed(self, path: str) -> None:
-        if not (
-            self._is_harmless or node_confirmation.is_confirmed() or path.startswith(READ_PATHS)
-        ):
-            raise PeerUnreachable(node_confirmation.NOTHING_SENT)
+        if node_confirmation.is_confirmed():
+            return
+        is_read = self._is_harmless or path.startswith(READ_PATHS)
+        # Even a read tells the other node that this name is alive.
+        if not is_read or node_confirmation.is_rehearsal():
+            raise PeerUnreachable(node_confirmation.why_nothing_is_sent())
 
     def _require_level(self, call: _Call, level: int) -> None:
         if announced_levels.is_refused(level, call.path):

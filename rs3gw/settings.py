@@ -13,7 +13,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from rs3gw.common import check_hours, trusted_authorities
-from rs3gw.common.environment import env_file, generated_key, urls
+from rs3gw.common.environment import env_file, generated_key, rehearsal_mark, urls
 from rs3gw.common.environment.body_endpoint import body_endpoint
 from rs3gw.common.environment.broker_url import broker_url
 from rs3gw.common.environment.cpu_cores import PROCESSES_MAX, default_web_processes
@@ -62,6 +62,7 @@ _usual_data_dir = (Path.cwd() if IS_INSTALLED else HOME) / "data"
 #: Where this node keeps its identity, bodies and embedded database.
 #: Default: `data` in the checkout; after an installation, in the current folder
 RS3GW_DATA_DIR = Path(envstr("RS3GW_DATA_DIR", str(_usual_data_dir))).resolve()
+IS_REHEARSAL = rehearsal_mark.isolate_settings(RS3GW_DATA_DIR, sys.argv[1:])
 #: For a container that starts as root: the number of the user who gets a data directory that
 #: belongs to root. The node then runs as the directory's owner. Not read from a file of settings.
 RS3GW_VOLUME_USER = envint("RS3GW_VOLUME_USER", 0, minimum=0, maximum=2**31)

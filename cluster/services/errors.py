@@ -1,6 +1,7 @@
 """Errors of membership changes."""
 
 from cluster import conf
+from rs3gw.common import node_confirmation
 from rs3gw.common.errors import Rs3gwError
 
 
@@ -31,5 +32,7 @@ class RetryLater(ClusterConflict):
 
 def require_enabled() -> None:
     """Raise `ClusterConflict` on a node that is in no cluster."""
+    if node_confirmation.is_rehearsal():
+        raise ClusterConflict("This node is a rehearsal: no node or region can connect to it.")
     if not conf.is_enabled():
         raise ClusterConflict("Clustering is off on this node: set RS3GW_CLUSTER_ENABLED=true.")

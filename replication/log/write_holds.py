@@ -12,7 +12,7 @@ from typing import TypedDict
 
 from replication.log import bucket_owners, region_hooks, registers
 from replication.log.errors import WritesHeld
-from rs3gw.common import cache, database
+from rs3gw.common import cache, database, node_confirmation
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
@@ -74,12 +74,13 @@ def update_buckets() -> None:
 
 def _update(with_own_holds: Iterable[tuple[Bucket, str]]) -> None:
     reasons_of, hold_of = region_hooks.mirror_reasons(), region_hooks.mirror_holds()
+    takes_all_writes = node_confirmation.is_rehearsal()
     changed: dict[tuple[str, str], list[int]] = defaultdict(list)
     for bucket, own_hold in with_own_holds:
         before = bucket.mirror_reasons, bucket.writes_held_for
         # The hold follows from the reasons.
         bucket.mirror_reasons = reasons_of(bucket)
-        bucket.writes_held_for = hold_of(bucket, own_hold)
+        bucket.writes_held_for = "" if takes_all_writes else hold_of(bucket, own_hold)
         if (after := (bucket.mirror_reasons, bucket.writes_held_for)) != before:
             changed[after].append(bucket.pk)
     for values, keys in changed.items():

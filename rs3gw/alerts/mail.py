@@ -24,7 +24,7 @@ from rs3gw.alerts import server_route
 from rs3gw.alerts.alert_registers import MAIL_SERVERS, PURPOSE, MailValue, unseal
 from rs3gw.alerts.errors import AlertError, ChannelError, PartlyDelivered
 from rs3gw.alerts.mail_backend import SomeRecipientsRefused
-from rs3gw.common import identity, json_codec, node_confirmation
+from rs3gw.common import identity, json_codec
 from rs3gw.common.connection_errors import failure_reason, printable
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.mail_server import MailServer
@@ -141,8 +141,6 @@ def send(
     # Only the settings of a node may name any address.
     is_from_settings = server is None and not saved_settings()
     server = server or current_server()
-    if not node_confirmation.is_confirmed():
-        raise ChannelError(node_confirmation.NOTHING_SENT)
     connection = get_connection(
         host=server.host,
         route=_route_to(server, is_trusted=is_from_settings),

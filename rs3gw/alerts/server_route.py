@@ -10,7 +10,13 @@ from dataclasses import dataclass
 from urllib.parse import SplitResult, unquote, urlsplit
 
 from replication.regions import address_checks
-from rs3gw.common import clock, outgoing_proxy, process_state, trusted_authorities
+from rs3gw.common import (
+    clock,
+    node_confirmation,
+    outgoing_proxy,
+    process_state,
+    trusted_authorities,
+)
 from rs3gw.common.connection_errors import failure_reason
 
 CONNECT_SECONDS = 5.0
@@ -104,7 +110,9 @@ def find(host: str, port: int, *, is_secure: bool, is_trusted: bool = False) -> 
     Raises:
         PeerUnreachable: Its name cannot be resolved, and there is no proxy.
         DestinationRefused: One of its addresses is forbidden.
+        NodeUnconfirmed: This node sends nothing.
     """
+    node_confirmation.require_confirmed()
     scheme, proxy, addresses = "https" if is_secure else "http", None, [host]
     with suppress(ValueError):  # What is no host fails below.
         proxy = outgoing_proxy.proxies_for(f"{scheme}://{_authority(host, port)}").get(scheme)

@@ -16,7 +16,7 @@ from rs3gw.alerts.core import service_answers
 from rs3gw.alerts.core.alert_message import signature
 from rs3gw.alerts.core.service_formats import JSON
 from rs3gw.alerts.errors import ChannelError
-from rs3gw.common import clock, node_confirmation, trusted_authorities
+from rs3gw.common import clock, trusted_authorities
 from rs3gw.common.connection_errors import failure_reason, printable
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.outgoing_proxy import PROXY_STATUSES
@@ -152,6 +152,5 @@ def _with_tls(sock: socket.socket, host: str) -> Any:
 
 @contextmanager
 def connect(host: str, port: int, *, is_secure: bool) -> Iterator[Connection]:
-    node_confirmation.require_confirmed()
     with ExitStack() as stack:
         yield Connection(server_route.find(host, port, is_secure=is_secure), stack)

@@ -8,6 +8,7 @@ from functools import partial
 
 from django.conf import settings
 
+from rs3gw.common import node_confirmation
 from rs3gw.storage import blobs, body_upkeep
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
 from rs3gw.storage.disks import body_locations, disk_list, disk_probes
@@ -60,7 +61,7 @@ def require_surviving_disks(node_id: str, paths: Sequence[str]) -> None:
 
     They are not taken unasked: this may be a trial beside the running original.
     """
-    if settings.RS3GW_STAY_UNCONFIRMED:
+    if settings.RS3GW_STAY_UNCONFIRMED or node_confirmation.is_rehearsal():
         return
     own = [*map(str, settings.RS3GW_BODY_DIRS), *(d.path for d in disk_list.all_disks() if d.path)]
     known = set(map(os.path.realpath, own))

@@ -38,7 +38,7 @@ from rs3gw.backup.core.backup_format import (
     read,
 )
 from rs3gw.backup.core.backup_names import SUFFIX
-from rs3gw.common import clock, data_location, identity, ids, node_confirmation
+from rs3gw.common import clock, connection_guard, data_location, identity, ids, node_confirmation
 from rs3gw.common.identity import Identity
 from rs3gw.common.private_file import sync_directory, write_durably
 from rs3gw.s3.tiers import reading
@@ -428,7 +428,8 @@ def _require_stopped() -> None:
     host, _, port = settings.RS3GW_BIND_ADDR.rpartition(":")
     host = {"0.0.0.0": "127.0.0.1", "[::]": "::1"}.get(host, host.strip("[]"))  # noqa: S104
     try:
-        socket.create_connection((host, int(port)), timeout=1).close()
+        with connection_guard.only_reading():
+            socket.create_connection((host, int(port)), timeout=1).close()
     except OSError:
         return
     raise BackupError(

@@ -5,6 +5,9 @@ Until it is confirmed it serves reads and acts on nothing outside its data direc
 enforce that: `run_records` skips tasks, `cluster.peer.auth` refuses other nodes, and each client
 of another server checks here before it sends.
 
+A rehearsal is unconfirmed for good. It asks no other node anything, and `connection_guard` refuses
+the connections of a client that does not check here.
+
 The mark is a file and not a row, because a copied data directory may use the original's database.
 """
 
@@ -18,12 +21,13 @@ from pathlib import Path
 from django.conf import settings
 
 from rs3gw.common import clock, identity, process_state
+from rs3gw.common.environment import rehearsal_mark
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.private_file import locked_directory, sync_directory, write_durably
 
 logger = logging.getLogger(__name__)
-FILE_NAME = "unconfirmed.json"
+FILE_NAME = rehearsal_mark.UNCONFIRMED_FILE_NAME
 FRESH_SECONDS = 1.0
 HOW_TO_CONFIRM = "If it replaces the original, confirm it in the admin or with `rs3gw confirm`."
 EFFECT = "It serves reads, but does not replicate, expire or move objects, or send notifications."
@@ -50,6 +54,7 @@ class CannotConfirm(Rs3gwError):
 class Cause(StrEnum):
     RESTORED = "restored"
     COPIED = "copied"
+    REHEARSAL = rehearsal_mark.CAUSE
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -80,7 +85,7 @@ class Mark:
 
 def is_confirmed() -> bool:
     """Return whether this node may act. A mark by another process counts within a second."""
-    if settings.RS3GW_STAY_UNCONFIRMED:
+    if settings.RS3GW_STAY_UNCONFIRMED or settings.IS_REHEARSAL:
         return False
     directory, now = settings.RS3GW_DATA_DIR, clock.monotonic()
     if 0 <= now - _confirmed_at.get(directory, float("-inf")) < FRESH_SECONDS:
@@ -92,13 +97,25 @@ def is_confirmed() -> bool:
 
 
 def has_unconfirmed_mark() -> bool:
-    return _path().exists()
+    return _path().exists() or _path().with_name(rehearsal_mark.FILE_NAME).exists()
+
+
+def is_rehearsal() -> bool:
+    return settings.IS_REHEARSAL or (not is_confirmed() and rehearsal_mark.exists(_path().parent))
+
+
+def mark_rehearsal() -> None:
+    rehearsal_mark.save(_path().parent, rehearsal_mark.load(_path().parent))
+    _confirmed_at.clear()
 
 
 def unconfirmed_mark() -> Mark | None:
     """Return why this node is unconfirmed; None if it is confirmed."""
     if is_confirmed():
         return None
+    if is_rehearsal():
+        since = rehearsal_mark.load(_path().parent).restored_at or 0.0
+        return Mark(cause=Cause.REHEARSAL, reason=rehearsal_mark.REASON, since=since)
     try:
         return Mark(**json.loads(_path().read_text(encoding="utf-8")))
     except (OSError, ValueError, TypeError):
@@ -129,6 +146,8 @@ def record_blocking_reason(obstacle: str, *, needs_person: bool = False) -> None
 
 def save(mark: Mark | None, *, is_update: bool = False) -> None:
     """Store a mark, or remove it. An update does not undo a confirmation made meanwhile."""
+    if is_rehearsal():
+        return
     directory = Path(settings.RS3GW_DATA_DIR)
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     with locked_directory(directory):
@@ -141,7 +160,7 @@ def save(mark: Mark | None, *, is_update: bool = False) -> None:
 
 
 def confirm(by: str = "a person") -> None:
-    """Let this node act as a node of its region; raises `CannotConfirm` if a setting forbids it."""
+    """Let this node act as a node of its region; raises `CannotConfirm` if that is ruled out."""
     if is_confirmed():
         return
     if refusal := why_not_confirmable():
@@ -153,6 +172,11 @@ def confirm(by: str = "a person") -> None:
 
 
 def why_not_confirmable() -> str:
+    if is_rehearsal():
+        return (
+            "A rehearsal cannot be confirmed. To bring the region back, restore it into an empty "
+            "folder or machine without --rehearsal."
+        )
     if not settings.RS3GW_STAY_UNCONFIRMED:
         return ""
     return (
@@ -164,7 +188,11 @@ def why_not_confirmable() -> str:
 def require_confirmed() -> None:
     """Raise `NodeUnconfirmed` unless this node may send."""
     if not is_confirmed():
-        raise NodeUnconfirmed
+        raise NodeUnconfirmed(why_nothing_is_sent())
+
+
+def why_nothing_is_sent() -> str:
+    return rehearsal_mark.REFUSAL if is_rehearsal() else NOTHING_SENT
 
 
 def allows_s3_operation(name: str) -> bool:

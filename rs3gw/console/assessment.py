@@ -32,7 +32,7 @@ from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import TONES_WORST_FIRST, Finding
 from rs3gw.conditions.core.finding_lists import is_covered, values_at, worst_first
-from rs3gw.console import refusals, region_findings, running_work
+from rs3gw.console import refusals, region_findings, rehearsal_findings, running_work
 from rs3gw.console.core.headline_and_findings import (
     ProblemSignals,
     format_past_time,
@@ -109,7 +109,8 @@ def assess() -> Assessment:
     facts, found = _examine_node()
     found += member_findings.news(found)
     present = worst_first(found)
-    problems = worst_first([*present, *_alert_findings(present, facts.links)])
+    alerted = () if node_confirmation.is_rehearsal() else _alert_findings(present, facts.links)
+    problems = worst_first([*present, *alerted])
     all_clear = region_findings.all_clear_finding(
         facts.copies, facts.links, has_regions=bool(facts.regions)
     )
@@ -138,6 +139,9 @@ def _examine_node() -> tuple[Facts, list[Finding]]:
         *machine_findings(),
         *task_findings(tasks, reports_stopped=reports_stopped),
     ]
+    if node_confirmation.is_rehearsal():
+        facts = replace(facts, links=[], regions=[], reports=[], sync=[])
+        found = list(rehearsal_findings.in_place_of(found))
     return facts, [one.found_by(node) for one in found]
 
 

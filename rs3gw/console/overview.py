@@ -15,7 +15,7 @@ from replication.core.link_figures import LinkStats
 from replication.log.status import link_samples
 from replication.log.status.link_samples import History
 from rs3gw.backup_status import node_backups
-from rs3gw.common import identity
+from rs3gw.common import identity, node_confirmation
 from rs3gw.common.web.pages import respond
 from rs3gw.console import replication_map
 from rs3gw.console.assessment import assess
@@ -98,6 +98,8 @@ def overview_page(request: HttpRequest) -> HttpResponse:
         "links": _link_rows(links[:links_shown], last_hour),
         "links_left_out": max(0, len(links) - links_shown),
     }
+    if node_confirmation.is_rehearsal():
+        context |= {"step": None, "region_backups": []}
     return respond(request, "console/overview.html", context, live=LIVE_PARTS)
 
 

@@ -13,6 +13,7 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import URLPattern, URLResolver, path, reverse
 
 from rs3gw.common import identity, node_confirmation
+from rs3gw.common.environment import rehearsal_mark
 from rs3gw.common.identity import IdentityError
 from rs3gw.common.web.pages import member_rules, registered
 from rs3gw.console import navigation, overview
@@ -29,6 +30,11 @@ def node_name() -> str:
         return identity.load().node_id
     except IdentityError:
         return ""
+
+
+def rehearsal_context(request: HttpRequest) -> dict[str, str]:
+    """Give every page the text of a rehearsal's banner, whoever looks at it."""
+    return {"rehearsal": rehearsal_mark.EFFECT if node_confirmation.is_rehearsal() else ""}
 
 
 def _unconfirmed_banner(request: HttpRequest) -> dict[str, object] | None:

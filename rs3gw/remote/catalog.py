@@ -57,6 +57,7 @@ PAGE: Mapping[str, Mapping[str, str]] = {
     },
     "Back up and repair": {
         "backup": "Schedule, make, check and restore backups",
+        "rehearsal": "Check a restore that was made with --rehearsal",
         "confirm": "Let a restored or copied node replace the original",
         "unknown-files": "Files that a restored index does not know",
         "compare": "Compare with other nodes or a region, and repair",

@@ -30,6 +30,7 @@ from rs3gw.remote.procedures import (
     former_commands,
     job_commands,
     node_commands,
+    rehearsal_commands,
     repair_commands,
 )
 from rs3gw.remote.routing import COMPLETION_VARIABLE
@@ -37,6 +38,7 @@ from rs3gw.remote.routing import COMPLETION_VARIABLE
 PROCEDURES: Sequence[Procedure] = (
     *api_commands.COMMANDS,
     *backup_commands.COMMANDS,
+    *rehearsal_commands.COMMANDS,
     *bucket_commands.COMMANDS,
     *config_commands.COMMANDS,
     *failover_commands.COMMANDS,

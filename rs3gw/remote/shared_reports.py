@@ -231,6 +231,9 @@ def confirmation(status: Report, *, effect: str) -> Iterator[str]:
     if status["is_confirmed"]:
         yield f"{status['node_id']} is confirmed."
         return
+    if status.get("cause") == "rehearsal":
+        yield f"{status['node_id']} is a rehearsal. {status['obstacle']}"
+        return
     yield f"{status['node_id']} is unconfirmed. {status['reason']} {effect}".rstrip()
     if status["obstacle"]:
         yield status["obstacle"]

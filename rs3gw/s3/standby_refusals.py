@@ -6,6 +6,7 @@ settings and accounts: they must be able to protect it while the main region is 
 
 from replication.log.errors import WritesHeld
 from replication.regions.agreed import mirror_terms
+from rs3gw.common import node_confirmation
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
@@ -21,6 +22,8 @@ def refuse_account_change(account: str) -> None:
 
     Do not ask before a removal: that may be urgent, and wins over concurrent changes.
     """
+    if node_confirmation.is_rehearsal():
+        return
     writable = Bucket.objects.filter(owner=account, state__in=SERVED_STATES, writes_held_for="")
     for mirror in mirror_terms.active_mirrors():
         if mirror_terms.roles(mirror).refuses_writes and not writable.exists():

@@ -4,6 +4,7 @@ import gc
 from typing import Any
 
 from django.apps import AppConfig
+from django.conf import settings
 from django.core.checks import CheckMessage, Tags, Warning, register
 from django.db.backends.signals import connection_created
 
@@ -20,8 +21,10 @@ class ServerConfig(AppConfig):
         """Connect the packages, load the Celery application and register the system checks."""
         import rs3gw.celery
         from rs3gw import wiring
-        from rs3gw.server import background, secret_key_change
+        from rs3gw.server import background, rehearsal_guards, secret_key_change
 
+        if settings.IS_REHEARSAL:
+            rehearsal_guards.install()
         wiring.connect()
         assert rs3gw.celery.app
         background.connect_celery_signals()

@@ -6,6 +6,8 @@ from cluster.services import leaving
 from replication.jobs import turns
 from replication.models import Comparison, HealingJob
 from replication.repair.healing import scrub
+from rs3gw.backup.rehearsal import object_check
+from rs3gw.common import data_location
 
 
 def _compare(job_id: int) -> None:
@@ -21,8 +23,15 @@ def _scrub_at_full_speed(job_id: int) -> None:
             turn.release()
 
 
+def _check_objects() -> None:
+    """A running node checks with its own settings, such as those for Vault."""
+    if not data_location.may_be_in_use():
+        object_check.take_turn()
+
+
 WORK: Mapping[str, Callable[..., object]] = {
     "compare": _compare,
     "leave": leaving.leave,
+    "rehearsal": _check_objects,
     "scrub": _scrub_at_full_speed,
 }

@@ -11,6 +11,7 @@ from cluster.core.readmission_votes import Occupant
 from cluster.services import member_table, readmission
 from rs3gw.backup import confirming, unknown_report
 from rs3gw.common import data_location, identity, node_confirmation
+from rs3gw.common.environment import rehearsal_mark
 from rs3gw.common.node_confirmation import Cause
 
 logger = logging.getLogger(__name__)
@@ -34,6 +35,9 @@ def detect_restore_or_copy() -> None:
 def prepare() -> None:
     """Prepare an unconfirmed node before it serves; its ports are not open yet."""
     detect_restore_or_copy()
+    if node_confirmation.is_rehearsal():
+        logger.warning("this node is a rehearsal. %s", rehearsal_mark.EFFECT)
+        return
     row = member_table.own_row()
     former_address = "" if row is None else str(row.address)
     if node_confirmation.is_confirmed() and _original_still_answers_at(former_address):

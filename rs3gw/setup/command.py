@@ -11,7 +11,7 @@ from typing import Any
 
 import click
 
-from rs3gw.common.environment import folder_node, systemd_node
+from rs3gw.common.environment import folder_node, rehearsal_mark, systemd_node
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.installation import IS_INSTALLED
 from rs3gw.common.private_file import locked_directory
@@ -51,6 +51,12 @@ COLUMNS = 100
     metavar="DESTINATION",
     help="Bring a lost region back from its newest backup there.",
 )
+@click.option(
+    rehearsal_mark.FLAG,
+    is_flag=True,
+    help="With --restore: only try it. The node changes nothing outside itself, and cannot be "
+    "confirmed.",
+)
 @click.option("--key-file", type=click.File("rb"), help="With --restore: the backup key.")
 @click.option("--at", metavar="TIME", help="With --restore: the newest backup up to then, in UTC.")
 @click.option("--allow-damage", is_flag=True, help="With --restore: go on despite damaged packs.")
@@ -66,11 +72,13 @@ def setup(*, systemd: bool, folder: str | None, **flags: Any) -> None:
     """
     choices, files = _choices(flags), _files(folder, is_service=systemd)
     found_backup.check_flags(flags, files, has_token=choices.token is not None)
+    if flags["restore"]:
+        setup_steps.require_empty(files, choices, is_rehearsal=flags["rehearsal"])
     if files.is_service:
         node_processes.install_service()
     backup = None
     if flags["restore"]:
-        backup = found_backup.find(flags)
+        backup = _find_backup(flags)
         _say([backup.description, f"  {backup.file}"])
         choices = replace(choices, region=choices.region or backup.region)
     if sys.stdin.isatty() and not files.text():
@@ -89,8 +97,10 @@ def setup(*, systemd: bool, folder: str | None, **flags: Any) -> None:
     if choices.mirror_token:
         setup_steps.join_mirror(files, choices.mirror_token)
         _say([f"This region has joined the mirror of {choices.mirror_token.region}."])
+    if outcome is Outcome.REHEARSAL:
+        _say(setup_report.after_rehearsal(setup_steps.time_first_start(files)))
     _say([setup_report.next_step(files, outcome)])
-    if backup:
+    if backup and outcome is Outcome.RESTORED:
         _say(setup_report.after_restore(backup.body_bytes, setup_steps.free_bytes(files)))
 
 
@@ -100,6 +110,14 @@ def main(argv: list[str]) -> int:
     except (Rs3gwError, OSError, subprocess.TimeoutExpired) as error:
         _say([f"rs3gw: {error}"], is_error=True)
     return 1
+
+
+def _find_backup(flags: dict[str, Any]) -> found_backup.FoundBackup:
+    backup = found_backup.find(flags)
+    if not flags["rehearsal"]:
+        return backup
+    spent = f"--spent-seconds={rehearsal_mark.process_age_seconds():.1f}"
+    return replace(backup, options=[*backup.options, rehearsal_mark.FLAG, spent])
 
 
 def _choices(flags: dict[str, Any]) -> Choices:

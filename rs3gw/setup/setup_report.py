@@ -5,6 +5,7 @@ import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
+from rs3gw.common.environment import rehearsal_mark
 from rs3gw.common.units import format_bytes
 from rs3gw.setup import node_processes
 from rs3gw.setup.core.choices import DEFAULT_REGION, Choices
@@ -16,6 +17,7 @@ HEADLINES = {
     Outcome.NEW_REGION: "{node} is the first node of {region}.",
     Outcome.JOINED: "{node} has joined {region}, and accepts its logins and keys.",
     Outcome.RESTORED: "{node} is the first node of {region}, with its old logins and keys.",
+    Outcome.REHEARSAL: "{node} is a rehearsal of {region}, with its logins and keys.",
     Outcome.CHANGED: "{node} in {region} has new settings.",
     Outcome.UNCHANGED: "{node} in {region} is set up already. Its settings are unchanged.",
 }
@@ -23,6 +25,8 @@ HEADLINES = {
 
 def summary(files: NodeFiles, outcome: Outcome) -> Iterator[str]:
     values = files.values()
+    if outcome is Outcome.REHEARSAL:
+        values.pop("RS3GW_PUBLIC_URL", None)
     region = values.get("RS3GW_REGION", DEFAULT_REGION)
     yield HEADLINES[outcome].format(node=values.get(NAME, "The node"), region=region)
     scheme = "https" if values.get("RS3GW_TLS_CERT") else "http"
@@ -65,6 +69,12 @@ def after_restore(body_bytes: int, free_bytes: int) -> Iterator[str]:
         )
 
 
+def after_rehearsal(record: rehearsal_mark.Record) -> Iterator[str]:
+    yield rehearsal_mark.EFFECT
+    yield record.describe_time()
+    yield "`rs3gw rehearsal check` reads every object."
+
+
 def next_step(files: NodeFiles, outcome: Outcome) -> str:
     if not files.is_service and not node_processes.is_running(files):
         folder = files.settings.parent
@@ -75,4 +85,6 @@ def next_step(files: NodeFiles, outcome: Outcome) -> str:
         return f"{stop}Start the node with:\n  {enter}rs3gw serve{flags}"
     if not files.is_service and outcome is Outcome.CHANGED:
         return "Stop the node and start it again to apply them."
+    if outcome is Outcome.REHEARSAL:
+        return "The node is running."
     return "The node is running. `rs3gw checklist` shows what is left to do for production."

@@ -11,7 +11,7 @@ from enum import Enum, auto
 from hashlib import sha256
 from pathlib import Path
 
-from rs3gw.common.environment import env_file, join_grant
+from rs3gw.common.environment import env_file, join_grant, rehearsal_mark
 from rs3gw.common.private_file import sync_directory
 from rs3gw.setup import node_processes, wanted_settings
 from rs3gw.setup.core.choices import Choices, SetupError, Token, name_after, refuse_change
@@ -28,6 +28,7 @@ class Outcome(Enum):
     NEW_REGION = auto()
     JOINED = auto()
     RESTORED = auto()
+    REHEARSAL = auto()
     CHANGED = auto()
     UNCHANGED = auto()
 
@@ -66,7 +67,8 @@ def configure(files: NodeFiles, choices: Choices) -> Outcome:
 
 
 def restore(files: NodeFiles, choices: Choices, backup: FoundBackup) -> Outcome:
-    _require_empty(files, choices)
+    is_rehearsal = rehearsal_mark.FLAG in backup.options
+    require_empty(files, choices, is_rehearsal=is_rehearsal)
     if choices.name not in ("", backup.node_id):
         raise SetupError(
             f"The first node gets the name of the one that made the backup, {backup.node_id}. "
@@ -82,7 +84,13 @@ def restore(files: NodeFiles, choices: Choices, backup: FoundBackup) -> Outcome:
     backup.restore(files, is_replacing=bool(stored_name(mark.parent)))
     _adopt_draft(files)
     mark.unlink()
-    return Outcome.RESTORED
+    return Outcome.REHEARSAL if is_rehearsal else Outcome.RESTORED
+
+
+def time_first_start(files: NodeFiles) -> rehearsal_mark.Record:
+    """Let a rehearsal serve once, and return its times."""
+    with node_processes.running(files):
+        return rehearsal_mark.load(_data_dir(files, files.values()))
 
 
 def free_bytes(files: NodeFiles) -> int:
@@ -181,16 +189,18 @@ def _write_draft(files: NodeFiles, choices: Choices, changes: Mapping[str, str])
     return values
 
 
-def _require_empty(files: NodeFiles, choices: Choices) -> None:
+def require_empty(files: NodeFiles, choices: Choices, *, is_rehearsal: bool) -> None:
     """Refuse to restore over a node, unless an interrupted restore has left it."""
-    data_dir = _data_dir(files, files.values() or choices.settings)
-    name = stored_name(data_dir)
-    if not name or _is_restore_open(files, data_dir):
-        return
-    raise SetupError(
-        f"{data_dir} has the data of the node {name}, and a restore needs an empty machine or "
-        "folder. Nothing was changed. To start that node, leave out --restore."
-    )
+    present = files.values()
+    # The first would lose its settings, and the second its data.
+    for values in (present or choices.settings, {**present, **choices.settings}):
+        data_dir = _data_dir(files, values)
+        rehearsal_mark.require_restorable(data_dir, is_rehearsal=is_rehearsal)
+        if (name := stored_name(data_dir)) and not _is_restore_open(files, data_dir):
+            raise SetupError(
+                f"{data_dir} has the data of the node {name}, and a restore needs an empty machine "
+                "or folder. Nothing was changed. To start that node, leave out --restore."
+            )
 
 
 def _is_restore_open(files: NodeFiles, data_dir: Path) -> bool:

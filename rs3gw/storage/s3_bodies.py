@@ -80,8 +80,8 @@ def upload(sha256: str, folder: Folder, path: Path) -> bool:
         BodyStoreDown: The endpoint has not confirmed it.
         DiskTimeout: The folder's disk is slow or hangs.
     """
-    store = endpoint()
-    if store is None or _deleting_marker(sha256).exists() or not node_confirmation.is_confirmed():
+    store = endpoint() if node_confirmation.is_confirmed() else None
+    if store is None or _deleting_marker(sha256).exists():
         return False
     try:
         open_file = partial(BodyFile, folder, path, wait=Wait.IF_FEW)

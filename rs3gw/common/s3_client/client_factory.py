@@ -24,7 +24,7 @@ from urllib3.connectionpool import HTTPConnectionPool, HTTPSConnectionPool
 from urllib3.exceptions import HTTPError
 from urllib3.response import HTTPResponse
 
-from rs3gw.common import node_confirmation, trusted_authorities
+from rs3gw.common import connection_guard, node_confirmation, trusted_authorities
 from rs3gw.common.allowed_addresses import refusal_reason
 from rs3gw.common.connection_errors import failure_reason
 from rs3gw.common.outgoing_proxy import proxies_for
@@ -146,7 +146,9 @@ class _CheckedConnection(HTTPConnection):
 
     def _new_conn(self) -> socket.socket:
         """Connect, and check the address: DNS may give another one at each lookup."""
-        sock = super()._new_conn()
+        # `_require_confirmed_node` refuses all but reads.
+        with connection_guard.only_reading():
+            sock = super()._new_conn()
         allowed = [*settings.RS3GW_LOCAL_TARGETS, *self._options.also_allowed]
         host, addresses = self.host, [str(sock.getpeername()[0])]
         if self.proxy:
@@ -252,7 +254,7 @@ def _add_missing_checksum(params: dict[str, Any], **_: Any) -> None:
 
 def _require_confirmed_node(options: ClientOptions, model: Any, **_: Any) -> None:
     if not node_confirmation.allows_s3_operation(model.name):
-        raise options.make_error(Refusal.NODE_UNCONFIRMED, node_confirmation.NOTHING_SENT)
+        raise options.make_error(Refusal.NODE_UNCONFIRMED, node_confirmation.why_nothing_is_sent())
 
 
 def _disable_redirects(context: dict[str, Any], **_: Any) -> None:

@@ -116,6 +116,8 @@ def confirm(*, dry_run: bool, force: bool, yes: bool) -> None:
     api = invocation.api()
     status = api.send("GET", "/api/confirmation")
     if not status["is_confirmed"] and not dry_run:
+        if status.get("cause") == "rehearsal":
+            raise RemoteError(status["obstacle"])
         invocation.tell(_confirmation_lines(status))
         if not yes:
             invocation.ask("Does this node replace the original for good?")

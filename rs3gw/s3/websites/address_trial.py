@@ -10,7 +10,6 @@ from django.conf import settings
 from cluster import conf
 from cluster.errors import PeerUnreachable
 from rs3gw.alerts import webhook
-from rs3gw.common import node_confirmation
 from rs3gw.common.connection_errors import failure_reason
 from rs3gw.common.errors import Rs3gwError
 
@@ -26,7 +25,7 @@ def try_address(url: str) -> Trial:
     untried = Trial(f"This server may not fetch {url}. Open it to see whether it works.")
     # The port may come from a Host header, which anybody can choose.
     own_ports = (urlsplit(one).port for one in (settings.RS3GW_PUBLIC_URL, conf.s3_url()))
-    if parts.port not in (None, *own_ports) or not node_confirmation.is_confirmed():
+    if parts.port not in (None, *own_ports):
         return untried
     try:
         problem = _problem_in_response(*_fetch(parts))

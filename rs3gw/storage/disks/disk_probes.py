@@ -15,7 +15,7 @@ from pathlib import Path
 
 from django.conf import settings
 
-from rs3gw.common import clock, disk_check, identity, process_state
+from rs3gw.common import clock, disk_check, identity, node_confirmation, process_state
 from rs3gw.common.private_file import sync_directory, write_durably
 from rs3gw.storage import disk_reserve
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, Marker, Probe, apply_probes
@@ -143,6 +143,9 @@ def _probe(disk: Disk, node_id: str) -> Probe:
             Path(disk.path).mkdir(parents=True, exist_ok=True)
         usage, space = shutil.disk_usage(disk.path), space_at(disk.path)
         marker = _read_marker(disk.path)
+        if node_confirmation.is_rehearsal() and _has_files_of_others(disk, marker):
+            problem = "It has files, and a rehearsal takes only empty folders as disks."
+            return Probe(state=DiskState.FAILING, problem=problem)
         if marker is None and disk.has_marker and Path(disk_folder(disk).root).is_dir():
             write_marker(disk, node_id)
             marker = _read_marker(disk.path)
@@ -167,6 +170,13 @@ def _probe(disk: Disk, node_id: str) -> Probe:
     if usage.free < disk_reserve.reserve_bytes(usage.total):
         return replace(found, state=DiskState.FULL, problem="Only its reserve is free.")
     return found
+
+
+def _has_files_of_others(disk: Disk, marker: Marker | None) -> bool:
+    if marker is not None:
+        return not disk_list.find(marker.disk_id)
+    own = ("lost+found", Path(disk_folder(disk).root).name)
+    return not disk.has_marker and any(one.name not in own for one in Path(disk.path).iterdir())
 
 
 def _check_writes(disk: Disk, marker: Marker | None) -> None:

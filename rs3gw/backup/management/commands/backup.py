@@ -30,10 +30,12 @@ from rs3gw.backup.core.region_format import HEAD_SUFFIX
 from rs3gw.backup.destinations import Destination
 from rs3gw.backup.region import finding, first_node
 from rs3gw.backup.region.finding import Found, Location
+from rs3gw.backup.rehearsal import rehearsal_node
 from rs3gw.backup.services import Summary
 from rs3gw.backup_status.core.backup_plans import Plan, with_valid_destination
 from rs3gw.common import clock, node_confirmation, typed_values
 from rs3gw.common.connection_errors import printable
+from rs3gw.common.environment import rehearsal_mark
 from rs3gw.common.management_command import ReportCommand, add_json_option, read_secret
 from rs3gw.common.units import format_bytes
 from rs3gw.storage.models import ObjectVersion
@@ -80,6 +82,12 @@ class Command(ReportCommand):
         open_action.add_argument("--dir", default="", help="where to make the temporary folder")
         restore = actions.add_parser("restore", help="restore this node from a backup")
         restore.add_argument("--replace", action="store_true", help="replace the data of this node")
+        restore.add_argument(
+            rehearsal_mark.FLAG,
+            action="store_true",
+            help="as a node that changes nothing elsewhere",
+        )
+        restore.add_argument("--spent-seconds", type=float, default=0.0, help=argparse.SUPPRESS)
         secrets = actions.add_parser("secrets", help="write the secrets of the node to files")
         secrets.add_argument("--output", required=True, metavar="DIR")
         for action in (verify, open_action, restore, secrets):
@@ -115,9 +123,19 @@ class Command(ReportCommand):
             with suppress(KeyboardInterrupt):
                 self._serve(key, options)
             return
+        if action == "restore":
+            is_rehearsal = options["rehearsal"]
+            rehearsal_mark.require_restorable(settings.RS3GW_DATA_DIR, is_rehearsal=is_rehearsal)
+            if is_rehearsal:
+                self._rehearse(key, options)
+                return
         if _is_of_region(options):
             self._handle_region(*_find(key, options), options)
             return
+        self._handle_file(key, options)
+
+    def _handle_file(self, key: BackupKey, options: dict[str, Any]) -> None:
+        action = options["action"]
         with _open_input(options) as file:
             if action == "verify":
                 self._show_summary("The backup is intact", services.verify(file, key))
@@ -152,6 +170,20 @@ class Command(ReportCommand):
             with location.open(found.file) as file:
                 self._show_summary("The backup is intact", services.verify(file, location.key))
 
+    def _rehearse(self, key: BackupKey, options: dict[str, Any]) -> None:
+        if options["file"] == "-":
+            raise CommandError("A rehearsal cannot read standard input. Give a file or a folder.")
+        location, found = _find(key, options)
+        summary, lines = rehearsal_node.restore(
+            location,
+            found,
+            is_replacing=options["replace"],
+            allows_damage=options["allow_damage"],
+            spent_seconds=options["spent_seconds"] + rehearsal_mark.process_age_seconds(),
+        )
+        self._show_summary("The backup is restored as a rehearsal", summary)
+        self.progress(*lines, *(() if found.of_region else _unreadable_objects()))
+
     def _write_secrets(self, secrets: dict[str, str], folder: str, **more: object) -> None:
         paths = services.write_secrets(secrets, Path(folder))
         self.show({"files": paths, **more}, [f"RS3GW_{p.name.upper()}_FILE={p}" for p in paths])
@@ -165,6 +197,10 @@ class Command(ReportCommand):
         )
 
     def _create(self, key: BackupKey, options: dict[str, Any]) -> None:
+        if node_confirmation.is_rehearsal():
+            raise CommandError(
+                "A rehearsal makes no backups: a later restore could take one for production's."
+            )
         wanted = {"has_bodies": options["with_bodies"], "has_moved": not options["without_moved"]}
         wanted["has_index"] = options["with_index"]
         if options["file"].startswith("s3://"):

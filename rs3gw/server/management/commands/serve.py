@@ -14,6 +14,7 @@ from django.db import connection, connections
 
 from cluster import certificates
 from rs3gw.common import data_location, identity
+from rs3gw.common.environment import rehearsal_mark
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.management_command import NodeCommand
 from rs3gw.server import (
@@ -74,6 +75,9 @@ class Command(NodeCommand):
             preloading.preload(has_worker=has_worker)
         code_snapshot.install()
         main = Supervisor(children, on_hangup=partial(web_process.reload_certificates, certificate))
+        if settings.IS_REHEARSAL:
+            rehearsal_mark.record_start(settings.RS3GW_DATA_DIR)
+            self._print(rehearsal_mark.load(settings.RS3GW_DATA_DIR).describe_time())
         self._print(f"serving on {settings.RS3GW_BIND_ADDR}")
         main.run()
         server.close()

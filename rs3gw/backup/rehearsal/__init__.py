@@ -1,0 +1,1 @@
+"""The rehearsal of a restore: making its node, and checking its objects."""

@@ -1,0 +1,29 @@
+"""The findings of a rehearsal. The links, backups and alerts in its data are not its own."""
+
+from collections.abc import Iterable, Iterator
+
+from rs3gw.backup_status import rehearsal_report
+from rs3gw.common.web.buttons import Button
+from rs3gw.conditions.core import declared
+from rs3gw.conditions.core.condition import Finding
+
+# What keeps the node itself from serving.
+_OWN_PROBLEMS = (
+    declared.DISK_FAILED,
+    declared.DISK_LIMITED,
+    declared.DISK_USED,
+    declared.WRITES_FAIL,
+    declared.NODE_REFUSES_WRITES,
+    declared.ENCRYPTION_KEYS_UNUSABLE,
+    declared.TASK_FAILS,
+    declared.TASK_HANGS,
+)
+
+
+def in_place_of(usual: Iterable[Finding]) -> Iterator[Finding]:
+    report, buttons = rehearsal_report.current(), [Button("Open the check", "admin:rehearsal")]
+    detail = f"{report.time_summary} {report.check_summary}"
+    yield declared.REHEARSAL.finding(detail=detail, buttons=buttons)
+    if count := report.unreadable_objects:
+        yield declared.REHEARSAL_UNREADABLE.finding(value=count, buttons=buttons)
+    yield from (one for one in usual if one.condition in _OWN_PROBLEMS)
