@@ -11,6 +11,7 @@ from replication.log.writes.register_writes import write_register
 from rs3gw.backup.backup_encryption import KEY_BYTES_MIN, BackupKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.destinations import Destination, FolderDestination
+from rs3gw.backup.read_only_destination import guarded
 from rs3gw.backup_status import node_backups, other_instances
 from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, SOURCES, key_of
 from rs3gw.backup_status.core import backup_plans, retention
@@ -25,6 +26,7 @@ from rs3gw.backup_status.core.backup_states import Order
 from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.allowed_addresses import LINK_LOCAL_EXCEPT_METADATA, LOOPBACK
 from rs3gw.common.crypto import secretbox
+from rs3gw.common.environment import rehearsal_mark
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.text_files import BOM
 from rs3gw.people import current_login
@@ -64,7 +66,7 @@ def secrets_of(schedule: Schedule | Source) -> Secrets:
 
 def destination_of(plan: Plan, secret_key: str, **options: Any) -> Destination:
     if not plan.is_s3:
-        return FolderDestination(plan.destination, options.get("throttle", iter))
+        return guarded(FolderDestination(plan.destination, options.get("throttle", iter)))
     from rs3gw.backup.s3_destination import S3Destination
 
     return S3Destination(plan, secret_key, **options)
@@ -151,6 +153,8 @@ def _require_allowed(name: str) -> None:
 
 
 def _require_confirmed() -> None:
+    if node_confirmation.is_rehearsal():
+        raise BackupError(rehearsal_mark.REFUSAL)
     if not node_confirmation.is_confirmed():
         raise BackupError("This node makes no backups while it is unconfirmed. Confirm it first.")
 

@@ -540,6 +540,12 @@ ACTIONS = (
         permission="cluster.view_node",
     ),
     Page(
+        "Rehearsal",
+        "admin:rehearsal",
+        keywords="rehearse",
+        permission="replication.view_healingjob",
+    ),
+    Page(
         "Confirm this node",
         "admin:confirmation",
         keywords="restored unconfirmed",

@@ -17,7 +17,7 @@ from rs3gw.setup.node_files import NodeFiles
 
 SECRET_BYTES_MAX = 64 * 1024
 _OF_ENDPOINT = ("endpoint", "signing_region", "access_key")
-_OF_RESTORE = ("key_file", "at", "allow_damage", "secret_key_file", *_OF_ENDPOINT)
+_OF_RESTORE = ("key_file", "at", "allow_damage", "rehearsal", "secret_key_file", *_OF_ENDPOINT)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)

@@ -16,6 +16,20 @@ NODE_UNCONFIRMED = Condition(
     advice="Confirm it only if it replaces the original for good.",
     why_no_alert="An unconfirmed node sends nothing. Prometheus raises Rs3gwNodeUnconfirmed.",
 )
+REHEARSAL_UNREADABLE = Condition(
+    id="rehearsal_unreadable",
+    tone="bad",
+    sentence="Objects that this rehearsal cannot read: {value}",
+    advice="The check names each with its reason. Mend that in production, and rehearse again.",
+    unit=Unit.COUNT,
+    why_no_alert="A rehearsal sends nothing. `rs3gw rehearsal check` ends with status 1.",
+)
+REHEARSAL = Condition(
+    id="rehearsal",
+    tone="info",
+    sentence="This node is the rehearsal of a restore, and changes nothing outside itself",
+    advice="Delete the node when you are done.",
+)
 REGION_LOST = Condition(
     id="region_lost",
     tone="bad",
