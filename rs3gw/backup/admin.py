@@ -11,6 +11,7 @@ from rs3gw.backup import (
     schedule_pages,  # noqa: F401  (it registers its pages)
     unknown_report,
 )
+from rs3gw.backup.rehearsal import rehearsal_page  # noqa: F401  (it registers its page)
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.people.core.roles import CONFIRM_NODE

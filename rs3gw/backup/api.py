@@ -5,6 +5,7 @@ from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from rs3gw.backup import confirming, schedule_api, unknown_report
+from rs3gw.backup.rehearsal import api as rehearsal_api
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.common.rest.api_paths import api_path
@@ -27,7 +28,7 @@ serializer_of(
 StatusSerializer = serializer_of(
     confirming.Status,
     "Confirmation",
-    cause="`restored` or `copied`; empty if the node is confirmed.",
+    cause="`restored`, `copied` or `rehearsal`; empty if the node is confirmed.",
     reason="Why the node is unconfirmed.",
     since="When it became unconfirmed.",
     obstacle="Why the other nodes of its region do not confirm it, or why nobody can.",
@@ -94,6 +95,7 @@ class DeleteUnknownFilesView(APIView):
 
 
 urlpatterns = [
+    *rehearsal_api.urlpatterns,
     *schedule_api.urlpatterns,
     api_path("unknown-files", UnknownFilesView.as_view(), "unknown-files"),
     api_path("unknown-files/delete", DeleteUnknownFilesView.as_view(), "unknown-files-delete"),

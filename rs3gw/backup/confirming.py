@@ -73,6 +73,15 @@ def status() -> Status:
     mark, node_id = node_confirmation.unconfirmed_mark(), identity.load().node_id
     if mark is None:
         return Status(node_id=node_id, is_confirmed=True)
+    if node_confirmation.is_rehearsal():
+        refusal = node_confirmation.why_not_confirmable()
+        return Status(
+            node_id=node_id,
+            is_confirmed=False,
+            cause=mark.cause,
+            reason=mark.reason,
+            obstacle=refusal,
+        )
     effects = _preview_confirmation(mark)
     return Status(
         node_id=node_id,

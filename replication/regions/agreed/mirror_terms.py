@@ -21,7 +21,7 @@ from replication.regions.core.mirror_agreement import (
 )
 from replication.regions.core.mirror_membership import Reason
 from replication.regions.core.mirror_roles import Roles
-from rs3gw.common import cache, hlc
+from rs3gw.common import cache, hlc, node_confirmation
 from rs3gw.common.prepared_query import prepared_exists
 from rs3gw.storage import commit, selectors
 from rs3gw.storage.models import Bucket
@@ -255,7 +255,7 @@ def write_hold_lookup() -> write_holds.HoldOf:
 def check_new_bucket(name: str) -> None:
     """Raise `CreationRefused` if a bucket of this name must be created in another region."""
     for mirror, refuses in _write_refusal_by_mirror():
-        if refuses and mirror.covers(name):
+        if refuses and mirror.covers(name) and not node_confirmation.is_rehearsal():
             raise CreationRefused(name, mirror.region)
 
 

@@ -35,7 +35,7 @@ from replication.regions.region_endpoints import (
 )
 from replication.regions.sending import region_routes
 from replication.regions.sharing import share_agreements
-from rs3gw.common import clock
+from rs3gw.common import clock, node_confirmation
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
 
@@ -53,6 +53,8 @@ class NotInvited(Rs3gwError):
 
 def invite_region(*, author: str = "", expires_seconds: float = EXPIRES_SECONDS) -> str:
     """Return a single-use pairing token. Only this node accepts it, so nobody can use it twice."""
+    if node_confirmation.is_rehearsal():
+        raise ControlError("This node is a rehearsal: no region can connect to it.")
     if not 0 < expires_seconds <= EXPIRES_SECONDS_MAX:
         raise ControlError("A pairing token lasts for more than 0 seconds and at most 30 days.")
     mark = TLS_MARK if cluster_selectors.enforced_tls_mode() == TlsMode.AUTO else ""
