@@ -18,7 +18,7 @@ from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.people.members import NotForMember
 from rs3gw.s3.core import object_lock
-from rs3gw.s3.member_access import NotInTeam, acting_as, current_actor
+from rs3gw.s3.member_access import Actor, NotInTeam, acting_as, current_actor
 from rs3gw.s3.objects import job_askers
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
@@ -121,6 +121,19 @@ def record_result(job: CopyJob, entry: Entry, error: Rs3gwError | None = None) -
         job.note_difference(cause or error.message, job.bucket, entry.key)
 
 
+def check_permanent_delete(actor: Actor, bucket: Bucket, key: str, version_id: str) -> None:
+    """Raise what deleting a version for good would raise. Nothing is stored."""
+    named = version_id if bucket.versioning else None
+    if not actor.may(bucket, "DeleteObject", key, named):
+        raise NotForMember
+    object_writes.DeleteRequest(key, named, _require_unlocked).make(bucket)
+
+
+def _require_unlocked(current: Entry | None) -> None:
+    if current is not None:
+        object_lock.check_delete(current.headers.lock, clock.utcnow(), bypasses=False)
+
+
 def delete_if_unchanged(
     bucket: Bucket, entries: list[Entry], *, permanently: bool = False
 ) -> list[Rs3gwError | None]:
@@ -130,7 +143,7 @@ def delete_if_unchanged(
         if current is None or (current.actor, current.seq) != (entry.actor, entry.seq):
             raise ControlError("It was changed or deleted meanwhile.")
         if permanently:
-            object_lock.check_delete(current.headers.lock, clock.utcnow(), bypasses=False)
+            _require_unlocked(current)
 
     bucket_consistency.preflight(bucket)
     deletes = [
