@@ -30,6 +30,8 @@ class Sharing:
             can change it. "" if all values are shared.
         wrapped: A field that each region wraps with its own keyring, and erases by its own
             decision. So regions compare only the names of such registers.
+        is_missing: Gets a name and its JSON, and returns whether a comparison counts the register
+            as absent, so that the other region sends it again.
         admit: Gets the name and the JSON that another region sends, and returns the JSON to store
             or a `Refusal`. It raises `ValueError`, `LookupError` or `TypeError` for a bad value.
     """
@@ -39,4 +41,5 @@ class Sharing:
     mark: str = ""
     secrets: Secrets | None = None
     wrapped: str = ""
+    is_missing: Callable[[str, Any], bool] = lambda name, value: False
     admit: Callable[[str, Any], Any] | None = None

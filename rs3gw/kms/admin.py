@@ -15,7 +15,7 @@ from replication.log.status.selectors import find_copy_job
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import CountField
 from rs3gw.common.web.pages import errors_as_messages, page, respond
-from rs3gw.kms import key_deletion, key_trials, key_usage, services, stored_keys
+from rs3gw.kms import key_deletion, key_erasure, key_trials, services, stored_keys
 from rs3gw.kms.api import ALIASES_HELP, may_manage_keys
 from rs3gw.kms.stored_keys import Key
 
@@ -48,6 +48,11 @@ class KeyForm(forms.Form):
         label="Days until it is erased",
         required=False,
         help_text=f"At least {key_deletion.DAYS_MIN}. Until then you can cancel.",
+    )
+    loses_objects = forms.BooleanField(
+        label="These objects may be lost",
+        required=False,
+        widget=forms.CheckboxInput({"required": True}),
     )
 
 
@@ -86,10 +91,10 @@ def show_key(request: HttpRequest) -> HttpResponse:
         "title": f"Encryption key {key.value.name}",
         "key": key,
         "is_default": stored_keys.arn_of(key.value.account, "") == key.value.arn,
-        "is_held": any(one.key == key.label for one in key_deletion.held_deletions()),
+        "waits_for": key_erasure.waits_for(key),
         "problems": problems,
         "problem": problems.get(key.label),
-        "protected": key_usage.protected_by(key),
+        "protected": key_deletion.preview(key),
         "job": find_copy_job(services.rewrap_job(key).name),
         "form": KeyForm(initial=initial) if may_change else None,
     }
@@ -112,9 +117,9 @@ def _act(request: HttpRequest, key: Key) -> str:
             services.rotate(key, author=author)
             return "Rotated the key. A job wraps its older versions again."
         case "delete":
-            days = form.cleaned_data["days"] or 0
-            key_deletion.schedule(key, wait_days=days, loses_objects=True, author=author)
-            return f"The key is disabled, and will be erased in {days} days."
+            days, loses = form.cleaned_data["days"] or 0, form.cleaned_data["loses_objects"]
+            key_deletion.schedule(key, wait_days=days, loses_objects=loses, author=author)
+            return f"The key is disabled, and will be erased in {days} days at the earliest."
         case "keep":
             key_deletion.cancel(key, author=author)
             return "The key stays. Enable it to read its objects."

@@ -12,7 +12,7 @@ from replication.regions.grants.api import PatternsField
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.common.rest.api_paths import api_path
-from rs3gw.kms import key_deletion, key_usage, services, stored_keys
+from rs3gw.kms import key_deletion, key_erasure, key_usage, services, stored_keys
 from rs3gw.kms.stored_keys import Key
 from rs3gw.people import members
 
@@ -21,6 +21,10 @@ ProtectedSerializer = serializer_of(
     key_usage.Protected,
     objects="All versions count, also those in the history and kept deletes.",
     is_complete="False if the count was stopped after 10 seconds.",
+    older_versions="Those of the objects that are not the newest version of their name.",
+    backups="The kept backups of this region that need the key, or may need it.",
+    regions="The other regions that have the key. Each must approve its deletion.",
+    obstacle="What keeps you from deleting the key; empty if nothing was found.",
 )
 
 
@@ -44,6 +48,11 @@ class EncryptionKeySerializer(Serializer):
     versions = serializers.SerializerMethodField()
     created_at = serializers.DateTimeField()
     deletes_at = serializers.DateTimeField(allow_null=True)
+    waits_for = serializers.SerializerMethodField()
+
+    def get_waits_for(self, key: Key) -> str:
+        """Return what the erasure waits for; empty unless the key is pending deletion."""
+        return key_erasure.waits_for(key)
 
     def get_is_default(self, key: Key) -> bool:
         """Return whether requests that name no key get this one."""
@@ -84,7 +93,7 @@ class EncryptionKeyDeletionSerializer(Serializer):
         default=key_deletion.DAYS, min_value=key_deletion.DAYS_MIN, max_value=key_deletion.DAYS_MAX
     )
     loses_objects = serializers.BooleanField(
-        default=False, help_text="Without it, a key that protects objects gets 409 and their count."
+        default=False, help_text="Without it, a key that objects or kept backups need gets 409."
     )
 
 
@@ -132,8 +141,8 @@ class KeyView(_KeysView):
 class UsageView(_KeysView):
     @operation("encryption_keys_usage", answer=ProtectedSerializer)
     def get(self, request: Request, account: str, name: str) -> object:
-        """Count the objects that a key protects in this region."""
-        return key_usage.protected_by(services.get(account, name))
+        """Show the objects, versions and backups that a key protects in this region."""
+        return key_deletion.preview(services.get(account, name))
 
 
 class EnableView(_KeysView):

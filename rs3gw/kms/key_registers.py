@@ -5,7 +5,7 @@ stored wrapped in turn: by the keyring, or by Vault.
 """
 
 from dataclasses import dataclass, field
-from typing import Any, TypedDict
+from typing import Any, NotRequired, TypedDict
 
 from replication.core.register_merging import ByField
 from replication.core.register_sharing import Comparison, Sharing
@@ -53,12 +53,27 @@ class SecretValue(TypedDict, total=False):
     vault_secret: str
 
 
+class Author(TypedDict):
+    """A person's ways in, and for a member their place in the team and their address."""
+
+    sources: list[str]
+    member_id: str
+    membership: list[int]
+    address: str
+    scheme: str
+
+
 class Consent(TypedDict):
-    """This region's answer to the deletion of a key."""
+    """This region's answer to the deletion of a key; `restore` names its last one until then."""
 
     deletion: Deletion
     state: str
     decided_by: str
+    decided_ms: NotRequired[int]
+    restore: NotRequired[str]
+    ordered_by: NotRequired[Author]
+    approved_by: NotRequired[Author]
+    loses_objects: NotRequired[bool]
 
 
 def _admit_key(name: str, value: Any) -> Any:
@@ -82,6 +97,12 @@ def _admit_secret(name: str, value: Any) -> Any:
     return json_codec.decode(SecretValue, value)
 
 
+def is_secret_missing(name: str, value: Any) -> bool:
+    """Return whether a secret was erased although its key is not to be deleted."""
+    key = None if value else KEYS.read(name.partition("/")[0])
+    return key is not None and not key.deletion
+
+
 KEYS = registers.Kind(
     "encryption_key",
     KeyValue,
@@ -102,6 +123,7 @@ SECRETS = registers.Kind(
         share=Share.USERS,
         compared_as=Comparison("encryption_key_versions", "Versions of encryption keys"),
         wrapped="keyring_secret",
+        is_missing=is_secret_missing,
         admit=_admit_secret,
     ),
 )

@@ -79,7 +79,7 @@ def create(
         raise members.NotForMember("You own no such team.")
     if owned is not None and vault_key:
         raise members.NotForMember("Only an admin can give a team a key of Vault.")
-    refuse_member_at_standby(account)
+    _require_active_team(account)
     memberships.check_accounts([account])
     try:
         name, vault_key = key_names.check_name(name), key_names.check_vault_key(vault_key)
@@ -122,10 +122,10 @@ def change(
     """Disabling may be urgent, so a standby accepts it from owners too."""
     value = key.value
     if aliases is not None:
-        refuse_member_at_standby(value.account)
+        _require_active_team(value.account)
         value = replace(value, aliases=_free_names(value.account, aliases, key))
     if is_enabled:
-        require_may_reopen(key)
+        require_control(key)
         if value.deletion:
             raise KeyConflict(f"Cancel the deletion of {key.label} first.")
         value = replace(value, is_enabled=True, is_closed_by_admin=False)
@@ -155,7 +155,7 @@ def disabled(value: KeyValue) -> KeyValue:
 
 def rotate(key: Key, *, author: str) -> Key:
     """Add a version for new objects, and start the job that wraps the older ones again."""
-    refuse_member_at_standby(key.value.account)
+    _require_active_team(key.value.account)
     if key.state is not KeyState.ENABLED:
         raise KeyConflict(f"Enable {key.label} before you rotate it.")
     # A key with all its versions must still be able to follow the keyring and Vault.
@@ -181,13 +181,16 @@ def store_secrets(values: Mapping[str, SecretValue], author: str) -> None:
         _tell_members(event)
 
 
-def refuse_member_at_standby(account: str) -> None:
+def _require_active_team(account: str) -> None:
+    """Refuse a member whose team is disabled, or writes in another region."""
     if owned_accounts() is not None:
+        memberships.require_enabled(current_login.person(), account)
         standby_refusals.refuse_account_change(account)
 
 
-def require_may_reopen(key: Key) -> None:
-    refuse_member_at_standby(key.value.account)
+def require_control(key: Key) -> None:
+    """Refuse an owner to enable, delete or keep a key that is out of their hands."""
+    _require_active_team(key.value.account)
     if key.value.is_closed_by_admin and owned_accounts() is not None:
         raise members.NotForMember("An admin has disabled this key. Ask an admin.")
 

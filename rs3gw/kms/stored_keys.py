@@ -149,6 +149,12 @@ def arn_of(account: str, reference: str) -> str:
     return key.value.arn if key else ""
 
 
+def state_of(arn: str) -> str:
+    """Return the state of an object's key; "unknown" if it has not arrived."""
+    key = for_reading(arn)
+    return key.state.value if key else "unknown"
+
+
 def is_disabled(account: str, reference: str) -> bool:
     key = find(account, reference)
     return key is not None and key.state is not KeyState.ENABLED

@@ -158,7 +158,7 @@ def _summarise_register(row: registers.Write[Any]) -> Summary | None:
     if is_deleted:
         return Summary("", row.hlc)
     if row.kind.sharing and row.kind.sharing.wrapped:
-        return Summary("exists", row.hlc)
+        return None if row.kind.sharing.is_missing(row.name, value) else Summary("exists", row.hlc)
     # Each region ranks the people of a name by itself.
     content = {"login": value["login"]} if row.scope == PERSON_SCOPE else value
     if row.scope == TOKEN_SCOPE:

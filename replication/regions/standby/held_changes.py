@@ -180,7 +180,8 @@ def of_key(held: named_keys.HeldDeletion) -> HeldChange:
         encryption_key=held.key,
         region=held.region,
         kind=KEY_DELETION,
-        description="Erase this key when its wait ends. Its objects are then lost here too.",
+        description="Erase this key when its wait ends. The objects and backups that its page "
+        f"lists are then lost. {held.reason if held.state == WAITING else ''}".strip(),
         author=held.author,
         changed_at=clock.from_ms(held.asked_ms),
         state=held.state,

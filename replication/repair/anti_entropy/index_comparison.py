@@ -30,7 +30,7 @@ from replication.log.sending.event_transport import read_frontiers
 from replication.log.status.selectors import frontiers
 from replication.models import Comparison
 from replication.repair import index_repair
-from replication.repair.anti_entropy import index_queries
+from replication.repair.anti_entropy import index_queries, key_comparison
 from replication.repair.anti_entropy.index_queries import CONTROL, KEYS_MAX, RANGES_MAX, IndexQuery
 from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Range, differing_ranges
 from rs3gw.common import clock, hlc
@@ -101,7 +101,8 @@ class _Comparer:
             copy_on_join.merge_control_snapshot(future_changes.acceptable_settings(snapshot))
             self._call(MERGE_REGISTERS, copy_on_join.control_snapshot())
             is_equal = self._is_control_equal()
-        return is_equal
+        repairs = bool(self._repairs_max)
+        return key_comparison.are_secrets_equal(self._node, repairs=repairs) and is_equal
 
     def _is_control_equal(self) -> bool:
         here, there = self._query_both_nodes(bucket=CONTROL, wants_revisions=True)

@@ -4,7 +4,7 @@ The `encryption` of such an object has no field `key`, so nothing that handles t
 keys can wrap its data key again.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import NamedTuple, Protocol
 
 from rs3gw.common.crypto import keyring
@@ -29,7 +29,7 @@ class KeyRefused(SealError):
 
 
 class HeldDeletion(NamedTuple):
-    """The deletion of a key in another region, which needs approval here."""
+    """The deletion of a key that needs approval here, and the `reason` for that."""
 
     id: str
     key: str
@@ -38,6 +38,7 @@ class HeldDeletion(NamedTuple):
     asked_ms: int
     state: str
     decided_by: str
+    reason: str
 
 
 class Service(Protocol):
@@ -65,7 +66,17 @@ class Service(Protocol):
 
     def decide_deletion(self, change_id: str, state: str, author: str) -> HeldDeletion | None: ...
 
-    def due_deletions(self) -> dict[str, str]: ...
+    def pending_deletions(self) -> list[tuple[str, str]]: ...
+
+    def objection(self, key_id: str, asked_ms: int) -> str: ...
+
+    def compare_with_region(self, region: str, *, repairs: bool) -> list[str]: ...
+
+    def secret_digests(self) -> dict[str, str]: ...
+
+    def resend_intact_secrets(self, writes: Collection[str]) -> list[str]: ...
+
+    def state_of(self, arn: str) -> str: ...
 
     def erase_due_keys(self) -> None: ...
 

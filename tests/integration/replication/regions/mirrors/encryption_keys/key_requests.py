@@ -39,8 +39,12 @@ def set_default(region, key, bucket="files", account="alice"):
     return region.put(bucket, document, {"encryption": ""}, account)
 
 
+def days_later(days):
+    return patch.object(clock, "utcnow", return_value=clock.utcnow() + timedelta(days))
+
+
 def erase_after(region, days):
     """Run the scheduled task on that day, and return the states of the keys that are left."""
-    with patch.object(clock, "utcnow", return_value=clock.utcnow() + timedelta(days)):
+    with days_later(days):
         region.expire_objects()
     return [one["state"] for one in region.api("GET", "encryption-keys/")["results"]]

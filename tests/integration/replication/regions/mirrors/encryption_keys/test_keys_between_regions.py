@@ -71,15 +71,17 @@ def test_kept_delete_is_undone_without_the_key(us, eu, mirrored):
 
 
 @pytest.mark.parametrize("answer", ["approve", "reject"])
-def test_standby_erases_a_key_only_with_approval(us, eu, mirrored, answer):
+def test_no_site_erases_a_key_without_the_approval_of_the_standby(us, eu, mirrored, answer):
     us.api("POST", f"{PAY}deletion/", {"loses_objects": True})
-    assert erase_after(us, 31) == []
+    assert erase_after(us, 31) == ["pending_deletion"]
     work(us, eu)
+    assert erase_after(us, 31) == ["pending_deletion"]
     assert erase_after(eu, 31) == ["pending_deletion"] and eu.get("files/a") == 400
     assert "encryption key alice/pay" in findings(eu)
     [held] = eu.api("GET", "held-changes/")["results"]
     eu.api("POST", f"held-changes/{held['id']}/{answer}/")
-    assert erase_after(eu, 31) == ([] if answer == "approve" else ["pending_deletion"])
+    for site in (eu, us):
+        assert erase_after(site, 31) == ([] if answer == "approve" else ["pending_deletion"])
     if answer == "reject":
         eu.api("DELETE", f"{PAY}deletion/"), eu.api("POST", f"{PAY}enable/")
         work(us, eu)

@@ -165,7 +165,7 @@ def test_deletion_shows_the_count_waits_and_respects_locks(us):
 
 def test_key_is_not_erased_while_a_node_disagrees_or_is_silent(us, monkeypatch):
     create(us), us.api("POST", f"{PAY}deletion/")
-    replies = SimpleNamespace(answers={"node-2": []}, errors={})
+    replies = SimpleNamespace(answers={"node-2": {"reason": "It was cancelled."}}, errors={})
     monkeypatch.setattr(key_checks, "call_many", lambda *_: replies)
     assert erase_after(us, 31) == ["pending_deletion"]
     replies.answers, replies.errors = {}, {"node-2": TimeoutError()}
