@@ -4,6 +4,7 @@ from django.urls import include, path
 
 from cluster.peer.serving import routes
 from replication.regions.failover import key_checks
+from replication.repair.anti_entropy import key_comparison
 from rs3gw.alerts import mirror_channels
 from rs3gw.backup import earlier_bytes
 from rs3gw.backup.region import source_reads
@@ -24,7 +25,9 @@ urlpatterns = [
                 class_reports.serve_report,
                 issued_sessions.serve_sessions,
                 key_checks.handle_trial,
-                key_checks.handle_due,
+                key_checks.handle_member_question,
+                key_checks.handle_region_question,
+                key_comparison.handle_comparison,
                 mirror_channels.handle_offer,
                 earlier_bytes.handle_request,
                 source_reads.handle_find,

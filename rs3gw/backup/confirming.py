@@ -238,10 +238,10 @@ def _describe_effects(effects: Effects) -> Iterator[str]:
 
 
 def _describe_due_keys() -> Iterator[str]:
-    if named_keys.exist() and (due := named_keys.service().due_deletions()):
+    if named_keys.exist() and (pending := dict(named_keys.service().pending_deletions())):
         yield (
-            f"The node erases the encryption keys {', '.join(due.values())}, unless you cancel "
-            "their deletion first."
+            f"The encryption keys {', '.join(pending)} are pending deletion. They stay disabled, "
+            "and are erased only if an admin approves that again under Held changes."
         )
 
 

@@ -25,6 +25,7 @@ from rs3gw.console.tls_findings import tls_findings
 from rs3gw.storage import write_health
 
 CERTIFICATE_WARNING_SECONDS = 14 * 86_400
+KEYS_NAMED = 3
 _last_scrub_at = cached_while_quiet(body_health.last_scrub_at)
 
 
@@ -40,6 +41,7 @@ def machine_findings() -> list[Finding]:
         *backup_findings(),
         *lapse_findings(),
         *_key_findings(),
+        *_key_deletion_findings(),
         *_scrub_readings(),
     ]
 
@@ -77,6 +79,15 @@ def _key_findings() -> Iterator[Finding]:
             detail=": ".join(min(problems.items())),
             buttons=[Button("Show keys", "admin:encryption-keys")],
             value=len(problems),
+        )
+
+
+def _key_deletion_findings() -> Iterator[Finding]:
+    if named_keys.exist() and (pending := named_keys.service().pending_deletions()):
+        yield declared.ENCRYPTION_KEYS_PENDING_DELETION.finding(
+            detail=" ".join(f"{label}: {wait}" for label, wait in pending[:KEYS_NAMED]),
+            buttons=[Button("Show keys", "admin:encryption-keys")],
+            value=len(pending),
         )
 
 

@@ -316,7 +316,7 @@ OPERATIONS: Sequence[Operation] = (
         takes="vault_key aliases",
     ),
     Operation("encryption-keys show", "GET", _ENCRYPTION_KEY, "Show a key with its ARN."),
-    Operation("encryption-keys usage", "GET", f"{_ENCRYPTION_KEY}usage/", "Count its objects."),
+    Operation("encryption-keys usage", "GET", f"{_ENCRYPTION_KEY}usage/", "Show what needs it."),
     Operation(
         "encryption-keys change", "PATCH", _ENCRYPTION_KEY, "Replace its aliases.", takes="aliases"
     ),

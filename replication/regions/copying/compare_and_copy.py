@@ -55,6 +55,7 @@ from replication.regions.core.copy_comparison import (
 )
 from replication.repair import absent_changes
 from rs3gw.common import clock
+from rs3gw.common.crypto import named_keys
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 
@@ -117,7 +118,21 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
         if not _compare_bucket(turn, sender, selection):
             return
         receipt_tally.finish(job)
+    if job.kind == CopyKind.VERIFY and not (job.bucket or job.rule) and named_keys.exist():
+        _compare_encryption_keys(job)
     turn.finish()
+
+
+def _compare_encryption_keys(job: CopyJob) -> None:
+    """Equal objects are of no use in a region that lacks their key."""
+    compare = partial(named_keys.service().compare_with_region, job.region)
+    if not compare(repairs=False):
+        return
+    clock.sleep(RECHECK_DELAY_SECONDS)
+    for label in compare(repairs=not job.is_dry_run):
+        job.note_difference("the encryption key differs", "", label)
+        job.left += job.is_dry_run
+        job.repaired += not job.is_dry_run
 
 
 def _compare_bucket(turn: Turn[CopyJob], sender: Sender, selection: Selection) -> bool:

@@ -944,6 +944,23 @@ BACKUP_OVERDUE = Condition(
     subject=Subject.BACKUP,
     alerts=[Alert("Rs3gwBackupOverdue", "A backup is overdue")],
 )
+ENCRYPTION_KEYS_PENDING_DELETION = Condition(
+    id="encryption_keys_pending_deletion",
+    tone="warn",
+    sentence="Encryption keys that are pending deletion: {value}",
+    advice="Nobody can read what an erased key has protected. To cancel a deletion, run "
+    "`rs3gw encryption-keys keep ACCOUNT NAME`.",
+    unit=Unit.COUNT,
+    is_of_region=True,
+    alerts=[
+        Alert(
+            "Rs3gwEncryptionKeysPendingDeletion",
+            "Encryption keys will be erased",
+            for_seconds=0,
+            repeat_seconds=24 * _HOUR,
+        )
+    ],
+)
 ENCRYPTION_KEYS_UNUSABLE = Condition(
     id="encryption_keys_unusable",
     tone="bad",
