@@ -32,7 +32,7 @@ from rs3gw.s3.admin.rows import (
 )
 from rs3gw.s3.encryption import CUSTOMER_KIND
 from rs3gw.s3.member_access import current_actor
-from rs3gw.s3.objects import admin_actions, public_addresses
+from rs3gw.s3.objects import admin_actions, key_details, public_addresses
 from rs3gw.s3.objects.core import typed_headers
 from rs3gw.s3.objects.presigned_links import Link, LinkRequest, make_link
 from rs3gw.s3.objects.previews import preview_of
@@ -223,6 +223,7 @@ def _details_context(bucket: Bucket, entry: Entry, version_id: str | None) -> di
         version_id = entry.version_id
     return {
         "download_url": download_url(bucket, entry.key, version_id),
+        "named_key": key_details.describe(headers.encryption, bucket),
         "needs_client_key": headers.encryption.get("alg") == CUSTOMER_KIND,
         "holders": sorted({node for sha256, _ in bodies for node in holder_ids(sha256)}),
         "marks": replication_badges(bucket, entry),

@@ -1,6 +1,7 @@
 """Objects by REST, also for the admin's browser: versions, content, tags, links and jobs."""
 
 from collections.abc import Iterator
+from dataclasses import asdict
 from typing import Any
 
 from django.conf import settings
@@ -33,7 +34,15 @@ from rs3gw.s3.core.ranges import parse_range
 from rs3gw.s3.core.storage_classes import class_for_listing
 from rs3gw.s3.encryption import CUSTOMER_KIND
 from rs3gw.s3.member_access import current_actor
-from rs3gw.s3.objects import admin_actions, emptying, moving, previews, public_addresses, restoring
+from rs3gw.s3.objects import (
+    admin_actions,
+    emptying,
+    key_details,
+    moving,
+    previews,
+    public_addresses,
+    restoring,
+)
 from rs3gw.s3.objects.presigned_links import Link, LinkRequest, make_link
 from rs3gw.s3.objects.selection import Selection, zip_response
 from rs3gw.storage import listing, selectors
@@ -91,6 +100,7 @@ def _detail_fields(
     bodies = (
         () if headers.tier or current_actor().member_id else entry.bodies()[:HOLDERS_OF_PARTS_MAX]
     )
+    named_key = key_details.describe(headers.encryption, bucket)
     return _version_fields(entry, bucket) | {
         "content_type": headers.content_type,
         "headers": {k: v for k, v in texts.items() if k not in ("owner", "storage_class", "tier")},
@@ -102,6 +112,7 @@ def _detail_fields(
             {"number": part.number, "size_bytes": part.size_bytes, "etag": part.etag}
             for part in entry.parts
         ],
+        "encryption_key": named_key and asdict(named_key),
         "public_url": public_addresses.address_of(bucket, entry, public_url(request)),
         "holders": sorted({node for sha256, _ in bodies for node in holder_ids(sha256)}),
     }

@@ -5,10 +5,11 @@ from typing import Any
 from rest_framework import serializers
 from rest_framework.request import Request
 
-from rs3gw.common.rest.api_operations import Serializer
+from rs3gw.common.rest.api_operations import Serializer, serializer_of
 from rs3gw.s3.core.name_checks import KEY_BYTES_MAX
 from rs3gw.s3.core.signature_v4 import EXPIRES_SECONDS_MAX
 from rs3gw.s3.objects.core import typed_headers
+from rs3gw.s3.objects.key_details import ObjectEncryptionKey
 
 PAGE_MAX = 1000
 
@@ -169,6 +170,7 @@ class ObjectDetailSerializer(VersionSerializer):
         child=serializers.CharField(), help_text="Nodes that are assigned to store the object."
     )
     public_url = serializers.CharField(help_text="Empty unless anybody may read the object.")
+    encryption_key = serializer_of(ObjectEncryptionKey)(allow_null=True)
 
 
 class ObjectHeadersSerializer(Serializer):
