@@ -15,7 +15,7 @@ from tests.programs import program
 from tests.servers import ENDS_WITH_US, _Server, wait_until
 
 ROOT_TOKEN = "root-token-of-the-test"
-MANUAL = ROOT / "docs/reference/encryption-keys.md"
+MANUAL = ROOT / "docs/reference/vault.md"
 # Libraries in Vault would look for a desktop's keyring, and for the cloud that they run in.
 ALONE = {
     "DBUS_SESSION_BUS_ADDRESS": "disabled:",
@@ -58,7 +58,7 @@ class VaultServer(_Server):
     def _unseal_key(self):
         return re.findall(r"Unseal Key: (\S+)\n", (self.directory / "log").read_text())
 
-    def call(self, path, method="POST", **body):
+    def call(self, path, method="POST", /, **body):
         headers = {"X-Vault-Token": ROOT_TOKEN}
         url = f"{self.url}/v1/{path}"
         done = requests.request(method, url, json=body, headers=headers, verify=self.ca, timeout=30)
@@ -69,6 +69,24 @@ class VaultServer(_Server):
         """Return the requests in its audit log."""
         lines = map(json.loads, (self.directory / "audit").read_text().split("\n")[:-1])
         return [one["request"] for one in lines if one["type"] == "request"]
+
+    def count(self, path):
+        return sum(one.get("path") == path for one in self.received())
+
+    def add_key(self, name):
+        self.call(f"transit/keys/{name}")
+        policy = self.call("sys/policies/acl/rs3gw", "GET")["data"]["policy"]
+        added = [line.replace("payroll", name) for line in policy.split("\n") if "payroll" in line]
+        self.call("sys/policies/acl/rs3gw", policy="\n".join([policy, *added]))
+
+    @contextmanager
+    def rate_limited(self, path):
+        self.call("sys/quotas/config", enable_rate_limit_response_headers=True)
+        self.call("sys/quotas/rate-limit/test", path=path, rate=1, interval="1h")
+        try:
+            yield
+        finally:
+            self.call("sys/quotas/rate-limit/test", "DELETE")
 
     @contextmanager
     def sealed(self):

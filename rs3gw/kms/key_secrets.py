@@ -8,7 +8,7 @@ from rs3gw.common.crypto.named_keys import KeyUnavailable
 from rs3gw.kms import vault_client
 from rs3gw.kms.key_registers import SecretValue
 from rs3gw.kms.stored_keys import Key
-from rs3gw.kms.vault_client import VaultRefused
+from rs3gw.kms.vault_http import VaultRefused
 
 NOT_ARRIVED = "This version of the encryption key has not arrived at this node. Retry."
 

@@ -3,7 +3,8 @@
 from replication.jobs.turns import Turn
 from replication.models import CopyJob, JobState
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.kms import key_secrets, services, stored_keys
+from rs3gw.kms import key_secrets, key_trials, services, stored_keys
+from rs3gw.kms.stored_keys import Key
 
 
 def work(turn: Turn[CopyJob]) -> None:
@@ -19,9 +20,20 @@ def work(turn: Turn[CopyJob]) -> None:
             services.store_secrets(key_secrets.rewrapped(key, version), "")
             job.done_objects += 1
         except Rs3gwError as error:
-            turn.set_error(error.message)
             if error.retryable:
+                turn.set_error(error.message)
                 return
-            job.left += 1
+            if not _is_lost_and_unused(key, version):
+                turn.set_error(error.message)
+                job.left += 1
         job.cursor_key, job.total_objects = version, len(key.versions)
         turn.save()
+
+
+def _is_lost_and_unused(key: Key, version: str) -> bool:
+    """A version that still opens must be wrapped again: a backup or another site may need it."""
+    try:
+        key_secrets.unwrap(key, version)
+    except Rs3gwError as error:
+        return not (error.retryable or key_trials.may_be_needed(key, frozenset({version})))
+    return False

@@ -10,8 +10,8 @@ from django.conf import settings
 
 from rs3gw.common import clock, process_state, shared_state
 from rs3gw.common.crypto.named_keys import KeyUnavailable
-from rs3gw.kms.core.secret_ledger import Answer, Ledger, Step
-from rs3gw.kms.vault_client import VaultRefused
+from rs3gw.kms.core.secret_ledger import Answer, Ledger, Name, Step
+from rs3gw.kms.vault_http import VaultAway, VaultRefused
 
 POLL_SECONDS = 0.01
 
@@ -21,11 +21,11 @@ class _SharedLedger(Ledger):
 
     _lock = threading.Lock()
 
-    def next_step(self, name: str, now: float, cache_seconds: float) -> Answer | Step:
+    def next_step(self, name: Name, now: float, cache_seconds: float) -> Answer | Step:
         with self._lock:
             return super().next_step(name, now, cache_seconds)
 
-    def record(self, name: str, answer: Answer, cache_seconds: float) -> Answer:
+    def record(self, name: Name, answer: Answer, cache_seconds: float) -> Answer:
         with self._lock:
             return super().record(name, answer, cache_seconds)
 
@@ -35,11 +35,11 @@ class _SharedLedger(Ledger):
 
 
 _ledger = process_state.resettable(shared_state.in_supervisor(__name__, _SharedLedger()))
-_of_this_process: dict[str, Answer] = process_state.resettable({})
+_of_this_process: dict[Name, Answer] = process_state.resettable({})
 _is_sweeping = threading.Lock()
 
 
-def get(name: str, fetch: Callable[[], bytes]) -> Answer:
+def get(name: Name, fetch: Callable[[], bytes]) -> Answer:
     seconds, known = settings.RS3GW_VAULT_CACHE_SECONDS, _of_this_process.get(name)
     if known and clock.monotonic() - known.at < seconds / 2:
         return known
@@ -56,7 +56,8 @@ def _ask(fetch: Callable[[], bytes]) -> Answer:
     try:
         return Answer(clock.monotonic(), fetch())
     except (VaultRefused, KeyUnavailable) as error:
-        return Answer(clock.monotonic(), b"", error.message, isinstance(error, VaultRefused))
+        is_revoked, is_away = isinstance(error, VaultRefused), isinstance(error, VaultAway)
+        return Answer(clock.monotonic(), b"", error.message, is_revoked, is_away)
 
 
 def _sweep_later() -> None:

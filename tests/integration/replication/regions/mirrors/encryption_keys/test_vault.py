@@ -3,12 +3,16 @@
 import json
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from unittest.mock import Mock
 
 import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from rs3gw.kms import vault_client
+from cluster.rpc import Replies
+from replication.models import CopyJob, CopyKind
+from rs3gw.common import private_file
+from rs3gw.kms import login_turns, vault_http
 from tests.integration.replication.regions.mirrors.encryption_keys.key_requests import (
     PAY,
     code,
@@ -64,7 +68,7 @@ def test_cache_spares_vault_and_ends_in_time(us, vault, skip_seconds):
 
 
 def test_frozen_vault_gives_503(us, vault, monkeypatch):
-    monkeypatch.setattr(vault_client, "TIMEOUT_SECONDS", 0.2)
+    monkeypatch.setattr(vault_http, "TIMEOUT_SECONDS", 0.2)
     with vault.frozen():
         assert us.get("files/a") == 503
 
@@ -99,6 +103,7 @@ def test_mistakes_are_named(us, vault, settings, monkeypatch):
     assert "permission denied" in us.rest("POST", "encryption-keys/", fields).json()["message"]
     settings.RS3GW_VAULT_SECRET_ID = "wrong"
     assert "cannot log in by approle" in problem(us) and us.get("files/a") == 503
+    settings.RS3GW_VAULT_SECRET_ID = vault.settings["RS3GW_VAULT_SECRET_ID"]
     monkeypatch.delenv("RS3GW_CA_BUNDLE")
     assert "certificate" in problem(us)
     settings.RS3GW_VAULT_ADDR = ""
@@ -131,6 +136,79 @@ def test_token_file_is_renewed_and_read_again(us, vault, settings, tmp_path, ski
         assert "does not accept the token" in problem(us)
         write_token()
         assert problem(us) == ""
+
+
+def test_refused_secret_id_is_sent_once_and_a_new_file_at_once(us, vault, monkeypatch, tmp_path):
+    file, before = tmp_path / "secret-id", vault.count("auth/approle/login")
+    file.write_text("a secret ID that has ended")
+    monkeypatch.setenv("RS3GW_VAULT_SECRET_ID_FILE", str(file))
+    # Each of these finds the node's memory empty, as after a restart.
+    assert all("new secret ID" in problem(us) for _ in range(6))
+    with us.entered():
+        assert problem(us) and vault.count("auth/approle/login") == before + 1
+        file.write_text(vault.settings["RS3GW_VAULT_SECRET_ID"])
+        assert problem(us) == ""
+
+
+def test_node_waits_for_anothers_login_and_does_not_repeat_it(us, vault, settings, monkeypatch):
+    settings.RS3GW_VAULT_SECRET_ID = "wrong"
+    assert problem(us)
+    wire, before = login_turns.VAULT_LOGINS.answer, vault.count("auth/approle/login")
+    with us.entered():
+        done = wire.decode(wire.encode(login_turns.handle_logins.function(None, None)))
+    (us.directory / login_turns.FILE_NAME).unlink()
+    busy = login_turns.Logins(is_logging_in=True, attempts=[])
+    answers = [Replies({"another": one}) for one in (busy, busy, done, done)]
+    monkeypatch.setattr(login_turns, "call_many", Mock(side_effect=answers))
+    assert "new secret ID" in problem(us) and vault.count("auth/approle/login") == before
+
+
+def test_node_with_a_full_disk_remembers_a_refusal(us, vault, settings, monkeypatch, skip_seconds):
+    monkeypatch.setattr(private_file, "write_durably", Mock(side_effect=OSError))
+    settings.RS3GW_VAULT_SECRET_ID, before = "wrong", vault.count("auth/approle/login")
+    with us.entered():
+        for _ in range(3):
+            assert problem(us)
+            skip_seconds(60)
+    assert vault.count("auth/approle/login") == before + 1
+
+
+@pytest.mark.parametrize("path", ["transit/decrypt/busy", "auth/token/renew-self"])
+def test_rate_limit_holds_up_only_its_own_call(us, vault, skip_seconds, path):
+    vault.add_key("busy"), create(us, "busy", vault_key="busy"), put(us, "files/b", "busy")
+    with us.entered(), vault.rate_limited(path):
+        for _ in range(3):
+            skip_seconds(1801)
+            busy = us.get("files/b")
+            assert us.get("files/a") == "text"
+    assert busy == (503 if "busy" in path else "text")
+
+
+def test_revoked_key_causes_no_stream_of_logins_without_the_default_policy(us, vault, settings):
+    role = "auth/approle/role/bare"
+    vault.call(role, token_policies="rs3gw", token_no_default_policy=True)
+    settings.RS3GW_VAULT_ROLE_ID = vault.call(f"{role}/role-id", "GET")["data"]["role_id"]
+    settings.RS3GW_VAULT_SECRET_ID = vault.call(f"{role}/secret-id")["data"]["secret_id"]
+    with us.entered(), vault.revoked():
+        assert us.get("files/a") == 403
+        before = vault.count("auth/approle/login")
+        assert "permission denied" in problem(us) and vault.count("auth/approle/login") == before
+
+
+def test_lost_version_counts_only_while_an_object_needs_it(us, vault):
+    def left_by_rotation():
+        us.api("POST", "encryption-keys/alice/remade/rotate/"), work(us)
+        with us.entered():
+            return CopyJob.objects.filter(kind=CopyKind.REWRAP).latest("pk").left
+
+    vault.add_key("remade"), create(us, "remade", vault_key="remade"), put(us, "files/b", "remade")
+    vault.call("transit/keys/remade/config", deletion_allowed=True)
+    vault.call("transit/keys/remade", "DELETE"), vault.add_key("remade")
+    assert left_by_rotation() == 1
+    assert "alice/remade" in problem(us) and "alice/remade: Vault" in findings(us)
+    put(us, "files/b", "remade")
+    assert problem(us) == "" and "alice/remade: Vault" not in findings(us)
+    assert left_by_rotation() == 0
 
 
 class TokenReview(BaseHTTPRequestHandler):
