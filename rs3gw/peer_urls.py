@@ -8,6 +8,7 @@ from replication.repair.anti_entropy import key_comparison
 from rs3gw.alerts import mirror_channels
 from rs3gw.backup import earlier_bytes
 from rs3gw.backup.region import source_reads
+from rs3gw.kms import login_turns
 from rs3gw.monitoring import member_findings, task_list
 from rs3gw.notifications import queue_sync
 from rs3gw.s3.sts import issued_sessions
@@ -28,6 +29,7 @@ urlpatterns = [
                 key_checks.handle_member_question,
                 key_checks.handle_region_question,
                 key_comparison.handle_comparison,
+                login_turns.handle_logins,
                 mirror_channels.handle_offer,
                 earlier_bytes.handle_request,
                 source_reads.handle_find,

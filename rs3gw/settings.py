@@ -223,7 +223,7 @@ RS3GW_LIFECYCLE_WAIT_MAX_SECONDS = envduration(
 #: cluster later, give it a keyring from the start: the other nodes cannot derive its key. The node
 #: warns if the file is world-readable.
 RS3GW_KEYRING = envsecret("RS3GW_KEYRING", bytes_min=32)
-#: The address of [Vault or OpenBao](encryption-keys.md#vault-and-openbao), such as
+#: The address of [Vault or OpenBao](vault.md), such as
 #: `https://vault.example.com:8200`. A private authority goes into `RS3GW_CA_BUNDLE`.
 RS3GW_VAULT_ADDR = envstr(
     "RS3GW_VAULT_ADDR",
@@ -240,7 +240,7 @@ RS3GW_VAULT_NAMESPACE = envstr("RS3GW_VAULT_NAMESPACE", **_VAULT_PATH)
 RS3GW_VAULT_TOKEN_FILE = envstr("RS3GW_VAULT_TOKEN_FILE")
 #: The role ID, to log in by AppRole.
 RS3GW_VAULT_ROLE_ID = envstr("RS3GW_VAULT_ROLE_ID")
-#: The secret ID of that role.
+#: The secret ID of that role. Its `_FILE` is read again for each login.
 RS3GW_VAULT_SECRET_ID = envsecret("RS3GW_VAULT_SECRET_ID")
 #: The role, to log in with the pod's service account.
 RS3GW_VAULT_KUBERNETES_ROLE = envstr("RS3GW_VAULT_KUBERNETES_ROLE")

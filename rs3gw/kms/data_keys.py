@@ -67,7 +67,8 @@ def _secret(key: Key, version: str) -> bytes:
         raise KeyRefused(*_REFUSALS[key.state])
     if not key.value.vault_key or version not in key.versions:
         return key_secrets.unwrap(key, version)
-    answer = secret_cache.get(f"{key.id}/{version}", partial(key_secrets.unwrap, key, version))
+    name = key.value.vault_key, key.id, version
+    answer = secret_cache.get(name, partial(key_secrets.unwrap, key, version))
     if answer.secret:
         return answer.secret
     # Vault's own words may name its paths, so only staff see them.
