@@ -152,6 +152,27 @@ def default_key_arn(bucket: Bucket) -> str:
     return named_keys.service().arn_of(bucket.owner, key) if algorithm == KMS else ""
 
 
+def key_names(headers: Mapping[str, str], bucket: Bucket, caller: str) -> tuple[str, ...]:
+    """Return the name and the ARN of the named key that a new object would get, for policies."""
+    chosen = _chosen_key(headers, bucket, caller)
+    if chosen is None:
+        return ()
+    # An account's default key has no ARN before its first use.
+    arn = named_keys.service().arn_of(*chosen) if named_keys.exist() else ""
+    return chosen[1] or "alias/aws/s3", arn
+
+
+def _chosen_key(headers: Mapping[str, str], bucket: Bucket, caller: str) -> tuple[str, str] | None:
+    """Return the account and the reference of the key that a request or its bucket names."""
+    if headers.get(HEADER) == KMS:
+        reference = headers.get(KEY_ID, "")
+        # An anonymous writer can name no key, and gets the default key of the bucket's account.
+        return caller if caller or reference else bucket.owner, reference
+    if REQUEST_HEADERS.isdisjoint(headers) and (default := bucket_default(bucket)).algorithm == KMS:
+        return bucket.owner, default.key
+    return None
+
+
 class _WantedKey(NamedTuple):
     account: str
     reference: str
@@ -161,18 +182,10 @@ class _WantedKey(NamedTuple):
 
 def _wanted_key(headers: Mapping[str, str], bucket: Bucket, caller: str) -> _WantedKey | None:
     """Return the named key that a request or its bucket asks for."""
-    is_asked = headers.get(HEADER) == KMS and _customer_key(headers, CUSTOMER) is None
-    if not (is_asked or REQUEST_HEADERS.isdisjoint(headers)):
+    chosen = _chosen_key(headers, bucket, caller)
+    if chosen is None or _customer_key(headers, CUSTOMER) is not None:
         return None
-    default = bucket_default(bucket)
-    if is_asked:
-        reference = headers.get(KEY_ID, "")
-        # An anonymous writer can name no key, and gets the default key of the bucket's account.
-        account = caller if caller or reference else bucket.owner
-    elif default.algorithm == KMS:
-        account, reference = bucket.owner, default.key
-    else:
-        return None
+    (account, reference), default = chosen, bucket_default(bucket)
     if context := headers.get(CONTEXT, ""):
         kms_requests.parse_context(context)
     flag = headers.get(BUCKET_KEY)

@@ -8,11 +8,12 @@ from django.conf import settings
 
 from replication.log.writes import multipart_uploads
 from rs3gw.common import clock
-from rs3gw.common.crypto import named_keys
 from rs3gw.common.web import proxy_headers
 from rs3gw.s3 import bucket_settings, encryption
 from rs3gw.s3.core.policies.decision import Rights
 from rs3gw.s3.core.policies.request_facts import (
+    CONTINUING_OPERATIONS,
+    DESCRIBING_OPERATIONS,
     DOCUMENT_OPERATIONS,
     RequestDocument,
     RequestFacts,
@@ -45,10 +46,10 @@ def request_facts(
         payload_hash=sent.declared_sha256,
         bucket_owner=rights.principal.account if bucket is None else bucket.owner,
         upload_headers=partial(_upload_headers, request),
-        key_arn=partial(_key_arn, rights.principal.account),
     )
     if bucket is not None:
         facts.bucket_tags = partial(_bucket_tags, bucket)
+        facts.key_names = partial(_key_names, request, operation, bucket)
     if operation in DOCUMENT_OPERATIONS:
         facts.document = partial(_request_document, request)
     if operation == "UntagResource":
@@ -56,8 +57,17 @@ def request_facts(
     return facts
 
 
-def _key_arn(account: str, reference: str) -> str:
-    return named_keys.service().arn_of(account, reference) if named_keys.exist() else ""
+def _key_names(request: S3Request, operation: str, bucket: Bucket) -> tuple[str, ...]:
+    if operation in CONTINUING_OPERATIONS and (upload := find_upload(request)):
+        arn = upload.headers.get("encryption", {}).get("arn", "")
+        names = encryption.key_names(_upload_headers(request), request.bucket, upload.owner)
+        # The bucket's default or an alias may have changed since the upload began.
+        return names if arn and arn in names else (arn,)
+    if operation not in DESCRIBING_OPERATIONS:
+        return ()
+    # While the source of a copy is checked, `bucket` is that of the source.
+    written = request.bucket if operation == "CopyObject" else bucket
+    return encryption.key_names(request.headers, written, request.caller.owner)
 
 
 def _tls_version(request: S3Request) -> str:

@@ -170,9 +170,9 @@ def _header_key(header: str, *operations: str, in_capitals: bool = False) -> Con
 
 
 def _key_id(facts: RequestFacts, _: str) -> Values | None:
-    """A condition on a key's ARN also holds for its name and its aliases."""
+    """The key that is used counts, whether the request names it or gets it by default."""
     sent = _header_value(facts.new_object_headers, _KEY_ID)
-    return None if sent is None else tuple(dict.fromkeys((sent, facts.key_arn(sent) or sent)))
+    return tuple(dict.fromkeys(filter(None, (sent, *facts.key_names())))) or None
 
 
 def _copy_source(facts: RequestFacts, _: str) -> Values | None:
@@ -415,7 +415,7 @@ KEYS: tuple[ConditionKey, ...] = (
         *map(_object_header_key, _OBJECT_HEADERS),
         replace(
             _object_header_key(_KEY_ID),
-            description="that header of a new object, both as sent and as the key's ARN",
+            description="the key that a new object gets, also by default: as named, and its ARN",
             read=_key_id,
         ),
         ConditionKey(

@@ -67,7 +67,7 @@ class RequestFacts:
         prefix: Replaces the one in the query.
         etag: The condition of one key of DeleteObjects.
         upload_headers: Those that the upload of one of `CONTINUING_OPERATIONS` was started with.
-        key_arn: Returns the ARN of one of the caller's encryption keys; "" if there is none.
+        key_names: Returns name and ARN of the new object's encryption key; "" for one it lacks.
     """
 
     operation: str
@@ -92,7 +92,7 @@ class RequestFacts:
     bucket_tags: Callable[[], Mapping[str, str]] = dict
     document: Callable[[], RequestDocument] = RequestDocument
     upload_headers: Callable[[], Mapping[str, str]] = dict
-    key_arn: Callable[[str], str] = str
+    key_names: Callable[[], tuple[str, ...]] = tuple
 
     @property
     def new_object_headers(self) -> Mapping[str, str]:
