@@ -186,6 +186,8 @@ def set_role(user: User, role: Role | None, *, member_id: str = "") -> None:
     user.groups.remove(*role_groups)
     if role in (Role.VIEWER, Role.OPERATOR):
         user.groups.add(Group.objects.get(name=role))
+    if former == Role.ADMIN != role:
+        sources.delete_ended_invitations()
 
 
 def set_accounts(user: User, accounts: Mapping[str, TeamRole] | None = None) -> None:

@@ -29,6 +29,7 @@ has_lapsed: Slot[[str], bool] = Slot()
 is_end_replicated: Slot[[str], bool] = Slot()
 # Deletes the personal keys and memberships whose source has ended.
 delete_ended_access: Slot[[], None] = Slot()
+delete_ended_invitations: Slot[[], None] = Slot()
 
 
 class SourceEnded(Rs3gwError, PermissionDenied):
@@ -98,6 +99,12 @@ def hold(sources: Sequence[str], permission: str = "") -> bool:
     if user is None:
         return not any(map(is_blocked, sign_ons))
     return user.is_active and (not permission or user.has_perm(permission))
+
+
+def lacks_permission(sources: Sequence[str], permission: str) -> bool:
+    """Return whether their person is known to lack a permission. A blocked admin still has it."""
+    user = _holder(sources[0]) if sources else None
+    return user is not None and not (user.is_superuser or user.has_perm(permission))
 
 
 def is_member_in(member_id: str) -> bool:

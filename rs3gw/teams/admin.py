@@ -123,7 +123,9 @@ def change_member(request: HttpRequest) -> HttpResponse:
     title = f"{username} in {team.account}" if username else f"Add a member to {team.account}"
     context = {"title": title, "form": form, "button": "Save", "member": username}
     if username and (request.user.is_staff or account in members.owned_accounts(request.user)):
-        context["made"] = list(makers.made_by_member(account, username))
+        context["made"] = makers.made_by_member(account, username)
+        invited = invitations.open_invitations(account)
+        context["invited"] = [one for one in invited if one.invited_by != username]
     return respond(request, "teams/form.html", context)
 
 

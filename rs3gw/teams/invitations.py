@@ -6,7 +6,7 @@ that are apart cannot both accept one.
 
 import secrets
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime
 from hashlib import sha256
@@ -20,12 +20,14 @@ from replication.log import registers
 from replication.log.writes import key_claims
 from replication.log.writes.register_writes import write_register
 from rs3gw.common import clock, shared_state
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import audit_trail
 from rs3gw.people import current_login, members, sources
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role, TeamRole
 from rs3gw.s3 import standby_refusals
 from rs3gw.s3.accounts import key_sources, memberships, users
+from rs3gw.s3.accounts.core import member_users
 from rs3gw.teams import services
 from rs3gw.teams.services import TeamError
 
@@ -123,6 +125,15 @@ def withdraw(team: str, invitation_id: str, *, by: Any) -> None:
     _record(invitation, "withdrawn")
 
 
+def delete_ended() -> None:
+    """Delete the invitations that must not work again, whatever changes later."""
+    for one in filter(_has_ended, _stored(None)):
+        # A node that takes no writes now must still be able to demote a person.
+        with suppress(Rs3gwError):
+            _write(one.id, None)
+            _record(one, "ended")
+
+
 def find(code: str) -> Invitation:
     invitation = INVITATIONS.read(_id_of(code))
     if invitation is None or not _is_open(invitation):
@@ -137,6 +148,11 @@ def check_can_join(person: Any, invitation: Invitation) -> None:
         raise TeamError("With single sign-on, your groups decide your teams. Ask an admin.")
     if invitation.team in members.assigned_accounts(person):
         raise TeamError(f"You are in {invitation.team} already. The link is still unused.")
+    left_hlc = users.USERS.last_delete_hlc(memberships.user_id_of(person, invitation.team))
+    if left_hlc > INVITATIONS.last_write_hlc(invitation.id):
+        raise NoSuchInvitation(
+            f"This invitation is from before you left {invitation.team}. Ask for a new one."
+        )
 
 
 def accept(code: str, person: Any) -> Invitation:
@@ -190,7 +206,29 @@ def _is_open(one: Invitation) -> bool:
         bool(account and account.is_enabled)
         and one.expires_ms > clock.now_ms()
         and one.granted_since_ms == key_sources.user_created_ms(one.granted_by)
-        and sources.hold(one.sources, "" if is_by_owner else services.MANAGE_TEAMS)
+        and sources.hold(one.sources)
+        and not _has_ended(one)
+    )
+
+
+def _has_ended(one: Invitation) -> bool:
+    """A block only pauses an invitation, but its maker's demotion ends it.
+
+    So does any removal end those for owners: whoever has seen a link can use it under a new name.
+    """
+    changes = users.USERS.history(
+        register__name__startswith=member_users.PREFIX,
+        register__name__endswith=member_users.id_suffix(one.team),
+        hlc__gt=INVITATIONS.last_write_hlc(one.id),
+    )
+    if one.role == TeamRole.OWNER and any(change.is_deleted for change in changes):
+        return True
+    if one.granted_by == one.team:
+        return sources.lacks_permission(one.sources, services.MANAGE_TEAMS)
+    return any(
+        member_users.role_in(change.value.get("policies", {})) != TeamRole.OWNER
+        for change in changes
+        if change.name == one.granted_by and change.value
     )
 
 

@@ -1,7 +1,7 @@
 """Who made a user or a key. What a member makes for their team stays when they leave."""
 
-from collections.abc import Iterable
-from typing import Any
+from collections.abc import Iterator
+from typing import Any, NamedTuple
 
 from replication.log import registers
 from rs3gw.s3.accounts import iam_entities
@@ -18,20 +18,43 @@ def of_key(access_key_id: str) -> str:
     return _maker(KEYS, access_key_id)
 
 
-def made_by_member(account: str, username: str) -> Iterable[str]:
-    """Name the ways into a team that a member has made, and that would outlast them."""
-    by_key = iam_records.author_name(f"{account}/{username}", "").removesuffix(")")
+class _WayIn(NamedTuple):
+    """A user or key; `user` is the name by which it acts."""
 
-    def is_theirs(maker: str) -> bool:
-        return maker == username or maker.startswith(by_key)
+    text: str
+    user: str
+    maker: str
+    key_of: str = ""
 
+
+def made_by_member(account: str, username: str) -> list[str]:
+    """Name the ways into a team that would outlast a member, and whose secrets they may know.
+
+    Those are what they made, the keys of their applications, and what any of these made in turn.
+    """
+    ways, found = list(_ways_into(account)), set[_WayIn]()
+    while True:
+        names = {username, *(one.user for one in found)}
+        made_users = {one.user for one in found if not one.key_of}
+        by_key = tuple(iam_records.author_name(f"{account}/{name}", "")[:-1] for name in names)
+        reached = {
+            one
+            for one in ways
+            if one.maker == username or one.maker.startswith(by_key) or one.key_of in made_users
+        }
+        if reached == found:
+            return [one.text for one in ways if one in found]
+        found = reached
+
+
+def _ways_into(account: str) -> Iterator[_WayIn]:
     for user in iam_entities.users_of(account).order_by("display_name"):
-        is_member = member_users.member_id_in(user.user_id)
-        if is_theirs(of_user(user.user_id)):
-            yield f"the {'member' if is_member else 'application'} {user.display_name}"
+        name, is_member = user.display_name or user.user_id, member_users.member_id_in(user.user_id)
+        kind = "member" if is_member else "application"
+        yield _WayIn(f"the {kind} {name}", name, of_user(user.user_id))
         for key in () if is_member else AccessKey.objects.filter(owner=user.user_id):
-            if is_theirs(of_key(key.access_key_id)):
-                yield f"the key {key.access_key_id} of {user.display_name}"
+            key_id = key.access_key_id
+            yield _WayIn(f"the key {key_id} of {name}", name, of_key(key_id), key_of=name)
 
 
 def _maker(kind: registers.Kind[Any], name: str) -> str:

@@ -42,6 +42,8 @@ def test_person_joins_two_teams_by_links_and_leaves_one(node, open_page):
     blue, red = link_to(page, "blue"), link_to(page, "red")
     click(page, "I have copied it", "link")
     check(page, "Bob from sales", "list")
+    page.goto("/admin/teams/member/?team=blue&member=ada")
+    check(page, "Bob from sales", "removal")
 
     page.context.clear_cookies()
     page.goto(blue)

@@ -8,6 +8,7 @@ from django.test import Client
 
 from rs3gw.common import clock
 from rs3gw.people import members, passwords
+from rs3gw.people import services as people
 from rs3gw.s3.models import AccessKey
 from tests.integration.rest_requests import send
 from tests.team_members import PASSWORD, logged_in, make_member
@@ -77,6 +78,7 @@ def test_only_the_teams_owners_see_make_and_withdraw_invitations(ada):
     "changes",
     [
         [("put", ADA, {"role": "writer"})],
+        [("put", ADA, {"role": "writer"}), ("put", ADA, {"role": "owner"})],
         [("delete", ADA, None), ("put", ADA, {"role": "owner"})],
         [("patch", "/api/people/ada/", {"is_active": False})],
         [("patch", "/api/people/ada/", {"password": "reset by an admin"})],
@@ -88,6 +90,40 @@ def test_invitation_ends_with_the_access_of_its_maker(ada, api, changes):
     for change in changes:
         assert send(api, *change).status_code < 300
     assert sign_up(invitation).status_code == 404
+
+
+def test_invitation_of_an_admin_outlasts_a_block_but_not_a_demotion(ada, api):
+    def change(*bodies):
+        for body in bodies:
+            assert send(api, "patch", "/api/people/eve/", body).status_code == 200
+
+    invitation = invite(
+        logged_in(people.make_person(username="eve", role="admin", password=PASSWORD))
+    )
+    change({"is_active": False}, {"is_active": True})
+    assert Client().get(invitation["url"]).status_code == 200
+    change({"role": "viewer"}, {"role": "admin"})
+    assert sign_up(invitation).status_code == 404
+
+
+def test_removed_member_returns_only_by_a_new_invitation(ada):
+    def accept(invitation):
+        return send(
+            bob, "post", "/api/invitations/accept", {"code": invitation["code"]}
+        ).status_code
+
+    bob = logged_in(make_member("bob", blue="reader", red="reader"))
+    for_owner, for_writer = invite(ada, role="owner"), invite(ada, note="Cy")
+    bob.delete("/api/teams/red/members/bob")
+    assert (
+        "no note (owner), Cy (writer)" in ada.get("/admin/teams/member/?team=blue&member=bob").text
+    )
+
+    ada.delete("/api/teams/blue/members/bob")
+
+    assert accept(for_owner) == accept(for_writer) == sign_up(for_owner, "rob").status_code == 404
+    assert sign_up(for_writer, "cy").status_code == 201
+    assert accept(invite(ada, role="owner")) == 200
 
 
 def test_invitation_expires(ada, monkeypatch):

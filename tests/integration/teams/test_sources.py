@@ -187,6 +187,21 @@ def test_removing_and_adding_a_member_does_not_enable_their_membership(bob, api)
     assert opens(new_link(logged_in(bob)))
 
 
+def test_removal_page_lists_what_a_members_application_has_made(bob, console):
+    key = send(logged_in(make_member("ada", blue="owner")), "post", "/api/access-keys/", {}).json()
+    iam = client_with(key["access_key_id"], key["secret_key"], service="iam")
+    iam.create_user(UserName="shop")
+    policy = '{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}'
+    iam.put_user_policy(UserName="shop", PolicyName="all", PolicyDocument=policy)
+    first = iam.create_access_key(UserName="shop")["AccessKey"]
+    shop = client_with(first["AccessKeyId"], first["SecretAccessKey"], service="iam")
+    shop.create_user(UserName="cart")
+    for name in ("shop", "cart"):
+        key_id = shop.create_access_key(UserName=name)["AccessKey"]["AccessKeyId"]
+        assert key_id in console.get("/admin/teams/member/?team=blue&member=ada").text
+        assert key_id not in console.get("/admin/teams/member/?team=blue&member=bob").text
+
+
 def test_what_an_owner_made_for_the_team_stays_and_names_its_maker(bob, api, console):
     key = send(logged_in(make_member("ada", blue="owner")), "post", "/api/access-keys/", {}).json()
     iam = client_with(key["access_key_id"], key["secret_key"], service="iam")

@@ -23,7 +23,11 @@ _ACTIONS = {TeamRole.READER: _READ, TeamRole.WRITER: _READ + _WRITE, TeamRole.OW
 
 
 def user_id(member_id: str, account: str) -> str:
-    return f"{id_prefix(member_id)}{sha256(account.encode()).hexdigest()[:24]}"
+    return id_prefix(member_id) + id_suffix(account)
+
+
+def id_suffix(account: str) -> str:
+    return sha256(account.encode()).hexdigest()[:24]
 
 
 def id_prefix(member_id: str) -> str:
