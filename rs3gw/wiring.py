@@ -367,6 +367,7 @@ def _connect_shared_settings() -> None:
     sources.has_lapsed.connect(sign_on_registers.has_lapsed)
     sources.is_end_replicated.connect(token_registers.is_revoked)
     sources.delete_ended_access.connect(personal_keys.delete_ended)
+    sources.delete_ended_invitations.connect(invitations.delete_ended)
     passwords.sources_of_keys.connect(key_sources.of_members_keys)
     members.read_roles.connect(memberships.roles_of)
     members.read_enabled_roles.connect(memberships.enabled_roles_of)

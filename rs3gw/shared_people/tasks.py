@@ -13,4 +13,5 @@ def share_people(**_: object) -> NextRun:
     """Send changes of people and their logins to the other nodes."""
     people_registers.publish_changes()
     sources.delete_ended_access()
+    sources.delete_ended_invitations()
     return IDLE
