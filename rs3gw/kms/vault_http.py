@@ -1,9 +1,10 @@
 """Sends one request to Vault or OpenBao, and turns its status into a result or an error."""
 
+import json
 import math
 from collections.abc import Mapping
 from email.utils import parsedate_to_datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any, NamedTuple
 from urllib.parse import urljoin
 
 from django.conf import settings
@@ -11,9 +12,6 @@ from django.conf import settings
 from rs3gw.common import clock, connection_errors, process_state, shared_state
 from rs3gw.common.crypto.named_keys import KeyUnavailable
 from rs3gw.common.errors import Rs3gwError
-
-if TYPE_CHECKING:
-    from requests import Response
 
 TIMEOUT_SECONDS = 3.0
 REDIRECTS_MAX = 2
@@ -32,6 +30,13 @@ class VaultDenied(VaultRefused):
 
 class VaultAway(KeyUnavailable):
     """A failure that other keys are likely to meet too."""
+
+
+class _Response(NamedTuple):
+    status_code: int
+    headers: Mapping[str, str]
+    body: bytes
+    is_redirect: bool
 
 
 _ERRORS = {400: VaultRefused, 403: VaultDenied, 503: VaultAway}
@@ -64,7 +69,7 @@ def request(path: str, body: Mapping[str, str] | None, token: str) -> Any:
         raise
 
 
-def _send(path: str, body: Mapping[str, str] | None, token: str) -> "Response":
+def _send(path: str, body: Mapping[str, str] | None, token: str) -> _Response:
     """Follow the redirects of a standby with the same method and body, but never out of TLS."""
     url = f"{settings.RS3GW_VAULT_ADDR.rstrip('/')}/v1/{path}"
     for _ in range(1 + REDIRECTS_MAX):
@@ -84,7 +89,7 @@ def _has_tls(url: str) -> bool:
     return url.lower().startswith("https://")
 
 
-def _send_to(url: str, body: Mapping[str, str] | None, token: str) -> "Response":
+def _send_to(url: str, body: Mapping[str, str] | None, token: str) -> _Response:
     # Keys of the keyring need no `requests`.
     from rs3gw.common.trusting_session import session_with_extra_cas
 
@@ -93,7 +98,7 @@ def _send_to(url: str, body: Mapping[str, str] | None, token: str) -> "Response"
         with session_with_extra_cas() as session:
             # Without TLS, a proxy would see the token and the secrets.
             session.trust_env = _has_tls(url)
-            return session.request(
+            got = session.request(
                 "GET" if body is None else "POST",
                 url,
                 json=body,
@@ -106,12 +111,13 @@ def _send_to(url: str, body: Mapping[str, str] | None, token: str) -> "Response"
     except OSError as error:
         reason = connection_errors.failure_reason(error)
         raise VaultAway(f"Vault cannot be reached: {reason}.") from None
+    return _Response(got.status_code, got.headers, got.content, got.is_redirect)
 
 
-def _answer_in(response: "Response") -> Any:
+def _answer_in(response: _Response) -> Any:
     status = response.status_code
     try:
-        answer = response.json()
+        answer = json.loads(response.body)
         if status == 200:
             return answer
         said = " ".join(" ".join(answer["errors"]).split()).removeprefix("1 error occurred: * ")
@@ -122,7 +128,7 @@ def _answer_in(response: "Response") -> Any:
     raise _ERRORS.get(status, KeyUnavailable)(f"Vault says: {said[:200].rstrip('.') or status}.")
 
 
-def _retry_after_seconds(response: "Response") -> float:
+def _retry_after_seconds(response: _Response) -> float:
     text = response.headers.get("Retry-After", "").strip()
     try:
         seconds = (
