@@ -1,5 +1,6 @@
 """The kept backups on the page "Backups", and a person's decisions about them."""
 
+from collections.abc import Mapping
 from typing import Any
 
 from django.contrib import messages
@@ -14,6 +15,7 @@ from rs3gw.backup_status.core import backup_lines
 from rs3gw.backup_status.core.backup_health import BackupHealth
 from rs3gw.backup_status.core.backup_plans import Schedule
 from rs3gw.backup_status.kept_backups import KeptBackup
+from rs3gw.common.crypto import named_keys
 from rs3gw.common.web.buttons import Button
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.s3.admin.addresses import require_permission
@@ -33,7 +35,8 @@ def card_part(name: str, schedule: Schedule, *, shows_all: bool) -> dict[str, An
     """Return what the card of a schedule says about its kept backups."""
     kept = [one for one in kept_backups.of_region() if one.schedule == name]
     older = [one for one in kept[NEWEST_SHOWN:] if shows_all or one.needs_attention]
-    rows, buttons = [_row(one, schedule) for one in (*kept[:NEWEST_SHOWN], *older)], []
+    keys = _unusable_keys()
+    rows, buttons = [_row(one, schedule, keys) for one in (*kept[:NEWEST_SHOWN], *older)], []
     if len(rows) < len(kept):
         buttons.append(Button(f"Show all {len(kept):,}", "admin:backups", query="?all"))
     if any(map(_may_be_accepted, kept)):
@@ -54,13 +57,30 @@ def _may_be_accepted(one: KeptBackup) -> bool:
     return one.needs_attention or one.health in (BackupHealth.MISSING, BackupHealth.UNREACHABLE)
 
 
-def _row(one: KeptBackup, schedule: Schedule) -> dict[str, Any]:
+def _unusable_keys() -> dict[str, str]:
+    """Return the labels of the encryption keys that open nothing here now, by their ARNs."""
+    if not named_keys.exist():
+        return {}
+    from rs3gw.kms.stored_keys import KeyState, all_keys
+
+    failing = named_keys.service().recent_problems()
+    return {
+        key.value.arn: key.label
+        for key in all_keys()
+        if key.state is not KeyState.ENABLED or key.label in failing
+    }
+
+
+def _row(one: KeptBackup, schedule: Schedule, unusable_keys: Mapping[str, str]) -> dict[str, Any]:
     origin = []
     if one.instance != other_instances.own_line():
         origin.append(f"by {backup_lines.describe(one.instance)}")
     if one.destination != schedule.destination:
         origin.append(f"in {one.destination}")
     label, tone = CHIPS[one.health]
+    keys = [unusable_keys[arn] for arn in one.key_arns or () if arn in unusable_keys]
+    if keys and one.health is BackupHealth.WHOLE:
+        label, tone = "Needs a key", "warn"
     contents = Button(
         "Contents", "admin:backup-contents", query=f"?backup={one.name}", permission=MAY_CHANGE
     )
@@ -70,6 +90,7 @@ def _row(one: KeptBackup, schedule: Schedule) -> dict[str, Any]:
         "origin": ", ".join(origin),
         "label": label,
         "tone": tone,
+        "unusable_keys": keys,
         "button": contents if one.health.can_be_opened else None,
     }
 
@@ -87,7 +108,8 @@ def losses_page(request: HttpRequest) -> HttpResponse:
         "intro": "If you have a copy of the lost files, put them back instead. Accepting ends the "
         "alert, and takes missing backups and unreachable former destinations off the list. It "
         "deletes no file.",
-        "effects": [one.summary() for one in filter(_may_be_accepted, kept_backups.of_region())],
+        "effects": [one.summary() for one in filter(_may_be_accepted, kept_backups.of_region())]
+        or ["No backup is damaged or missing now."],
         "button": "Accept",
         "cancel_page": "admin:backups",
     }

@@ -128,9 +128,10 @@ class Run(threading.Thread, ABC):
     def _lasting_lines(self) -> Iterator[str]:
         own, ended = other_instances.own_line(), self.schedule.ended_lines
         if not all(backup_lines.may_expire(n, own, ended) for n in self.report.last_of_lines):
+            name = node_backups.name_of(self.schedule.id)
             yield (
                 "The backups of other instances of the region stay, until you run `rs3gw backup "
-                f"take-over{node_backups.name_option(self.schedule.id)} --expire-others` on a node."
+                f"take-over --name {name} --expire-others` on a node."
             )
 
     def _go_on(self) -> None:

@@ -6,7 +6,7 @@ from datetime import datetime
 from cluster import selectors as cluster
 from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, SOURCES, key_of
 from rs3gw.backup_status.core import backup_states
-from rs3gw.backup_status.core.backup_plans import DEFAULT_NAME, Contents, Schedule, Scope, Source
+from rs3gw.backup_status.core.backup_plans import Contents, Schedule, Scope, Source
 from rs3gw.backup_status.core.backup_states import SAME_DISK, BackupState, Order, Report
 from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -61,12 +61,6 @@ def schedules() -> dict[str, Schedule]:
 def name_of(schedule_id: str) -> str:
     """Return "" for a schedule that was removed."""
     return next((name for name, one in schedules().items() if one.id == schedule_id), "")
-
-
-def name_option(schedule_id: str) -> str:
-    """Return what a command needs to choose a schedule."""
-    name = name_of(schedule_id)
-    return "" if name == DEFAULT_NAME else f" --name {name}"
 
 
 def reports_of(schedule: Schedule) -> list[Report]:

@@ -246,7 +246,7 @@ CHAPTERS = {
         Page(
             "Backups",
             "admin:backups",
-            "Schedules, and the last backup of each node.",
+            "Schedules, and the state of each kept backup.",
             keywords="back up snapshot",
         ),
         Page(
@@ -545,6 +545,7 @@ ACTIONS = (
         keywords="rehearse",
         permission="replication.view_healingjob",
     ),
+    Page("Accept losses of backups", "admin:backup-losses", permission=ADMIN_ONLY),
     Page(
         "Confirm this node",
         "admin:confirmation",

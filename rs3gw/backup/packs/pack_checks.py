@@ -59,7 +59,9 @@ class Check:
 
     def verdicts(self) -> list[Verdict]:
         """Bring the catalog up to date, and judge each backup; the oldest comes first."""
-        self._find_bad_packs()
+        # An empty folder may be a disk that comes back, and reads need the catalog then.
+        if self._sizes or self._needed:
+            self._find_bad_packs()
         if self.bad_packs or self._verdicts.keys() - self._listed:
             opened = [name for name, one in self._verdicts.items() if one.health.can_be_opened]
             for name, head in self._open(opened):

@@ -13,6 +13,7 @@ from rs3gw.backup.destinations import FolderDestination
 from rs3gw.backup_status import kept_backups, node_backups
 from rs3gw.common import clock, process_state
 from rs3gw.console.machine_findings import machine_findings
+from rs3gw.storage import blobs
 from tests.command_lines import run
 from tests.integration.backup.schedules import (
     LARGE,
@@ -28,6 +29,7 @@ from tests.integration.backup.schedules import (
     schedule,
     work,
 )
+from tests.integration.storage.disks.disk_helpers import entry, read
 from tests.servers import wait_until
 
 
@@ -104,6 +106,15 @@ def test_deleted_backups_are_noticed_between_runs_and_forgotten_when_they_expire
     assert healths() == ["missing", "whole"]
     back_up()
     assert healths() == ["whole", "whole"] and not conditions()
+
+
+def test_backups_are_read_at_once_when_their_disk_is_back(folder):
+    first_backup(folder)
+    cat, disk = read("cat"), folder.rename(folder.with_name("disk"))
+    folder.mkdir(), process_state.reset(), tasks.back_up()
+    assert healths() == ["missing"]
+    disk.replace(folder), blobs.file_path(entry("cat").sha256).unlink()
+    assert read("cat") == cat
 
 
 def test_damaged_backup_pushes_no_whole_one_out(folder):

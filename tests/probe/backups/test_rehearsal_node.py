@@ -12,7 +12,6 @@ from tests.probe.machines import Machine, commands_in
 from tests.vault_server import VaultServer
 
 pytestmark = pytest.mark.timeout(900)
-GUIDE = "rehearse-a-restore.md"
 KINDS = {
     "plain": {},
     "vault": {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "payroll"},
@@ -58,7 +57,7 @@ def test_rehearsal_reads_all_objects_and_reaches_nothing_else(stack, tmp_path):
             "OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{address}",
         }
     )
-    (_, restore), (_, check) = commands_in(GUIDE)
+    (_, restore), (_, check) = commands_in("backups.md", "Rehearse a restore")
 
     spare.start(restore.replace("/var/backups/rs3gw", str(folder))), spare.wait_until_ready()
 
