@@ -54,6 +54,10 @@ class PeerTooOld(PeerUnreachable):
     """Another node runs a release that this one exchanges nothing with but the membership."""
 
 
+class OtherInstance(PeerUnreachable):
+    """The node belongs to another instance of its region than the one that this region follows."""
+
+
 class ConnectionWasClosed(PeerUnreachable):
     """The other end had closed a kept connection; the request may succeed over a new one."""
 

@@ -7,7 +7,7 @@ from replication.clocks import peer_clocks
 from replication.log import peer_views as log
 from replication.log.visibility import peer_views as visibility
 from replication.regions import peer_views as regions
-from replication.regions.connections import member_exchange
+from replication.regions.connections import instance_meetings, member_exchange
 from replication.regions.copying import mirror_digests
 from replication.regions.failover import peer_views as failover
 from replication.regions.gate import permission_queries, returning_versions
@@ -49,6 +49,7 @@ urlpatterns = [
         read_answers.handle_piece_request,
     ),
     *routes(unreadable_bodies.handle_missing_bodies),
+    *routes(instance_meetings.introduce),
     *routes(member_exchange.handle_exchange, member_exchange.handle_member_request),
     *routes(peer_clocks.handle_clock_request),
     *routes(failover.decisions, failover.drill_step, failover.node_reports),

@@ -10,6 +10,7 @@ from replication.regions.delete_guard import api as held_deletes
 from replication.regions.failover import api as failover
 from replication.regions.grants import api as grants
 from replication.regions.importing import api as imports
+from replication.regions.instances import api as instances
 from replication.regions.mirrors import api as mirrors
 from replication.regions.openings import api as openings
 from replication.regions.outages import api as outages
@@ -81,6 +82,7 @@ urlpatterns = [
     api_path("refusals/dismiss", openings.DismissRefusalsView.as_view(), name="refusals-dismiss"),
     *failover.urlpatterns,
     *grants.urlpatterns,
+    *instances.urlpatterns,
     *mirrors.urlpatterns,
     *held_changes.urlpatterns,
     *held_deletes.urlpatterns,

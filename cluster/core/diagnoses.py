@@ -18,6 +18,7 @@ class Cause(StrEnum):
     KEY = "key"
     CLOCK = "clock"
     VERSION = "version"
+    INSTANCE = "instance"
 
 
 class SignatureFault(StrEnum):
@@ -68,6 +69,7 @@ _LABELS = {
     Cause.KEY: "Wrong key: ",
     Cause.CLOCK: "Wrong clock: ",
     Cause.VERSION: "Other version: ",
+    Cause.INSTANCE: "Other instance: ",
 }
 # The causes with which a peer is running, as words that follow its name.
 PROBLEMS: dict[str, str] = {
@@ -75,6 +77,7 @@ PROBLEMS: dict[str, str] = {
     Cause.KEY: "is cut off by a wrong key",
     Cause.CLOCK: "is cut off by a wrong clock",
     Cause.VERSION: "is cut off by another version",
+    Cause.INSTANCE: "is cut off, because a region runs twice",
 }
 NO_ANSWER_ADVICE = "Check that the node runs, and that network and firewall let its port through."
 UNKNOWN_HOST = Diagnosis(
@@ -82,6 +85,11 @@ UNKNOWN_HOST = Diagnosis(
 )
 _CLUSTER_PORT = "Use the network address of the node's cluster port, not of its S3 port."
 OTHER_SERVER = Diagnosis(Cause.NETWORK, "answers, but not like a cluster port", _CLUSTER_PORT)
+OTHER_INSTANCE = Diagnosis(
+    Cause.NETWORK,
+    "answers as another instance of its region",
+    "That ends soon after a restore. Otherwise see `rs3gw instances`.",
+)
 AUTO_TLS_MISSING = Diagnosis(
     Cause.TLS,
     "does not speak TLS, which is required here",
@@ -134,6 +142,8 @@ _BY_CODE = {
     "WrongCluster": (Cause.KEY, "refuses this node's key"),
     "SecretReplaced": (Cause.KEY, "refuses this node's key"),
     "ReleaseTooOld": (Cause.VERSION, "refuses this node's release"),
+    "InstanceDoubted": (Cause.INSTANCE, "has met two copies of this region, and refuses this one"),
+    "InstanceGivenUp": (Cause.INSTANCE, "has met two copies of this region, and refuses this one"),
 }
 
 

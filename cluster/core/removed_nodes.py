@@ -17,6 +17,9 @@ from cluster.core.membership import (
     parse_int_field,
 )
 
+# Begins `removed_by` of the members that a restored region has taken for lost.
+BY_RESTORE = "the restore of the region"
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Removal:

@@ -22,12 +22,12 @@ from cluster import (
     request_signing,
     selectors,
 )
-from cluster.core import announced_levels, certificate_names
+from cluster.core import announced_levels, certificate_names, instance_headers
 from cluster.core.diagnoses import SignatureFault
 from cluster.core.node import Lifecycle
 from cluster.core.removed_nodes import Removal
 from cluster.core.tls_policy import TlsMode
-from cluster.peer import plain_requests, relaying
+from cluster.peer import instance_door, plain_requests, relaying
 from cluster.request_signing import BadSignature, NonceCache, PeerRequest, body_sha256
 from cluster.services import shutting_out
 from rs3gw.common import clock, identity, node_confirmation, shared_state
@@ -58,7 +58,12 @@ _nonces = NonceCache()
 # Django's `request.headers` would convert every header of a request.
 _WSGI_KEYS = {
     name: "HTTP_" + name.upper().replace("-", "_")
-    for name in (*request_signing.HEADERS, *request_signing.WRITER_HEADERS)
+    for name in (
+        *request_signing.HEADERS,
+        *request_signing.WRITER_HEADERS,
+        instance_headers.HEADER,
+        instance_headers.WANTED_HEADER,
+    )
 }
 _SCOPE_KEY = _WSGI_KEYS[request_signing.HEADER_SCOPE]
 _LEVEL_KEY = "HTTP_" + announced_levels.HEADER.upper().replace("-", "_")
@@ -151,32 +156,56 @@ def signed(
                     return error_response(503, node_confirmation.NodeUnconfirmed(UNCONFIRMED))
                 removal = _sender_removal_record(peer)
                 if removal is not None:
+                    instance_door.meet_removed_node(removal)
                     return _removed_response(removal)
                 _require_open_secret(request, peer)
                 content = _read_body(request, peer, is_stream=body == "stream")
                 _use_nonce(peer)
             except (SignatureError, BodyTooLarge, plain_requests.TlsRequired) as error:
-                return _refusal(error)
+                return _refusal_of_replaced_instance(request) or _refusal(error)
             request_ids.resume(request.META.get(request_ids.ENVIRON_KEY, ""))
             verified = cast("SignedRequest", request)
             verified.peer, verified.peer_body = peer, content
             try:
                 _require_level(verified)
+                instance_door.check(request, peer)
                 respond = functools.partial(view, verified, *args, **kwargs)
                 response = _respond_at_receiver(verified, respond)
             except Rs3gwError as error:
                 if not error.retryable:
                     raise
                 response = error_response(503, error)
-            for name, value in _LEVEL_HEADERS:
-                response.headers[name] = value
-            return response
+            return _with_own_headers(response, peer)
 
         if body == "hash" and SCOPE_CLUSTER in scopes:
             views_for_frames[wrapper] = view
         return wrapper
 
     return decorate
+
+
+def _with_own_headers(response: HttpResponseBase, peer: PeerRequest) -> HttpResponseBase:
+    for name, value in _LEVEL_HEADERS:
+        response.headers[name] = value
+    if instance_door.region_of(peer.scope):
+        response.headers[instance_headers.HEADER] = instance_door.own_instance()
+    return response
+
+
+def _signer_with_former_key(request: HttpRequest) -> tuple[PeerRequest, str] | None:
+    """Recognise a paired region's earlier instance by its key, which opens nothing any more."""
+    region = instance_door.region_of(request.META.get(_SCOPE_KEY, ""))
+    for key in instance_door.former_keys(region) if region else ():
+        with contextlib.suppress(SignatureError):
+            peer = _verify_with_secret(request, key)
+            return None if key in _resolvers["pair"](region) else (peer, key)
+    return None
+
+
+def _refusal_of_replaced_instance(request: HttpRequest) -> JsonResponse | None:
+    signer = _signer_with_former_key(request) if node_confirmation.is_confirmed() else None
+    error = instance_door.refusal_of_former_key(request, *signer) if signer else None
+    return error_response(503, error) if error else None
 
 
 def secret_of(request: SignedRequest) -> str:
@@ -219,13 +248,16 @@ def _refusal(error: Rs3gwError) -> JsonResponse:
 def prove_certificate(request: HttpRequest) -> HttpResponse:
     """Prove this connection's certificate with the secret that signed the request.
 
-    Removed senders get it too, so that they can trust the refusal that follows.
+    Removed and replaced senders get it too, so that they can trust the refusal that follows.
     """
     scope, scopes = request.META.get(_SCOPE_KEY, ""), (SCOPE_CLUSTER, *_resolvers)
     try:
         plain_requests.require_tls(request, scope)
-        peer = _verify(request, scopes)
-        known = (*_secrets_for_scope(scope, scopes), *conf.keys.ended)
+        if signer := _signer_with_former_key(request):
+            peer, known = signer[0], [signer[1]]
+        else:
+            peer = _verify(request, scopes)
+            known = [*_secrets_for_scope(scope, scopes), *conf.keys.ended]
     except (SignatureError, plain_requests.TlsRequired) as error:
         return _refusal(error)
     fingerprint = request.META.get(certificate_proofs.OWN_FINGERPRINT, certificate_proofs.PLAIN)

@@ -13,7 +13,13 @@ from django.db import transaction
 
 from cluster import selectors
 from cluster.core.membership import MalformedMessage
-from cluster.core.removed_nodes import Removal, Removals, removal_from_json, removals_from_json
+from cluster.core.removed_nodes import (
+    BY_RESTORE,
+    Removal,
+    Removals,
+    removal_from_json,
+    removals_from_json,
+)
 from cluster.models import Node, RemovedNode
 from cluster.services import member_table
 from rs3gw.common import clock, identity
@@ -39,6 +45,21 @@ def remove(row: Node, *, removed_by: str, is_forced: bool = False) -> bool:
         transaction.set_rollback(not is_done)
     selectors.invalidate_cache()
     return is_done
+
+
+def remove_original() -> None:
+    """Refuse the node that this one was restored from. Call it before the first start."""
+    row = member_table.own_row()
+    if row is not None and row.actor not in (0, identity.load().actor):
+        removal = Removal(
+            node_id=row.node_id,
+            actor=row.actor,
+            epoch=selectors.read_fresh_snapshot().removals.epoch + 1,
+            removed_by=BY_RESTORE,
+            at_ms=clock.now_ms(),
+        )
+        Node.objects.filter(is_self=True).update(actor=identity.load().actor)
+        _store(removal)
 
 
 def gossip_section() -> list[dict[str, object]]:

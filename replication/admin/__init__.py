@@ -8,6 +8,7 @@ from replication.regions.connections.admin import connect_page, region_pages, se
 from replication.regions.copying import admin as jobs
 from replication.regions.delete_guard import admin as held_deletes
 from replication.regions.failover import admin as failover
+from replication.regions.instances import admin as instances
 from replication.regions.mirrors import admin as mirrors
 from replication.regions.openings import admin as openings
 from replication.regions.outages import admin as outage

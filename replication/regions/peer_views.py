@@ -11,6 +11,7 @@ from cluster.services import disk_space
 from replication.log.errors import ControlError
 from replication.log.member_endpoints import CANARY, CANARY_PROBE_BYTES
 from replication.log.peer_views import UnknownBucket
+from replication.regions.agreed import known_instances
 from replication.regions.connections import key_replacement, pairing
 from replication.regions.copying import copy_answers
 from replication.regions.mirrors import mirror_steps
@@ -82,6 +83,7 @@ def pair(caller: Caller, request: PairRequest) -> PairAnswer:
             shares=request["shares"],
             uses_tls=request.get("uses_tls", False),
         )
+    known_instances.note_paired_instance(request["region"], request.get("instance", ""))
     mirror_steps.offer_after_pairing(invite_id, request["region"], request.get("last_mirror"))
     return answer
 

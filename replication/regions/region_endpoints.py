@@ -36,6 +36,7 @@ class PairRequest(Addresses):
     region: str
     last_mirror: NotRequired[LastMirror]
     uses_tls: NotRequired[bool]
+    instance: NotRequired[str]
     shares: dict[str, int]
 
 
@@ -46,6 +47,7 @@ class SealedKey(TypedDict):
 class PairAnswer(Addresses, SealedKey):
     region: str
     shares: Any
+    instance: NotRequired[str]
 
 
 #: Answers this region's addresses; the token can still be used.

@@ -34,6 +34,7 @@ StatusSerializer = serializer_of(
     obstacle="Why the other nodes of its region do not confirm it, or why nobody can.",
     original_runs_at="The cluster address at which the original answers; empty if it does not.",
     summary="The effects in sentences.",
+    undone="What going back in time undoes, and what other regions send again, in sentences.",
 )
 
 

@@ -10,6 +10,8 @@ from django.conf import settings
 from cluster import selectors as cluster
 from cluster.core.node import Lifecycle
 from cluster.core.readmission_votes import Occupant
+from cluster.rpc import call_many
+from cluster.rpc.membership_endpoints import PING
 from cluster.services import readmission
 from replication.core.events import EventKind
 from replication.log.status import selectors as replication
@@ -17,8 +19,9 @@ from replication.models import CopyJob, DestinationKind, ReplicationEventRecord,
 from replication.models.jobs import OPEN_STATES
 from replication.regions.agreed import region_instance
 from replication.regions.mirrors import region_catch_up
+from replication.regions.sync_status import region_watch
 from replication.repair import writer_ids
-from rs3gw.backup import unknown_report
+from rs3gw.backup import going_back, unknown_report
 from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.crypto import named_keys
 from rs3gw.common.node_confirmation import CannotConfirm, Mark
@@ -29,6 +32,7 @@ from rs3gw.s3.tiers import classes
 from rs3gw.storage import selectors
 
 PREVIEW_SECONDS_MAX = 10.0
+GREETING_SECONDS = 3.0
 NAMES_SHOWN = 5
 _DELETES = (
     EventKind.DELETE_OBJECT,
@@ -67,6 +71,7 @@ class Status:
     original_runs_at: str = ""
     effects: Effects | None = None
     summary: list[str] = field(default_factory=list)
+    undone: list[str] = field(default_factory=list)
 
 
 def status() -> Status:
@@ -93,6 +98,7 @@ def status() -> Status:
         original_runs_at=_probe_original_node(mark),
         effects=effects,
         summary=[*_describe_effects(effects), *_describe_due_keys()],
+        undone=going_back.describe(),
     )
 
 
@@ -121,6 +127,8 @@ def confirm(*, author: str, is_forced: bool = False) -> None:
     node_confirmation.confirm(by=author)
     for tier in StorageClass.objects.all():
         classes.confirm_restore(tier)
+    # Paired regions send nothing to a new instance until they have met it.
+    call_many(region_watch.paired_nodes(), PING, None, timeout_seconds=GREETING_SECONDS)
 
 
 def renew_shared_writer_id() -> None:

@@ -16,6 +16,7 @@ from django.conf import settings
 
 from cluster import conf
 from cluster import transport as cluster_transport
+from cluster.core.instance_headers import InstanceTerms
 from cluster.errors import BrokenAnswer
 from cluster.rpc import Peer, PeerGroup, call, call_with_headers, peer_threads
 from cluster.rpc.body_formats import PARSE_ERRORS
@@ -62,6 +63,7 @@ class Destination:
     scope: str = ""
     secret: str = ""
     needs_tls: bool = False
+    instances: InstanceTerms | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,6 +165,7 @@ def peer_clients(destination: Destination) -> Iterable[cluster_transport.PeerCli
             scope=destination.scope or None,
             secret=destination.secret or None,
             needs_tls=destination.needs_tls,
+            instances=destination.instances,
         )
 
 

@@ -31,7 +31,7 @@ def _load(_: str) -> Instance:
     line = sorted((one.number, one.begun_ms, name) for name, one in BEGINNINGS.read_all().items())
     if not line:
         return Instance()
-    *earlier, (_, begun_ms, newest) = line
+    *earlier, (_number, begun_ms, newest) = line
     return Instance(id=newest, earlier=("", *(name for *_, name in earlier)), begun_ms=begun_ms)
 
 

@@ -17,17 +17,21 @@ from cluster import selectors as cluster
 from cluster.core.node import Lifecycle
 from cluster.peer.serving import Caller, RequestRefused, serve
 from cluster.rpc import Endpoint, call_many, json_of, text_of
+from cluster.rpc.calls import Replies
 from replication.log.sending import event_transport, link_breakers
 from replication.models import RegionKind, ReplicationRegion
 from replication.regions import address_checks
-from replication.regions.agreed import tls_links
+from replication.regions.agreed import known_instances, mirror_terms, pairing_keys, tls_links
+from replication.regions.connections import instance_meetings
+from replication.regions.core.instance_lines import State
 from replication.regions.core.node_addresses import KnownAddresses
 from replication.regions.read_through import region_requests
 from replication.regions.sending import address_file, region_routes
+from replication.regions.sharing import share_comparison
 from rs3gw.common import clock, process_state
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.commit_detection import cached_while_quiet
-from rs3gw.common.errors import SealError
+from rs3gw.common.errors import Rs3gwError, SealError
 from rs3gw.common.prepared_query import prepared
 
 REFRESH_SECONDS = 30.0
@@ -42,12 +46,16 @@ class MemberList(TypedDict):
     Attributes:
         tls: The mode with which all its nodes insist on TLS.
         calls_with_tls: It never calls the receiver's region without TLS.
+        has_rival: It has met a second instance of the receiver's region.
+        choice: Changes when a person there has chosen the receiver in place of another instance.
     """
 
     members: list[str]
     left: list[str]
     tls: NotRequired[str]
     calls_with_tls: NotRequired[bool]
+    has_rival: NotRequired[bool]
+    choice: NotRequired[str]
 
 
 #: Takes and answers the addresses of a region's `members`, and of nodes that have `left`. 409 from
@@ -128,6 +136,8 @@ def _follow(region: ReplicationRegion, own: MemberList) -> None:
     subject = (
         tls_links.is_required_from(region.name),
         own,
+        known_instances.followed(region.name),
+        known_instances.standing(region.name),
         known.entered,
         known.members,
         known.silent,
@@ -169,6 +179,31 @@ def _exchange(region: ReplicationRegion, own: MemberList, addresses: Sequence[st
     if known.behind and address_checks.have_common_target(known.entered, known.members):
         # An entered address is only another name of a node.
         address_file.update(region, lambda one: replace(one, behind=[]))
+    # The next exchange tries again.
+    with suppress(Rs3gwError):
+        _record_standing(region, replies)
+
+
+def _record_standing(region: ReplicationRegion, replies: Replies[MemberList]) -> None:
+    """Store what a region makes of this region's instance."""
+    refused_as = instance_meetings.learn_from_errors(region, replies.errors)
+    name, answers = region.name, replies.answers.values()
+    standing = known_instances.standing(name)
+    if refused_as:
+        standing = replace(standing, state=refused_as)
+    elif answers:
+        standing = replace(
+            standing,
+            state=State.FOLLOWED,
+            has_rival=any(one.get("has_rival") for one in answers),
+            choice=max(one.get("choice", "")[:32] for one in answers),
+        )
+    known_instances.save_standing(name, standing)
+    # A mirror catches up by itself.
+    if standing.is_behind and not mirror_terms.active_mirror_with(name):
+        if pairing_keys.agreed_shares(name):
+            share_comparison.resend_differing_settings(name, author=known_instances.AUTHOR)
+        known_instances.save_standing(name, replace(standing, caught_up=standing.choice))
 
 
 def _ask_own_members(region: str) -> Mapping[str, MemberList]:
@@ -199,6 +234,10 @@ def handle_exchange(region: str, reported: MemberList) -> MemberList:
             address_file.update(row, partial(_with_added, reported))
     calls_with_tls = reported.get("calls_with_tls", False)
     tls_links.record_request(region, reported.get("tls", ""), calls_with_tls=calls_with_tls)
+    if choice := known_instances.followed(region).choice:
+        own["choice"] = choice
+    if not all(one.is_given_up for one in known_instances.refused(region).values()):
+        own["has_rival"] = True
     return own
 
 

@@ -15,7 +15,13 @@ from cluster.rpc import call
 from replication.log.errors import ControlError
 from replication.log.sending import event_transport
 from replication.models import PairingInvite, ReplicationRegion
-from replication.regions.agreed import pairing_keys, receipts, tls_links
+from replication.regions.agreed import (
+    known_instances,
+    pairing_keys,
+    receipts,
+    region_instance,
+    tls_links,
+)
 from replication.regions.connections import region_writes
 from replication.regions.core.pairing_tokens import (
     ENDPOINTS_MAX,
@@ -120,6 +126,7 @@ def accept_region(
     return {
         "shares": ours["shares"],
         "region": settings.RS3GW_REGION,
+        "instance": region_instance.own().name,
         "endpoints": local_endpoints(),
         "key": secretbox.seal_with(secret, key.encode(), purpose=PURPOSE),
     }
@@ -159,6 +166,7 @@ def join_region(
     token = read_token(text)
     shares = dict(share_agreements.offered_shares(token.region)[0])
     ours = PairRequest(region=settings.RS3GW_REGION, endpoints=local_endpoints(), shares=shares)
+    ours["instance"] = region_instance.own().name
     if cluster_selectors.enforced_tls_mode():
         ours["uses_tls"] = True
     if last_mirror:
@@ -173,6 +181,7 @@ def join_region(
     except cluster_transport.PeerError as error:
         raise ControlError(f"Pairing with {token.region} failed: {error.message}") from None
     _save_region(token.region, message["endpoints"][:ENDPOINTS_MAX], _first_keys(key), author)
+    known_instances.note_paired_instance(token.region, message.get("instance", ""))
     tls_links.start(token.region, uses_tls=token.needs_tls)
     receipts.reset(token.region)
     share_agreements.receive_offer(token.region, {"shares": message["shares"]})

@@ -24,6 +24,7 @@ from replication.models import (
 from replication.regions.agreed import (
     definitions,
     grant_rows,
+    known_instances,
     mirror_terms,
     own_people,
     region_identity,
@@ -100,6 +101,8 @@ def save_region(  # noqa: PLR0913  (the fields of a region's form)
         # It is no part of what the person has changed.
         with audit_trail.collect_changes():
             region_identity.create(author)
+    with audit_trail.collect_changes():
+        known_instances.note_pairing_key(name, key.decode())
     previous = definitions.REGIONS.read(name)
     value: RegionValue = {
         "label": label,
@@ -162,6 +165,7 @@ def delete_region(
     if region.kind == RegionKind.RS3GW:
         share_agreements.stop_sharing(region.name, author=author)
         _forget_mirror_offer(region.name, author)
+        known_instances.forget(region.name)
         tls_links.start(region.name, uses_tls=False)
         openings.close_all(region.name, author=author)
         refusals.dismiss_all(region.name, author=author)

@@ -21,7 +21,12 @@ from replication.models import (
     JobState,
     ReplicationRegion,
 )
-from replication.regions.agreed import mirror_notices, mirror_terms, region_identity
+from replication.regions.agreed import (
+    known_instances,
+    mirror_notices,
+    mirror_terms,
+    region_identity,
+)
 from replication.regions.agreed.mirror_notices import Kind, Notice
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying import local_versions
@@ -89,6 +94,14 @@ def request_refill(mirror: Mirror) -> None:
     mirror_notices.save(mirror, Kind.BEHIND_HERE, notice)
 
 
+def catch_up_with_choice(mirror: Mirror) -> None:
+    """Ask for what the other region has exchanged with another instance of this one."""
+    standing = known_instances.standing(mirror.region)
+    if standing.is_behind:
+        request_refill(mirror)
+        known_instances.save_standing(mirror.region, replace(standing, caught_up=standing.choice))
+
+
 def compare_terms(mirror: Mirror, theirs: Mirror) -> None:
     """Note that a restore has brought earlier terms back, and ask again once they are agreed."""
     restore = mirror_notices.read(mirror, Kind.BEHIND_HERE)
@@ -126,6 +139,9 @@ def advance(mirror: Mirror) -> bool:
     Raises:
         PeerError: The other region does not answer.
     """
+    if not mirror_terms.roles(mirror).is_main:
+        # A main region waits for a person: a refill lets the standby write in its name.
+        catch_up_with_choice(mirror)
     here, there = (mirror_notices.read(mirror, k) for k in (Kind.BEHIND_HERE, Kind.BEHIND_THERE))
     if there and there.is_open:
         _send_missing(mirror, there)

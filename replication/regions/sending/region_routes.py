@@ -14,7 +14,7 @@ from replication.log.senders import OutgoingEvent, Route, Select, Sender
 from replication.log.sending import event_transport
 from replication.log.status import rule_index
 from replication.models import RegionKind, ReplicationRegion
-from replication.regions.agreed import pairing_keys, tls_links
+from replication.regions.agreed import known_instances, pairing_keys, tls_links
 from replication.regions.core.shares import Share
 from replication.regions.delete_guard.delete_counts import GuardedSender
 from replication.regions.kept_back.delete_notices import choose_notice
@@ -47,7 +47,11 @@ def region_route(name: str, former: Sequence[Rule] = ()) -> Route | None:
     if former:
         return _build_route(name, former)
     # The settings are read first, so the next call notices a change made in between.
-    inputs = database.fetch_all(_SETTINGS, (name,)), address_file.read_all().get(name)
+    inputs = (
+        database.fetch_all(_SETTINGS, (name,)),
+        address_file.read_all().get(name),
+        known_instances.terms_for(name),
+    )
     cached = _routes.get(name)
     if cached is None or cached[0] != inputs:
         cached = _routes[name] = (inputs, _build_route(name, ()))
@@ -104,6 +108,7 @@ def region_destination(region: ReplicationRegion) -> event_transport.Destination
         scope=f"pair:{settings.RS3GW_REGION}",
         secret=pairing_keys.signing_secret(region.name),
         needs_tls=tls_links.is_required_to(region.name),
+        instances=known_instances.terms_for(region.name),
     )
 
 

@@ -11,6 +11,7 @@ from cluster.services import joining
 from replication.log.errors import WriteRefused
 from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_consistency, bucket_writes
+from replication.regions.agreed import region_instance
 from rs3gw.backup import confirming
 from rs3gw.common import node_confirmation
 from rs3gw.common.node_confirmation import CannotConfirm
@@ -52,6 +53,13 @@ def test_node_restored_from_backup_activates_once_original_has_failed(member, ti
     report(member, Status.FAILED)
     ticker.run(3)
     assert node_confirmation.is_confirmed() and state_of() is NodeState.ACTIVE
+
+
+@pytest.mark.parametrize("is_region_down", [False, True])
+def test_confirmation_begins_an_instance_only_if_no_member_runs(member, is_region_down):
+    member.is_down = is_region_down
+    confirming.confirm(author="olga")
+    assert bool(region_instance.own().id) is is_region_down
 
 
 def test_trial_restore_never_displaces_original_node(member, network, ticker):

@@ -154,7 +154,7 @@ class Life:
 
     # Nodes and disks
 
-    def _new_node(self, region, number, secret):
+    def new_node(self, region, number, secret):
         directory = self._directory / str(next(self._numbers))
         node = Node(region, number, secret, directory, self.nodes[region])
         self._cleanup.callback(node.database.close)
@@ -168,14 +168,14 @@ class Life:
             del self.line.sites[node.host]
 
     def _build(self, region):
-        node = self._new_node(region, 1, secrets.token_hex(32))
+        node = self.new_node(region, 1, secrets.token_hex(32))
         node.start()
         node.create_admin()
 
     def add_node(self, role):
         first = self.at(role)
         if len(self.nodes[first.region]) == 1:
-            node = self._new_node(first.region, first.number + 1, first.secret)
+            node = self.new_node(first.region, first.number + 1, first.secret)
             node.start()
             node.create_admin()
             self.wait(2)
@@ -245,7 +245,7 @@ class Life:
             return
         old, backup, others, pairings = self._backups[region]
         self._destroy(*self.nodes[region])
-        node = self._new_node(region, old.number, old.secret)
+        node = self.new_node(region, old.number, old.secret)
         node.token = old.token
         node.restore(backup)
         node.start()

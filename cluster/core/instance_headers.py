@@ -1,0 +1,29 @@
+"""How paired regions name their instances in each exchange, so that no copy passes for another."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+# A request describes its sender here. A response has only the name of its instance.
+HEADER = "X-Rs3gw-Instance"
+WANTED_HEADER = "X-Rs3gw-Wanted-Instance"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class InstanceTerms:
+    """Who calls a paired region, and which of its instances may answer.
+
+    Attributes:
+        allows_unnamed: The wanted instance may have nodes of 0.3.0, which name none.
+    """
+
+    sender: str
+    wanted: str
+    allows_unnamed: bool
+
+    def headers(self) -> dict[str, str]:
+        return {HEADER: self.sender, WANTED_HEADER: self.wanted}
+
+    def accepts(self, status: int, headers: Mapping[str, str]) -> bool:
+        """Return whether a response counts; the names of its headers are in lower case."""
+        named = headers.get(HEADER.lower())
+        return named == self.wanted if named else self.allows_unnamed or status >= 400
