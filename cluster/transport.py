@@ -30,11 +30,13 @@ from cluster import (
 from cluster.connections import pool
 from cluster.core import announced_levels, diagnoses
 from cluster.core.diagnoses import TLS_ONLY_ANSWER, Link
+from cluster.core.instance_headers import InstanceTerms
 from cluster.core.node import NodeInfo
 from cluster.core.tls_policy import Plain
 from cluster.errors import (
     BrokenAnswer,
     ConnectionWasClosed,
+    OtherInstance,
     PeerError,
     PeerRefused,
     PeerTooOld,
@@ -151,6 +153,7 @@ class PeerClient:
         signature: The headers of another node, whose request is passed on.
         needs_tls: The peer is another region that must never be called without TLS.
         level: The peer's, if gossip has told it.
+        instances: For a paired region: which of its instances may answer.
     """
 
     def __init__(  # noqa: PLR0913  (options)
@@ -165,7 +168,9 @@ class PeerClient:
         signature: Mapping[str, str] | None = None,
         needs_tls: bool = False,
         level: int = CURRENT,
+        instances: InstanceTerms | None = None,
     ) -> None:
+        self._instances = instances
         self._level = level
         self._needs_tls = needs_tls
         self._given_signature = signature
@@ -372,6 +377,8 @@ class PeerClient:
         self.wait_for_sync()
         headers = {**call.headers, **(self._given_signature or self._signature(call, self._key))}
         headers |= _OWN_LEVEL
+        if self._instances:
+            headers |= self._instances.headers()
         if not self._is_in_region:
             call.receiver = node_affinity.receiver_at(self.address, call.path)
         if call.receiver:
@@ -498,6 +505,8 @@ class PeerClient:
             self._require_level(call, level)
         elif call.path not in announced_levels.MEMBERSHIP_PATHS:
             self._check_answer_without_level(call, response)
+        if self._instances and not self._instances.accepts(response.status, response.headers):
+            raise OtherInstance.at(self.address, diagnoses.OTHER_INSTANCE)
         return self.raise_if_refused(response)
 
     def _check_answer_without_level(self, call: _Call, response: PeerResponse) -> None:

@@ -11,7 +11,7 @@ from django.db.models.signals import post_save
 from prometheus_client.core import Metric
 
 from cluster import conf, transport
-from cluster.peer import auth, join_requests, plain_requests
+from cluster.peer import auth, instance_door, join_requests, plain_requests
 from cluster.peer.serving import PAIR_PREFIX
 from cluster.services import (
     disk_space,
@@ -45,6 +45,7 @@ from replication.models import Comparison, CopyJob, CopyKind, JobKind
 from replication.regions import applied_registers
 from replication.regions.agreed import (
     grant_rows,
+    known_instances,
     mirror_notices,
     mirror_terms,
     own_people,
@@ -57,7 +58,7 @@ from replication.regions.agreed import (
     tls_links,
 )
 from replication.regions.conflicts import dismissals
-from replication.regions.connections import pairing
+from replication.regions.connections import instance_meetings, pairing
 from replication.regions.copying import copy_removal, single_object
 from replication.regions.copying.compare_and_copy import copy_or_compare
 from replication.regions.copying.job_scheduler import (
@@ -144,6 +145,7 @@ def connect() -> None:
     _connect_membership()
     _connect_gossip()
     _connect_peer_secrets()
+    _connect_instances()
     _connect_log()
     _connect_backups()
     _connect_clock_recovery()
@@ -213,6 +215,21 @@ def _connect_peer_secrets() -> None:
     auth.register_scope_secret(PAIR_PREFIX.rstrip(":"), pairing_keys.accepted_secrets)
     auth.register_scope_secret(INVITE_SCOPE, pairing.invite_secrets)
     plain_requests.region_calls_with_tls.connect(tls_links.is_required_from)
+
+
+def _connect_instances() -> None:
+    instance_door.own_instance.connect(lambda: region_instance.own().name)
+    classes.confirm_node.connect(_confirm_node)
+    instance_door.admit.connect(instance_meetings.admit)
+    instance_door.former_keys.connect(known_instances.former_keys)
+    instance_door.meet_removed_node.connect(instance_meetings.meet_removed_node)
+
+
+def _confirm_node() -> None:
+    # Imported here because few processes need it.
+    from rs3gw.backup import confirming
+
+    confirming.confirm(author="a person", is_forced=True)
 
 
 def _connect_log() -> None:
@@ -436,6 +453,9 @@ def _define_registers() -> None:
         receipts.STATEMENTS,
         region_identity.IDENTITIES,
         region_instance.BEGINNINGS,
+        known_instances.FOLLOWED,
+        known_instances.REFUSED,
+        known_instances.STANDINGS,
         tls_links.LINKS,
         drills.DRILLS,
         drills.SCHEDULES,

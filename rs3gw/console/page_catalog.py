@@ -547,6 +547,12 @@ ACTIONS = (
     ),
     Page("Accept losses of backups", "admin:backup-losses", permission=ADMIN_ONLY),
     Page(
+        "Instances",
+        "admin:instances",
+        keywords="twice duplicate",
+        permission="replication.view_replicationregion",
+    ),
+    Page(
         "Confirm this node",
         "admin:confirmation",
         keywords="restored unconfirmed",

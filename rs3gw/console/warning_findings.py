@@ -20,6 +20,7 @@ from replication.regions.failover import (
     takeover_plan,
 )
 from replication.regions.failover.core import Phase
+from replication.regions.instances import instance_reports
 from replication.regions.mirrors import mirror_states
 from replication.regions.pauses import region_pauses
 from replication.regions.standby import held_changes
@@ -56,6 +57,7 @@ def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> lis
     ]
     return [
         *clock_findings(),
+        *_instance_findings(),
         *_pause_findings(links),
         *_failover_findings(),
         *_mirror_offer_findings(),
@@ -71,6 +73,14 @@ def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> lis
         *_lifecycle_findings(),
         *stuck,
     ]
+
+
+def _instance_findings() -> Iterator[Finding]:
+    button = Button("Open instances", "admin:instances")
+    for one in instance_reports.problems():
+        yield declared.REGION_RUNS_TWICE.finding(
+            one.headline, advice=one.advice, buttons=[button], about=one.region
+        )
 
 
 def _pause_findings(links: Sequence[LinkFacts]) -> Iterator[Finding]:

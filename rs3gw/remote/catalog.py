@@ -59,6 +59,7 @@ PAGE: Mapping[str, Mapping[str, str]] = {
         "backup": "Schedule, make, check and restore backups",
         "rehearsal": "Check a restore that was made with --rehearsal",
         "confirm": "Let a restored or copied node replace the original",
+        "instances": "Choose between two running copies of a region",
         "unknown-files": "Files that a restored index does not know",
         "compare": "Compare with other nodes or a region, and repair",
         "scrub": "Check all objects for damage",

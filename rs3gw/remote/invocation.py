@@ -198,14 +198,14 @@ def show(response: Any, lines: Lines, for_people: Lines | None = None) -> None:
         tell(lines(response))
 
 
-def tell(lines: Iterable[str]) -> None:
-    """Print lines at once, unless the output is JSON."""
+def tell(lines: Iterable[str], *, is_warning: bool = False) -> None:
+    """Print lines at once, unless the output is JSON. Warnings go to standard error."""
     if is_json() or not (listed := list(lines)):
         return
     text = "\n".join(listed)
     if terminal.is_terminal():
         text = terminal.wrap("\n".join(line and format_cell(line) for line in text.split("\n")))
-    click.echo(text)
+    click.echo(text, err=is_warning)
 
 
 def progress(lines: Iterable[str]) -> None:

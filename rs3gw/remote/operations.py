@@ -243,6 +243,11 @@ OPERATIONS: Sequence[Operation] = (
         takes="until reason",
     ),
     Operation("regions resume", "POST", "/api/regions/{name}/resume/", _PAUSE["resume"]),
+    Operation("instances", "GET", "/api/instances", "List the known copies of each region."),
+    Operation(
+        "instances choose", "POST", "/api/instances/choose",
+        "Go on with one copy of a region that runs twice.", needs="region instance",
+    ),
     Operation("mirror", "GET", "/api/mirrors/", "Show the mirrors of this region, and offers."),
     Operation("mirror show", "GET", _MIRROR, "Show a mirror and the progress of its buckets."),
     Operation(

@@ -178,6 +178,22 @@ def _unreturned(page: Response) -> Iterator[str]:
         yield f"There are more. Continue with --start {start}"
 
 
+def _instances(found: Response) -> Iterator[str]:
+    yield from table(found["instances"], ("region", "instance", "state", "address", "restored_at"))
+    for problem in found["problems"]:
+        yield format_cell(f"{problem['headline']}. {problem['advice']}")
+    for one in found["instances"]:
+        if one["effect"]:
+            yield format_cell(f"rs3gw instances choose {one['region']} {one['instance']}")
+            yield f"  {format_cell(one['effect'])}"
+
+
+def _instance_choice(choice: Response) -> Iterator[str]:
+    yield format_cell(choice["next_step"])
+    if choice["command"]:
+        yield f"  {format_cell(choice['command'])}"
+
+
 def _unknown_files(found: Response) -> Iterator[str]:
     if found["files"]:
         yield from table(found["stores"], ("store", "files", "size_bytes", "oldest", "newest"))
@@ -246,6 +262,8 @@ VIEWS: Mapping[str, View] = {
         "bucket key version_id size_bytes other_copy=has_other_copy other_region",
         shared_reports.NOTHING_LOST,
     ),
+    "instances": _instances,
+    "instances choose": _instance_choice,
     "unknown-files": _unknown_files,
     "unknown-files delete": lambda _: ["The node deletes the files in the background."],
     "buckets": _list(

@@ -22,6 +22,7 @@ PAGES = {
     "disks.md": "disks shrink-database",
     "failover.md": "failover drill",
     "grants.md": "grants",
+    "instances.md": "instances",
     "mirrors.md": "mirror held-deletes held-changes",
     "monitoring.md": "overview sync tasks",
     "notifications.md": "targets",

@@ -8,6 +8,7 @@ from django.db import connection
 
 from cluster import selectors as cluster
 from cluster.core.node import Lifecycle
+from cluster.core.removed_nodes import BY_RESTORE
 from cluster.models import Node, SeedContact
 from cluster.services import removal
 from replication.log.writes.register_writes import write_register
@@ -75,7 +76,9 @@ def _remove_other_members() -> None:
     if mark := node_confirmation.unconfirmed_mark():
         node_confirmation.save(replace(mark, former_members=[row.address for row in others]))
     for row in others:
-        removal.remove(row, removed_by="the restore of the region", is_forced=True)
+        removal.remove(row, removed_by=BY_RESTORE, is_forced=True)
+    if others:
+        removal.remove_original()
     Node.objects.filter(is_self=False).update(was_counted=False)
     SeedContact.objects.all().delete()
     if grant := join_grant.load(settings.RS3GW_DATA_DIR):

@@ -432,6 +432,17 @@ TWO_MAIN_REGIONS = Condition(
         Alert("Rs3gwTwoMainRegions", "Two regions are the main region", _CRITICAL, for_seconds=0.0)
     ],
 )
+REGION_RUNS_TWICE = Condition(
+    id="region_runs_twice",
+    tone="bad",
+    sentence="Two copies of the region {about} have been running",
+    advice="Send all clients to one of them, and choose it under Instances or with "
+    "`rs3gw instances`. The other one keeps its changes.",
+    title="Regions of which two copies have been running",
+    is_of_region=True,
+    stops_sync=True,
+    alerts=[Alert("Rs3gwRegionRunsTwice", "A region runs twice", _CRITICAL, for_seconds=0.0)],
+)
 STANDBY_CUT_OFF = Condition(
     id="standby_cut_off",
     tone="warn",

@@ -115,6 +115,9 @@ def confirm(*, dry_run: bool, force: bool, yes: bool) -> None:
     """
     api = invocation.api()
     status = api.send("GET", "/api/confirmation")
+    if undone := status.get("undone"):
+        heading = "Going back in time undoes what was changed since:"
+        invocation.tell([heading, *(f"- {sentence}" for sentence in undone)], is_warning=True)
     if not status["is_confirmed"] and not dry_run:
         if status.get("cause") == "rehearsal":
             raise RemoteError(status["obstacle"])

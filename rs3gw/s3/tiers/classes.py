@@ -11,8 +11,9 @@ from replication.log.member_endpoints import QUICK_SECONDS
 from replication.log.writes.register_writes import write_register
 from replication.models import RegionKind, ReplicationRegion, StorageClass
 from replication.regions.rules import reserved_destinations
-from rs3gw.common import cache, clock, identity, json_codec, node_confirmation
+from rs3gw.common import cache, clock, identity, json_codec
 from rs3gw.common.logs import audit_trail
+from rs3gw.common.slots import Slot
 from rs3gw.people import current_login
 from rs3gw.s3.tiers import class_reports, moved_versions, unknown_copies
 from rs3gw.s3.tiers.core import endpoint_classes
@@ -132,12 +133,15 @@ def _save(tier: StorageClass, author: str) -> StorageClass:
     return StorageClass.objects.get(uid=tier.uid)
 
 
+confirm_node: Slot[[], None] = Slot()
+
+
 def confirm_restore(tier: StorageClass) -> None:
     """Let a node that was restored from a backup write and delete at the endpoint.
 
     The person says that the original is gone, which confirms the node too.
     """
-    node_confirmation.confirm()
+    confirm_node()
     StorageClass.objects.filter(uid=tier.uid).update(actor=identity.load().actor, problem="")
     audit_trail.record_change(
         "storage class", tier.name, {"is_confirmed": False}, {"is_confirmed": True}

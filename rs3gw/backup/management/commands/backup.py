@@ -18,6 +18,7 @@ from django.core.management.base import CommandError
 from rs3gw.backup import (
     body_inventory,
     chunk_reader,
+    going_back,
     listed_backups,
     region_settings,
     scheduling,
@@ -162,6 +163,7 @@ class Command(ReportCommand):
                 allows_damage=options["allow_damage"],
             )
             self._show_summary("The region is restored, with this as its only node", summary)
+            self.progress(going_back.HEADING, *(f"- {one}" for one in going_back.describe()))
             unreadable = () if found.of_region else _unreadable_objects()
             self.progress(*lines, *unreadable, *region_settings.changes(), REGION_UNCONFIRMED)
         elif found.of_region:
