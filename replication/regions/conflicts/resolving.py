@@ -12,7 +12,7 @@ from django.db.models import QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.rpc import call_many
-from replication.log import bodies
+from replication.log import bodies, readable_versions
 from replication.log.errors import ControlError, StaleEdit
 from replication.log.sending import link_breakers
 from replication.log.writes import bucket_consistency, write_modes
@@ -184,7 +184,9 @@ def resolve_with_value(
     bucket = record.bucket
     write_modes.preflight(bucket_consistency.write_mode(bucket))
     entry = read_value(value)
-    _require_bodies(entry)
+    readable_versions.probe_bytes(entry)
+    if not record.is_standing or str(value) != winning_write(record):
+        readable_versions.require_key(entry)
     if others_to:
         others = [read_value(other) for other in record.values.exclude(pk=value.pk)]
         for number, other in enumerate((one for one in others if not is_delete(one)), 1):
@@ -230,7 +232,7 @@ def _copy_value(entry: Entry, bucket: Bucket, key: str) -> None:
             raise ControlError(f"{bucket.name}/{key} already exists. Give another key.")
 
     must_be_free(selectors.find_entry(bucket, key))
-    _require_bodies(entry)
+    readable_versions.probe_bytes(entry)
     source = _strip_source_headers(entry)
     copy_object(
         bucket=bucket, key=key, source=source, headers=source.headers, condition=must_be_free
@@ -240,13 +242,6 @@ def _copy_value(entry: Entry, bucket: Bucket, key: str) -> None:
 def _strip_source_headers(entry: Entry) -> Entry:
     """Return an entry without the headers that describe the original of a transformed copy."""
     return replace(entry, headers=replace(entry.headers, source={}))
-
-
-def _require_bodies(entry: Entry) -> None:
-    """Raise when no reachable node has the bytes of a value."""
-    for sha256, size_bytes in entry.bodies():
-        if not bodies.has_body(sha256):
-            next(bodies.read_body_range(sha256, size_bytes, 0, min(1, size_bytes)), b"")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

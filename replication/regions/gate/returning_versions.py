@@ -15,7 +15,7 @@ from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, json_of
 from replication.core.events import RESTORES, ReplicationEvent
 from replication.core.setting_table import SETTINGS, Standby
-from replication.log import bodies, entry_conversion, registers
+from replication.log import bodies, entry_conversion, readable_versions, registers
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.errors import ControlError, WriteIndeterminate
 from replication.log.writes import bucket_writes, write_modes
@@ -174,6 +174,17 @@ def _obstacle(bucket: Bucket, kept: Entry) -> str:
         bodies.fetch_tiered_bodies(kept)
     except StorageError as error:
         return error.message
+    return _key_obstacle(bucket, kept, facts)
+
+
+def _key_obstacle(bucket: Bucket, kept: Entry, facts: Deleted) -> str:
+    """A version comes back without its encryption key, unless it would hide a readable one."""
+    current = selectors.find_entry(bucket, facts.key) if kept.headers.encryption else None
+    if current is None or current.is_delete_marker:
+        return ""
+    is_hidden = key_plan.first_hlc(current) < key_plan.first_hlc(_as_it_was(bucket, kept, ""))
+    if is_hidden and not readable_versions.key_problem(current.headers.encryption):
+        return readable_versions.key_problem(kept.headers.encryption)
     return ""
 
 

@@ -8,9 +8,10 @@ from replication.log.errors import WriteIndeterminate
 from replication.log.writes import bucket_consistency, object_writes
 from rs3gw.backup.core.region_format import Row
 from rs3gw.common.crypto import keyring, named_keys
+from rs3gw.common.errors import SealError
 from rs3gw.s3.objects import admin_actions
 from rs3gw.storage import rows
-from rs3gw.storage.core.copy_wanted import HERE
+from rs3gw.storage.core.copy_wanted import HERE, is_removed
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
@@ -20,7 +21,7 @@ _DEFAULTS: Row = {"origin_region": "", "settles": {}, "placing": HERE}
 
 
 def is_current(row: Row) -> bool:
-    return bool(row["is_latest"] and row["state"] == "live")
+    return bool(row["is_latest"] and row["state"] == "live" and not is_removed(row["placing"]))
 
 
 def to_entry(row: Row) -> Entry:
@@ -38,7 +39,7 @@ def write_again(
         # Raises if the key of that time is gone.
         keyring.unwrap(encryption["key_id"], encryption["key"])
     elif named_keys.protects(encryption):
-        named_keys.service().require_known(encryption)
+        _require_not_erased(encryption)
     bucket_consistency.preflight(bucket)
     headers = admin_actions.headers_of_copy(bucket, entry, None, bucket, entry.key)
     # A write that times out is stored here, and the other nodes get it later.
@@ -46,3 +47,13 @@ def write_again(
         object_writes.copy_object(
             bucket=bucket, key=entry.key, source=entry, headers=headers, condition=condition
         )
+
+
+def _require_not_erased(encryption: named_keys.Encryption) -> None:
+    """A disabled key may come back, so its version is better than one whose bytes are lost."""
+    named_keys.service().require_known(encryption)
+    try:
+        named_keys.service().unwrap(encryption)
+    except SealError as error:
+        if error.code == "KMS.NotFoundException":
+            raise

@@ -6,6 +6,8 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from typing import Any
 
+from django.conf import settings
+
 from replication.log import bodies
 from replication.log.transfers import span_streams
 from replication.models import BucketReplicationConfig
@@ -95,7 +97,9 @@ def _unreadable_keys() -> dict[Key, tuple[Bucket, Entry]]:
     return {
         (str(bucket.incarnation), entry.key): (bucket, entry)
         for entry in body_inventory.entries_without_files()
-        if entry.is_latest and (bucket := buckets.get(entry.bucket_id))
+        if entry.is_latest
+        and (bucket := buckets.get(entry.bucket_id))
+        and entry.as_written().origin_region in ("", settings.RS3GW_REGION)
     }
 
 

@@ -11,6 +11,7 @@ from itertools import takewhile
 from typing import Any
 from urllib.parse import quote
 
+from replication.log import readable_versions
 from replication.log.errors import WriteIndeterminate
 from replication.log.visibility import latest_changes
 from replication.log.writes import bucket_consistency, object_writes
@@ -187,6 +188,8 @@ def restore_version(*, bucket: Bucket, key: str, version_id: str) -> Entry:
         raise S3Error("MethodNotAllowed", "A delete marker cannot be restored.")
     bucket_consistency.preflight(bucket)
     headers = headers_of_copy(bucket, entry, version_id, bucket, key)
+    readable_versions.require_key(entry)
+    readable_versions.require_bytes(entry)
     try:
         check_member_quota(bucket, key, entry.size_bytes)
     except S3Error:

@@ -5,7 +5,7 @@ from urllib.parse import unquote_to_bytes
 
 from django.http import HttpResponse
 
-from replication.log import bodies
+from replication.log import bodies, readable_versions
 from replication.log.writes import bucket_consistency, object_writes
 from rs3gw.s3 import access_log_lines, authorization, encryption, quota_checks
 from rs3gw.s3.core import log_names, name_checks, xml
@@ -211,6 +211,9 @@ def _store_copy(
         )
     kept = sealing.description if new == encryption.KMS else source.headers.encryption
     shared = replace(headers, encryption=kept)
+    if not source.is_latest and not source.headers.tier:
+        # This is how clients restore, and the current version may be the only readable one.
+        readable_versions.probe_bytes(source)
     return object_writes.copy_object(
         bucket=bucket, key=key, source=source, headers=shared, condition=condition
     )
