@@ -22,7 +22,7 @@ from rs3gw.console.backup_findings import backup_findings
 from rs3gw.console.disk_findings import disk_findings
 from rs3gw.console.sign_on_findings import lapse_findings
 from rs3gw.console.tls_findings import tls_findings
-from rs3gw.storage import write_health
+from rs3gw.storage import keyring_check, write_health
 
 CERTIFICATE_WARNING_SECONDS = 14 * 86_400
 KEYS_NAMED = 3
@@ -36,6 +36,7 @@ def machine_findings() -> list[Finding]:
         *_unreachable_findings(),
         *disk_findings(),
         *_space_findings(),
+        *_keyring_findings(),
         *_certificate_findings(),
         *tls_findings(),
         *backup_findings(),
@@ -60,6 +61,11 @@ def write_findings() -> Iterator[Finding]:
 def _unreachable_findings() -> Iterator[Finding]:
     for node_id in reachability.unreachable_peers():
         yield declared.NODE_UNREACHABLE.finding(about=node_id, buttons=[OPEN_NODES])
+
+
+def _keyring_findings() -> Iterator[Finding]:
+    if problem := keyring_check.problem():
+        yield declared.KEYRING_INCOMPLETE.finding(detail=problem)
 
 
 def _space_findings() -> Iterator[Finding]:

@@ -10,6 +10,7 @@ from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.storage import (
     commit,
     conflicts,
+    keyring_check,
     move_bodies,
     unused_bodies,
     usage,
@@ -87,3 +88,11 @@ def check_data_directory(**_: object) -> NextRun:
     """Check that the data directory is writable. It writes only after another write has failed."""
     run_steps(write_health.require_writable_data_directory, write_health.try_write_if_suspected)
     return AGAIN
+
+
+@background_task(
+    "rs3gw.storage.tasks.check_keyring", Every(15.0, "check-keyring"), runs_unconfirmed=True
+)
+def check_keyring(**_: object) -> NextRun:
+    """After the keyring or a secret has changed, look for objects that no key opens."""
+    return AGAIN if keyring_check.take_turn() else IDLE

@@ -7,6 +7,7 @@ keyring or a cluster is set up.
 """
 
 import base64
+import hashlib
 import logging
 import os
 import re
@@ -105,6 +106,12 @@ def check() -> None:
         logger.warning(
             "%s=%s can be read by every user of this host: chmod o-r", FILE_SETTING, path
         )
+
+
+def fingerprint() -> str:
+    """Return a text that changes with the keys, and reveals none."""
+    keys = sorted(_configured_keys().items()), _derived_keys()
+    return hashlib.sha256(repr(keys).encode()).hexdigest()[:16]
 
 
 def _configured_keys() -> Mapping[str, bytes]:

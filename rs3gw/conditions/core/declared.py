@@ -665,6 +665,21 @@ BODIES_MISSING = Condition(
     unit=Unit.COUNT,
     alerts=[Alert("Rs3gwRepairSlow", "A node has lacked objects for hours", for_seconds=6 * _HOUR)],
 )
+KEYRING_INCOMPLETE = Condition(
+    id="keyring_incomplete",
+    tone="bad",
+    sentence="{node} has objects that none of its keys opens",
+    advice="Put the former line back into RS3GW_KEYRING, or the former secret into "
+    "RS3GW_SECRET_KEY_FALLBACKS, and restart. If the key is gone for good, delete those versions.",
+    alerts=[
+        Alert(
+            "Rs3gwKeyringIncomplete",
+            "The keyring lacks a key that objects need",
+            Severity.CRITICAL,
+            for_seconds=_MINUTE,
+        )
+    ],
+)
 DISK_USED = Condition(
     id="disk_used",
     tone="bad",
