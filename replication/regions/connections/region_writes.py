@@ -44,6 +44,7 @@ from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.typed_addresses import address_problem
+from rs3gw.people import current_login
 
 PAIRING_KEY_BYTES = 32
 _REGION_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?")
@@ -228,6 +229,11 @@ def save_s3_region(  # noqa: PLR0913  (the fields of a region's form)
         "creates_buckets": options.creates_buckets,
         "created_ms": previous.get("created_ms", now_ms) if previous else now_ms,
     }
+    place = ("endpoints", "credentials", "signing_region", "addressing")
+    is_moved = previous and any(previous.get(one) != value.get(one) for one in place)
+    if is_moved and StorageClass.objects.filter(endpoint=name).exists():
+        # Whoever runs the new place gets the only copy of each object that moves there.
+        current_login.require_own_person("change the endpoint of a storage class")
     value = region_pauses.with_state(value, current, is_enabled=is_enabled, author=author)
     change_register(kind, register, previous, value, author=author)
     return ReplicationRegion.objects.get(name=name)

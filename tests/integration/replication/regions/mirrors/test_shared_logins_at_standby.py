@@ -5,7 +5,9 @@ from django.contrib.auth.models import User
 from django.test import Client
 from django.urls import reverse
 
+from replication.models import StorageClass
 from replication.regions.agreed import own_people
+from replication.regions.connections.region_writes import S3Options, save_s3_region
 from replication.repair import log_and_tombstone_cleanup
 from rs3gw.people import services as people
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, mirror, work
@@ -65,6 +67,20 @@ def test_shared_login_can_strengthen_but_not_weaken_or_remove_a_copy(mirrored):
 
     us.api("PATCH", f"mirrors/{EU}", {"writes": "both"})
     assert as_shared(mirrored, "POST", f"mirrors/{US}/accept").status_code == 403
+
+
+def test_shared_login_cannot_point_a_storage_class_elsewhere(mirrored, settings):
+    _, eu = mirrored
+    settings.RS3GW_LOCAL_TARGETS = ["loopback"]
+    with eu.entered():
+        options = S3Options(access_key="key", secret_key="secret")
+        save_s3_region(name="far", endpoints=["http://127.0.0.1:9"], options=options)
+        StorageClass.objects.create(uid="1", name="COLD", endpoint="far", bucket="cold", actor=0)
+
+    for change in ({"endpoints": ["http://127.0.0.2:9"]}, {"access_key": "a", "secret_key": "b"}):
+        assert as_shared(mirrored, "PATCH", "regions/far/", change).status_code == 403
+        assert eu.rest("PATCH", "regions/far/", change).status_code == 200
+    assert as_shared(mirrored, "PATCH", "regions/far/", {"label": "Far"}).status_code == 200
 
 
 def test_only_own_people_approve_held_changes_and_deletes(mirrored):
