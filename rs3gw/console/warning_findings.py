@@ -26,6 +26,7 @@ from replication.regions.pauses import region_pauses
 from replication.regions.standby import held_changes
 from replication.repair.healing import body_health
 from rs3gw.alerts import measuring
+from rs3gw.backup_status import node_backups
 from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.common.units import format_exact_duration
 from rs3gw.common.web.buttons import OPEN_NODES, Button, changelist_button, resume_regions
@@ -215,16 +216,27 @@ def _redundancy_findings() -> Iterator[Finding]:
             "Lost copies are not being rebuilt", advice=summary.withheld, buttons=[OPEN_NODES]
         )
     if (missing := summary.missing.bodies - summary.lost) > 0:
-        detail = (
+        headline = f"Objects that this node still lacks: {missing:,}"
+        yield declared.BODIES_MISSING.finding(
+            headline, advice=_where_missing_bodies_are(), buttons=[OPEN_WORK], value=missing
+        )
+
+
+def _where_missing_bodies_are() -> str:
+    sources, elsewhere = node_backups.sources(), other_regions_text()
+    keep = "Keep the backup's destination reachable until this node has fetched them."
+    if cluster.quorum_size() > 1:
+        if any(one.serves_restore for one in sources):
+            return f"They come from other nodes or the backup, which may have the only copy. {keep}"
+        return (
             "This node is fetching the objects from other nodes. Until then they have one copy "
             "fewer."
         )
-        if elsewhere and cluster.quorum_size() <= 1:
-            detail = f"They are unreadable here. {elsewhere}"
-        headline = f"Objects that this node still lacks: {missing:,}"
-        yield declared.BODIES_MISSING.finding(
-            headline, advice=detail, buttons=[OPEN_WORK], value=missing
-        )
+    if sources:
+        only = "In this region, only" if elsewhere else "Only"
+        can = "has" if any(one.serves_restore for one in sources) else "can have"
+        return f"{only} the backup {can} them, and reads go there. {keep}"
+    return f"They are unreadable here. {elsewhere or 'No other node has a copy.'}"
 
 
 def _quorum_findings() -> Iterator[Finding]:
