@@ -1,78 +1,129 @@
-"""The job that brings a bucket, a folder or an object back from a backup, as new versions."""
+"""The job that brings a bucket, a folder or an object back from a backup, as new versions.
+
+Its `tally` has the `backup` and the `path` that it has chosen, and counts the objects that it left
+alone: `unchanged` and `changed`.
+"""
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from replication.jobs.turns import Turn
-from replication.log import write_holds
+from replication.log import readable_versions, write_holds
 from replication.log.core.body_spans import Span
-from replication.log.errors import ControlError, TransferInterrupted
 from replication.log.transfers import span_streams
 from replication.models import CopyJob, CopyKind
 from replication.repair.healing import body_requests
-from rs3gw.backup.core.backup_format import BackupError, DamagedBackup
-from rs3gw.backup.core.region_format import BUCKETS, VERSIONS, HeadName, Index, Row, newest_first
-from rs3gw.backup.packs import pack_reads
+from rs3gw.backup.core import backup_paths
+from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.core.region_format import Row
 from rs3gw.backup.region import backed_up_versions, source_reads
-from rs3gw.backup_status import node_backups
-from rs3gw.common import clock
+from rs3gw.backup.region.contents import backed_up_index, path_search, restore_targets
+from rs3gw.backup.region.contents.backed_up_index import BackedUpIndex, NotInBackups
+from rs3gw.backup.region.contents.content_listing import LACKS_BYTES
+from rs3gw.backup.region.contents.path_search import PathInBackup
+from rs3gw.common.connection_errors import printable
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.people import current_login
 from rs3gw.s3.objects import bulk_jobs, job_askers, restoring
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.errors import BodyMismatch
+from rs3gw.storage.errors import BodyMismatch, NoSuchBucket
 from rs3gw.storage.models import Bucket
-from rs3gw.storage.selectors import SERVED_STATES
 
 PATH_CHARS_MAX = 1024
 RETRY_SECONDS = 5.0
-UNREADABLE = "No running node can read the backup. Check its destination, or cancel the job."
 
 
-def backups() -> list[HeadName]:
-    """Return those that a node can read, the newest first."""
-    files = {name for one in node_backups.sources() for name in one.backups}
-    return newest_first(HeadName.among(files), clock.utcnow())
+class _StillSearching(BackupError):
+    retryable = True
 
 
-def start(bucket: Bucket, *, path: str, backup: str, overwrite: bool, author: str) -> CopyJob:
-    """Start the job; an empty `path` is the whole bucket, and an empty `backup` the newest."""
-    write_holds.check_accepts_writes(bucket)
+def start(bucket: str, *, path: str, backup: str, overwrite: bool, author: str) -> CopyJob:
+    """Start the job, and create the bucket if it was deleted.
+
+    Args:
+        path: Empty for the whole bucket.
+        backup: Empty for the newest that has the path.
+    """
+    if target := selectors.find_bucket(bucket):
+        write_holds.check_accepts_writes(target)
     current_login.require_own_person("restore from a backup")
-    wanted = backup.rpartition("/")[2]
-    name = next((name for name in map(str, backups()) if wanted in ("", name)), None)
-    if name is None:
-        raise ControlError("This region has no such backup. `rs3gw backup status` shows its last.")
-    options = {"backup": name, "overwrite": overwrite}
-    return bulk_jobs.start(CopyKind.RESTORE, bucket, path, options, author)
+    try:
+        chosen = _choose(bucket, path, backup, overwrite=overwrite)
+    except NotInBackups as error:
+        raise (error if target else NoSuchBucket(error.message)) from None
+    except BackupError:
+        # The job goes on with the search. But only the backup knows a deleted bucket's owner.
+        if target is None:
+            raise
+    else:
+        target = restore_targets.get_or_create(bucket, chosen.owner, chosen.made_at, author)
+        backup, path = chosen.backup, chosen.path
+    options = {"backup": backup.rpartition("/")[2], "overwrite": overwrite}
+    return bulk_jobs.start(CopyKind.RESTORE, target, path, options, author)
+
+
+def _choose(bucket: str, path: str, backup: str, *, overwrite: bool) -> PathInBackup:
+    """Return the backup to restore from; raises `BackupError` while that cannot be said."""
+    found = path_search.search(bucket, path, backup, until_found=True)
+    if found.percent < 100:
+        raise _StillSearching(
+            f"{found.percent} % of the backups are searched. Repeat this to go on."
+        )
+    unread = [one for one in found.backups if one.problem]
+    if unread == found.backups:
+        raise BackupError(unread[0].problem)
+    # The marker of a folder often outlasts its files.
+    chosen = max(found.backups, key=lambda one: (one.has_files, one.object_count > 0))
+    if not chosen.object_count:
+        raise NotInBackups(_why_not_found(bucket, path, backup, found.backups))
+    if overwrite and unread:
+        raise NotInBackups(
+            f"The backup of {unread[0].made_at:%F %T} UTC cannot be read. To replace objects with "
+            f"those of {chosen.made_at:%F %T} UTC, choose that backup: {chosen.backup}"
+        )
+    return chosen
+
+
+def _why_not_found(bucket: str, path: str, backup: str, searched: list[PathInBackup]) -> str:
+    if not any(one.owner for one in searched):
+        now = selectors.find_bucket(bucket)
+        what = f"bucket {printable(bucket)}" + (f" that {now.owner} owns" if now else "")
+    else:
+        what = f"object or folder {printable(path)} in {bucket}" if path else f"object in {bucket}"
+    if backup:
+        return f"The backup has no {what}. Check the name, or try another backup."
+    unread = sum(bool(one.problem) for one in searched)
+    more = f" Backups that cannot be read now: {unread:,}." if unread else ""
+    return f"The backups have no {what}. Check the name.{more}"
 
 
 def work(turn: Turn[CopyJob], bucket: Bucket) -> None:
-    index = source_reads.read_index(turn.job.options["backup"])
-    try:
-        if index is not None:
-            _restore_all(turn, bucket, index)
-            return
-    except TransferInterrupted:
-        return
-    except DamagedBackup:
-        pass
-    turn.set_error(UNREADABLE)
-    turn.sleep(RETRY_SECONDS)
-
-
-def _restore_all(turn: Turn[CopyJob], bucket: Bucket, index: Index) -> None:
     job = turn.job
-    then = next(
-        (r for r in pack_reads.read_rows(_read, index, BUCKETS) if _is_same(r, bucket)), None
-    )
-    if then is None:
-        turn.finish(f"The backup has no bucket {bucket.name} that {bucket.owner} owns.")
+    backup, overwrite = job.options["backup"], job.options["overwrite"]
+    while turn.should_continue():
+        try:
+            if not job.tally:
+                chosen = _choose(bucket.name, job.key, backup, overwrite=overwrite)
+                made_at = f"{chosen.made_at:%F %T}"
+                job.tally = {"backup": chosen.backup, "made_at": made_at, "path": chosen.path}
+            # It may have expired meanwhile.
+            [name] = backed_up_index.named(job.tally["backup"])
+            _restore_all(turn, bucket, backed_up_index.open_index(str(name)))
+        except _StillSearching:
+            continue
+        except NotInBackups as error:
+            turn.finish(error.message)
+        except BackupError as error:
+            turn.set_error(f"{error.message} The job tries again until you cancel it.")
+            turn.sleep(RETRY_SECONDS)
         return
-    job.total_objects = index.version_count
+
+
+def _restore_all(turn: Turn[CopyJob], bucket: Bucket, index: BackedUpIndex) -> None:
+    job, bucket_id = turn.job, index.buckets()[bucket.name]["id"]
+    job.total_objects, path = index.index.version_count, job.tally["path"]
     for cursor, row in _versions_after(index, job.cursor_key):
-        is_chosen = row["bucket_id"] == then["id"] and _is_within(row["key"], job.key)
+        is_chosen = row["bucket_id"] == bucket_id and backup_paths.is_within(row["key"], path)
         if is_chosen and backed_up_versions.is_current(row):
             _restore(turn, bucket, backed_up_versions.to_entry(row))
         job.done_objects += 1
@@ -82,20 +133,10 @@ def _restore_all(turn: Turn[CopyJob], bucket: Bucket, index: Index) -> None:
     turn.finish(f"Objects that could not be restored: {job.left:,}." if job.left else "")
 
 
-def _is_same(row: Row, bucket: Bucket) -> bool:
-    """A bucket may have been made again, but its objects must not go to another account."""
-    has_names = (row["name"], row["owner"]) == (bucket.name, bucket.owner)
-    return has_names and row["state"] in SERVED_STATES
-
-
-def _is_within(key: str, path: str) -> bool:
-    return path in ("", key) or key.startswith(f"{path.removesuffix('/')}/")
-
-
-def _versions_after(index: Index, cursor: str) -> Iterator[tuple[str, Row]]:
+def _versions_after(index: BackedUpIndex, cursor: str) -> Iterator[tuple[str, Row]]:
     first_block, last_id = map(int, (cursor or "0 0").split())
-    for number, block in enumerate(index.blocks[first_block:], first_block):
-        for row in pack_reads.read_rows(_read, replace(index, blocks=[block]), VERSIONS):
+    for number, block in enumerate(index.index.blocks[first_block:], first_block):
+        for row in index.versions(block):
             if row["id"] > last_id:
                 yield f"{number} {row['id']}", row
 
@@ -113,21 +154,25 @@ def _restore(turn: Turn[CopyJob], bucket: Bucket, entry: Entry) -> None:
             backed_up_versions.write_again(bucket, entry)
             job.sent_objects += 1
             job.sent_bytes += entry.size_bytes
+    except BackupError:
+        raise
     except Rs3gwError as error:
         bulk_jobs.record_result(job, entry, error)
 
 
 def _check_key(job: CopyJob, bucket: Bucket, then: Entry) -> bool:
-    """Return whether to restore a key. If only a later change prevents it, list it as skipped."""
+    """Return whether to restore a key, or else record why not; raises `NotRestorable`."""
     now = selectors.newest_entries(bucket, [then.key]).get(then.key)
-    if now is None:
-        return True
-    is_gone = now.is_delete_marker or now.is_tombstone
-    is_wanted = is_gone or (job.options["overwrite"] and not restoring.has_same_content(then, now))
-    if is_wanted and now.last_modified > job.started_at:
+    if now and not (now.is_delete_marker or now.is_tombstone):
+        state = "unchanged" if restoring.has_same_content(then, now) else "changed"
+        if state == "unchanged" or not job.options["overwrite"]:
+            job.tally[state] = job.tally.get(state, 0) + 1
+            return False
+    if now and now.last_modified > job.started_at:
         bulk_jobs.record_newer(job, then)
         return False
-    return is_wanted
+    readable_versions.require_key(then)
+    return True
 
 
 def _fetch(turn: Turn[CopyJob], sha256: str, size_bytes: int) -> None:
@@ -137,8 +182,6 @@ def _fetch(turn: Turn[CopyJob], sha256: str, size_bytes: int) -> None:
         paced = body_requests.pace.paced(chunks, turn.is_halted)
         span_streams.store_whole(sha256, paced, expected_bytes=size_bytes)
     except BodyMismatch:
-        raise BackupError("Its bytes cannot be read from the backup.") from None
-
-
-def _read(sha256: str, size_bytes: int) -> bytes:
-    return b"".join(source_reads.read(Span(sha256, size_bytes, 0, size_bytes)))
+        if source_reads.read_index(turn.job.tally["backup"]) is None:
+            raise BackupError(backed_up_index.UNREADABLE) from None
+        raise readable_versions.NotRestorable(LACKS_BYTES) from None

@@ -1,6 +1,7 @@
 """Reads from the region's backups: at their destination, or through the member that can."""
 
 import logging
+import math
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -23,13 +24,16 @@ from rs3gw.backup.packs.pack_catalog import open_catalog
 from rs3gw.backup.region import backup_sources
 from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.core.backup_plans import Source
-from rs3gw.common import identity, json_codec
+from rs3gw.common import clock, identity, json_codec, process_state
 from rs3gw.common.errors import SealError
 from rs3gw.common.json_codec import Count
 
 logger = logging.getLogger(__name__)
 ANSWER_BYTES_MAX = 4 * PIECE_BYTES
 TIMEOUT_SECONDS = 30.0
+FIND_NAMES_MAX = 2000
+# By the ID of a source. An earlier destination that is gone must not delay every read.
+_failed_at: dict[str, float] = process_state.resettable({})
 Hash = Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{64}\Z")]
 
 
@@ -65,12 +69,14 @@ INDEX = Endpoint(
 )
 
 
-def find(names: Sequence[str]) -> set[str]:
-    found = _find_here(names)
-    for node in _members_with_sources():
-        if rest := [name for name in names if name not in found]:
-            with suppress(PeerError):
-                answer = call(node, FIND, rest)
+def find(names: Sequence[str], backup: str = "") -> set[str]:
+    """Return the bodies that the catalogs have; with a `backup`, ask only where that one is."""
+    found = _find_here(names, backup)
+    for node in _members_with_sources(backup):
+        rest = [name for name in names if name not in found]
+        with suppress(PeerError):
+            for start in range(0, len(rest), FIND_NAMES_MAX):
+                answer = call(node, FIND, rest[start : start + FIND_NAMES_MAX])
                 found.update(answer)
     return found
 
@@ -113,17 +119,17 @@ def handle_index(_: Caller, query: IndexQuery) -> Index:
     return _index_here(query["backup"])
 
 
-def _find_here(names: Sequence[str]) -> set[str]:
+def _find_here(names: Sequence[str], backup: str = "") -> set[str]:
     found: set[str] = set()
-    for source in _own_sources():
-        with _logged_errors(), open_catalog(backup_sources.catalog_path(source)) as catalog:
+    for source in _own_sources(backup):
+        with _logged_errors(source), open_catalog(backup_sources.catalog_path(source)) as catalog:
             found.update(filter(catalog.copies, names))
     return found
 
 
 def _read_here(sha256: str, start: int, end: int) -> Iterator[bytes]:
     for source in _own_sources():
-        with _logged_errors():
+        with _logged_errors(source):
             with open_catalog(backup_sources.catalog_path(source)) as catalog:
                 copies = catalog.copies(sha256)
             for chunk in pack_reads.read_range(
@@ -131,30 +137,40 @@ def _read_here(sha256: str, start: int, end: int) -> Iterator[bytes]:
             ):
                 start += len(chunk)
                 yield chunk
+        if start >= end:
+            return
 
 
 def _index_here(backup: str) -> Index:
     for source in _own_sources():
         for name in HeadName.among({backup}.intersection(source.backups)):
-            with _logged_errors():
+            with _logged_errors(source):
                 return backup_sources.open_store(source).read_head(name).index
     return Index()
 
 
-def _own_sources() -> list[Source]:
-    own = (one for one in node_backups.sources() if one.node_id == identity.load().node_id)
+def _sources(backup: str) -> list[Source]:
+    return [one for one in node_backups.sources() if not backup or backup in one.backups]
+
+
+def _own_sources(backup: str = "") -> list[Source]:
+    """Return first those that have not failed, and of them the one with the newest backup."""
+    own = [one for one in _sources(backup) if one.node_id == identity.load().node_id]
+    own.sort(key=lambda one: one.backups[-1:], reverse=True)
+    own.sort(key=lambda one: _failed_at.get(one.id, -math.inf))
     return [one for one in own if backup_sources.catalog_path(one).exists()]
 
 
-def _members_with_sources() -> list[NodeInfo]:
-    node_ids = {one.node_id for one in node_backups.sources()}
+def _members_with_sources(backup: str = "") -> list[NodeInfo]:
+    node_ids = {one.node_id for one in _sources(backup)}
     return [node for node in cluster.routable() if node.node_id in node_ids and not node.is_self]
 
 
 @contextmanager
-def _logged_errors() -> Iterator[None]:
+def _logged_errors(source: Source) -> Iterator[None]:
     """The next source may work."""
     try:
         yield
     except (BackupError, SealError) as error:
+        _failed_at[source.id] = clock.monotonic()
         logger.warning("a backup cannot be read: %s", error.message)

@@ -1,0 +1,1 @@
+"""Shows what the backups of the region have."""
