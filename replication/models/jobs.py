@@ -280,6 +280,11 @@ class CopyKind(models.TextChoices):
 
 OBJECT_KINDS = (CopyKind.EMPTY, CopyKind.RESTORE, CopyKind.MOVE, CopyKind.DELETE)
 _COMPARING_KINDS = (CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.VERIFY)
+_RESTORE_NOTES = {
+    "unchanged": "Already there: {:,}.",
+    "changed": "Changed since, and not replaced: {:,}.",
+    "made_at": "The backup is of {} UTC.",
+}
 
 
 class CopyJob(DifferingKeys, Job):
@@ -329,6 +334,7 @@ class CopyJob(DifferingKeys, Job):
     repaired = models.BigIntegerField(default=0)
     left = models.BigIntegerField(default=0)
     # What the region has answered about `cursor_bucket` so far, for its receipt.
+    # A restore from a backup keeps its choice and its counts here.
     tally = models.JSONField(default=dict, db_default={}, editable=False)
     started_at = models.DateTimeField()
     compared_at = models.DateTimeField(null=True, blank=True)
@@ -361,6 +367,8 @@ class CopyJob(DifferingKeys, Job):
     def _why_nothing_done(self) -> str:
         """Return "" if the job found objects, or if finding none is as good."""
         if self.kind == CopyKind.RESTORE and not (self.sent_objects or self.repaired):
+            if self.tally.keys() & {"unchanged", "changed"}:
+                return "No object of that backup is missing."
             source = "backup" if "backup" in self.options else "time"
             return f"The job found nothing to restore. Check the path, or try an earlier {source}."
         if self.done_objects or self.sent_objects:
@@ -376,6 +384,12 @@ class CopyJob(DifferingKeys, Job):
 
     @property
     def explanation(self) -> str:
+        has_tally = self.kind == CopyKind.RESTORE and self.outcome
+        tally = self.tally if has_tally else {}
+        notes = [text.format(tally[name]) for name, text in _RESTORE_NOTES.items() if name in tally]
+        return " ".join(filter(None, [self._problem(), *notes]))
+
+    def _problem(self) -> str:
         if self.outcome == JobOutcome.NOTHING_DONE:
             return self._why_nothing_done()
         if self.outcome == JobOutcome.INCOMPLETE and not self.last_error:

@@ -6,10 +6,8 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from replication.models import CopyJob
-from replication.regions.copying.api import CopyJobSerializer
-from rs3gw.backup import scheduling
-from rs3gw.backup.region import backup_sources, object_restore
+from rs3gw.backup import restore_api, scheduling
+from rs3gw.backup.region import backup_sources
 from rs3gw.backup.scheduling import MAY_CHANGE, MAY_SEE
 from rs3gw.backup_status import kept_backups, node_backups
 from rs3gw.backup_status.backup_registers import SCHEDULES
@@ -19,7 +17,6 @@ from rs3gw.backup_status.node_backups import NodeBackup
 from rs3gw.common.rest.api_access import Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.common.rest.api_paths import api_path
-from rs3gw.storage import selectors
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -125,23 +122,6 @@ class BackupOrderSerializer(Serializer):
     node = serializers.CharField(default="", allow_blank=True, help_text="A node; by default all.")
 
 
-class RestoreFromBackupSerializer(Serializer):
-    """Which objects to bring back from a backup of the region."""
-
-    bucket = serializers.CharField(help_text="It must exist, with the owner that it had.")
-    path = serializers.CharField(
-        default="",
-        allow_blank=True,
-        trim_whitespace=False,
-        max_length=object_restore.PATH_CHARS_MAX,
-        help_text="An object or a folder; by default the whole bucket.",
-    )
-    backup = serializers.CharField(
-        default="", allow_blank=True, help_text="A name from `backup list`; by default the newest."
-    )
-    overwrite = serializers.BooleanField(default=False, help_text="Also replace changed objects.")
-
-
 def _backups(*, name: str = "", node: str = "", generated_key: str = "") -> Backups:
     return Backups(
         schedules=[
@@ -233,21 +213,6 @@ class StopView(APIView):
         return _order(data, is_stop=True)
 
 
-class RestoreObjectsView(APIView):
-    access = Access(change=MAY_CHANGE)
-
-    @operation(
-        "backups_restore_objects",
-        body=RestoreFromBackupSerializer,
-        answer=CopyJobSerializer,
-        status=201,
-    )
-    def post(self, request: Request, data: Data) -> CopyJob:
-        """Start a job that brings objects back from a backup, as new versions."""
-        bucket = selectors.get_bucket(data.pop("bucket"))
-        return object_restore.start(bucket, **data, author=request.user.get_username())
-
-
 urlpatterns = [
     api_path("backups", BackupsView.as_view(), "backups"),
     api_path("backups/schedule", ScheduleView.as_view(), "backups-schedule"),
@@ -256,5 +221,5 @@ urlpatterns = [
     api_path("backups/accept-losses", AcceptLossesView.as_view(), "backups-accept-losses"),
     api_path("backups/now", NowView.as_view(), "backups-now"),
     api_path("backups/stop", StopView.as_view(), "backups-stop"),
-    api_path("backups/restore-objects", RestoreObjectsView.as_view(), "backups-restore-objects"),
+    *restore_api.urlpatterns,
 ]

@@ -250,6 +250,13 @@ CHAPTERS = {
             keywords="back up snapshot",
         ),
         Page(
+            "Contents of a backup",
+            "admin:backup-contents",
+            "See its buckets and folders, and restore from there.",
+            keywords="recover deleted",
+            permission=ADMIN_ONLY,
+        ),
+        Page(
             "Schedule backups",
             "admin:backup-schedule",
             "To a folder or an S3 endpoint.",

@@ -32,6 +32,7 @@ from rs3gw.remote.procedures import (
     node_commands,
     rehearsal_commands,
     repair_commands,
+    restore_commands,
 )
 from rs3gw.remote.routing import COMPLETION_VARIABLE
 
@@ -39,6 +40,7 @@ PROCEDURES: Sequence[Procedure] = (
     *api_commands.COMMANDS,
     *backup_commands.COMMANDS,
     *rehearsal_commands.COMMANDS,
+    *restore_commands.COMMANDS,
     *bucket_commands.COMMANDS,
     *config_commands.COMMANDS,
     *failover_commands.COMMANDS,

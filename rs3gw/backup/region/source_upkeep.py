@@ -11,6 +11,7 @@ from cluster import selectors as cluster
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.packs.pack_catalog import open_catalog
 from rs3gw.backup.region import backup_sources, source_checks, trial_restore
+from rs3gw.backup.region.contents import cache_files
 from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.backup_registers import SCHEDULES, SOURCES
 from rs3gw.backup_status.core.backup_health import BackupHealth
@@ -49,6 +50,7 @@ def delete_leftovers() -> None:
             path.unlink(missing_ok=True)
     for folder in settings.RS3GW_DATA_DIR.glob(f"{trial_restore.FOLDER_PREFIX}*"):
         shutil.rmtree(folder, ignore_errors=True)
+    cache_files.delete_unused()
 
 
 @process_state.resettable

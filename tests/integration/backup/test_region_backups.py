@@ -364,10 +364,11 @@ def test_bucket_that_was_made_again_gets_its_objects_only_for_its_owner(
     bucket_writes.delete_bucket(bucket=selectors.find_bucket("photos"))
     bucket_writes.create_bucket(name="photos", owner=owner)
 
-    admin_client.post("/api/backups/restore-objects", {"bucket": "photos"}, "application/json")
+    order = {"bucket": "photos"}
+    answer = admin_client.post("/api/backups/restore-objects", order, "application/json")
 
     assert exists("cat") is False
-    assert ("has no bucket" in finish_job().last_error) is (owner != "root")
+    assert finish_job().sent_objects if owner == "root" else "no bucket photos" in answer.text
     assert exists("cat") is (owner == "root")
 
 
