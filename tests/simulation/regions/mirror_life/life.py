@@ -25,7 +25,8 @@ TICKS_MAX = 12
 class Life:
     """Two sites. Clients and the admin use the first node of each. Workers run only in `wait`."""
 
-    def __init__(self, line, directory, cleanup):
+    def __init__(self, machine, line, directory, cleanup):
+        self.machine = machine
         self.line, self._directory, self._cleanup = line, directory, cleanup
         self.ledger = Ledger()
         self.clients = Clients(self.ledger)

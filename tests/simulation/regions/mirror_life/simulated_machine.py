@@ -25,7 +25,7 @@ class Machine:
     """Time passes only by `sleep`."""
 
     def __init__(self, monkeypatch):
-        self.seconds = 0.0
+        self.seconds = self.wrong_by_seconds = 0.0
         self._draws = Counter()
         self._thread_began_at = None
         self._replace_clocks(monkeypatch)
@@ -37,9 +37,9 @@ class Machine:
 
     def _replace_clocks(self, monkeypatch):
         def utcnow(_=UTC):
-            return datetime.fromtimestamp(START + self.seconds, UTC)
+            return datetime.fromtimestamp(clock.now(), UTC)
 
-        monkeypatch.setattr(clock, "now", lambda: START + self.seconds)
+        monkeypatch.setattr(clock, "now", lambda: START + self.seconds + self.wrong_by_seconds)
         monkeypatch.setattr(clock, "now_ms", lambda: int(1000 * clock.now()))
         monkeypatch.setattr(clock, "utcnow", utcnow)
         monkeypatch.setattr(clock, "monotonic", lambda: 10_000 + self.seconds)
@@ -69,7 +69,11 @@ class Machine:
         return int.from_bytes(digest) % 2**bits
 
     def _replace_threads(self, monkeypatch):
-        start_really = threading.Thread.start
+        start_really, join_really = threading.Thread.start, threading.Thread.join
+
+        def join(thread, timeout=None):
+            if thread.ident:
+                join_really(thread, timeout)
 
         def start(thread):
             if thread.name.startswith(REAL_THREADS):
@@ -82,6 +86,7 @@ class Machine:
                     self._thread_began_at = None
 
         monkeypatch.setattr(threading.Thread, "start", start)
+        monkeypatch.setattr(threading.Thread, "join", join)
         monkeypatch.setattr(stopping, "is_stopping", self._has_thread_paused)
 
     def _has_thread_paused(self):
