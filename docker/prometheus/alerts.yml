@@ -382,6 +382,13 @@ groups:
         annotations:
           summary: "Two regions are the main region at once."
           runbook: docs/alerts.md#rs3gwtwomainregions
+      - alert: Rs3gwRegionRunsTwice
+        expr: max without (instance) (rs3gw_condition_value{id="region_runs_twice"}) > 0
+        for: 0m
+        labels: { severity: critical }
+        annotations:
+          summary: "Two copies of the region {{ $labels.subject }} have been running."
+          runbook: docs/alerts.md#rs3gwregionrunstwice
       - alert: Rs3gwStandbyCutOff
         expr: max without (instance) (rs3gw_condition_value{id="standby_cut_off"}) > 0
         for: 5m
@@ -459,6 +466,13 @@ groups:
         annotations:
           summary: "Objects that {{ $labels.instance }} still lacks: {{ $value }}."
           runbook: docs/alerts.md#rs3gwrepairslow
+      - alert: Rs3gwKeyringIncomplete
+        expr: rs3gw_condition_value{id="keyring_incomplete"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has objects that none of its keys opens."
+          runbook: docs/alerts.md#rs3gwkeyringincomplete
       - alert: Rs3gwWritesFail
         expr: rs3gw_condition_value{id="writes_fail"} > 0
         for: 0m
@@ -501,6 +515,27 @@ groups:
         annotations:
           summary: "The backup “{{ $labels.subject }}” of {{ $labels.instance }} has failed."
           runbook: docs/alerts.md#rs3gwbackupfailed
+      - alert: Rs3gwBackupDamaged
+        expr: max without (instance) (rs3gw_condition_value{id="backup_damaged"}) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "Kept backups of “{{ $labels.subject }}” that are damaged or missing: {{ $value }}."
+          runbook: docs/alerts.md#rs3gwbackupdamaged
+      - alert: Rs3gwBackupMended
+        expr: max without (instance) (rs3gw_condition_value{id="backup_mended"}) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The destination of the backup “{{ $labels.subject }}” has lost files, which were written again."
+          runbook: docs/alerts.md#rs3gwbackupmended
+      - alert: Rs3gwBackupOfTwoInstances
+        expr: max without (instance) (rs3gw_condition_value{id="backup_of_two_instances"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Another instance of this region also makes the backup “{{ $labels.subject }}”."
+          runbook: docs/alerts.md#rs3gwbackupoftwoinstances
       - alert: Rs3gwBackupOverdue
         expr: rs3gw_condition_value{id="backup_overdue"} > 0
         for: 5m
@@ -508,6 +543,13 @@ groups:
         annotations:
           summary: "The backup “{{ $labels.subject }}” of {{ $labels.instance }} is overdue."
           runbook: docs/alerts.md#rs3gwbackupoverdue
+      - alert: Rs3gwEncryptionKeysPendingDeletion
+        expr: max without (instance) (rs3gw_condition_value{id="encryption_keys_pending_deletion"}) > 0
+        for: 0m
+        labels: { severity: warning }
+        annotations:
+          summary: "Encryption keys that are pending deletion: {{ $value }}."
+          runbook: docs/alerts.md#rs3gwencryptionkeyspendingdeletion
       - alert: Rs3gwEncryptionKeysUnusable
         expr: rs3gw_condition_value{id="encryption_keys_unusable"} > 0
         for: 1m

@@ -22,13 +22,19 @@ def expired_by_age(made_at, rule, *, newest, now, spared, real=retention.expired
 # What is replaced, a step that a life needs to show it, and the word of the broken check.
 MUTANTS = {
     "a restored spare takes the original's backups for its own": (
-        (other_instances, "own_line", str), ("forget_the_flag",), "taken"
+        (other_instances, "own_line", str),
+        ("forget_the_flag",),
+        "taken",
     ),
     "monthly backups expire by the clock": (
-        (retention, "expired", expired_by_age), ("start_with_wrong_clock", 730), "released"
+        (retention, "expired", expired_by_age),
+        ("start_with_wrong_clock", 730),
+        "released",
     ),
     "a key is erased whatever protects its versions": (
-        (version_checks, "first_refusal", lambda *_, **__: ""), ("erase_key", "docs"), "erased"
+        (version_checks, "first_refusal", lambda *_, **__: ""),
+        ("erase_key", "docs"),
+        "erased",
     ),
 }
 
@@ -39,7 +45,8 @@ def test_model_finds_the_loss(new_backups, monkeypatch, name):
     replaced, needed, word = MUTANTS[name]
     monkeypatch.setattr(*replaced)
     lives = [
-        steps for steps in map(steps_of, range(SEEDS_MAX))
+        steps
+        for steps in map(steps_of, range(SEEDS_MAX))
         if any(step[: len(needed)] == needed for step in steps)
     ]
     failures = (failure_of(new_backups, steps) for steps in lives)

@@ -141,6 +141,9 @@ def back_up(sites):
     first = sites.east[0]
     write_objects(sites.s3(first), "upgraded")
     first.shell("rs3gw backup now")
+    backups = first.api("GET", "/api/backups")
+    assert {one["health"] for one in backups["kept"]} == {"whole"} and len(backups["kept"]) > 1
+    assert backups["nodes"][0]["last_sent_bytes"] < backups["nodes"][0]["last_size_bytes"]
     return contents(sites.s3(first))
 
 

@@ -2,13 +2,12 @@
 
 from itertools import count
 
-from rs3gw.backup import tasks
+from rs3gw.backup import scheduling, tasks
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.core.region_format import HeadName
 from rs3gw.backup.destinations import FolderDestination
 from rs3gw.backup.packs.pack_store import key_id
-from rs3gw.backup import scheduling
 from rs3gw.backup.region import finding, first_node
 from rs3gw.backup.rehearsal import rehearsal_node
 from rs3gw.backup_status.core.backup_plans import DAY_SECONDS, Plan
@@ -40,7 +39,9 @@ class BackupLife:
         self.production.api("PUT", "buckets/docs/history", {"days": HISTORY_DAYS})
         for bucket in ("docs", "logs"):
             for name in KEY_NAMES:
-                self.production.api("POST", "encryption-keys/", {"account": OWNERS[bucket], "name": name})
+                self.production.api(
+                    "POST", "encryption-keys/", {"account": OWNERS[bucket], "name": name}
+                )
             self.put(bucket, "b", "old")
         self._backup_keys.append("first key" * 4)
         plan = {"interval_seconds": INTERVAL_SECONDS, "keep": 2, "keep_months": 3}

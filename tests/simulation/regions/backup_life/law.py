@@ -36,7 +36,9 @@ def check_objects_restore(life, name, bucket):
     node = life.production
     page = node.rest("GET", f"backups/contents?backup={name}&bucket={bucket}&recursive=true")
     assert page.status_code == 200, f"unrestorable: {name} does not open: {page.text}"
-    offered = {one["key"]: one["size_bytes"] for one in page.json()["objects"] if not one["problem"]}
+    offered = {
+        one["key"]: one["size_bytes"] for one in page.json()["objects"] if not one["problem"]
+    }
     before = {one.key for one in readable(node, readings.read(node).latest) if one.bucket == bucket}
     order = {"bucket": bucket, "backup": name, "overwrite": True}
     job = node.rest("POST", "backups/restore-objects", order)
