@@ -522,6 +522,13 @@ groups:
         annotations:
           summary: "Kept backups of “{{ $labels.subject }}” that are damaged or missing: {{ $value }}."
           runbook: docs/alerts.md#rs3gwbackupdamaged
+      - alert: Rs3gwBackupUnreachable
+        expr: max without (instance) (rs3gw_condition_value{id="backup_unreachable"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The kept backups of “{{ $labels.subject }}” cannot be reached."
+          runbook: docs/alerts.md#rs3gwbackupunreachable
       - alert: Rs3gwBackupMended
         expr: max without (instance) (rs3gw_condition_value{id="backup_mended"}) > 0
         for: 2m

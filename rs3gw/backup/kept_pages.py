@@ -107,7 +107,7 @@ def losses_page(request: HttpRequest) -> HttpResponse:
         "title": "Accept the losses?",
         "intro": "If you have a copy of the lost files, put them back instead. Accepting ends the "
         "alert, and takes missing backups and unreachable former destinations off the list. It "
-        "deletes no file.",
+        "lets the packs expire that only missing backups needed.",
         "effects": [one.summary() for one in filter(_may_be_accepted, kept_backups.of_region())]
         or ["No backup is damaged or missing now."],
         "button": "Accept",

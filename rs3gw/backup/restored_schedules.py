@@ -14,7 +14,7 @@ def has_restored_key(schedule: Schedule) -> bool:
 
 
 def is_restored_from_copy(schedule: Schedule) -> bool:
-    same = "", schedule.destination, os.path.realpath(schedule.destination)
+    same = "", schedule.address, os.path.realpath(schedule.destination)
     return schedule.restored_from.rpartition("/")[0] not in same
 
 

@@ -39,14 +39,12 @@ class Run(threading.Thread, ABC):
         self._limit = RateLimiter(lambda: self.schedule.limit_bytes_per_second)
         self._done_bytes = 0
         self._report = replace(
-            before,
+            backup_states.begun_at(schedule, before, clock.now()),
             state=BackupState.WRITING,
             order_id=order_id,
             node_id=identity.load().node_id,
-            started_at=clock.now(),
             attempts=before.attempts + 1,
             total_bytes=0,
-            steady_time=backup_states.steady_time_at(schedule, before, clock.now()),
         )
 
     @property

@@ -102,7 +102,7 @@ def save(name: str, fields: Mapping[str, Any], *, author: str) -> str:
     has_new_target = old is None or own != former or old.plan.target != plan.target
     if has_new_target:
         _test_target(plan, own)
-    line, is_same_place = other_instances.own_line(), old and old.destination == plan.destination
+    line, is_same_place = other_instances.own_line(), old and old.address == plan.address
     schedule = Schedule(
         **asdict(plan),
         id=old.id if old else secrets.token_hex(4),
@@ -208,10 +208,13 @@ def take_over(name: str, *, expire_others: bool = False, author: str) -> None:
         )
     old = _chosen(name)[name]
     ended = {(one.line, one.expires): one for one in old.ended_lines}
+    # They may have made a backup since the last look. A clock that is ahead must not cover more.
+    steady = (one.steady_time + 2 * old.interval_seconds for one in node_backups.reports_of(old))
+    now = min([clock.now(), *steady])
     for last in other_instances.last_backups(old):
-        one = EndedLine(line=line_of(last), until=time_of(last), expires=expire_others)
+        one = EndedLine(line=line_of(last), until=max(now, time_of(last)), expires=expire_others)
         ended[one.line, one.expires] = one
-    file = old.restored_from and f"{old.destination}/{old.restored_from.rpartition('/')[2]}"
+    file = old.restored_from and f"{old.address}/{old.restored_from.rpartition('/')[2]}"
     schedule = replace(old, ended_lines=tuple(ended.values()), restored_from=file)
     write_register(SCHEDULES, name, schedule, author=author)
     # That backup tells a later restore which line is the region's.

@@ -120,15 +120,29 @@ def with_objects() -> list[tuple[Schedule, NodeBackup]]:
 
 def is_region_backed_up(*, on_another_disk: bool = False) -> bool:
     """Return whether every node's objects have a whole, recent backup where its schedule says."""
+    unreachable = {one.schedule_id for one in unreachable_sources()}
     recent = [
         one
         for schedule, one in with_objects()
         if one.last_file.rpartition("/")[0] == schedule.destination
+        if schedule.id not in unreachable
         if not one.is_overdue and not one.problem and not _is_damaged(one.last_file)
         if not (on_another_disk and {SAME_DISK, REGION_ON_SAME_DISK}.intersection(one.notes))
     ]
     has_all = any(one.scope == Scope.REGION for one in recent)
     return has_all or {one.node_id for one in recent} == set(node_ids())
+
+
+def unreachable_sources() -> list[Source]:
+    """Return the present destinations at which the node in charge has failed to look."""
+    return [
+        source
+        for source in sources()
+        if source.problem
+        for one in of_region()
+        if (one.node_id, one.schedule) == (source.node_id, name_of(source.schedule_id))
+        if source.is_at(schedules()[one.schedule])
+    ]
 
 
 def _is_damaged(file: str) -> bool:

@@ -15,7 +15,12 @@ BACKUPS_NAMED_MAX = 3
 def backup_findings() -> Iterator[Finding]:
     yield from _run_findings()
     damaged = kept_backups.needing_attention()
+    unreachable = {one.schedule_id: one.problem for one in node_backups.unreachable_sources()}
     for name, schedule in node_backups.schedules().items():
+        if problem := unreachable.get(schedule.id):
+            yield declared.BACKUP_UNREACHABLE.finding(
+                detail=problem, buttons=[OPEN_BACKUPS], about=name
+            )
         if some := [one.summary() for one in damaged if one.schedule == name]:
             detail = " ".join(some[:BACKUPS_NAMED_MAX])
             yield declared.BACKUP_DAMAGED.finding(

@@ -80,17 +80,22 @@ class Catalog:
         """Read a pack, and let it have only the pieces that are intact."""
         try:
             pieces = [(place, data is not None) for place, data in store.read_pack(pack)]
-            intact = [place for place, is_intact in pieces if is_intact]
-            size_bytes = intact[-1].end if len(intact) == len(pieces) else _DAMAGED
         except DamagedFile:
             # Its table is lost there, but perhaps not here.
-            intact, size_bytes = store.intact_among(pack, self._places("name", pack)), _DAMAGED
-        known = self._database.execute("SELECT size FROM pack WHERE name = ?", (pack,)).fetchone()
-        if known == (size_bytes,) and size_bytes != _DAMAGED:
+            self.record_damage(pack, store.intact_among(pack, self._places("name", pack)))
             return
+        intact = [place for place, is_intact in pieces if is_intact]
+        known = self._database.execute("SELECT size FROM pack WHERE name = ?", (pack,)).fetchone()
+        if len(intact) < len(pieces):
+            self.record_damage(pack, intact)
+        elif known != (intact[-1].end,):
+            self.forget([pack] if known else [])
+            self.add([intact])
+
+    def record_damage(self, pack: str, intact: Sequence[Place]) -> None:
         with self._database:
-            self._delete([pack] if known else [])
-            self._insert(pack, size_bytes, intact)
+            self._delete([pack])
+            self._insert(pack, _DAMAGED, intact)
 
     def locked_until(self, moment: float) -> set[str]:
         """Return the files that are known to be locked for so long, and forget the others."""

@@ -4,7 +4,7 @@ import math
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import replace
 
-from rs3gw.backup.core.backup_format import DamagedBackup, DamagedFile
+from rs3gw.backup.core.backup_format import BackupError, DamagedBackup, DamagedFile
 from rs3gw.backup.core.region_format import Head, HeadName
 from rs3gw.backup.packs import pack_reads
 from rs3gw.backup.packs.pack_catalog import Catalog
@@ -95,7 +95,12 @@ class Check:
 
     def _read(self, *packs: str) -> None:
         for pack in packs:
-            self._catalog.check(self._store, pack)
+            try:
+                self._catalog.check(self._store, pack)
+            except BackupError:
+                # This raises if the whole destination fails. One file must not stop all backups.
+                self._store.heads()
+                self._catalog.record_damage(pack, intact=())
             self._on_read(self._sizes.get(pack, 0))
 
     def _find_bad_packs(self) -> None:
@@ -108,14 +113,14 @@ class Check:
         self.bad_packs = self._needed - self._catalog.whole_among(self._sizes)
 
     def _with_losses(self, verdict: Verdict, head: Head) -> Verdict:
-        count, first = verdict.lost_count, list(verdict.lost)
+        count, first = 0, list[str]()
         read = pack_reads.body_reader(self._store, self._catalog)
         try:
-            for name, bodies in pack_reads.stored_versions(read, head):
+            for name, bodies in pack_reads.versions(read, head):
                 self._on_read(0)
                 if not all(self._catalog.copies(sha256) for sha256, _ in bodies):
                     count += 1
-                    first = [*first, name[:NAME_CHARS_MAX]][:LOST_NAMED_MAX]
+                    first = [*first, printable(name)[:NAME_CHARS_MAX]][:LOST_NAMED_MAX]
             has_index = all(any(map(self._catalog.copies, one.names)) for one in head.index.twins)
         except DamagedBackup:
             has_index = False

@@ -19,7 +19,6 @@ from rs3gw.backup.core.region_format import (
 )
 from rs3gw.backup.packs.pack_catalog import Catalog
 from rs3gw.backup.packs.pack_store import Store
-from rs3gw.common.connection_errors import printable
 
 # Given a hash and a size, returns a body as far as it can be read.
 ReadBody = Callable[[str, int], bytes]
@@ -64,11 +63,8 @@ def read_rows(read: ReadBody, index: Index, table: str) -> Iterator[Row]:
                 yield dict(zip(index.columns[table], values, strict=True))
 
 
-def stored_versions(read: ReadBody, head: Head) -> Iterator[tuple[str, list[tuple[str, int]]]]:
-    """Yield `bucket/key` and the bodies of each version, but for those that the backup lacks."""
+def versions(read: ReadBody, head: Head) -> Iterator[tuple[str, list[tuple[str, int]]]]:
+    """Yield `bucket/key` and the bodies of each version."""
     buckets = {row["id"]: row["name"] for row in read_rows(read, head.index, BUCKETS)}
-    lacking = set(head.lacking)
     for row in read_rows(read, head.index, VERSIONS):
-        name = f"{buckets[row['bucket_id']]}/{row['key']}"
-        if name not in lacking:
-            yield printable(name), bodies_of(row)
+        yield f"{buckets[row['bucket_id']]}/{row['key']}", bodies_of(row)

@@ -118,7 +118,7 @@ class PackSet:
         While anything is lost, the head also names the bad packs: a person may put them back.
         """
         head = self._store.read_head(name)
-        tried: set[str] = set()
+        tried, lost = set[str](), set[str]()
         for body, packer, read in self._bodies_of(head, read_live):
             self._go_on()
             if body[0] not in tried and not self._catalog.copies(body[0], self._avoided):
@@ -128,13 +128,15 @@ class PackSet:
         for packer in self._packers:
             packer.flush()
             self._sizes |= packer.written
-        packs, is_whole = self._catalog.whole_among(self._sizes).intersection(head.packs), True
+        packs = self._catalog.whole_among(self._sizes).intersection(head.packs)
         for (sha256, _), *_ in self._bodies_of(head, read_live):
             self._go_on()
             copies = self._catalog.copies(sha256, self._avoided)
             options = [{place.pack for place in copy} - packs for copy in copies]
             packs |= min(options, key=len, default=set())
-            is_whole &= bool(copies)
+            if not copies:
+                lost.add(sha256)
+        is_whole = len(lost) <= head.totals.damaged and self._lacks_only(head, lost)
         named = sorted(packs if is_whole else packs.union(head.packs))
         if named != head.packs or name not in self._store.heads():
             self._claim.commit_mended(name, replace(head, packs=named), packs - set(head.packs))
@@ -151,13 +153,19 @@ class PackSet:
         for twins in head.index.twins:
             for sha256, packer in zip(twins.names, self._packers, strict=True):
                 yield (sha256, twins.size_bytes), packer, partial(from_twin, twins)
-        for _, bodies in pack_reads.stored_versions(read, head):
+        for _, bodies in pack_reads.versions(read, head):
             yield from ((body, self._packers[0], read_live) for body in bodies)
         # Their rows have no size, so only what is left of them can be stored again.
         for row in pack_reads.read_rows(read, head.index, KEPT_BODIES):
             for copy in self._catalog.copies(row["sha256"])[:1]:
                 size_bytes = sum(place.piece.size_bytes for place in copy)
                 yield (row["sha256"], size_bytes), self._packers[0], read_live
+
+    def _lacks_only(self, head: Head, bodies: set[str]) -> bool:
+        """Return whether these bodies belong to objects that the backup has always lacked."""
+        read, lacking = pack_reads.body_reader(self._store, self._catalog), set(head.lacking)
+        found = pack_reads.versions(read, head) if bodies else ()
+        return bodies <= {sha256 for name, some in found if name in lacking for sha256, _ in some}
 
     def _read_stored(self, sha256: str, size_bytes: int) -> Iterator[bytes]:
         return pack_reads.read_range(self._store, self._catalog.copies(sha256), 0, size_bytes)

@@ -66,6 +66,9 @@ class Care:
     def sound(self) -> set[str]:
         return {one.name for one in self._verdicts() if one.health.is_as_written}
 
+    def misses_backups(self) -> bool:
+        return any(one.health is BackupHealth.MISSING for one in self._verdicts())
+
     def damaged(self) -> set[str]:
         return {one.name for one in self._verdicts() if not one.health.is_as_written}
 
@@ -85,14 +88,19 @@ class Care:
                             packs.mend(name, _live_bytes)
 
     def make_room(self) -> None:
-        """Expire without a new backup, which may not fit. What the last attempt wrote stays."""
+        """Expire without a new backup, which may not fit.
+
+        The next attempt can use what the last one wrote, so that stays until `keep` is lowered.
+        """
         sound = HeadName.among(self.sound())
         own = [name for name in sound if name.line == other_instances.own_line()]
         # Until the region has a backup of its own, that one may have the only copies.
         spared = [] if own else [self._schedule.restored_from.rpartition("/")[2]]
+        before = self._schedule.released_at
         for last in newest_first(own or sound, clock.utcnow())[:1]:
             self.delete_expired(last, spared)
-            self.delete_unused_packs(before=last.made_at.timestamp())
+            before = max(before, last.made_at.timestamp())
+        self.delete_unused_packs(before)
 
     def delete_expired(self, last: HeadName, spared: Collection[str] = ()) -> None:
         def expired(names: Collection[str], complete: Collection[str]) -> list[str]:

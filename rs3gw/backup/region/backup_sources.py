@@ -94,16 +94,22 @@ def record_problem(source: Source, problem: str) -> None:
 def withdraw(schedule: Schedule, deleted: Collection[str]) -> None:
     """Take expired backups off the lists of all nodes, so that none reports them as lost."""
     for source in _of_schedule(schedule.id):
-        if source.is_at(schedule) and any(one.name in deleted for one in source.all_verdicts):
-            offer(source, [one for one in source.all_verdicts if one.name not in deleted])
+        # A former destination may still have a copy, unless its folder was moved here.
+        may_have_copy = not source.is_at(schedule) and not source.problem
+        left = [
+            one
+            for one in source.all_verdicts
+            if one.name not in deleted or (may_have_copy and one.health.can_be_opened)
+        ]
+        if len(left) < len(source.all_verdicts):
+            offer(source, left)
 
 
 def accept_losses() -> None:
     """Forget the backups that are gone, and end the condition about the damaged ones."""
     current_login.require_own_person("change backups")
     for source in SOURCES.read_all().values():
-        schedule = node_backups.schedules().get(node_backups.name_of(source.schedule_id))
-        is_cleared = source.problem and not (schedule and source.is_at(schedule))
+        is_cleared = source.problem and source not in node_backups.unreachable_sources()
         is_deserted = source.node_id not in node_backups.node_ids()
         left = [
             one if one.health.is_as_written else replace(one, is_accepted=True)

@@ -62,7 +62,7 @@ def _start_alone(location: Location, found: Found) -> None:
     _remove_other_members()
     for name in SOURCES.read_all():
         write_register(SOURCES, name, None)
-    own, file = identity.load().node_id, f"{location.plan.destination}/{found.file}"
+    own, file = identity.load().node_id, f"{location.plan.address}/{found.file}"
     for name, schedule in SCHEDULES.read_all().items():
         has_made_it = found.of_region and found.of_region.name.schedule_id == schedule.id
         origin = file if has_made_it else ""
@@ -97,6 +97,11 @@ def _read_bodies_from(
         backup_secrets=scheduling.Secrets(location.key.secret, location.secret_key).sealed(),
         serves_restore=True,
     )
+    for one in former:
+        if one.schedule_id != source.schedule_id:
+            # The confirmed node looks what is there by now.
+            unchecked = replace(one, node_id=source.node_id, backups=(), verdicts=(), problem="")
+            write_register(SOURCES, unchecked.register_name, unchecked)
     # The backup has the earlier keys of its schedule, and so opens their backups too.
     earlier = [
         backup_sources.moved(one, source) for one in former if one.schedule_id == source.schedule_id

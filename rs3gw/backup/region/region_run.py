@@ -69,7 +69,7 @@ class RegionRun(Run):
         if self._note_lines(list(map(str, heads))):
             self._require_may_begin_line(care.store, heads)
         care.check(reads_packs=True)
-        if self.report.problem:
+        if self.report.problem and self.report.attempts > 1:
             # The last attempt may have found the destination full.
             with suppress(BackupError):
                 care.make_room()
@@ -100,7 +100,10 @@ class RegionRun(Run):
         with _noting(notes, "Older backups were not deleted."):
             try:
                 care.delete_expired(name)
-                care.delete_unused_packs()
+                if care.misses_backups():
+                    notes.append("No packs expire while a missing backup may still be put back.")
+                else:
+                    care.delete_unused_packs()
             except DamagedFile as error:
                 problems.append(f"{error.name} is damaged. No packs expire until you delete it.")
         with _noting(problems, "Older files were not locked again; that needs PutObjectRetention."):

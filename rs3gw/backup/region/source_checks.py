@@ -11,7 +11,7 @@ from rs3gw.backup.packs.pack_checks import Check
 from rs3gw.backup.packs.pack_store import Store
 from rs3gw.backup.region import backup_sources
 from rs3gw.backup_status import node_backups, other_instances
-from rs3gw.backup_status.core.backup_health import to_bits
+from rs3gw.backup_status.core.backup_health import BackupHealth, Verdict, to_bits
 from rs3gw.backup_status.core.backup_lines import line_of
 from rs3gw.backup_status.core.backup_plans import Source
 from rs3gw.common import clock
@@ -28,7 +28,8 @@ def check(
     source = backup_sources.with_last_findings(source)
     try:
         listed = store.heads(of_any_key=True)
-        gone = _deleted_by_others(source, listed)
+        is_swapped = _is_another_disk(source, {str(n) for n in listed if n.key_id == store.key_id})
+        gone = set(source.backups) if is_swapped else _deleted_by_others(source, listed)
         expected = HeadName.among({one.name for one in source.all_verdicts} - gone)
         found = Check(store, catalog, expected, on_read)
         if share:
@@ -38,6 +39,13 @@ def check(
     except BackupError as error:
         backup_sources.record_problem(source, error.message)
         raise
+    if not source.serves_restore and not _is_in_use(source):
+        # There, a delete marker is no damage to mend: people clear a former destination.
+        names = set(map(str, listed))
+        verdicts = [
+            one if one.name in names else Verdict(name=one.name, health=BackupHealth.MISSING)
+            for one in verdicts
+        ]
     arns = tuple(sorted({arn for some in found.key_arns.values() for arn in some}))
     bits = {name: to_bits(some, arns) for name, some in found.key_arns.items()}
     backup_sources.offer(
@@ -47,15 +55,32 @@ def check(
     return found.bad_packs
 
 
+def _is_in_use(source: Source) -> bool:
+    return any(map(source.is_at, node_backups.schedules().values()))
+
+
+def _is_another_disk(source: Source, names: set[str]) -> bool:
+    """People take turns with disks: the folder then has none of its backups, but earlier ones."""
+    is_other = bool(names) and names.isdisjoint(source.backups) and not source.plan.is_s3
+    return is_other and max(names) < max(source.backups, default="")
+
+
 def _deleted_by_others(source: Source, listed: Collection[HeadName]) -> set[str]:
     """Return the missing backups that are no loss: they have expired, here or at their instance."""
     missing = {one.name for one in source.all_verdicts}.difference(map(str, listed))
     schedule = node_backups.schedules().get(node_backups.name_of(source.schedule_id))
     if not missing or schedule is None:
         return set()
+    healths = {one.name: one.health for one in source.all_verdicts}
+    damaged = {name for name, one in healths.items() if not one.is_as_written} - missing
     own, names = other_instances.own_line(), [*missing, *map(str, listed)]
     alive = set(map(line_of, other_instances.rivals(schedule, names)))
     gone = {name for name in missing if line_of(name) in alive}
     for newest in newest_first((one for one in listed if one.line == own), clock.utcnow())[:1]:
-        gone |= missing.intersection(expired_backups.among(schedule.id, names, str(newest)))
+        # This spares the last complete backup. A new one counts as the last did.
+        last = healths[max(healths)]
+        complete = [n for n in sorted(names) if healths.get(n, last) is not BackupHealth.INCOMPLETE]
+        gone |= missing.intersection(
+            expired_backups.among(schedule.id, names, str(newest), complete[-1:], damaged)
+        )
     return gone

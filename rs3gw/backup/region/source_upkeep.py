@@ -27,18 +27,20 @@ CHECK_SECONDS = 25 * 3600
 
 
 def look_at_sources() -> bool:
-    """Return whether this node has all catalogs that it should have."""
+    """Return False if it should be tried again after `RETRY_SECONDS`."""
     own, sources, now = identity.load().node_id, node_backups.sources(), clock.monotonic()
     up, members = {node.node_id for node in cluster.routable()}, node_backups.node_ids()
     served, has_all = {one.id for one in sources if one.node_id in up}, True
     for one in sources:
         is_deserted = one.id not in served and (one.serves_restore or one.node_id not in members)
         if one.node_id == own and backup_sources.catalog_path(one).exists():
-            if check_hours.is_now() and not node_backups.is_region_backup_running():
+            if one in node_backups.unreachable_sources():
+                _look(one.register_name, now // RETRY_SECONDS)
+            elif check_hours.is_now() and not node_backups.is_region_backup_running():
                 _look(one.register_name, now // LOOK_SECONDS)
         elif one.node_id == own or is_deserted:
             has_all &= _rebuild(replace(one, node_id=own), now // RETRY_SECONDS)
-    return has_all
+    return has_all and all(one.node_id != own for one in node_backups.unreachable_sources())
 
 
 def delete_leftovers() -> None:

@@ -17,6 +17,7 @@ from rs3gw.backup.packs import pack_reads
 from rs3gw.backup.packs.pack_catalog import Catalog, open_catalog
 from rs3gw.backup.packs.pack_store import Store
 from rs3gw.common import clock, database
+from rs3gw.common.connection_errors import printable
 from rs3gw.common.units import format_bytes
 from rs3gw.storage import disk_reserve, rows, unused_bodies
 
@@ -117,6 +118,6 @@ class RegionBackup:
 
     def _lost(self, catalog: Catalog, damaged: Collection[str]) -> Iterator[str]:
         read = pack_reads.body_reader(self.store, catalog)
-        for name, bodies in pack_reads.stored_versions(read, self.head):
+        for name, bodies in pack_reads.versions(read, self.head):
             if not all(catalog.copies(sha256, damaged) for sha256, _ in bodies):
-                yield name
+                yield printable(name)

@@ -13,7 +13,7 @@ TIME_PATTERN = "[0-9]{8}T[0-9]{6}Z"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EndedLine:
-    """A person has said that another instance has ended, when its last backup was of `until`.
+    """A person has said that another instance has ended, and ran only `until` then.
 
     Attributes:
         expires: Its backups up to then expire like this instance's own.

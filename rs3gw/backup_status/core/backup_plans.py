@@ -85,6 +85,11 @@ class Plan:
         return self.destination.startswith("s3://")
 
     @property
+    def address(self) -> str:
+        """The destination with its endpoint: two providers may have buckets of one name."""
+        return f"{self.endpoint} {self.destination}".lstrip()
+
+    @property
     def target(self) -> tuple[str, ...]:
         """What goes where; a change of it needs a new backup."""
         where = self.destination, self.endpoint, self.signing_region, self.access_key
@@ -119,7 +124,7 @@ class Schedule(Plan):
         released_at: When a command on a node last ended all promises.
         node_id: The node that makes the region's backups while it is up.
         key_line: The instance in which a person last gave the backup key.
-        restored_from: The destination and the name of its backup that the region came from.
+        restored_from: The address and the name of its backup that the region came from.
     """
 
     id: str
@@ -170,8 +175,7 @@ class Source:
 
     def is_at(self, plan: Plan) -> bool:
         """Return whether a plan writes the region's backups to this destination."""
-        is_same = (plan.destination, plan.endpoint) == (self.plan.destination, self.plan.endpoint)
-        return is_same and plan.is_regional
+        return plan.is_regional and plan.address == self.plan.address
 
     @property
     def register_name(self) -> str:

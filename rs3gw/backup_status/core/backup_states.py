@@ -1,11 +1,11 @@
 """What a node reports of its backups, and when the next is due. Times are Unix seconds."""
 
 from collections.abc import Collection
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from rs3gw.backup_status.core.backup_plans import Plan, Schedule
-from rs3gw.backup_status.core.retention import Losses, Promise
+from rs3gw.backup_status.core.retention import DOUBT_SECONDS, Losses, Promise
 
 FIRST_RETRY_SECONDS = 60
 DOUBLINGS_MAX = 8
@@ -62,7 +62,8 @@ class Report:
         attempts: How many have begun since the last success.
         problem: Why the last one failed or is incomplete. It stays until one succeeds.
         whole_file: The last backup of everything that left nothing out.
-        steady_time: The time by which promises end; see `steady_time_at`.
+        steady_time: The time by which promises end; see `begun_at`.
+        jumped_at: When an attempt last came long after the one before it, or earlier.
         last_of_lines: The newest backup of each instance at the destination.
         mended: What the last backup has found damaged at the destination, and has mended.
     """
@@ -84,6 +85,7 @@ class Report:
     trial_passed_at: float = 0.0
     needed_keys: tuple[str, ...] = ()
     steady_time: float = 0.0
+    jumped_at: float = 0.0
     last_of_lines: tuple[str, ...] = ()
     mended: str = ""
 
@@ -110,14 +112,20 @@ def promises(schedule: Schedule, order: Order | None) -> tuple[Promise, ...]:
     return *schedule.promises, schedule.promise(order.by_login_at)
 
 
-def steady_time_at(plan: Plan, before: Report, now: float) -> float:
-    """Return a time that follows the clock, but by at most two intervals with each attempt.
+def begun_at(plan: Plan, before: Report, now: float) -> Report:
+    """Return a report with the times of a new attempt.
 
-    So a clock that jumps ahead ends no promise, and after a real pause it catches up.
+    Its steady time follows the clock by at most two intervals, so a jump ahead ends no promise.
+    A clock that has not jumped for a month is believed.
     """
-    last = before.steady_time or before.started_at or now
-    passed_seconds = min(max(0.0, now - before.started_at), plan.interval_seconds)
-    return max(last, min(now, last + 2 * passed_seconds))
+    last, passed_seconds = before.steady_time or before.started_at or now, now - before.started_at
+    is_regular = 0 <= passed_seconds <= 2 * plan.interval_seconds
+    jumped_at = before.jumped_at if is_regular else now
+    steady = max(last, min(now, last + 2 * min(passed_seconds, plan.interval_seconds)))
+    is_believed = now - jumped_at > DOUBT_SECONDS
+    return replace(
+        before, started_at=now, jumped_at=jumped_at, steady_time=now if is_believed else steady
+    )
 
 
 def due_at(plan: Plan, report: Report | None, order: Order | None, now: float) -> float:

@@ -935,6 +935,15 @@ BACKUP_DAMAGED = Condition(
         Alert("Rs3gwBackupDamaged", "A kept backup is damaged", _CRITICAL, for_seconds=2 * _MINUTE)
     ],
 )
+BACKUP_UNREACHABLE = Condition(
+    id="backup_unreachable",
+    tone="warn",
+    sentence="The kept backups of “{about}” cannot be reached",
+    advice="Nothing can be restored from there. Correct that, and run `rs3gw backup now`.",
+    subject=Subject.BACKUP,
+    is_of_region=True,
+    alerts=[Alert("Rs3gwBackupUnreachable", "Backups cannot be reached", for_seconds=15 * _MINUTE)],
+)
 BACKUP_MENDED = Condition(
     id="backup_mended",
     tone="warn",

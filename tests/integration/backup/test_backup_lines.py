@@ -9,7 +9,7 @@ from django.core.management import CommandError
 from django.urls import reverse
 
 from replication.regions.agreed import region_instance
-from rs3gw.backup import confirming, scheduling
+from rs3gw.backup import confirming, scheduling, tasks
 from rs3gw.backup_status import kept_backups, other_instances
 from rs3gw.common import clock
 from tests.command_lines import run
@@ -80,6 +80,22 @@ def test_original_that_goes_on_is_a_condition_and_a_restore_asks(folder, admin_c
     assert not conditions() and all(file.exists() for file in of_original)
     if scope == "region":
         assert "is intact" in command(folder, "verify", folder)
+
+
+def test_take_over_covers_a_backup_that_it_has_not_seen_yet(folder):
+    schedule(folder), work(), region_instance.begin("ann"), back_up()
+    with as_the_original():
+        unseen = Path(back_up().last_file)
+    aside = unseen.rename(folder.with_name("aside"))
+    back_up(), run("backup accept-losses"), aside.rename(unseen)
+    scheduling.take_over("default", author="ann"), work()
+    assert "backup_of_two_instances" not in conditions()
+
+
+def test_restored_region_lists_the_backups_of_its_other_schedules(folder):
+    scheduling.save("second", {"destination": str(folder.with_name("second"))}, author="")
+    work(), schedule(folder), work(), restore(folder, folder), work(), tasks.back_up()
+    assert "second" in {one.schedule for one in kept_backups.of_region()}
 
 
 def test_region_from_a_copy_writes_nothing_beside_the_original_until_it_takes_over(folder):

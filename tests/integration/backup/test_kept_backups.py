@@ -9,11 +9,14 @@ from django.urls import reverse
 
 from rs3gw.backup import tasks
 from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.core.region_format import HeadName
 from rs3gw.backup.destinations import FolderDestination
+from rs3gw.backup.region import backup_sources
 from rs3gw.backup_status import kept_backups, node_backups
 from rs3gw.common import clock, process_state
 from rs3gw.console.machine_findings import machine_findings
 from rs3gw.storage import blobs
+from rs3gw.storage.models import Bucket
 from tests.command_lines import run
 from tests.integration.backup.schedules import (
     LARGE,
@@ -176,3 +179,82 @@ def test_list_notices_a_copy_without_its_packs(folder):
     assert f"the whole region, with {pack.parent.name}" in command(folder, "list", folder)
     assert "cannot be restored" in command(folder, "list", folder.parent)
     assert f"the whole folder {folder}." in " ".join(run("backup status")[1].split())
+
+
+def test_destination_that_is_gone_is_a_condition_until_it_is_back(folder):
+    first_backup(folder)
+    aside = folder.rename(folder.with_name("aside"))
+    process_state.reset(), tasks.back_up()
+    assert conditions() == {"backup_unreachable"} and not node_backups.is_region_backed_up()
+    aside.rename(folder), process_state.reset(), tasks.back_up()
+    assert not conditions() and healths() == ["whole"]
+
+
+def test_packs_wait_for_a_missing_backup_to_be_put_back(folder):
+    first, _ = first_backup(folder)
+    aside = first.rename(folder.with_name("aside"))
+    wait_until(lambda: clock.now() > aside.stat().st_mtime + 1, seconds=5, what="a second")
+    delete("cat"), collect(), back_up(), aside.rename(first), back_up()
+    assert not conditions() and "is intact" in command(folder, "verify", first)
+
+
+def test_loss_of_the_last_complete_backup_is_a_condition(folder):
+    first, _ = first_backup(folder, keep=1)
+    put_some(dog=LARGE), blobs.file_path(entry("dog").sha256).unlink(), back_up()
+    first.unlink(), back_up(), back_up()
+    assert "backup_damaged" in conditions()
+
+
+def test_mending_keeps_the_good_version_of_a_key_that_lacks_another(folder):
+    Bucket.objects.update(versioning="Enabled"), process_state.reset()
+    put_some(cat=LARGE), blobs.file_path(entry("cat").sha256).unlink()
+    first, pack = first_backup(folder)
+    flip_table(pack), back_up()
+    [source], [name] = node_backups.sources(), HeadName.among([first.name])
+    named = backup_sources.open_store(source).read_head(name).packs
+    assert healths() == ["incomplete"] * 2 and str(packs(folder)[-1].relative_to(folder)) in named
+
+
+def test_pack_that_may_not_be_read_stops_no_backup(folder, monkeypatch):
+    first, pack = first_backup(folder)
+    real = FolderDestination.read
+
+    def read_or_refuse(self, name, *more):
+        if name.endswith(pack.name):
+            raise BackupError("Permission denied.")
+        return real(self, name, *more)
+
+    monkeypatch.setattr(FolderDestination, "read", read_or_refuse)
+    assert back_up().problem == "" and "is intact" in command(folder, "verify", first)
+
+
+def test_lower_keep_frees_what_a_failed_backup_has_written(folder, monkeypatch):
+    first_backup(folder)
+    real = FolderDestination.put
+
+    def put_within_quota(*arguments, **options):
+        if sum(path.stat().st_size for path in packs(folder)) > 2 * LARGE:
+            raise BackupError("It is full.")
+        real(*arguments, **options)
+
+    monkeypatch.setattr(FolderDestination, "put", put_within_quota)
+    put_some(dog=2 * LARGE)
+    assert back_up().problem == "It is full."
+    delete("dog"), schedule(folder, keep=1)
+    assert back_up().problem == ""
+
+
+def test_disks_that_take_turns_raise_no_condition_once_each_has_a_backup(folder, monkeypatch):
+    monkeypatch.setattr(FolderDestination, "shares_disk_with_index", lambda _: False)
+    first_backup(folder)
+    one = folder.rename(folder.with_name("one"))
+    back_up(), run("backup accept-losses")
+    folder.rename(folder.with_name("two")), one.rename(folder), back_up()
+    assert not conditions() and healths() == ["whole", "whole"]
+
+
+def test_backups_of_a_moved_folder_leave_the_list_when_they_expire(folder):
+    first_backup(folder, keep=2)
+    moved = folder.rename(folder.with_name("moved"))
+    schedule(moved, keep=2), work(), back_up()
+    assert healths() == ["whole", "whole"]

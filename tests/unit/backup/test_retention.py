@@ -8,7 +8,7 @@ import pytest
 from rs3gw.backup.core.backup_names import Series
 from rs3gw.backup_status.core import retention
 from rs3gw.backup_status.core.backup_plans import Plan
-from rs3gw.backup_status.core.backup_states import Report, steady_time_at
+from rs3gw.backup_status.core.backup_states import Report, begun_at
 from rs3gw.backup_status.core.retention import Losses, Promise, Rule
 
 DAY = 86_400
@@ -98,9 +98,9 @@ def test_time_of_promises_follows_no_jump_and_catches_up_after_a_pause():
 
     def steady_day(day):
         nonlocal report
-        steady = steady_time_at(Plan(), report, day * DAY)
-        report = Report(since=0, started_at=day * DAY, steady_time=steady)
-        return steady / DAY
+        report = begun_at(Plan(), report, day * DAY)
+        return report.steady_time / DAY
 
     assert list(map(steady_day, [101, 830, 830, 1, 104])) == [101, 103, 103, 103, 104]
     assert list(map(steady_day, [108, 109, 110, 111])) == [106, 108, 110, 111]
+    assert list(map(steady_day, range(900, 932)))[-2:] == [173, 931]
