@@ -209,6 +209,17 @@ def member(node_id: str) -> NodeInfo | None:
     return next((node for node in snapshot().members if node.node_id == node_id), None)
 
 
+def is_stranger(node_id: str, actor: int) -> bool:
+    """Return whether this region was restored, and lacks the record of a writer that calls it."""
+
+    def is_known(now: Snapshot) -> bool:
+        return node_id in now.rows and now.rows[node_id].actor == actor
+
+    if not actor or is_known(now := snapshot()) or not now.removals.restored_ms:
+        return False
+    return not is_known(read_fresh_snapshot())
+
+
 def last_seen(node: NodeInfo) -> datetime:
     """Return when this node last had contact with a member; it may ask the other processes."""
     if node.is_self:

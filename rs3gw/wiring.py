@@ -222,7 +222,7 @@ def _connect_instances() -> None:
     classes.confirm_node.connect(_confirm_node)
     instance_door.admit.connect(instance_meetings.admit)
     instance_door.former_keys.connect(known_instances.former_keys)
-    instance_door.meet_removed_node.connect(instance_meetings.meet_removed_node)
+    hooks.meet_removed_node.connect(instance_meetings.meet_removed_node)
 
 
 def _confirm_node() -> None:

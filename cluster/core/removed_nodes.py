@@ -78,6 +78,11 @@ class Removals:
     def epoch(self) -> int:
         return max((removal.epoch for removal in self), default=0)
 
+    @property
+    def restored_ms(self) -> int:
+        """When the region was last restored as one node; 0 if never."""
+        return max((one.at_ms for one in self if one.removed_by == BY_RESTORE), default=0)
+
     def find(self, node_id: str, actor: int) -> Removal | None:
         return self._by_writer.get((node_id, actor))
 

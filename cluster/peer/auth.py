@@ -29,7 +29,7 @@ from cluster.core.removed_nodes import Removal
 from cluster.core.tls_policy import TlsMode
 from cluster.peer import instance_door, plain_requests, relaying
 from cluster.request_signing import BadSignature, NonceCache, PeerRequest, body_sha256
-from cluster.services import shutting_out
+from cluster.services import hooks, shutting_out
 from rs3gw.common import clock, identity, node_confirmation, shared_state
 from rs3gw.common.errors import Rs3gwError, SignatureError
 from rs3gw.common.logs import request_ids
@@ -156,7 +156,7 @@ def signed(
                     return error_response(503, node_confirmation.NodeUnconfirmed(UNCONFIRMED))
                 removal = _sender_removal_record(peer)
                 if removal is not None:
-                    instance_door.meet_removed_node(removal)
+                    hooks.meet_removed_node(removal)
                     return _removed_response(removal)
                 _require_open_secret(request, peer)
                 content = _read_body(request, peer, is_stream=body == "stream")

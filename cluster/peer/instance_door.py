@@ -1,4 +1,4 @@
-"""Checks each request of a paired region: which instance sent it, and which one it is meant for."""
+"""Checks each request between nodes: which instance sent it, and which one it is meant for."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -7,9 +7,9 @@ from django.http import HttpRequest
 
 from cluster import node_affinity, selectors
 from cluster.core import instance_headers
-from cluster.core.removed_nodes import Removal
+from cluster.core.announced_levels import MEMBERSHIP_PATHS
 from cluster.request_signing import PeerRequest
-from cluster.transport import READ_PATHS
+from cluster.transport import PING_PATH, READ_PATHS
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.slots import Slot
@@ -33,11 +33,16 @@ class WrongInstance(Rs3gwError):
     default_message = "This request is meant for another instance of this region."
 
 
+class NotIntroduced(Rs3gwError):
+    code = "NotIntroduced"
+    retryable = True
+    default_message = "This node does not know the sender as a member yet. Retry in a moment."
+
+
 own_instance: Slot[[], str] = Slot()
 # Raises a retryable error unless the node belongs to the instance that this region follows.
 admit: Slot[[Visitor], None] = Slot()
 former_keys: Slot[[str], Sequence[str]] = Slot()
-meet_removed_node: Slot[[Removal], None] = Slot()
 
 
 def region_of(scope: str) -> str:
@@ -47,6 +52,9 @@ def region_of(scope: str) -> str:
 
 
 def check(request: HttpRequest, peer: PeerRequest) -> None:
+    is_greeting = request.path == PING_PATH or request.path in MEMBERSHIP_PATHS
+    if not is_greeting and selectors.is_stranger(peer.node_id, peer.actor):
+        raise NotIntroduced
     region = region_of(peer.scope)
     if not region or request.path == INTRODUCTION_PATH:
         return

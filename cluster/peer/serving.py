@@ -44,6 +44,7 @@ class Caller:
     node_id: str
     scope: str = ""
     path_argument: str = ""
+    actor: int = 0
 
     @property
     def region(self) -> str:
@@ -65,7 +66,7 @@ class Handler(Generic[Request, Answer]):
     malformed: type[Rs3gwError]
 
     def respond(self, request: SignedRequest, path_argument: str = "") -> HttpResponse:
-        caller = Caller(request.peer.node_id, request.peer.scope, path_argument)
+        caller = Caller(request.peer.node_id, request.peer.scope, path_argument, request.peer.actor)
         expected, answer = self.endpoint.request, self.endpoint.answer
         try:
             with reject_parse_errors(self.malformed):

@@ -28,7 +28,15 @@ from cluster.rpc.membership_endpoints import (
     ProbeAnswer,
     ProbeRequest,
 )
-from cluster.services import hooks, last_seen, member_table, probing, token_votes, worker_signs
+from cluster.services import (
+    former_members,
+    hooks,
+    last_seen,
+    member_table,
+    probing,
+    token_votes,
+    worker_signs,
+)
 from cluster.services.errors import ClusterConflict, NodeIdTaken, require_enabled
 from cluster.services.token_votes import VOTE, VoteAnswer, VoteRequest
 from rs3gw.common import identity, node_confirmation
@@ -64,13 +72,15 @@ def receive_gossip(caller: Caller, message: GossipMessage) -> GossipReply:
     """Merge a peer's updates, and respond with this node's table if they differ."""
     require_enabled()
     sender = caller.node_id
+    # A new member sends its sections again.
+    sections = {} if selectors.is_stranger(sender, caller.actor) else message.sections
     # Do this first, so that this node does not refute a true report of its own removal.
-    for name, value in message.sections.items():
+    for name, value in sections.items():
         if name in hooks.gossip_sections:
             _, consume = hooks.gossip_sections[name]
             consume(sender, value)
     if message.records:
-        member_table.merge_peer_records(message.records)
+        former_members.merge_records(sender, message.records)
     snapshot = selectors.read_fresh_snapshot() if message.records else selectors.snapshot()
     last_seen.record_contact(sender, message.incarnation, snapshot.rows.get(sender))
     reply = build_reply(snapshot.own.node_id, snapshot.table, message)
@@ -89,7 +99,7 @@ def receive_join(caller: Caller, record: MemberRecord) -> MemberTable:
     if snapshot.own.lifecycle == Lifecycle.LEFT:
         raise ClusterConflict(f"{snapshot.own.node_id} has left the cluster.")
     sender = caller.node_id
-    _require_own_record(sender, record)
+    _check_sender(sender, record)
     row = snapshot.rows.get(sender)
     if row is not None and _is_name_conflict(row, record):
         raise NodeIdTaken(
@@ -120,15 +130,20 @@ def receive_probe(caller: Caller, request: ProbeRequest) -> ProbeAnswer:
 def receive_leave(caller: Caller, record: MemberRecord) -> MemberTable:
     """Record that a node is leaving or has left."""
     require_enabled()
-    _require_own_record(caller.node_id, record)
+    _check_sender(caller.node_id, record)
     return _merge_record(record)
 
 
-def _require_own_record(sender: str, record: MemberRecord) -> None:
+def _check_sender(sender: str, record: MemberRecord) -> None:
     if record.node_id != sender:
         raise MalformedMessage(f"{sender} sent the record of another node, {record.node_id}.")
     if record.facts.region != settings.RS3GW_REGION:
         raise MalformedMessage(f"{sender} belongs to the region {record.facts.region}.")
+    if former_members.refuse_if_former(record):
+        raise ClusterConflict(
+            f"{sender} is from before the restore of this region. Run `rs3gw join` on that node to "
+            "make it a member again."
+        )
 
 
 def _merge_record(record: MemberRecord) -> MemberTable:

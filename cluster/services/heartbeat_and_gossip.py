@@ -24,6 +24,7 @@ from cluster.selectors import Snapshot
 from cluster.services import (
     disk_space,
     foreign_seeds,
+    former_members,
     hooks,
     last_seen,
     leaving,
@@ -238,7 +239,8 @@ def _merge_reply(memory: WorkerMemory, address: str, reply: GossipReply, now: fl
     if not is_known and address in conf.cluster_config().other_seeds():
         member_table.record_seed_contact(address, reply.node_id)
     if reply.records:
-        member_table.merge_peer_records(reply.records)
+        if not former_members.merge_records(reply.node_id, reply.records):
+            return
         selectors.invalidate_cache()
     snapshot = selectors.snapshot()
     if reply.node_id != snapshot.own.node_id:

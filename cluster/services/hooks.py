@@ -4,6 +4,7 @@ import json
 from collections.abc import Callable, Sequence
 
 from cluster.core.node import NodeInfo
+from cluster.core.removed_nodes import Removal
 from cluster.core.voting_sets import Electorate
 from cluster.services.leave_progress import LeaveProgress
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -34,6 +35,9 @@ may_shrink: Slot[[Electorate], bool] = Slot()
 # Called after the commit, by the process that made the change, with the node's id and its new
 # state: a `NodeState` value or "left".
 node_state_changed: Slot[[str, str], None] = Slot()
+
+# Called when a removed node turns out to be running.
+meet_removed_node: Slot[[Removal], None] = Slot()
 
 # Returns the progress that peers must hear of at the next tick when it changes.
 urgent_progress: Slot[[], object] = Slot()

@@ -24,6 +24,7 @@ from cluster.rpc.membership_endpoints import JOIN, MemberTable
 from cluster.selectors import Snapshot
 from cluster.services import (
     foreign_seeds,
+    former_members,
     hooks,
     leave_progress,
     member_table,
@@ -205,7 +206,8 @@ def _merge_seed_response(address: str, table: MemberTable, *, is_seed: bool) -> 
     node_id, records = table
     if is_seed:
         member_table.record_seed_contact(address, node_id)
-    member_table.merge_peer_records(records)
+    if not former_members.merge_records(node_id, records):
+        return False
     theirs = next((r for r in records if r.node_id == node_id), None)
     is_self = node_id == identity.load().node_id
     return not is_self and theirs is not None and theirs.status != Status.LEFT

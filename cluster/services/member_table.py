@@ -15,6 +15,7 @@ from django.db import IntegrityError, transaction
 
 from cluster import conf, selectors
 from cluster.core.failure_detector import SUSPECT_AFTER_INTERVALS
+from cluster.core.former_writers import founded_ms, founding_for_new_member
 from cluster.core.membership import (
     MemberRecord,
     Status,
@@ -25,6 +26,7 @@ from cluster.core.membership import (
 from cluster.core.node import (
     LABEL_AWAITS,
     LABEL_COUNTED,
+    LABEL_FOUNDED,
     LABEL_LEFT_AT,
     LABEL_SET,
     LABEL_STOPPING,
@@ -268,11 +270,19 @@ def update_own_state(
             raise ClusterConflict(f"A node that is {was} cannot become {lifecycle}.")
         incarnation = max(row.incarnation + 1, incarnation_min)
         added = retained_labels(row, lifecycle, is_member=is_member) if labels is None else labels
+        added = {**added, **_founding_label(row, is_member=is_member)}
         record = _new_own_record(incarnation, lifecycle, is_member=is_member, labels=added)
         fields = {**_row_fields(record), "is_self": True, "last_seen": clock.utcnow()}
         if update_row(row, fields, reason=reason, always_in_history=always_in_history):
             return
     raise ClusterConflict("This node's record is being changed by someone else; try again.")
+
+
+def _founding_label(row: Node, *, is_member: bool) -> dict[str, str]:
+    at_ms = founded_ms(row.metadata)
+    if is_member and not row.is_member:
+        at_ms = founding_for_new_member(selectors.read_fresh_snapshot().table, clock.now_ms())
+    return {LABEL_FOUNDED: str(at_ms)} if at_ms else {}
 
 
 def retained_labels(row: Node, lifecycle: Lifecycle, *, is_member: bool) -> dict[str, str]:
@@ -347,11 +357,14 @@ def remove_row(row: Node, *, reason: str, is_forced: bool = False) -> bool:
 
     `is_forced` stops counting it at once, although no majority may know of it.
     """
-    record = selectors.member_record_from_row(row)
+    left = as_removed(selectors.member_record_from_row(row), is_forced=is_forced)
+    return update_row(row, _row_fields(left), reason=reason)
+
+
+def as_removed(record: MemberRecord, *, is_forced: bool) -> MemberRecord:
     labels = {**record.facts.metadata, FORCED: "yes"} if is_forced else record.facts.metadata
     facts = replace(record.facts, lifecycle=Lifecycle.LEFT, is_member=False, metadata=labels)
-    left = replace(record, status=Status.LEFT, facts=facts)
-    return update_row(row, _row_fields(left), reason=reason)
+    return replace(record, status=Status.LEFT, facts=facts)
 
 
 def record_seed_contact(address: str, node_id: str) -> None:

@@ -12,7 +12,9 @@ from collections.abc import Mapping
 from django.db import transaction
 
 from cluster import selectors
+from cluster.core.former_writers import founded_ms
 from cluster.core.membership import MalformedMessage
+from cluster.core.node import LABEL_FOUNDED
 from cluster.core.removed_nodes import (
     BY_RESTORE,
     Removal,
@@ -48,17 +50,19 @@ def remove(row: Node, *, removed_by: str, is_forced: bool = False) -> bool:
 
 
 def remove_original() -> None:
-    """Refuse the node that this one was restored from. Call it before the first start."""
+    """Found the cluster anew, without this node's original. Call it before the first start."""
     row = member_table.own_row()
     if row is not None and row.actor not in (0, identity.load().actor):
+        latest_ms = max(founded_ms(one.metadata) for one in Node.objects.all())
         removal = Removal(
             node_id=row.node_id,
             actor=row.actor,
             epoch=selectors.read_fresh_snapshot().removals.epoch + 1,
             removed_by=BY_RESTORE,
-            at_ms=clock.now_ms(),
+            at_ms=max(clock.now_ms(), latest_ms + 1),
         )
-        Node.objects.filter(is_self=True).update(actor=identity.load().actor)
+        labels = {**row.metadata, LABEL_FOUNDED: str(removal.at_ms)}
+        Node.objects.filter(is_self=True).update(actor=identity.load().actor, metadata=labels)
         _store(removal)
 
 

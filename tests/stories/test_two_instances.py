@@ -7,7 +7,7 @@ from cluster.models import Node
 from cluster.services import removal
 from tests.simulation.regions.mirror_life import claims, readings
 from tests.simulation.regions.mirror_life.readings import as_owner
-from tests.simulation.regions.mirror_life.second_copies import Copies
+from tests.simulation.regions.mirror_life.second_copies import Copies, is_alarmed, keys, put
 from tests.simulation.regions.sites import EU, US
 
 
@@ -16,18 +16,6 @@ def sites(new_life):
     with new_life() as life:
         life.wait(4)
         yield Copies(life)
-
-
-def put(node, key, bucket="logs"):
-    assert as_owner(node, "PUT", bucket, key, body=key).status == 200
-
-
-def keys(node):
-    return {item.key for item in readings.read(node).items}
-
-
-def is_alarmed(node):
-    return any(one["id"] == "region_runs_twice" for one in node.api("GET", "overview")["findings"])
 
 
 def choose(node, region, state):

@@ -59,7 +59,7 @@ def _require_unused_database() -> None:
 
 
 def _start_alone(location: Location, found: Found) -> None:
-    _remove_other_members()
+    remove_former_members()
     for name in SOURCES.read_all():
         write_register(SOURCES, name, None)
     own, file = identity.load().node_id, f"{location.plan.address}/{found.file}"
@@ -69,7 +69,7 @@ def _start_alone(location: Location, found: Found) -> None:
         write_register(SCHEDULES, name, replace(schedule, node_id=own, restored_from=origin))
 
 
-def _remove_other_members() -> None:
+def remove_former_members() -> None:
     """A former member that comes back is then refused, like any removed node."""
     cluster.invalidate_cache()
     others = list(Node.objects.filter(is_self=False).exclude(state=Lifecycle.LEFT))
@@ -77,8 +77,7 @@ def _remove_other_members() -> None:
         node_confirmation.save(replace(mark, former_members=[row.address for row in others]))
     for row in others:
         removal.remove(row, removed_by=BY_RESTORE, is_forced=True)
-    if others:
-        removal.remove_original()
+    removal.remove_original()
     Node.objects.filter(is_self=False).update(was_counted=False)
     SeedContact.objects.all().delete()
     if grant := join_grant.load(settings.RS3GW_DATA_DIR):

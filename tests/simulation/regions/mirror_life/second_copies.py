@@ -4,9 +4,23 @@ import secrets
 from itertools import count
 
 from rs3gw.common import clock
+from tests.simulation.regions.mirror_life import readings
+from tests.simulation.regions.mirror_life.readings import as_owner
 from tests.simulation.regions.mirror_life.scheduled_nodes import TICK_SECONDS
 
 TICKS_MAX = 30
+
+
+def put(node, key, bucket="logs"):
+    assert as_owner(node, "PUT", bucket, key, body=key).status == 200
+
+
+def keys(node):
+    return {item.key for item in readings.read(node).items}
+
+
+def is_alarmed(node):
+    return any(one["id"] == "region_runs_twice" for one in node.api("GET", "overview")["findings"])
 
 
 class Copies:
@@ -38,24 +52,28 @@ class Copies:
     def switch_on(self, node):
         self.life.line.sites[node.host] = node
 
-    def _machine(self, region, secret, number=None):
+    def machine(self, region, secret, number=None):
         node = self.life.new_node(region, number or next(self._numbers), secret)
         node.settings["RS3GW_CLUSTER_SEED_NODES"] = []
         return node
 
-    def restore(self, old, backup, *, number=None, is_confirmed=True):
-        """Restore a node's backup, at a new address unless `number` is given."""
-        node = self._machine(old.region, old.secret, number)
+    def unpack(self, old, backup, number):
+        node = self.machine(old.region, old.secret, number)
         node.name, node.token = old.name, old.token
         node.settings |= {n: old.settings[n] for n in ("RS3GW_CLUSTER_NODE_ID", "SECRET_KEY")}
         node.restore(backup)
+        return node
+
+    def restore(self, old, backup, *, number=None, is_confirmed=True):
+        """Restore a node's backup, at a new address unless `number` is given."""
+        node = self.unpack(old, backup, number)
         node.start()
         if is_confirmed:
             node.api("POST", "confirmation", {"force": True})
         return node
 
     def rebuild(self, region, survivor):
-        node = self._machine(region, secrets.token_hex(32))
+        node = self.machine(region, secrets.token_hex(32))
         node.start()
         node.create_admin()
         node.api("POST", "mirrors/join", {"token": survivor.api("POST", "mirrors/invite")["token"]})
