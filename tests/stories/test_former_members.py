@@ -160,3 +160,18 @@ def test_nodes_of_a_restored_region_return_from_their_own_files(sites, are_all_l
     put(second, "x")
     sites.until(lambda: "x" in keys(first) and "x" in keys(sites.standby))
     assert not any(map(is_alarmed, (first, second, sites.standby)))
+
+
+def test_former_member_that_joined_again_raises_nothing_once_it_is_gone(sites):
+    backup, late = lose_site(sites, 2)
+    new = restore_region(sites, backup)
+    sites.switch_on(late)
+    sites.until(lambda: is_alarmed(new) and not members(late))
+    with late.entered():
+        joining.join()
+    unite(sites, new, late)
+    sites.switch_off(late)
+    with new.entered():
+        removal.remove(Node.objects.get(is_self=False), removed_by="olga", is_forced=True)
+    sites.wait()
+    assert not is_alarmed(new)

@@ -208,7 +208,7 @@ def meet_removed_node(removal: Removal) -> None:
     """Note that a member runs which the restore of this region has taken for lost."""
     region, name = settings.RS3GW_REGION, f"{removal.actor:016x}"
     if removal.removed_by.startswith(BY_RESTORE) and name not in known_instances.refused(region):
-        namesake = cluster.member(removal.node_id)
+        namesake = cluster.snapshot().rows.get(removal.node_id)
         found = Refused(card=Card(writer=removal.actor), node_id=removal.node_id)
         with suppress(Rs3gwError):
             _doubt(region, name, replace(found, witness=namesake.actor if namesake else 0))

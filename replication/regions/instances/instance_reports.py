@@ -7,7 +7,6 @@ from datetime import datetime
 from django.conf import settings
 
 from cluster import selectors as cluster
-from cluster.core.node import Lifecycle
 from replication.regions.agreed import known_instances, mirror_terms
 from replication.regions.connections import member_exchange
 from replication.regions.core.instance_lines import Refused, State
@@ -58,8 +57,8 @@ def doubted(region: str) -> dict[str, Refused]:
 
 def _has_joined_again(former: Refused) -> bool:
     """A node that had the name already when the former member was met is another one."""
-    node = cluster.member(former.node_id)
-    return node is not None and node.lifecycle != Lifecycle.LEFT and node.actor != former.witness
+    row = cluster.snapshot().rows.get(former.node_id)
+    return row is not None and row.actor not in (former.card.writer, former.witness)
 
 
 def mirrors_ahead() -> list[mirror_terms.Mirror]:
