@@ -5,6 +5,8 @@ import pytest
 from cluster.core.removed_nodes import BY_RESTORE
 from cluster.models import Node
 from cluster.services import removal
+from replication.models import ReplicationRegion
+from replication.regions.connections import pairing
 from tests.simulation.regions.mirror_life import claims, readings
 from tests.simulation.regions.mirror_life.readings import as_owner
 from tests.simulation.regions.mirror_life.second_copies import Copies, is_alarmed, keys, put
@@ -188,3 +190,14 @@ def test_restored_node_says_what_it_undoes_before_it_is_confirmed(sites):
     assert [one for one in (*names, "admin-1", EU, "cluster secret") if one not in told] == []
     sites.wait(2)
     assert not is_alarmed(sites.standby)
+
+
+def test_new_pairing_key_leaves_the_choice_as_it_is(sites):
+    _, new, standby = replace_and_revive(sites)
+    choose(standby, US, "followed")
+    with new.entered():
+        pairing.rotate_pairing_key(ReplicationRegion.objects.get(name=EU))
+    sites.wait(8)
+    assert keys(standby) & {"of-old", "b"} == {"b"}
+    put(new, "x")
+    settle(sites, new, standby)

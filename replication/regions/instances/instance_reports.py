@@ -76,9 +76,9 @@ def problems() -> Iterator[InstanceProblem]:
         yield InstanceProblem(
             own,
             f"Nodes from before the restore of {own} run again: {', '.join(names)}",
-            "They refuse writes and keep their data. To bring that here, run `rs3gw join` on "
-            "those whose names are free, and check Quarantine afterwards. To do without it, stop "
-            "them and choose this instance.",
+            "They refuse writes and keep their data. To bring their changes here, including "
+            "deletes, run `rs3gw join` on those whose names are free, and check Quarantine "
+            "afterwards. To do without them, stop the nodes and choose this instance.",
         )
     for row in member_exchange.paired_regions():
         yield from _problems_with(row.name, own)
