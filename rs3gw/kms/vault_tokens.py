@@ -44,7 +44,7 @@ def request_with_token(path: str, body: Mapping[str, str]) -> Any:
     try:
         return vault_http.request(path, body, token.text)
     except VaultDenied as error:
-        # OpenBao and older releases of Vault do not say which it is.
+        # OpenBao and some versions of Vault do not say which it is.
         if "invalid token" not in error.message and _is_valid(token):
             raise
     token = _replace(token)

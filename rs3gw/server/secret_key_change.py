@@ -45,6 +45,7 @@ SHARED_SECRETS: Purposes = {
     "secret": "access-key",
     "pairing_key": "pairing",
     "next_key": "pairing",
+    "former_keys": "former-pairing",
     "credentials": "s3-credentials",
     "sealed": "alert-channel",
     "target_secret": "notification-target",

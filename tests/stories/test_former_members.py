@@ -135,6 +135,22 @@ def test_node_that_joined_while_the_restored_one_was_down_is_a_member(sites):
     assert not any(map(is_alarmed, (new, fourth, sites.standby)))
 
 
+def test_region_that_0_3_0_has_restored_takes_new_nodes(sites):
+    lost = start(sites, 2, sites.main)
+    unite(sites, sites.main, lost)
+    sites.switch_off(lost)
+    with sites.main.entered():
+        row = Node.objects.get(node_id=lost.name)
+        removal.remove(row, removed_by="the restore of the region", is_forced=True)
+    third = start(sites, 3, sites.main)
+    unite(sites, sites.main, third)
+    sites.switch_off(third)
+    fourth = start(sites, 4, sites.main)
+    sites.until(lambda: fourth.name in members(sites.main))
+    sites.switch_on(third)
+    unite(sites, sites.main, third, fourth)
+
+
 def test_new_nodes_that_meet_each_other_first_are_members(sites):
     new = restore_region(sites, sites.main.back_up())
     sites.switch_off(new)

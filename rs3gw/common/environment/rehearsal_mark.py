@@ -1,7 +1,7 @@
 """Marks a data directory as that of a rehearsal, for good. The settings read it at every start.
 
 Either of two files is enough: one counts whatever it contains, and the other is the mark of an
-unconfirmed node, which earlier releases heed too.
+unconfirmed node, which 0.3.0 heeds too.
 """
 
 import json

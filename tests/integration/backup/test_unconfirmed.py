@@ -46,6 +46,7 @@ def test_unconfirmed_node_runs_only_harmless_background_tasks(monkeypatch):
         "replication.tasks.sum_index",
         "rs3gw.backup.tasks.rehearse",
         "rs3gw.storage.tasks.check_disks",
+        "rs3gw.storage.tasks.check_keyring",
         "rs3gw.storage.tasks.measure_buckets",
     }
     node_confirmation.confirm()

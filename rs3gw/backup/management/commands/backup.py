@@ -38,6 +38,8 @@ from rs3gw.common import clock, node_confirmation, typed_values
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.environment import rehearsal_mark
 from rs3gw.common.management_command import ReportCommand, add_json_option, read_secret
+from rs3gw.common.typed_arguments import Number
+from rs3gw.common.typed_fields import SECONDS
 from rs3gw.common.units import format_bytes
 from rs3gw.storage.models import ObjectVersion
 
@@ -88,7 +90,12 @@ class Command(ReportCommand):
             action="store_true",
             help="as a node that changes nothing elsewhere",
         )
-        restore.add_argument("--spent-seconds", type=float, default=0.0, help=argparse.SUPPRESS)
+        restore.add_argument(
+            "--spent-seconds",
+            type=Number(SECONDS, is_whole=False),
+            default=0.0,
+            help=argparse.SUPPRESS,
+        )
         secrets = actions.add_parser("secrets", help="write the secrets of the node to files")
         secrets.add_argument("--output", required=True, metavar="DIR")
         for action in (verify, open_action, restore, secrets):

@@ -18,7 +18,7 @@ START = datetime(2060, 1, 1, 9, tzinfo=UTC).timestamp()
 # Somebody waits for these threads, and they use no database.
 REAL_THREADS = ("disk", "hash")
 # These run when they are started, until their first pause. All others never run.
-INLINE_THREADS = ("failover", "join", "leave")
+INLINE_THREADS = ("failover", "join", "keys", "leave")
 
 
 class Machine:
