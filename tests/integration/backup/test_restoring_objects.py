@@ -329,3 +329,14 @@ def test_restored_lone_node_says_that_only_the_backup_has_its_objects(folder):
     read("cat")
 
     assert "Only the backup has them" in run("overview --json")[1]
+
+
+def test_list_of_backups_marks_one_whose_key_cannot_be_used(folder, admin_client):
+    key = keys.create("root", "old", author="")
+    put_encrypted("cat", "old"), first_backup(folder)
+    assert "Restorable" in admin_client.get(reverse("admin:backups")).text
+
+    key_deletion.schedule(key, loses_objects=True, author="")
+
+    page = admin_client.get(reverse("admin:backups")).text
+    assert "Needs a key" in page and "root/old" in page and "Restorable" not in page
