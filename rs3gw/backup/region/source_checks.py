@@ -61,7 +61,8 @@ def _is_in_use(source: Source) -> bool:
 
 def _is_another_disk(source: Source, names: set[str]) -> bool:
     """People take turns with disks: the folder then has none of its backups, but earlier ones."""
-    is_other = bool(names) and names.isdisjoint(source.backups) and not source.plan.is_s3
+    before = {one.name for one in source.all_verdicts if one.health is not BackupHealth.MISSING}
+    is_other = bool(names) and names.isdisjoint(before) and not source.plan.is_s3
     return is_other and max(names) < max(source.backups, default="")
 
 

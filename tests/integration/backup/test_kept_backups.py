@@ -253,6 +253,12 @@ def test_disks_that_take_turns_raise_no_condition_once_each_has_a_backup(folder,
     assert not conditions() and healths() == ["whole", "whole"]
 
 
+def test_folder_with_only_an_unreadable_backup_left_is_not_another_disk(folder):
+    flip(first_backup(folder)[0])
+    Path(back_up().last_file).unlink(), back_up()
+    assert healths() == ["unreadable", "missing", "whole"]
+
+
 def test_backups_of_a_moved_folder_leave_the_list_when_they_expire(folder):
     first_backup(folder, keep=2)
     moved = folder.rename(folder.with_name("moved"))
