@@ -44,7 +44,7 @@ def own_response(method, target, body=b"", *, sender="east-2", scope="cluster", 
     path, _, query = target.partition("?")
     request = SimpleNamespace(
         method=method,
-        peer=SimpleNamespace(node_id=sender, scope=scope),
+        peer=SimpleNamespace(actor=0, node_id=sender, scope=scope),
         peer_body=body,
         GET=dict(parse_qsl(query)),
         META={},

@@ -154,7 +154,7 @@ def test_peer_group_fails_over_and_prefers_working_node(peer):
 )
 def test_rpc_handler_rejects_only_requests_missing_declared_fields(body, status):
     handler = serve(COUNT)(lambda caller, request: {"count": request["count"] + 1})
-    sender = SimpleNamespace(node_id="node-2", scope="cluster")
+    sender = SimpleNamespace(node_id="node-2", scope="cluster", actor=0)
 
     response = handler.respond(SimpleNamespace(peer=sender, peer_body=body))
 

@@ -102,7 +102,7 @@ def test_bucket_backpressure_is_unset_by_default_and_validated(bucket):
 @pytest.mark.usefixtures("bucket")
 def test_excess_batches_get_429_and_slots_are_released(settings, monkeypatch):
     batch = Batch(sender_node="node-2", sender_region=settings.RS3GW_REGION, cluster_id="")
-    peer = SimpleNamespace(node_id="node-2", scope="cluster")
+    peer = SimpleNamespace(actor=0, node_id="node-2", scope="cluster")
     request = SimpleNamespace(
         method="POST", peer=peer, peer_body=encode_batch(batch), content_type="", META={}
     )
