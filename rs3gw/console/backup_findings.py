@@ -13,7 +13,9 @@ BACKUPS_NAMED_MAX = 3
 
 
 def backup_findings() -> Iterator[Finding]:
-    yield from _run_findings()
+    if not (statuses := node_backups.statuses()):
+        return
+    yield from _run_findings(statuses)
     damaged = kept_backups.needing_attention()
     unreachable = {one.schedule_id: one.problem for one in node_backups.unreachable_sources()}
     for name, schedule in node_backups.schedules().items():
@@ -35,8 +37,8 @@ def backup_findings() -> Iterator[Finding]:
             )
 
 
-def _run_findings() -> Iterator[Finding]:
-    for one in node_backups.statuses():
+def _run_findings(statuses: list[node_backups.NodeBackup]) -> Iterator[Finding]:
+    for one in statuses:
         if not one.is_up:
             continue
         last = "It has no good backup yet."
