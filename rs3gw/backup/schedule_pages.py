@@ -5,7 +5,6 @@ from typing import Any
 
 from django import forms
 from django.contrib import admin, messages
-from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import redirect
 from django.urls import reverse
@@ -31,6 +30,7 @@ from rs3gw.common.web.admin import secret_page
 from rs3gw.common.web.buttons import Button
 from rs3gw.common.web.form_fields import CountField, DurationField, PastedKeyField, RateField
 from rs3gw.common.web.pages import errors_as_messages, page, redirect_back, respond
+from rs3gw.s3.admin.addresses import require_permission
 
 USUAL_FOLDER = "/var/backups/rs3gw"
 CONTENTS = {
@@ -122,11 +122,6 @@ class ScheduleForm(forms.Form):
         return str(self.cleaned_data["name"])
 
 
-def _require(request: HttpRequest, permission: str) -> None:
-    if not request.user.has_perm(permission):
-        raise PermissionDenied
-
-
 def _order_button(label: str, action: str, name: str, node: str = "") -> Button:
     page_name, value = f"admin:backup-{action}", f"{name}/{node}"
     return Button(label, page_name, field="backup", value=value, permission=MAY_CHANGE)
@@ -151,7 +146,7 @@ def _row(one: NodeBackup) -> dict[str, Any]:
 
 @page("backups/", "backups")
 def backups_page(request: HttpRequest) -> HttpResponse:
-    _require(request, MAY_SEE)
+    require_permission(request, MAY_SEE)
     statuses = node_backups.statuses()
     cards = [
         {
@@ -179,7 +174,7 @@ def backups_page(request: HttpRequest) -> HttpResponse:
 @page("backups/schedule/", "backup-schedule")
 @page("backups/schedule/<str:name>/", "backup-change")
 def schedule_page(request: HttpRequest, name: str = "") -> HttpResponse:
-    _require(request, MAY_CHANGE)
+    require_permission(request, MAY_CHANGE)
     form = ScheduleForm(request.POST if request.method == "POST" else None, name=name)
     if form.is_valid():
         fields = form.cleaned_data
@@ -214,7 +209,7 @@ def _saved(request: HttpRequest, generated_key: str) -> HttpResponse:
 
 @page("backups/schedule/<str:name>/remove/", "backup-remove")
 def remove_page(request: HttpRequest, name: str) -> HttpResponse:
-    _require(request, MAY_CHANGE)
+    require_permission(request, MAY_CHANGE)
     if request.method == "POST":
         with errors_as_messages(request):
             scheduling.remove(name, author=request.user.get_username())
@@ -244,7 +239,7 @@ def stop(request: HttpRequest) -> HttpResponse:
 
 
 def _order(request: HttpRequest, success: str, *, is_stop: bool) -> HttpResponse:
-    _require(request, MAY_CHANGE)
+    require_permission(request, MAY_CHANGE)
     name, _, node = request.POST.get("backup", "").partition("/")
     with errors_as_messages(request):
         scheduling.order(is_stop=is_stop, name=name, node=node)

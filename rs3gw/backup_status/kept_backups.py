@@ -9,7 +9,7 @@ from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.core import backup_lines
 from rs3gw.backup_status.core.backup_health import BackupHealth, Verdict, from_bits
 from rs3gw.backup_status.core.backup_plans import Contents, Scope, Source
-from rs3gw.common import clock, identity
+from rs3gw.common import identity
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -82,7 +82,7 @@ def _describe(source: Source, found: Verdict, *, is_up: bool) -> KeptBackup:
         name=found.name,
         schedule=schedule,
         destination=source.plan.destination,
-        made_at=clock.from_ms(1000 * int(backup_lines.time_of(found.name))),
+        made_at=backup_lines.moment_of(found.name),
         instance=backup_lines.line_of(found.name),
         health=BackupHealth.UNREACHABLE if is_unreachable else found.health,
         problem=obstacle if is_unreachable else _problem(found),

@@ -47,7 +47,7 @@ def describe(schedule: Schedule, last_names: Iterable[str]) -> str:
     sentences = [f"This is {backup_lines.describe(own_line())}."]
     for name in last_names:
         maker = backup_lines.describe(backup_lines.line_of(name)).capitalize()
-        at = clock.from_ms(1000 * int(backup_lines.time_of(name)))
+        at = backup_lines.moment_of(name)
         sentences.append(f"{maker} last backed up to {schedule.destination} at {at:%F %T} UTC.")
     return " ".join(sentences)
 

@@ -37,8 +37,12 @@ def line_of(name: str) -> str:
     return (found and found[1]) or ""
 
 
+def moment_of(name: str) -> datetime:
+    return datetime.fromisoformat(re.findall(TIME_PATTERN, name)[-1])
+
+
 def time_of(name: str) -> float:
-    return datetime.fromisoformat(re.findall(TIME_PATTERN, name)[-1]).timestamp()
+    return moment_of(name).timestamp()
 
 
 def last_of_each(names: Iterable[str]) -> dict[str, str]:
