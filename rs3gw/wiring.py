@@ -23,20 +23,14 @@ from cluster.services import (
     token_admission,
 )
 from replication import member_changes
+from replication.bodies import backup_bodies, region_bodies, tiered_bodies
+from replication.bodies.core.body_spans import Span
+from replication.bodies.transfers import stream_encoding
 from replication.clocks import clock_recovery, stored_timestamps
 from replication.core.rules import Rule
 from replication.jobs import job_registers
 from replication.jobs.turns import JobHandler, Turn, kinds
-from replication.log import (
-    backup_bodies,
-    notification_hooks,
-    region_bodies,
-    region_hooks,
-    registers,
-    tiered_bodies,
-    write_holds,
-)
-from replication.log.core.body_spans import Span
+from replication.log import notification_hooks, region_hooks, registers, write_holds
 from replication.log.receiving import applier
 from replication.log.sending import drain, lane_routes
 from replication.log.status import link_reports, member_progress
@@ -78,7 +72,7 @@ from replication.regions.gate import (
 from replication.regions.gate.batches import Gate
 from replication.regions.importing import fetched_objects, import_jobs
 from replication.regions.kept_deletes import undo_choice, wave_registers
-from replication.regions.lost_bodies import body_reads, body_sources
+from replication.regions.lost_bodies import body_sources, partner_reads
 from replication.regions.mirrors import mirror_states, mirror_steps
 from replication.regions.openings import services as openings
 from replication.regions.refusals import refused_buckets
@@ -134,8 +128,9 @@ from rs3gw.shared_people import (
     token_registers,
     used_codes,
 )
-from rs3gw.storage import backup_holds, quota_usage
+from rs3gw.storage import quota_usage
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import backup_holds
 from rs3gw.storage.models import Bucket
 from rs3gw.teams import invitations
 from rs3gw.usage import team_usage
@@ -238,7 +233,7 @@ def _connect_log() -> None:
     region_hooks.mark_if_mirrored.connect(outgoing_settings.marked)
     region_hooks.shared_event_filter.connect(pairing_keys.shared_event_filter)
     region_hooks.start_resync.connect(partial(start_resync, author=""))
-    region_hooks.accepted_secrets.connect(pairing_keys.accepted_secrets)
+    stream_encoding.accepted_secrets.connect(pairing_keys.accepted_secrets)
     region_hooks.keep_deleted.connect(arriving_deletes.keep_for_member)
     region_hooks.mirror_holds.connect(held_changes.write_hold_lookup)
     region_hooks.mirror_reasons.connect(mirror_terms.reason_lookup)
@@ -251,7 +246,7 @@ def _connect_log() -> None:
     region_bodies.partners.connect(body_sources.partners)
     region_bodies.sources.connect(body_sources.sources)
     region_bodies.find.connect(body_sources.find)
-    region_bodies.read.connect(body_reads.read)
+    region_bodies.read.connect(partner_reads.read)
     lane_routes.region_route.connect(region_routes.region_route)
     lane_routes.is_bucket_pushed.connect(bucket_consistency.is_pushed)
     applier.repair_damaged_rows.connect(index_repair.repair_rows)

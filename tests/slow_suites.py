@@ -28,7 +28,7 @@ GUARDED = {
         "rs3gw/backup",
         "rs3gw/kms",
         "rs3gw/setup",
-        "replication/log/backup_bodies.py",
+        "replication/bodies/backup_bodies.py",
         "docs/guide/backups.md",
     ],
     "tests/probe/behind_proxies": [
@@ -41,7 +41,7 @@ GUARDED = {
         "replication/regions/copying",
         "replication/regions/sending",
         "replication/regions/delete_guard",
-        "replication/log/transfers",
+        "replication/bodies/transfers",
         "replication/jobs",
     ],
     "tests/probe/failover": [
@@ -60,7 +60,7 @@ GUARDED = {
     "tests/probe/lost_nodes": [
         "replication/repair",
         "replication/clocks",
-        "replication/log/body_holders.py",
+        "replication/bodies/body_holders.py",
     ],
     "tests/probe/membership": [
         "cluster/services",
@@ -73,7 +73,7 @@ GUARDED = {
         "rs3gw/minio",
         "replication/regions/importing",
         "replication/regions/s3_endpoints",
-        "replication/log/tiered_bodies.py",
+        "replication/bodies/tiered_bodies.py",
     ],
     "tests/probe/overview": [
         "rs3gw/conditions",

@@ -13,7 +13,8 @@ from rs3gw.common import clock, hlc
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.prepared_query import prepared
-from rs3gw.storage import blobs, commit, redating
+from rs3gw.storage import commit, redating
+from rs3gw.storage.disks import blobs
 
 _unchecked_readings = prepared(ClockReading.objects.filter(unchecked_since_ms__gt=0).order_by("pk"))
 

@@ -158,7 +158,3 @@ class EventRefused(Rs3gwError):
     def __init__(self, message: str, cause: Cause = Cause.REFUSED) -> None:
         super().__init__(message)
         self.cause = cause
-
-
-class TransferInterrupted(Exception):
-    """A transfer was interrupted between two chunks, and resumes later."""

@@ -1,4 +1,4 @@
-"""The endpoints with which nodes exchange events, bodies, index entries and uploads.
+"""The endpoints with which nodes exchange events, index entries and uploads.
 
 Batches are declared as bytes: a caller adds `parsed_by(decode_batch)`.
 """
@@ -19,46 +19,16 @@ from cluster.rpc import (
     query_of,
     text_of,
 )
+from replication.bodies.body_endpoints import FRAMES_CONTENT_TYPE
 from replication.log.core.batch_encoding import decode_results, encode_results
 from replication.log.core.promises import Note, Promise
 
 BATCH_CONTENT_TYPE = "application/x-rs3gw-batch"
-FRAMES_CONTENT_TYPE = "application/x-rs3gw-frames"
 # For requests that a client waits for.
 QUICK_SECONDS = 2.0
 PAGE_SECONDS = 30.0
 _BATCH = bytes_of(BATCH_CONTENT_TYPE)
 _MERGED = constant(b"joined")
-
-
-class OfferedBodies(TypedDict):
-    """The SHA-256 and size of bodies; the receiver must keep those in `take`."""
-
-    bodies: list[tuple[str, int]]
-    take: NotRequired[list[str]]
-
-
-class WantedBodies(TypedDict):
-    """The bodies to send, and what is left of interrupted transfers.
-
-    Attributes:
-        missing: The ranges that are still needed of a body that comes in spans.
-    """
-
-    wanted: list[str]
-    missing: NotRequired[dict[str, list[tuple[int, int]]]]
-
-
-class SpanResults(TypedDict):
-    """The bodies that are complete now, and what the sender did wrong with others."""
-
-    stored: list[str]
-    failed: dict[str, str]
-
-
-class HeldBodies(TypedDict):
-    held: list[str]
-    present: list[str]
 
 
 #: Applies a batch and answers a result for each event. Another region may send it in
@@ -73,41 +43,6 @@ EVENTS = Endpoint(
     is_frequent=True,
 )
 CODED_EVENTS = replace(EVENTS, request=bytes_of(FRAMES_CONTENT_TYPE), is_frequent=False)
-# These carry streams, so they are no `Endpoint`.
-SPANS_PATH = "/_cluster/bodies"
-SPAN_RESULTS = json_of(SpanResults)
-FORWARDED_BODY_PATH = "/_cluster/blobs/forwarded"
-#: Answers which of the named bodies this node needs. The node also asks for all missing bodies in
-#: `take`, for which it stands in for an unreachable member. After an interrupted transfer,
-#: `missing` has the ranges that a body still lacks.
-WANTED_BODIES = Endpoint(
-    "POST",
-    "/_cluster/blobs/wanted",
-    request=json_of(OfferedBodies),
-    answer=json_of(WantedBodies),
-    is_frequent=True,
-    scopes=MEMBERS_AND_REGIONS,
-)
-#: Answers, of the named bodies, those that are `present` here, and those that are `held`: on disk,
-#: needed by the index, and not about to be dropped.
-HELD_BODIES = Endpoint(
-    "POST",
-    "/_cluster/blobs/held",
-    request=json_of(OfferedBodies),
-    answer=json_of(HeldBodies),
-    timeout_seconds=10.0,
-)
-# Up to this size a body travels in one frame, with its event or by `READ_BODY`: 1 MiB, also
-# when it is encrypted.
-MODEST_BYTES_MAX = 2**20 + 4096
-#: Answers the body with this SHA-256 and size, of about 1 MiB at most.
-READ_BODY = Endpoint(
-    "POST",
-    "/_cluster/blobs/read",
-    request=json_of(tuple[str, int]),
-    answer=bytes_of("application/octet-stream"),
-    is_frequent=True,
-)
 # A canary of this size asks only whether it could be written.
 CANARY_PROBE_BYTES = 17
 #: Writes the bytes to disk and database, reads them back, and answers their hash. For 17 bytes it

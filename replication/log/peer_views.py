@@ -22,8 +22,18 @@ from cluster.core.voting_sets import Electorate
 from cluster.peer.auth import IS_STREAM, SignedRequest, signed
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
 from cluster.rpc import MEMBERS_AND_REGIONS
-from replication.log import bodies
-from replication.log.core import body_spans, encrypted_streams
+from replication.bodies import body_reads
+from replication.bodies.body_endpoints import (
+    MODEST_BYTES_MAX,
+    READ_BODY,
+    WANTED_BODIES,
+    OfferedBodies,
+    WantedBodies,
+)
+from replication.bodies.core import body_spans, encrypted_streams
+from replication.bodies.core.encrypted_streams import BrokenStream
+from replication.bodies.transfers import span_streams
+from replication.bodies.transfers.stream_encoding import link_keys
 from replication.log.core.batch_encoding import (
     DECODED_BYTES_MAX,
     Batch,
@@ -31,24 +41,18 @@ from replication.log.core.batch_encoding import (
     decode_batch,
     encode_results,
 )
-from replication.log.core.encrypted_streams import BrokenStream
 from replication.log.errors import WriteRefused
 from replication.log.member_endpoints import (
     END_UPLOAD,
     EVENTS,
     LIST_UPLOADS,
-    MODEST_BYTES_MAX,
     PROMISE,
-    READ_BODY,
     READ_UPLOAD,
-    WANTED_BODIES,
-    OfferedBodies,
     PartsQuery,
     UploadDescription,
     UploadOutcomeReport,
     UploadPage,
     UploadQuery,
-    WantedBodies,
 )
 from replication.log.receiving import applier
 from replication.log.sending import deliveries, event_transport, link_breakers
@@ -59,14 +63,13 @@ from replication.log.sending.event_transport import (
     PROMISE_HEADER,
 )
 from replication.log.status import member_progress
-from replication.log.transfers import span_streams
-from replication.log.transfers.stream_encoding import link_keys
 from replication.log.visibility import change_notes, promise_table
 from replication.log.writes import multipart_uploads
 from rs3gw.common import clock, crowd, database
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.plain_response import PlainResponse
-from rs3gw.storage import blobs, body_pieces, selectors
+from rs3gw.storage import selectors
+from rs3gw.storage.disks import blobs, body_pieces
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, DiskUnavailable
 from rs3gw.storage.models import UploadOutcome
 
@@ -221,7 +224,7 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
         for h in sizes
         if _SHA256.match(h)
         and (
-            bodies.should_receive_body(h, from_member=from_member and h not in must_take)
+            body_reads.should_receive_body(h, from_member=from_member and h not in must_take)
             or (h in must_take and _is_in_trash(h))
         )
     ]
@@ -338,7 +341,7 @@ def _serve_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
     wanted = parse_count(request.GET.get("size", ""))
     if wanted is not None and wanted != size_bytes:
         stored.close()
-        bodies.report_damage(sha256, wanted, f"it has {size_bytes} bytes instead of {wanted}")
+        body_reads.report_damage(sha256, wanted, f"it has {size_bytes} bytes instead of {wanted}")
         return _error_response(404, BodyMissing.code, "This node's copy of that body is damaged.")
     match = _RANGE.match(request.headers.get("Range", ""))
     start, end = (int(match[1]), int(match[2])) if match else (0, size_bytes - 1)

@@ -1,6 +1,6 @@
 """Checks an earlier version before it becomes the current one: it may replace a readable object."""
 
-from replication.log import bodies
+from replication.bodies import body_reads
 from replication.log.errors import ControlError
 from rs3gw.common.crypto import named_keys
 from rs3gw.common.errors import SealError
@@ -29,8 +29,8 @@ def require_key(entry: Entry) -> None:
 def probe_bytes(entry: Entry) -> None:
     """Raise what a read would. Of parts, which may be thousands, only the first one is read."""
     for number, (sha256, size_bytes) in enumerate(entry.bodies()):
-        if not number or not bodies.has_body(sha256):
-            next(bodies.read_body_range(sha256, size_bytes, 0, min(1, size_bytes)), b"")
+        if not number or not body_reads.has_body(sha256):
+            next(body_reads.read_body_range(sha256, size_bytes, 0, min(1, size_bytes)), b"")
 
 
 def require_bytes(entry: Entry) -> None:

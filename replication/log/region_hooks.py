@@ -45,8 +45,6 @@ regions_sharing_settings: Slot[[], Sequence[str]] = Slot()
 shared_event_filter: Slot[[str], Callable[[ReplicationEvent], bool]] = Slot()
 # Starts a job that copies everything to a region again.
 start_resync: Slot[[str], object] = Slot()
-# The secrets that a region may sign and encrypt with.
-accepted_secrets: Slot[[str], Sequence[str]] = Slot()
 # Returns a function of a bucket and its own write hold, which gives the hold that is in effect.
 mirror_holds: Slot[[], Callable[[Bucket, str], str]] = Slot()
 # Returns a function that decides the `mirror_reasons` of a bucket.

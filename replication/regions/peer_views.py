@@ -39,8 +39,9 @@ from replication.regions.sync_status import topology
 from replication.regions.sync_status.core.rule_loops import edges_visible_to
 from replication.regions.tracing import key_trace
 from rs3gw.common.errors import SealError
-from rs3gw.storage import blobs, commit, disk_reserve, rows, selectors, write_health
-from rs3gw.storage.blobs import open_local
+from rs3gw.storage import commit, rows, selectors, write_health
+from rs3gw.storage.disks import blobs, disk_reserve
+from rs3gw.storage.disks.blobs import open_local
 
 CANARY_BYTES_MAX = 512 * 1024
 

@@ -7,8 +7,9 @@ from uuid import UUID
 
 from cluster import selectors as cluster_selectors
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
+from replication.bodies.body_endpoints import HELD_BODIES, HeldBodies, OfferedBodies
+from replication.bodies.core.body_placement import can_confirm_replica
 from replication.log.core.batch_encoding import decode_batch
-from replication.log.core.body_placement import can_confirm_replica
 from replication.log.member_endpoints import (
     CLAIM_KEY,
     DIGEST,
@@ -16,7 +17,6 @@ from replication.log.member_endpoints import (
     ENTRIES_BY_WRITER,
     ENTRY_PAGE,
     FRONTIER,
-    HELD_BODIES,
     KNOWN_VERSIONS,
     MERGE_ENTRIES,
     MERGE_KEY,
@@ -28,10 +28,8 @@ from replication.log.member_endpoints import (
     ControlSnapshot,
     Dots,
     FrontierQuery,
-    HeldBodies,
     KeyRequest,
     KnownVersions,
-    OfferedBodies,
     PageQuery,
     RegisterQuery,
     Versions,
@@ -45,8 +43,9 @@ from replication.repair import catch_up, index_repair, returned_members
 from replication.repair.anti_entropy import index_queries
 from replication.repair.anti_entropy.index_comparison import DOTS_PER_BATCH
 from rs3gw.common import database
-from rs3gw.storage import blobs, rows, unused_bodies
+from rs3gw.storage import rows
 from rs3gw.storage import selectors as storage_selectors
+from rs3gw.storage.disks import blobs, unused_bodies
 
 BODIES_PER_REQUEST_MAX = 500
 _SHA256 = re.compile(r"^[0-9a-f]{64}$")
@@ -96,7 +95,7 @@ def blobs_held(_: Caller, request: OfferedBodies) -> HeldBodies:
 def body_inventory(wanted: Mapping[str, int]) -> HeldBodies:
     """Return which of these bodies, given with their sizes, are here and which are held."""
     names = [sha256 for sha256 in wanted if _SHA256.match(sha256)]
-    # The marks must be read before the disk; see `replication.log.core.body_placement`.
+    # The marks must be read before the disk; see `replication.bodies.core.body_placement`.
     unreliable = _unreliable_bodies(names)
     present = [sha256 for sha256 in names if _is_present(sha256, wanted[sha256])]
     held = [

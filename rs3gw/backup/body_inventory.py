@@ -10,17 +10,17 @@ from django.db.models import Exists, OuterRef
 
 from cluster import selectors as cluster
 from cluster.core.node import Lifecycle
-from replication.log import bodies
+from replication.bodies import body_reads
 from replication.models import HealingJob
 from replication.repair.healing import body_checks
 from rs3gw.backup.core.backup_format import Writer
-from rs3gw.storage import commit, unknown_files, unused_bodies
+from rs3gw.storage import commit
 from rs3gw.storage.core import body_name_set
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.disks import blind_periods
+from rs3gw.storage.disks import blind_periods, unknown_files, unused_bodies
 from rs3gw.storage.disks.body_folders import data_folder, working_folders
+from rs3gw.storage.disks.unknown_files import FOLDERS
 from rs3gw.storage.models import InlineBody, KeptBody, ObjectVersion, PartReference, UploadPart
-from rs3gw.storage.unknown_files import FOLDERS
 
 # Rows of a backup that belong to no table.
 GARBAGE = "backup.garbage"
@@ -96,8 +96,8 @@ def entries_without_files() -> Iterator[Entry]:
         return
     for page in pages_of_entries():
         for entry in page:
-            large = (name for name, size in entry.bodies() if not bodies.is_inline(size))
-            if not entry.headers.tier and not all(map(bodies.has_body, large)):
+            large = (name for name, size in entry.bodies() if not body_reads.is_inline(size))
+            if not entry.headers.tier and not all(map(body_reads.has_body, large)):
                 yield entry
 
 

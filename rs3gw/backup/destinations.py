@@ -17,8 +17,7 @@ from django.conf import settings
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile
 from rs3gw.common.private_file import sync_directory
 from rs3gw.common.units import format_bytes
-from rs3gw.storage import disk_reserve, unused_bodies
-from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks import disk_list, disk_reserve, unused_bodies
 
 READ_BYTES = 1024 * 1024
 SPACE_CHECK_BYTES = 8 * 1024 * 1024

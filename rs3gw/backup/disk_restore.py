@@ -9,12 +9,11 @@ from functools import partial
 from django.conf import settings
 
 from rs3gw.common import node_confirmation
-from rs3gw.storage import blobs, body_upkeep
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
-from rs3gw.storage.disks import body_locations, disk_list, disk_probes
+from rs3gw.storage.disks import blobs, body_locations, body_upkeep, disk_list, disk_probes
 from rs3gw.storage.disks.body_folders import disk_folder
+from rs3gw.storage.disks.incoming_files import folders_for_writing
 from rs3gw.storage.errors import DiskError, StorageFull
-from rs3gw.storage.incoming_files import folders_for_writing
 
 
 @contextmanager

@@ -19,8 +19,8 @@ from cluster import selectors as cluster
 from cluster.core.node import Lifecycle, NodeInfo
 from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import Endpoint, call, json_of
-from replication.log import backup_bodies, bodies
-from replication.log.transfers import span_streams
+from replication.bodies import backup_bodies, body_reads
+from replication.bodies.transfers import span_streams
 from replication.models import BucketReplicationConfig
 from rs3gw.audit import services as audit
 from rs3gw.backup import lost_bodies, restored_versions
@@ -166,7 +166,7 @@ def _find_current(version: Version) -> tuple[Bucket, Entry] | None:
 
 
 def _absent_bodies(entries: Sequence[Entry], peers: Sequence[NodeInfo]) -> set[tuple[str, int]]:
-    absent = [body for one in entries for body in one.bodies() if not bodies.has_body(body[0])]
+    absent = [body for one in entries for body in one.bodies() if not body_reads.has_body(body[0])]
     for node in peers:
         absent = list(lost_bodies.absent_at(node, absent))
     return set(absent)
@@ -197,8 +197,8 @@ def _replace(bucket: Bucket, lost: Entry, earlier: Entry) -> None:
             raise NoSuchKey("A client or another member has changed it.")
 
     for name, size in earlier.bodies():
-        if not bodies.has_body(name):
-            chunks = bodies.read_body_range(name, size, 0, size, asks_regions=False)
+        if not body_reads.has_body(name):
+            chunks = body_reads.read_body_range(name, size, 0, size, asks_regions=False)
             span_streams.store_whole(name, chunks, expected_bytes=size)
     headers = replace(earlier.headers, tier="", kept={}, original={})
     backed_up_versions.write_again(bucket, replace(earlier, headers=headers), require_unchanged)

@@ -25,7 +25,7 @@ from rs3gw.backup_status.core import retention
 from rs3gw.backup_status.core.backup_plans import Contents, Schedule
 from rs3gw.backup_status.core.backup_states import BackupState, Report
 from rs3gw.common import clock, identity
-from rs3gw.storage import backup_holds, unused_bodies
+from rs3gw.storage.disks import backup_holds, unused_bodies
 
 
 class NodeRun(Run):

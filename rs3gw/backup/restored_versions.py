@@ -15,10 +15,10 @@ from django.conf import settings
 from cluster import selectors as cluster
 from rs3gw.backup import body_inventory
 from rs3gw.common import clock
-from rs3gw.storage import backup_holds
 from rs3gw.storage.core import body_name_set
 from rs3gw.storage.core.conflict_ids import entry_to_json
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.disks import backup_holds
 from rs3gw.storage.models import Bucket
 
 HOLDER = "restored-versions"

@@ -9,8 +9,8 @@ from typing import Any
 
 from django.db import connections
 
-from replication.jobs.job_throttling import RateLimiter
-from replication.log.errors import TransferInterrupted
+from replication.bodies.errors import TransferInterrupted
+from replication.bodies.transfers.rate_limiter import RateLimiter
 from rs3gw.backup import folder_mounts, scheduling
 from rs3gw.backup.destinations import Destination
 from rs3gw.backup_status import node_backups, other_instances

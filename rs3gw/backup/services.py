@@ -43,9 +43,9 @@ from rs3gw.common.identity import Identity
 from rs3gw.common.private_file import sync_directory, write_durably
 from rs3gw.s3.tiers import reading
 from rs3gw.s3.tiers.errors import EndpointFailed
-from rs3gw.storage import blobs, clock_shards, rows, s3_bodies, unused_bodies
+from rs3gw.storage import clock_shards, rows
 from rs3gw.storage.core import body_name_set
-from rs3gw.storage.disks import body_locations, disk_list
+from rs3gw.storage.disks import blobs, body_locations, disk_list, s3_bodies, unused_bodies
 from rs3gw.storage.disks.body_folders import PREFIXES, Wait, data_folder
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable
 from rs3gw.storage.models import ClockShard

@@ -10,7 +10,7 @@ from rs3gw.backup_status.core.backup_plans import Contents
 from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.next_run import NextRun
-from rs3gw.storage import backup_holds
+from rs3gw.storage.disks import backup_holds
 
 
 # A backup that hangs becomes overdue long before the task counts as hanging.

@@ -16,11 +16,10 @@ from rs3gw.common import identity, node_confirmation
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.units import format_bytes
 from rs3gw.people import current_login
-from rs3gw.storage import blobs, unknown_files
-from rs3gw.storage.disks import blind_periods, disk_list
+from rs3gw.storage.disks import blind_periods, blobs, disk_list, unknown_files
 from rs3gw.storage.disks.blind_periods import BODY_STORE, class_place
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
-from rs3gw.storage.unknown_files import FOLDERS
+from rs3gw.storage.disks.unknown_files import FOLDERS
 
 EXAMPLES_MAX = 20
 PAGE_ROWS = 1000

@@ -7,7 +7,7 @@ from django.conf import settings
 
 from cluster import selectors as cluster
 from cluster.core.node import NodeInfo
-from replication.log import region_bodies
+from replication.bodies import region_bodies
 from replication.repair.healing import disk_reports
 from replication.repair.healing.disk_reports import DATA_DIRECTORY_FULL, SHARED, DiskProblem
 from rs3gw.common import identity
@@ -15,7 +15,7 @@ from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
-from rs3gw.storage import unknown_files
+from rs3gw.storage.disks import unknown_files
 
 _STATES = {
     "full": "is full",

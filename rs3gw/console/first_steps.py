@@ -15,8 +15,8 @@ from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.buttons import Button
 from rs3gw.common.web.pages import errors_as_messages, page, redirect_back
 from rs3gw.console.checklist.checklist_items import Checklist
-from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import Bucket, ObjectVersion
 from rs3gw.storage.selectors import SERVED_STATES
 

@@ -27,9 +27,9 @@ from cluster.services import (
     reachability,
     secret_rotation,
 )
-from replication.log import body_holders
-from replication.log.core import body_placement
-from replication.log.core.body_placement import Load, Plan
+from replication.bodies import body_holders
+from replication.bodies.core import body_placement
+from replication.bodies.core.body_placement import Load, Plan
 from replication.log.status import failures
 from replication.log.writes import durability_report
 from replication.models import JobKind

@@ -19,8 +19,9 @@ from rs3gw.common.cache import cached
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import operation, serializer_of
 from rs3gw.monitoring.health_checks import why_not_ready
-from rs3gw.storage import disk_reserve, selectors, write_health
-from rs3gw.storage.incoming_files import folders_for_writing
+from rs3gw.storage import selectors, write_health
+from rs3gw.storage.disks import disk_reserve
+from rs3gw.storage.disks.incoming_files import folders_for_writing
 from rs3gw.storage.models import Bucket
 
 REQUIREMENTS = frozenset({"fresh", "writable"})

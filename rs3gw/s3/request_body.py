@@ -6,15 +6,15 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from django.conf import settings
 
-from replication.log.transfers.transfer_locks import LARGE_BODY_BYTES_MIN
+from replication.bodies.transfers.transfer_locks import LARGE_BODY_BYTES_MIN
 from replication.log.writes.body_forwarding import Forwarding
 from rs3gw.common import crowd
 from rs3gw.s3 import ignored_headers, quota_checks
 from rs3gw.s3.core import chunked_bodies, known_elements, known_headers
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.request import S3Request
-from rs3gw.storage import blobs
 from rs3gw.storage.core import checksums
+from rs3gw.storage.disks import blobs
 
 READ_BYTES = 256 * 1024
 DOCUMENT_BYTES_MAX = 2 * 2**20

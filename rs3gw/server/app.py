@@ -24,10 +24,10 @@ from django.http.response import HttpResponseBase, HttpResponseNotFound
 from django.urls import Resolver404, ResolverMatch, resolve, set_urlconf
 from django.utils.module_loading import import_string
 
+from replication.bodies import backup_bodies, region_bodies
+from replication.bodies.body_endpoints import READ_BODY
+from replication.bodies.body_reads import BLOB_PATH
 from replication.clocks.peer_clocks import CLOCK
-from replication.log import backup_bodies, region_bodies
-from replication.log.bodies import BLOB_PATH
-from replication.log.member_endpoints import READ_BODY
 from replication.log.visibility import change_notes, latest_changes
 from rs3gw.common import clock
 from rs3gw.common.background_tasks import clock_jumps

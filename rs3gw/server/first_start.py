@@ -30,8 +30,8 @@ from rs3gw.server import (
     token_startup,
     unconfirmed_start,
 )
-from rs3gw.storage import clock_shards, s3_bodies, unknown_files, unused_bodies
-from rs3gw.storage.disks import disk_probes
+from rs3gw.storage import clock_shards
+from rs3gw.storage.disks import disk_probes, s3_bodies, unknown_files, unused_bodies
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
 
 logger = logging.getLogger(__name__)

@@ -15,7 +15,7 @@ def check_body_endpoint(app_configs: Any, **_: Any) -> list[CheckMessage]:
     store = settings.RS3GW_BODY_ENDPOINT
     if store is None or sys.argv[1:2] != ["check"]:
         return []
-    from rs3gw.storage.s3_body_client import S3Endpoint
+    from rs3gw.storage.disks.s3_body_client import S3Endpoint
 
     endpoint = S3Endpoint(store, "")
     try:

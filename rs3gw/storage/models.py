@@ -293,7 +293,7 @@ class KeptBody(models.Model):
 
 
 class UnknownFile(models.Model):
-    """A stored file that the index has never known; see `rs3gw.storage.unknown_files`."""
+    """A stored file that the index has never known; see `rs3gw.storage.disks.unknown_files`."""
 
     store = models.CharField(max_length=32)
     name = models.CharField(max_length=128)

@@ -11,9 +11,9 @@ from django.db.models import Q, Sum
 
 from rs3gw.common import clock, database, identity, ids
 from rs3gw.storage import commit, rows, short_transactions
-from rs3gw.storage.blobs import StagedBody
 from rs3gw.storage.core import checksums
 from rs3gw.storage.core.objects import EncodedParts, Entry, ObjectHeaders, PartInfo
+from rs3gw.storage.disks.blobs import StagedBody
 from rs3gw.storage.errors import EntityTooSmall, InvalidPart, InvalidPartOrder, NoSuchUpload
 from rs3gw.storage.models import Bucket, EndedUpload, MultipartUpload, UploadOutcome, UploadPart
 

@@ -7,17 +7,8 @@ from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
-from rs3gw.storage import (
-    commit,
-    conflicts,
-    keyring_check,
-    move_bodies,
-    unused_bodies,
-    usage,
-    versions,
-    write_health,
-)
-from rs3gw.storage.disks import disk_probes
+from rs3gw.storage import commit, conflicts, keyring_check, usage, versions, write_health
+from rs3gw.storage.disks import disk_probes, move_bodies, unused_bodies
 
 MOVE_SECONDS = 60.0
 

@@ -15,7 +15,8 @@ from django.db import DataError
 from django.db import Error as DatabaseError
 
 from rs3gw.common import clock, disk_check, live_columns, write_failures
-from rs3gw.storage import blobs, commit, disk_reserve, rows, unused_bodies
+from rs3gw.storage import commit, rows
+from rs3gw.storage.disks import blobs, disk_reserve, unused_bodies
 from rs3gw.storage.errors import BodyStoreDown, NotSynced, StorageFull
 
 REASON_CHARS_MAX = 200

@@ -12,10 +12,11 @@ from django.db.models import Count, Q, Sum
 from cluster import selectors as cluster
 from cluster.core import placement
 from cluster.core.node import Liveness, NodeInfo
-from replication.log import body_holders
+from replication.bodies import body_holders
 from rs3gw.common import clock, identity
 from rs3gw.common.cache import Expiring
-from rs3gw.storage import disk_reserve, selectors
+from rs3gw.storage import selectors
+from rs3gw.storage.disks import disk_reserve
 from rs3gw.storage.models import Bucket
 from rs3gw.usage import member_figures
 from rs3gw.usage.core.capacity import NodeDisk, capacity_of, daily_growth, days_until_full

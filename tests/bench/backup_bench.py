@@ -43,8 +43,9 @@ def noise(size_bytes):
 
 def put(number, size_bytes):
     from replication.log.writes import object_writes
-    from rs3gw.storage import blobs, selectors
+    from rs3gw.storage import selectors
     from rs3gw.storage.core.objects import ObjectHeaders
+    from rs3gw.storage.disks import blobs
 
     where = {"bucket": selectors.get_bucket("photos"), "key": f"2027/{number:08}"}
     body = blobs.stage([noise(size_bytes)])
@@ -59,7 +60,8 @@ def fill(objects, large):
     from cluster.services import joining
     from replication.log.writes import bucket_writes
     from rs3gw.common import database
-    from rs3gw.storage import blobs, rows
+    from rs3gw.storage import rows
+    from rs3gw.storage.disks import blobs
     from rs3gw.storage.models import ClockShard
 
     call_command("init_node", verbosity=0)

@@ -14,7 +14,7 @@ WINDOW_SECONDS = 0.01
 def row_before_body():
     """The row that names a body is committed before the body has its name."""
     from replication.log.writes import object_writes
-    from rs3gw.storage import blobs
+    from rs3gw.storage.disks import blobs
 
     install, put = blobs.StagedBody.install, object_writes.put_object
     thread = threading.local()
@@ -83,7 +83,7 @@ def event_apart():
 
 def body_in_place():
     """A body is written where it will be read, not to a temporary file that is renamed."""
-    from rs3gw.storage import blobs
+    from rs3gw.storage.disks import blobs
 
     stage = blobs._stage_file
 

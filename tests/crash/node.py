@@ -13,7 +13,7 @@ from tests.servers import free_port, python_path, write_empty_database
 
 ROOT = Path(__file__).resolve().parents[2]
 COLLECT = (
-    "import time, django; django.setup(); from rs3gw.storage.unused_bodies import collect; "
+    "import time, django; django.setup(); from rs3gw.storage.disks.unused_bodies import collect; "
     # The files of interrupted writes wait for a person.
     "from rs3gw.storage import unknown_files, unused_bodies; "
     "unused_bodies.search_unknown_files(); unknown_files.release_all(); "

@@ -12,7 +12,8 @@ import pytest
 from rest_framework.exceptions import ParseError
 
 from cluster.core import gossip, token_states
-from replication.log.core import batch_encoding, encrypted_streams
+from replication.bodies.core import encrypted_streams
+from replication.log.core import batch_encoding
 from replication.log.writes import session_tokens
 from replication.regions.core import pairing_tokens
 from rs3gw.common.errors import Rs3gwError

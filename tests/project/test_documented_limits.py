@@ -57,12 +57,12 @@ CONSTANTS = {
     "events of a batch": "replication.log.core.batch_encoding.EVENTS_MAX",
     "size of a batch, uncompressed": "replication.log.core.batch_encoding.DECODED_BYTES_MAX",
     "new object that is sent to its holders with its event": (
-        "replication.log.member_endpoints.MODEST_BYTES_MAX"
+        "replication.bodies.body_endpoints.MODEST_BYTES_MAX"
     ),
     "streams from a process to one node": "cluster.rpc.member_streams.STREAMS_MAX",
     "streams that a web process serves": "cluster.peer.stream_serving.STREAMS_MAX",
     "memory of a node for often-read objects of other nodes": (
-        "replication.log.hot_bodies.NODE_BYTES_MAX"
+        "replication.bodies.hot_bodies.NODE_BYTES_MAX"
     ),
     "nodes in a gossip message": "cluster.core.membership.RECORDS_MAX",
     "join tokens": "cluster.core.token_states.TOKENS_MAX",

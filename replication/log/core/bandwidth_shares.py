@@ -11,14 +11,14 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
+from replication.bodies.core.transfer_window import MEDIUM_BYTES_MAX
+
 BURST_SECONDS = 0.25
 STEP_SECONDS = 5.0
 # Fractions add up to rounding errors, so half a byte counts as nothing.
 EPSILON_BYTES = 0.5
 # For each limit, how much its class must have paid before the taken bytes may be sent.
 Tickets = Mapping[str, float]
-# Up to this size, bodies share requests; larger ones are sent one by one.
-MEDIUM_BYTES_MAX = 1024 * 1024
 SMALL = "small/"
 MEDIUM = "medium/"
 # Each rule sends three large bodies at once, so the link is busy while one waits for a disk.

@@ -5,7 +5,7 @@ side of a network partition would have a majority.
 """
 
 import json
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -122,23 +122,6 @@ def acks_needed(mode: ReplicationMode, members: int) -> int:
     if mode == ReplicationMode.ASYNCHRONOUS:
         return 1
     return members if mode == ReplicationMode.SYNCHRONOUS else members // 2 + 1
-
-
-def write_targets(
-    order: Sequence[str], reachable: Collection[str], replication_factor: int
-) -> list[str]:
-    """Return the members that store the replicas of a new body.
-
-    The next member in order replaces one that cannot be reached.
-
-    Args:
-        order: All members, best first.
-        reachable: Those that can be written to now.
-        replication_factor: Number of copies; 0 for one on every member.
-    """
-    ready = [node_id for node_id in order if node_id in reachable]
-    others = [node_id for node_id in order if node_id not in reachable]
-    return [*ready, *others][: replication_factor or len(order)]
 
 
 class AckTracker:

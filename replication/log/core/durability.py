@@ -7,7 +7,7 @@ from functools import lru_cache
 
 from cluster.core.config import ReplicationMode
 from cluster.core.placement import Member
-from replication.log.core.body_placement import Plan
+from replication.bodies.core.body_placement import Plan
 from replication.log.core.consistency_and_quorum_sizes import acks_needed
 
 

@@ -15,6 +15,7 @@ from typing import NamedTuple
 from django.conf import settings
 from django.db import OperationalError, transaction
 
+from replication.bodies import body_reads
 from replication.core.events import (
     MIRRORED,
     PLACED,
@@ -27,7 +28,6 @@ from replication.core.events import (
 from replication.core.failure_causes import Cause, reason_text
 from replication.core.local_only_changes import local_only_reason
 from replication.log import (
-    bodies,
     bucket_state,
     entry_conversion,
     event_log,
@@ -307,10 +307,10 @@ def _check_bodies(
                 return _item_result(event, "need_body", sha256)
             if stored is not None or attached_bodies.store(sha256, batch.attached_bodies[sha256]):
                 continue
-        if bodies.is_inline(size_bytes):
-            is_missing = not bodies.has_body(sha256)
+        if body_reads.is_inline(size_bytes):
+            is_missing = not body_reads.has_body(sha256)
         else:
-            is_missing = bodies.should_receive_body(sha256, from_member=stored is not None)
+            is_missing = body_reads.should_receive_body(sha256, from_member=stored is not None)
         if is_missing:
             return None if _is_obsolete(event) else _item_result(event, "need_body", sha256)
     return None

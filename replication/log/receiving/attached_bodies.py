@@ -5,10 +5,10 @@ from concurrent.futures import wait
 from functools import partial
 
 from cluster.rpc import peer_threads
+from replication.bodies.transfers import span_streams
 from replication.log.member_endpoints import EVENTS
-from replication.log.transfers import span_streams
 from rs3gw.common import database
-from rs3gw.storage import blobs
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import BodyMismatch, StorageError
 
 _THREADS = ("own", "STORE", "attached bodies")

@@ -18,9 +18,10 @@ from django.db.models import QuerySet
 from cluster import conf, transport
 from cluster.core.node import NodeInfo
 from cluster.rpc import call, call_many, peer_threads
+from replication.bodies import body_reads
 from replication.core.events import ReplicationEvent
 from replication.core.register_merging import times_of
-from replication.log import bodies, bucket_state, entry_conversion, register_store, registers
+from replication.log import bucket_state, entry_conversion, register_store, registers
 from replication.log.bucket_state import BucketResolver
 from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.core.batch_encoding import Batch, decode_batch, encode_batch
@@ -126,7 +127,7 @@ def batch_from_entries(page: Sequence[Entry]) -> Batch:
 def inline_bodies_of(events: Iterable[ReplicationEvent]) -> dict[str, bytes]:
     named = [body for event in events for body in entry_conversion.event_bodies(event)]
     return rows.read_inline_bodies(
-        sorted({sha256 for sha256, size in named if bodies.is_inline(size)})
+        sorted({sha256 for sha256, size in named if body_reads.is_inline(size)})
     )
 
 

@@ -16,9 +16,10 @@ from typing import Self
 from cluster import round_trips
 from cluster.rpc import peer_threads
 from cluster.transport import PeerClient
-from replication.log.bodies import is_inline
+from replication.bodies.body_reads import is_inline
+from replication.bodies.core.transfer_window import MEDIUM_BYTES_MAX
+from replication.bodies.transfers import transfer_runs
 from replication.log.core import batch_results
-from replication.log.core.bandwidth_shares import MEDIUM_BYTES_MAX
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.entry_conversion import KEY_KINDS
 from replication.log.member_endpoints import EVENTS
@@ -26,7 +27,6 @@ from replication.log.senders import OutgoingEvent, Send, Sender
 from replication.log.sending import deliveries, throttling
 from replication.log.sending.event_transport import PeerSender
 from replication.log.sending.link_breakers import LinkKey
-from replication.log.transfers import transfer_runs
 from rs3gw.common import clock
 
 BATCHES_MAX = 8

@@ -27,12 +27,13 @@ from django.db import connection
 
 from cluster import transport as cluster_transport
 from cluster.services import LeaveProgress
+from replication.bodies.errors import TransferInterrupted
 from replication.log import event_log
 from replication.log.core import bandwidth_shares, batch_results
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.circuit_breaker import Permission
 from replication.log.entry_conversion import event_bodies
-from replication.log.errors import ControlError, TransferInterrupted
+from replication.log.errors import ControlError
 from replication.log.senders import OutgoingEvent, Retries, Route, Select, Send, Sender
 from replication.log.sending import (
     deliveries,

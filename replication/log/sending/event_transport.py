@@ -21,17 +21,20 @@ from cluster.errors import BrokenAnswer
 from cluster.rpc import Peer, PeerGroup, call, call_with_headers, peer_threads
 from cluster.rpc.body_formats import PARSE_ERRORS
 from cluster.rpc.membership_endpoints import PING
+from replication.bodies.body_endpoints import FRAMES_CONTENT_TYPE
+from replication.bodies.core.body_spans import Span
+from replication.bodies.transfers import body_offers, span_streams
+from replication.bodies.transfers.body_transfers import SentBytes
+from replication.bodies.transfers.stream_encoding import StreamEncoding
 from replication.core.events import ReplicationEvent
 from replication.log import entry_conversion
 from replication.log.core.batch_encoding import Batch, ItemResult, encode_batch
-from replication.log.core.body_spans import Span
 from replication.log.core.promises import Promise
 from replication.log.member_endpoints import (
     BATCH_CONTENT_TYPE,
     CANARY,
     CODED_EVENTS,
     EVENTS,
-    FRAMES_CONTENT_TYPE,
     FRONTIER,
     PROMISE,
     FrontierQuery,
@@ -39,9 +42,6 @@ from replication.log.member_endpoints import (
 from replication.log.senders import OutgoingEvent, Send
 from replication.log.sending import throttling
 from replication.log.sending.deferral import Deferral
-from replication.log.transfers import body_offers, span_streams
-from replication.log.transfers.body_transfers import SentBytes
-from replication.log.transfers.stream_encoding import StreamEncoding
 from rs3gw.common import identity
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.models import Bucket

@@ -16,14 +16,16 @@ from itertools import takewhile
 from celery import current_app
 
 from cluster import transport as cluster_transport
+from replication.bodies import body_holders
+from replication.bodies.core.transfer_window import MEDIUM_BYTES_MAX
+from replication.bodies.errors import TransferInterrupted
 from replication.core.events import EventKind
 from replication.core.rules import Rule
-from replication.log import body_holders, entry_conversion, event_log
+from replication.log import entry_conversion, event_log
 from replication.log.core import bandwidth_shares, batch_results
 from replication.log.core.bandwidth_shares import Traffic
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.circuit_breaker import BreakerState
-from replication.log.errors import TransferInterrupted
 from replication.log.senders import OutgoingEvent, Retries, Route, Sender
 from replication.log.sending import deliveries, lanes, link_breakers, throttling
 from replication.log.sending.batches_in_flight import (
@@ -278,7 +280,7 @@ class _StreamTurn:
         if client is None:
             count = batch_results.plan_transfer(
                 [parcel.event.body_size_bytes for parcel in parcels],
-                inline_max_bytes=bandwidth_shares.MEDIUM_BYTES_MAX,
+                inline_max_bytes=MEDIUM_BYTES_MAX,
                 total_max_bytes=throttling.batch_bytes(self._lane, rule, BATCH_BYTES),
             )
         else:

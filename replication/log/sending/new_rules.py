@@ -9,6 +9,7 @@ from django.conf import settings
 from django.db import connection
 from django.db.models import Count, Min, Q
 
+from replication.bodies.core.transfer_window import MEDIUM_BYTES_MAX
 from replication.core.events import EventKind
 from replication.core.rules import Rule
 from replication.log import event_log
@@ -105,7 +106,7 @@ def _queue_in_streams(lane: Lane, rule: Rule) -> None:
     streams_by_size = (
         settings.RS3GW_INLINE_BODY_MAX_BYTES,
         bandwidth_shares.small_change_stream(rule.name),
-        bandwidth_shares.MEDIUM_BYTES_MAX,
+        MEDIUM_BYTES_MAX,
         bandwidth_shares.MEDIUM + rule.name,
         bandwidth_shares.LARGE[0] + rule.name,
     )

@@ -18,6 +18,8 @@ from typing import TypeVar
 from django.conf import settings
 
 from cluster.rpc import peer_threads
+from replication.bodies.errors import TransferInterrupted as TransferInterrupted
+from replication.bodies.transfers.transfer_runs import Pacing
 from replication.core.bandwidth_schedule import BadLimit, Limit, parse_schedule
 from replication.core.rules import PriorityClass, Rule
 from replication.log.bucket_owners import is_limit_for_former_owner
@@ -29,12 +31,10 @@ from replication.log.core.bandwidth_shares import (
     Tickets,
     Traffic,
 )
-from replication.log.errors import TransferInterrupted as TransferInterrupted
 from replication.log.senders import OutgoingEvent
 from replication.log.sending import lanes, throttle_state
 from replication.log.sending.throttle_state import Store
 from replication.log.status import lane_counters, rule_index
-from replication.log.transfers.transfer_runs import Pacing
 from replication.models import (
     BandwidthLimit,
     BucketReplicationConfig,

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from replication.core.link_figures import AgeHistogram
-from replication.log.core.token_bucket import BandwidthTracker
+from replication.core.token_bucket import BandwidthTracker
 from replication.models import Lane
 from rs3gw.common import clock, process_state
 

@@ -19,16 +19,16 @@ from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.rpc import peer_threads
-from replication.log import body_holders
-from replication.log.member_endpoints import FORWARDED_BODY_PATH
+from replication.bodies import body_holders
+from replication.bodies.body_endpoints import FORWARDED_BODY_PATH
+from replication.bodies.transfers import body_offers
+from replication.bodies.transfers.transfer_locks import LARGE_BODY_BYTES_MIN, TransferLock
 from replication.log.sending import link_breakers
-from replication.log.transfers import body_offers
-from replication.log.transfers.transfer_locks import LARGE_BODY_BYTES_MIN, TransferLock
 from replication.log.writes import bucket_consistency
 from rs3gw.common import identity
 from rs3gw.common.file_ranges import FileRange
-from rs3gw.storage.blobs import StagedBody
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
+from rs3gw.storage.disks.blobs import StagedBody
 from rs3gw.storage.disks.body_folders import BodyFile
 from rs3gw.storage.errors import BodyMissing
 from rs3gw.storage.models import Bucket

@@ -6,9 +6,9 @@ from dataclasses import asdict, dataclass
 from cluster import selectors as cluster_selectors
 from cluster.conf import default_write_mode
 from cluster.core.config import ReplicationMode
-from replication.log import body_holders
 from replication.log.core.durability import Promise, advice, promise
 from replication.log.writes import bucket_consistency
+from replication.log.writes.write_modes import current_layout
 
 NAMES_MAX = 20
 
@@ -33,7 +33,7 @@ class Durability(Promise):
 
 def current() -> Durability:
     """Return the promise for writes from now on, as this node sees the region."""
-    layout, default = body_holders.current_layout(), default_write_mode()
+    layout, default = current_layout(), default_write_mode()
     promises = {mode: promise(mode, layout) for mode in ReplicationMode}
     names: dict[ReplicationMode, list[str]] = defaultdict(list)
     for name, mode in sorted(bucket_consistency.own_write_modes().items()):

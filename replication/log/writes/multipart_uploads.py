@@ -20,8 +20,8 @@ from cluster import selectors as cluster_selectors
 from cluster.conf import cluster_config
 from cluster.core.node import NodeInfo
 from cluster.rpc import call_many
+from replication.bodies import body_reads
 from replication.core.events import ReplicationEvent
-from replication.log import bodies
 from replication.log.errors import ControlError, UploadSettling, WriteIndeterminate, WriteRefused
 from replication.log.member_endpoints import (
     END_UPLOAD,
@@ -329,9 +329,9 @@ def _fetch_parts(parts: Sequence[PartInfo], *, is_sealed: bool) -> None:
     """
     for part in parts:
         stored_bytes = encrypted_size(part.size_bytes) if is_sealed else part.size_bytes
-        if (not part.size_bytes and not is_sealed) or bodies.has_body(part.sha256):
+        if (not part.size_bytes and not is_sealed) or body_reads.has_body(part.sha256):
             continue
-        if not bodies.fetch_body(part.sha256, stored_bytes):
+        if not body_reads.fetch_body(part.sha256, stored_bytes):
             raise InvalidPart(f"Part {part.number} arrived damaged. Complete the upload again.")
 
 

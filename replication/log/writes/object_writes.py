@@ -11,8 +11,9 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
+from replication.bodies import body_reads
 from replication.core.events import ReplicationEvent
-from replication.log import bodies, bucket_state, event_log, notification_hooks, write_holds
+from replication.log import bucket_state, event_log, notification_hooks, write_holds
 from replication.log.entry_conversion import attribute_event, event_from_entry
 from replication.log.sending import worker_wakeup
 from replication.log.status.selectors import importing_buckets
@@ -33,7 +34,6 @@ from rs3gw.storage import (
     version_attributes,
     versions,
 )
-from rs3gw.storage.blobs import StagedBody
 from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.attribute_merging import Attribute, apply_attributes
 from rs3gw.storage.core.objects import (
@@ -45,6 +45,7 @@ from rs3gw.storage.core.objects import (
     ResolvedConflict,
 )
 from rs3gw.storage.core.siblings import ConcurrentWinner, Dot, is_superseded
+from rs3gw.storage.disks.blobs import StagedBody
 from rs3gw.storage.errors import NoSuchBucket, NoSuchKey
 from rs3gw.storage.models import Bucket, BucketState
 from rs3gw.storage.version_attributes import VersionDot
@@ -116,7 +117,7 @@ def copy_object(
         WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
     """
     if source.headers.tier:
-        bodies.fetch_tiered_bodies(source)
+        body_reads.fetch_tiered_bodies(source)
     # The copy is a local write, even if its source was imported.
     entry = _with_content_of(source, _new_entry(bucket, key, replace(headers, imported={})))
     make = partial(_new_version, entry, condition)

@@ -26,15 +26,15 @@ from cluster.core.node import NodeInfo
 from cluster.core.voting_sets import joining_ids_from_header, majority, member_sets_from_header
 from cluster.rpc import member_streams, recent_failures
 from cluster.rpc.peer_threads import threads
+from replication.bodies.body_reads import BLOB_PATH, fetch_body
+from replication.bodies.transfers import body_offers
 from replication.core.events import ReplicationEvent
-from replication.log.bodies import BLOB_PATH, fetch_body
 from replication.log.core.body_copies import BodyCopies
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.consistency_and_quorum_sizes import AckTracker
 from replication.log.receiving import future_changes
 from replication.log.sending import deliveries, event_transport, link_breakers, pushed_progress
 from replication.log.sending.deferral import Deferral
-from replication.log.transfers import body_offers
 from replication.log.visibility import promise_table
 from replication.log.visibility.promise_requests import Renewal, renewer
 from rs3gw.common import clock

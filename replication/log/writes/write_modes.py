@@ -9,13 +9,13 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.conf import default_write_mode
 from cluster.core.config import ClusterConfig, ReplicationMode
+from replication.bodies.body_holders import current_plan, write_target_ids
+from replication.bodies.body_reads import has_body, is_inline
 from replication.core.events import ReplicationEvent
 from replication.log import event_log
-from replication.log.bodies import has_body, is_inline
-from replication.log.body_holders import current_layout, write_target_ids
 from replication.log.core.body_copies import BodyCopies
 from replication.log.core.consistency_and_quorum_sizes import AckTracker, acks_needed
-from replication.log.core.durability import copy_rule, zone_of
+from replication.log.core.durability import Layout, copy_rule, zone_of
 from replication.log.entry_conversion import event_bodies
 from replication.log.errors import ControlError, WriteIndeterminate, WriteRefused
 from replication.log.sending import link_breakers
@@ -47,6 +47,14 @@ class EngineStats:
     events_replicated: int
     events_pending: int
     avg_replication_lag: timedelta
+
+
+def current_layout() -> Layout:
+    return Layout(
+        members=cluster_selectors.quorum_size(),
+        plan=current_plan(),
+        replication_factor=settings.RS3GW_REPLICATION_FACTOR,
+    )
 
 
 def needed_acks(mode: ReplicationMode) -> int:

@@ -12,7 +12,7 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from replication.log import bodies
+from replication.bodies import body_reads
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.log.errors import ControlError
 from replication.regions.conflicts import dismissals, resolving
@@ -271,4 +271,4 @@ class ConflictViewSet(ReadOnlyViewSet):
             "Content-Security-Policy": "sandbox; default-src 'none'",
             "X-Content-Type-Options": "nosniff",
         }
-        return StreamingHttpResponse(bodies.open_body(entry), headers=headers)
+        return StreamingHttpResponse(body_reads.open_body(entry), headers=headers)

@@ -5,7 +5,7 @@ The nodes that hold such a body may not know the conflict, and would collect it.
 
 import logging
 
-from replication.log import bodies
+from replication.bodies import body_reads
 from rs3gw.storage import conflicts
 from rs3gw.storage.errors import BodyLost, StorageError
 from rs3gw.storage.models import ConflictState, ConflictValue
@@ -22,10 +22,10 @@ def fetch_missing() -> bool:
     is_done = True
     for value in values.select_related("record").order_by("-pk")[:VALUES_MAX]:
         entry = conflicts.read_entry(value)
-        if entry is None or all(bodies.has_body(sha256) for sha256, _ in entry.bodies()):
+        if entry is None or all(body_reads.has_body(sha256) for sha256, _ in entry.bodies()):
             continue
         try:
-            bodies.fetch_tiered_bodies(entry)
+            body_reads.fetch_tiered_bodies(entry)
         except StorageError as error:
             logger.info("a write of the conflict %s is not here: %s", value.record.identity, error)
             is_done &= isinstance(error, BodyLost)

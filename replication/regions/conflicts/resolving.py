@@ -12,7 +12,8 @@ from django.db.models import QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.rpc import call_many
-from replication.log import bodies, readable_versions
+from replication.bodies import body_reads
+from replication.log import readable_versions
 from replication.log.errors import ControlError, StaleEdit
 from replication.log.sending import link_breakers
 from replication.log.writes import bucket_consistency, write_modes
@@ -338,7 +339,7 @@ def _read_text_lines(entry: Entry) -> list[str]:
         limit = f"{TEXT_BYTES_MAX // 1024} KiB"
         raise ControlError(f"Only texts up to {limit} are compared. Download both instead.")
     try:
-        text = b"".join(bodies.open_body(entry)).decode()
+        text = b"".join(body_reads.open_body(entry)).decode()
     except UnicodeDecodeError:
         text = "\0"
     if "\0" in text:

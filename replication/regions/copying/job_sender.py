@@ -9,13 +9,13 @@ from itertools import takewhile
 from django.conf import settings
 
 from cluster.transport import PeerClient
+from replication.bodies.errors import TransferInterrupted
 from replication.core.failure_causes import Cause, explain, parse_refusal, reason_text
 from replication.core.rules import PriorityClass, Rule
 from replication.jobs.turns import Turn
 from replication.log.core.batch_encoding import EVENTS_MAX, ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES, UNFINISHED_CODE, plan_transfer
 from replication.log.entry_conversion import OBJECT_KINDS
-from replication.log.errors import TransferInterrupted
 from replication.log.senders import OutgoingEvent, Send, Sender
 from replication.log.sending import link_breakers, throttling
 from replication.log.sending.batches_in_flight import (

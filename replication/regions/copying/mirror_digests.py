@@ -9,10 +9,10 @@ from collections.abc import Iterator, Sequence
 
 from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import call
+from replication.bodies.errors import TransferInterrupted
 from replication.core.setting_table import SETTINGS, Standby
 from replication.jobs.turns import Turn
 from replication.log import registers
-from replication.log.errors import TransferInterrupted
 from replication.log.sending import event_transport
 from replication.models import CopyJob, RefusedBucket, ReplicationRegion
 from replication.regions.agreed import mirror_terms, receipts

@@ -11,10 +11,10 @@ from dataclasses import dataclass, replace
 from django.conf import settings
 
 from cluster.errors import PeerError
+from replication.bodies.errors import TransferInterrupted
 from replication.core.rules import Rule
 from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.core.circuit_breaker import Permission
-from replication.log.errors import TransferInterrupted
 from replication.log.senders import OutgoingEvent, Sender
 from replication.log.sending import link_breakers
 from replication.regions.copying import job_sender, local_versions, mirror_digests

@@ -9,13 +9,13 @@ from django.conf import settings
 
 from cluster.errors import PeerError
 from cluster.rpc import call
+from replication.bodies.transfers.stream_encoding import encoding_for
 from replication.core.events import RESTORES
 from replication.core.rules import Rule
 from replication.core.setting_table import SETTINGS
 from replication.log import entry_conversion, registers
 from replication.log.errors import ControlError
 from replication.log.sending import event_transport
-from replication.log.transfers.stream_encoding import encoding_for
 from replication.log.writes import bucket_writes
 from replication.models import ReplicationRegion
 from replication.regions.agreed import mirror_terms

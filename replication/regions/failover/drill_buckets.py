@@ -8,16 +8,17 @@ from typing import Any
 from django.conf import settings
 from django.db import transaction
 
+from replication.bodies import body_reads
 from replication.jobs.job_registers import delete_job
-from replication.log import bodies
 from replication.log.errors import BucketStillFilling, ControlError, WriteRefused, WritesHeld
 from replication.log.writes import bucket_consistency, bucket_writes, object_writes
 from replication.models import CopyJob
 from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
 from replication.regions.failover import key_checks, main_sites, operator_steps
 from replication.regions.rules import rule_writes
-from rs3gw.storage import blobs, listing, selectors
+from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import BucketNotEmpty
 from rs3gw.storage.models import Bucket
 
@@ -72,7 +73,7 @@ def read_digests(name: str) -> dict[str, str]:
     digests = {}
     for entry in listing.all_versions(_get_drill_bucket(name)):
         digest = hashlib.sha256()
-        for chunk in bodies.open_body(entry):
+        for chunk in body_reads.open_body(entry):
             digest.update(chunk)
         digests[entry.key] = digest.hexdigest()
     return digests

@@ -6,8 +6,9 @@ from functools import partial
 
 from django.db.models import QuerySet
 
+from replication.bodies import body_reads
 from replication.core.events import UNKEPT, EventKind, ReplicationEvent
-from replication.log import bodies, entry_conversion
+from replication.log import entry_conversion
 from replication.log.status import member_progress
 from replication.regions.agreed import lost_changes, mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
@@ -150,7 +151,7 @@ def fetch_moved_bodies(found: QuerySet[ObjectVersion]) -> set[str]:
     moved = found.filter(state=ObjectState.LIVE, headers__has_key="tier")
     for entry in rows.read_entries(list(moved.values_list("pk", flat=True))):
         try:
-            bodies.fetch_tiered_bodies(entry)
+            body_reads.fetch_tiered_bodies(entry)
         except BodyLost:
             continue
         except StorageError:

@@ -13,9 +13,10 @@ from django.conf import settings
 
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, json_of
+from replication.bodies import body_reads
 from replication.core.events import RESTORES, ReplicationEvent
 from replication.core.setting_table import SETTINGS, Standby
-from replication.log import bodies, entry_conversion, readable_versions, registers
+from replication.log import entry_conversion, readable_versions, registers
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.errors import ControlError, WriteIndeterminate
 from replication.log.writes import bucket_writes, write_modes
@@ -171,7 +172,7 @@ def _obstacle(bucket: Bucket, kept: Entry) -> str:
     if s3_rules.current_rules().denies(bucket, bucket.owner, "s3:ReplicateObject", facts.key):
         return f"The policy of {bucket.name} denies s3:ReplicateObject."
     try:
-        bodies.fetch_tiered_bodies(kept)
+        body_reads.fetch_tiered_bodies(kept)
     except StorageError as error:
         return error.message
     return _key_obstacle(bucket, kept, facts)

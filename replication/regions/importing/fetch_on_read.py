@@ -16,8 +16,8 @@ from uuid import UUID
 from django.conf import settings
 
 from cluster.errors import PeerError
+from replication.bodies.body_reads import prepend_chunk
 from replication.log import job_owners
-from replication.log.bodies import prepend_chunk
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.errors import EventRefused, KeyClaimed
 from replication.log.sending import link_breakers

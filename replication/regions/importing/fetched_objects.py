@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from django.conf import settings
 
-from replication.jobs.job_throttling import RateLimiter
+from replication.bodies.transfers.rate_limiter import RateLimiter
 from replication.log.errors import EventRefused
 from replication.log.writes import multipart_uploads, object_writes
 from replication.regions.importing.core.import_plan import (
@@ -23,9 +23,10 @@ from replication.regions.s3_endpoints.parallel_transfers import ParallelTransfer
 from rs3gw.common.crypto.named_keys import stored_data_key
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.slots import Slot
-from rs3gw.storage import blobs, key_heads, multipart_parts, selectors
+from rs3gw.storage import key_heads, multipart_parts, selectors
 from rs3gw.storage.core.checksums import multipart_etag
 from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import Bucket, MultipartUpload, UploadPart
 from rs3gw.storage.multipart_parts import upload_headers
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from django.conf import settings
 
 from cluster.errors import PeerError
+from replication.bodies.errors import TransferInterrupted
 from replication.core.job_state import JobSpec
 from replication.jobs import controls
 from replication.jobs.turns import Turn
@@ -16,7 +17,6 @@ from replication.log.errors import (
     ControlError,
     DestinationRefused,
     EventRefused,
-    TransferInterrupted,
     WriteIndeterminate,
 )
 from replication.log.sending import link_breakers

@@ -14,17 +14,16 @@ from django.http.response import HttpResponseBase
 from cluster.peer.auth import SignedRequest, error_response, signed
 from cluster.peer.serving import Caller, MalformedRequest, RequestRefused
 from cluster.rpc import Endpoint, json_of
-from replication.log import bodies, tiered_bodies
+from replication.bodies import body_reads, body_requests, tiered_bodies
+from replication.bodies.body_endpoints import FRAMES_CONTENT_TYPE, OfferedBodies
+from replication.bodies.core.body_spans import Span, parse_spans
+from replication.bodies.transfers import span_streams
+from replication.bodies.transfers.stream_encoding import StreamEncoding
 from replication.log.core.bandwidth_shares import ActiveLimit, Traffic
-from replication.log.core.body_spans import Span, parse_spans
-from replication.log.member_endpoints import FRAMES_CONTENT_TYPE, OfferedBodies
 from replication.log.sending import throttling
-from replication.log.transfers import span_streams
-from replication.log.transfers.stream_encoding import StreamEncoding
 from replication.regions.agreed import pairing_keys
 from replication.regions.lost_bodies.shared_bodies import SharedBodies
 from replication.regions.read_through.region_requests import serve_encrypted
-from replication.repair.healing import body_requests
 from rs3gw.storage.disks import body_locations
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import BodyMissing, BodyStoreDown
@@ -74,7 +73,7 @@ def handle_search(region: str, question: OfferedBodies) -> PresentBodies:
 
 
 def _is_readable_here(sha256: str) -> bool:
-    if bodies.has_body(sha256) or tiered_bodies.find_tiered_version(sha256):
+    if body_reads.has_body(sha256) or tiered_bodies.find_tiered_version(sha256):
         return True
     folder = body_locations.locate(sha256)
     return folder.is_readable and not folder.is_working
@@ -101,7 +100,7 @@ def send_spans(request: SignedRequest) -> HttpResponseBase:
     def read(span: Span) -> Iterator[bytes]:
         if span.body in allowed:
             with suppress(BodyMissing, BodyStoreDown):
-                yield from bodies.read_body_range(*span, asks_regions=False)
+                yield from body_reads.read_body_range(*span, asks_regions=False)
 
     coding = StreamEncoding(level=1, secret=pairing_keys.signing_secret(region))
     content = span_streams.encode(spans, read, coding)

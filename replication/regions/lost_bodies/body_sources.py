@@ -7,8 +7,8 @@ from contextlib import suppress
 from cluster.errors import PeerError
 from cluster.rpc import call, recent_failures
 from cluster.transport import PeerClient
-from replication.log.member_endpoints import OfferedBodies
-from replication.log.region_bodies import RegionCopies
+from replication.bodies.body_endpoints import OfferedBodies
+from replication.bodies.region_bodies import RegionCopies
 from replication.models import RegionKind, ReplicationRegion
 from replication.regions.lost_bodies.body_answers import BODIES_MAX, FIND_BODIES
 from replication.regions.lost_bodies.shared_bodies import SharedBodies

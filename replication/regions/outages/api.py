@@ -4,7 +4,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from replication.log.core.body_placement import Load
+from replication.bodies.core.body_placement import Load
 from replication.regions.outages import node_removal, simulator
 from replication.regions.outages.core.outage_effects import Outage
 from replication.regions.outages.core.removal_effects import Step

@@ -9,8 +9,8 @@ from cluster import conf
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.core.voting_sets import Electorate
-from replication.log.core import body_placement as core
-from replication.log.core.body_placement import Load, Plan
+from replication.bodies.core import body_placement as core
+from replication.bodies.core.body_placement import Load, Plan
 from replication.log.errors import ControlError
 from replication.models import DestinationKind, Lane
 from replication.regions.outages import simulator

@@ -9,7 +9,7 @@ from django.db.models import Sum
 
 from cluster import selectors as cluster_selectors
 from cluster.conf import default_write_mode
-from replication.log import body_holders
+from replication.bodies import body_holders
 from replication.log.errors import ControlError
 from replication.log.status import selectors
 from replication.log.writes import bucket_consistency

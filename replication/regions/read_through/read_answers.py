@@ -10,9 +10,10 @@ from itertools import product
 from django.conf import settings
 from django.db.models import QuerySet
 
+from replication.bodies import body_reads
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule, choose_rule, sort_by_priority
-from replication.log import bodies, entry_conversion
+from replication.log import entry_conversion
 from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, CopyKind
 from replication.regions.agreed import pairing_keys
 from replication.regions.agreed.secrets_between_regions import seal_for_region
@@ -79,7 +80,7 @@ def handle_piece_request(region: str, question: PieceRequest) -> bytes:
     for _, version, _ in _readable_versions(region, question, asks_members=False):
         if (version.actor, version.seq) == question["dot"]:
             key = bytes.fromhex(question["data_key"]) or None
-            return b"".join(bodies.open_body(version, start, length, key=key))
+            return b"".join(body_reads.open_body(version, start, length, key=key))
     return b""
 
 

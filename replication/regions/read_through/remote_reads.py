@@ -7,9 +7,9 @@ from contextlib import contextmanager
 from prometheus_client import Counter
 
 from cluster.errors import PeerError
+from replication.bodies.body_reads import prepend_chunk
 from replication.core.events import ReplicationEvent
 from replication.log import entry_conversion
-from replication.log.bodies import prepend_chunk
 from replication.log.errors import ReadRefused
 from replication.log.status.selectors import applied_ranges
 from replication.regions.agreed import pairing_keys

@@ -9,9 +9,10 @@ from django.conf import settings
 
 from cluster import transport as cluster_transport
 from cluster.rpc import call
+from replication.bodies import body_reads
 from replication.core.filters import ObjectProperties
 from replication.core.rules import Rule, sort_by_priority
-from replication.log import bodies, entry_conversion
+from replication.log import entry_conversion
 from replication.log.entry_conversion import entry_properties
 from replication.log.errors import ControlError
 from replication.log.sending import event_transport
@@ -217,7 +218,7 @@ def _compression_ratio(samples: list[Entry], level: int) -> float:
     for entry in samples:
         try:
             length = min(COMPRESSED_BYTES_MAX, entry.size_bytes)
-            data = b"".join(bodies.open_body(entry, 0, length)) if length else b""
+            data = b"".join(body_reads.open_body(entry, 0, length)) if length else b""
         except (BodyMissing, EncryptionKeyRequired, SealError):
             continue
         plain += len(data)

@@ -8,11 +8,11 @@ from dataclasses import dataclass, replace
 
 from django.conf import settings
 
+from replication.bodies.body_reads import open_body
 from replication.core.events import ReplicationEvent
 from replication.core.failure_causes import Cause
 from replication.core.rules import Rule
 from replication.log import entry_conversion
-from replication.log.bodies import open_body
 from replication.log.errors import EventRefused
 from replication.regions.s3_endpoints.core import Piece, SourceIdentity, location_hash, plan_parts
 from replication.regions.transforms import body_transforms

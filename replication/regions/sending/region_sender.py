@@ -8,6 +8,7 @@ from functools import cache
 from django.conf import settings
 
 from cluster import transport as cluster_transport
+from replication.bodies.transfers.stream_encoding import encoding_for
 from replication.core.events import ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
 from replication.log import bucket_state, entry_conversion
@@ -18,7 +19,6 @@ from replication.log.senders import OutgoingEvent
 from replication.log.sending import event_transport
 from replication.log.sending.event_transport import PeerSender, send_bodies_and_batch
 from replication.log.status import member_progress
-from replication.log.transfers.stream_encoding import encoding_for
 from replication.regions.agreed import mirror_terms
 from replication.regions.agreed.secrets_between_regions import seal_for_region
 from replication.regions.refusals import refused_buckets

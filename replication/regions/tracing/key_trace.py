@@ -14,11 +14,12 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.errors import BrokenAnswer, PeerError
 from cluster.rpc import call_many, start_calls
+from replication.bodies import body_reads
+from replication.bodies.body_holders import holder_ids
 from replication.core.events import ReplicationEvent
 from replication.core.failure_causes import Cause
 from replication.core.rules import Rule, choose_removal_rule, choose_rule, sort_by_priority
-from replication.log import bodies, entry_conversion, event_log
-from replication.log.body_holders import holder_ids
+from replication.log import entry_conversion, event_log
 from replication.log.bucket_owners import rules_for_event
 from replication.log.core.circuit_breaker import BreakerState, Outcome
 from replication.log.sending import event_transport, link_breakers
@@ -124,7 +125,10 @@ def local_report(question: TraceQuery) -> dict[str, Any]:
     local = () if entry is None or entry.headers.tier else entry.bodies()[:BODIES_MAX]
     return {
         "served": None if entry is None else json_codec.encode(served_version_of(entry)),
-        "bodies": {"total": len(local), "here": sum(bodies.has_body(name) for name, _ in local)},
+        "bodies": {
+            "total": len(local),
+            "here": sum(body_reads.has_body(name) for name, _ in local),
+        },
         "events": _events(question),
     }
 

@@ -18,17 +18,19 @@ from typing import Any
 import zstandard
 from django.conf import settings
 
+from replication.bodies import body_reads
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ObjectProperties
 from replication.core.rules import Rule, object_properties
-from replication.log import bodies, entry_conversion
+from replication.log import entry_conversion
 from replication.regions.transforms.core import event_rewriting
 from replication.regions.transforms.core.event_rewriting import Step
 from rs3gw.common import database
 from rs3gw.common.crypto import named_keys
-from rs3gw.storage import blobs, commit, rows, version_attributes
+from rs3gw.storage import commit, rows, version_attributes
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.version_attributes import VersionDot
 
@@ -187,7 +189,7 @@ def _transformed_chunks(
     entry: Entry, event: ReplicationEvent, steps: tuple[Step, ...]
 ) -> tuple[Iterator[bytes], str]:
     """Return an object's bytes after these steps, and their content encoding."""
-    chunks: Iterator[bytes] = bodies.open_body(entry)
+    chunks: Iterator[bytes] = body_reads.open_body(entry)
     encoding = entry.headers.content_encoding
     for step in steps:
         if step["kind"] == "recompress":

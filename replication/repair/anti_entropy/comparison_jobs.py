@@ -7,9 +7,10 @@ from django.db.models import Max, QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Liveness, NodeInfo
+from replication.bodies.errors import TransferInterrupted
 from replication.jobs.controls import prune_finished_jobs
 from replication.jobs.turns import Turn, run_jobs
-from replication.log.errors import ControlError, TransferInterrupted
+from replication.log.errors import ControlError
 from replication.log.status import member_progress
 from replication.models import OPEN_STATES, Comparison, JobState
 from replication.repair.anti_entropy import index_fingerprint

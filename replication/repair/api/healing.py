@@ -9,10 +9,10 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
+from replication.bodies.body_holders import current_plan
+from replication.bodies.core.body_placement import Load
 from replication.jobs.api import JobViewSet
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
-from replication.log.body_holders import current_plan
-from replication.log.core.body_placement import Load
 from replication.models import DamagedBody, HealingJob, JobKind
 from replication.repair import index_repair
 from replication.repair.healing import body_health, healing_jobs

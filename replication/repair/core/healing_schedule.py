@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from replication.log.core.body_placement import Plan
+from replication.bodies.core.body_placement import Plan
 
 REGULAR_SCAN = "regular check of all objects"
 

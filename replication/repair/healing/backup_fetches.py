@@ -8,13 +8,12 @@ from contextlib import suppress
 
 from django.db import connections
 
+from replication.bodies import backup_bodies, body_requests
+from replication.bodies.core.body_spans import Span
+from replication.bodies.errors import TransferInterrupted
+from replication.bodies.transfers import span_streams
 from replication.jobs.turns import Turn
-from replication.log import backup_bodies
-from replication.log.core.body_spans import Span
-from replication.log.errors import TransferInterrupted
-from replication.log.transfers import span_streams
 from replication.models import HealingJob
-from replication.repair.healing import body_requests
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import BodyMismatch, StorageError, StorageFull
 

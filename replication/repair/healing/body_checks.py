@@ -9,15 +9,16 @@ from collections.abc import Sequence
 from django.conf import settings
 from django.db.models import Sum
 
+from replication.bodies import body_reads
+from replication.bodies.body_holders import holder_ids
+from replication.bodies.core.body_placement import BodyAction, decide_body_action
 from replication.jobs.turns import Turn
-from replication.log import bodies
-from replication.log.body_holders import holder_ids
-from replication.log.core.body_placement import BodyAction, decide_body_action
 from replication.models import HealingJob, ItemKind, JobKind
 from replication.repair.healing import fetch_and_rebalance
 from rs3gw.common import database, identity
-from rs3gw.storage import blobs, rows
+from rs3gw.storage import rows
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.models import ObjectState, ObjectVersion, PartReference
 
@@ -109,7 +110,9 @@ def _check_page(turn: Turn[HealingJob], *, is_urgent: bool) -> bool:
 
 def _bodies_stored_on_nodes(entry: Entry) -> list[Body]:
     """Return the bodies that the nodes keep for a version: only small ones if it was moved."""
-    return [body for body in entry.bodies() if not entry.headers.tier or bodies.is_inline(body[1])]
+    return [
+        body for body in entry.bodies() if not entry.headers.tier or body_reads.is_inline(body[1])
+    ]
 
 
 def _check_bodies(turn: Turn[HealingJob], named: Sequence[Body], *, is_urgent: bool) -> None:
@@ -118,7 +121,7 @@ def _check_bodies(turn: Turn[HealingJob], named: Sequence[Body], *, is_urgent: b
     if missing:
         fetch_and_rebalance.queue_missing(missing, is_urgent=is_urgent)
     suspects = [(*body, 0) for body, verdict in verdicts if verdict == BodyAction.CHECK]
-    bodies.queue_for_healing(ItemKind.CHECK, suspects, why="it has the wrong size")
+    body_reads.queue_for_healing(ItemKind.CHECK, suspects, why="it has the wrong size")
     misplaced = [body for body, verdict in verdicts if verdict == BodyAction.OFFER]
     if misplaced and not is_urgent:
         fetch_and_rebalance.move_misplaced(turn, misplaced)
@@ -129,7 +132,7 @@ def required_action(sha256: str, size_bytes: int) -> BodyAction:
     if sha256 == blobs.EMPTY_SHA256:
         return BodyAction.KEEP
     own = identity.load().node_id
-    if bodies.is_inline(size_bytes):
+    if body_reads.is_inline(size_bytes):
         # Every node has the small bodies, in its database.
         inline = rows.read_inline(sha256)
         stored_bytes = blobs.stored_bytes(sha256) if inline is None else len(inline)

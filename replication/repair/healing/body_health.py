@@ -8,9 +8,9 @@ from django.conf import settings
 from django.db.models import Count, QuerySet, Sum
 
 from cluster.core.placement import SHARDS, shard_of
-from replication.log.body_holders import current_plan, current_violations
-from replication.log.core import body_placement as core
-from replication.log.core.body_placement import Load, Move, Plan
+from replication.bodies.body_holders import current_plan, current_violations
+from replication.bodies.core import body_placement as core
+from replication.bodies.core.body_placement import Load, Move, Plan
 from replication.log.errors import ControlError
 from replication.models import (
     DamagedBody,

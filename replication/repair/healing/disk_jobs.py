@@ -10,9 +10,8 @@ from replication.jobs.turns import run_jobs
 from replication.log.sending import operator_actions
 from replication.models import OPEN_STATES, Delivery, DeliveryState, HealingJob, JobKind, JobState
 from rs3gw.common import clock
-from rs3gw.storage import body_upkeep
 from rs3gw.storage.core.disk_states import Disk, DiskUse, space_of
-from rs3gw.storage.disks import body_locations, disk_changes, disk_list
+from rs3gw.storage.disks import body_locations, body_upkeep, disk_changes, disk_list
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, data_folder, disk_folder
 from rs3gw.storage.errors import DiskError
 

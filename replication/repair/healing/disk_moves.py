@@ -12,19 +12,19 @@ from contextlib import suppress
 from datetime import timedelta
 from functools import partial
 
-from replication.jobs.job_throttling import RateLimiter
+from replication.bodies import body_reads, body_requests, outside_copies
+from replication.bodies.errors import TransferInterrupted
+from replication.bodies.tiered_bodies import find_tiered_version
+from replication.bodies.transfers.rate_limiter import RateLimiter
 from replication.jobs.turns import POLL_SECONDS, Turn
-from replication.log import bodies
-from replication.log.errors import TransferInterrupted
-from replication.log.tiered_bodies import find_tiered_version
 from replication.models import HealingJob, ItemKind, JobKind, StorageClass
 from replication.models.jobs import RUNNABLE_STATES
-from replication.repair.healing import body_requests, fetch_and_rebalance, outside_copies
+from replication.repair.healing import fetch_and_rebalance
 from rs3gw.common import clock
-from rs3gw.storage import blobs, rows, s3_bodies, unused_bodies
+from rs3gw.storage import rows
 from rs3gw.storage.core.disk_choice import bytes_to_move
 from rs3gw.storage.core.disk_states import Disk, DiskUse
-from rs3gw.storage.disks import body_locations, disk_list
+from rs3gw.storage.disks import blobs, body_locations, disk_list, s3_bodies, unused_bodies
 from rs3gw.storage.disks.body_folders import (
     DATA_DIRECTORY_ID,
     BodyFile,
@@ -34,8 +34,8 @@ from rs3gw.storage.disks.body_folders import (
 )
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.disks.disk_threads import DiskTimeout
+from rs3gw.storage.disks.incoming_files import folders_for_writing
 from rs3gw.storage.errors import StorageFull
-from rs3gw.storage.incoming_files import folders_for_writing
 
 BATCH_BODIES = 64
 # Each batch costs round trips to the other region, during which the line is empty.
@@ -113,7 +113,7 @@ def _fetch_from_others(
     found = {body[0] for body in counted if body[2] or searches_all or find_tiered_version(body[0])}
     if asks_regions:
         found.update(outside_copies.find([body for body in needed if body[0] not in found]))
-    bodies.queue_for_healing(ItemKind.FETCH, [body for body in counted if body[0] in found])
+    body_reads.queue_for_healing(ItemKind.FETCH, [body for body in counted if body[0] in found])
     job = turn.job
     before = job.done_bodies, job.done_bytes
     fetch_and_rebalance.fetch_missing(turn)
@@ -297,7 +297,7 @@ def _record_failed_copy(
         raise error
     if isinstance(error, OSError) and not isinstance(error, DiskTimeout) and source.is_working:
         source.report_read_error(body[0], error)
-        bodies.report_damage(*body, f"its file cannot be read: {error.strerror}")
+        body_reads.report_damage(*body, f"its file cannot be read: {error.strerror}")
     _set_error(turn, body, error)
     return False
 

@@ -11,9 +11,10 @@ from django.conf import settings
 from cluster import selectors as cluster
 from cluster.models import Node
 from cluster.services import disk_space
+from replication.bodies import body_requests
 from replication.models import HealingJob, JobKind, JobState
 from replication.repair.core.copy_time import estimate_seconds_left
-from replication.repair.healing import body_requests, disk_jobs, lost_objects
+from replication.repair.healing import disk_jobs, lost_objects
 from replication.repair.healing.disk_moves import PASSES_WITHOUT_PAUSE
 from rs3gw.common import identity, json_codec
 from rs3gw.common.commit_detection import cached_while_quiet

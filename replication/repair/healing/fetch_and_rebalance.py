@@ -17,14 +17,15 @@ from django.db.models import F, QuerySet
 from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.transport import PeerError
+from replication.bodies import body_reads, body_requests, region_bodies, tiered_bodies
+from replication.bodies.body_holders import holder_ids
+from replication.bodies.body_requests import EMPTY_INVENTORY, BodyInventory
+from replication.bodies.core.body_placement import may_drop_replica
+from replication.bodies.errors import TransferInterrupted
+from replication.bodies.transfers import span_streams, transfer_runs
+from replication.bodies.transfers.body_transfers import Pull, Transfer
+from replication.bodies.transfers.region_pulls import RegionPull
 from replication.jobs.turns import Turn
-from replication.log import bodies, region_bodies, tiered_bodies
-from replication.log.body_holders import holder_ids
-from replication.log.core.body_placement import may_drop_replica
-from replication.log.errors import TransferInterrupted
-from replication.log.transfers import span_streams, transfer_runs
-from replication.log.transfers.body_transfers import Pull, Transfer
-from replication.log.transfers.region_pulls import RegionPull
 from replication.models import (
     DamagedBody,
     DropMark,
@@ -36,10 +37,10 @@ from replication.models import (
     StorageClass,
 )
 from replication.repair.core.healing_schedule import retry_seconds
-from replication.repair.healing import backup_fetches, body_requests
-from replication.repair.healing.body_requests import EMPTY_INVENTORY, BodyInventory
+from replication.repair.healing import backup_fetches
 from rs3gw.common import clock, identity
-from rs3gw.storage import blobs, body_upkeep, commit, rows, unused_bodies
+from rs3gw.storage import commit, rows
+from rs3gw.storage.disks import blobs, body_upkeep, unused_bodies
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import BodyMismatch, StorageError, StorageFull
 
@@ -89,7 +90,7 @@ def queue_missing(lacking: Sequence[Body], *, is_urgent: bool) -> None:
         copies = sum(sha256 in answer.present for answer in answers.values())
         if copies <= 1 or not is_urgent:
             counted.append((sha256, size_bytes, copies))
-    bodies.queue_for_healing(ItemKind.FETCH, counted)
+    body_reads.queue_for_healing(ItemKind.FETCH, counted)
 
 
 def fetch_missing(turn: Turn[HealingJob]) -> None:
@@ -176,7 +177,7 @@ def _fetch_from_regions(turn: Turn[HealingJob], problems: dict[HealingItem, str]
 def _is_needed(item: HealingItem) -> bool:
     """Return whether an item is still to be fetched; else delete it."""
     is_here = blobs.stored_bytes(item.sha256) is not None
-    if not is_here and bodies.is_inline(item.size_bytes):
+    if not is_here and body_reads.is_inline(item.size_bytes):
         is_here = rows.read_inline(item.sha256) is not None
     if is_here or not unused_bodies.is_referenced(item.sha256):
         _delete_queue_items([item], is_repaired=is_here)

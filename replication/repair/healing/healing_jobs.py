@@ -9,10 +9,10 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
+from replication.bodies.body_holders import current_plan
+from replication.bodies.core.body_placement import Plan
 from replication.jobs.controls import start_local
 from replication.jobs.turns import run_jobs
-from replication.log.body_holders import current_plan
-from replication.log.core.body_placement import Plan
 from replication.log.sending.worker_wakeup import TASK_HEAL
 from replication.models import OPEN_STATES, HealingItem, HealingJob, ItemKind, JobKind, JobState
 from replication.repair import index_repair

@@ -11,19 +11,18 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
 from cluster.services import LeaveProgress
+from replication.bodies import body_reads, body_requests
+from replication.bodies.body_holders import current_plan
+from replication.bodies.body_requests import EMPTY_INVENTORY
 from replication.jobs import turns
 from replication.jobs.controls import start_local
 from replication.jobs.turns import Turn
-from replication.log import bodies
-from replication.log.body_holders import current_plan
 from replication.log.errors import ControlError
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
-from replication.repair.healing import body_checks, body_requests, fetch_and_rebalance
-from replication.repair.healing.body_requests import EMPTY_INVENTORY
+from replication.repair.healing import body_checks, fetch_and_rebalance
 from rs3gw.common import clock, identity
-from rs3gw.storage import blobs
 from rs3gw.storage.core.disk_states import DiskState
-from rs3gw.storage.disks import body_locations
+from rs3gw.storage.disks import blobs, body_locations
 from rs3gw.storage.disks.body_locations import Body
 
 STALL_SECONDS_MAX = 600.0
@@ -91,7 +90,7 @@ def run_drain_job(turn: Turn[HealingJob]) -> None:
 
 def _has_local_file(sha256: str, size_bytes: int) -> bool:
     """A file on a failed disk counts until a person gives that disk up: it may be the only copy."""
-    if bodies.is_inline(size_bytes):
+    if body_reads.is_inline(size_bytes):
         return False
     disk = body_locations.locate(sha256).disk
     is_unavailable = disk is not None and disk.path and disk.state != DiskState.OK

@@ -4,9 +4,9 @@ import math
 from dataclasses import dataclass
 from datetime import timedelta
 
-from replication.log import backup_bodies, bodies, region_bodies
+from replication.bodies import backup_bodies, body_reads, outside_copies, region_bodies
 from replication.models import ItemKind
-from replication.repair.healing import fetch_and_rebalance, outside_copies
+from replication.repair.healing import fetch_and_rebalance
 from rs3gw.common import clock, process_state
 
 INTERVAL_SECONDS = 30.0
@@ -42,7 +42,7 @@ def queue_found() -> None:
         sizes = {item.sha256: item.size_bytes for item in page}
         rested = [i.sha256 for i in page if clock.utcnow() - i.next_attempt_at > BACKUP_PAUSE]
         found = backup_bodies.find(rested).union(region_bodies.holders(list(sizes.items())))
-        bodies.queue_for_healing(ItemKind.FETCH, [(name, sizes[name], 0) for name in found])
+        body_reads.queue_for_healing(ItemKind.FETCH, [(name, sizes[name], 0) for name in found])
         _search.after = page[-1].pk if len(page) == PAGE_ITEMS else 0
         if not (found and _search.after):
             break

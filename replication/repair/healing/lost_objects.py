@@ -6,8 +6,7 @@ from dataclasses import dataclass
 
 from django.db.models import Q, QuerySet
 
-from replication.log import region_bodies
-from replication.repair.healing import body_requests
+from replication.bodies import body_requests, region_bodies
 from rs3gw.storage import rows
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.disks import disk_list

@@ -14,18 +14,19 @@ from django.conf import settings
 from django.db.models import Count, Sum
 from django.db.models.functions import Length
 
+from replication.bodies import body_requests, outside_copies
+from replication.bodies.body_reads import queue_for_healing
 from replication.jobs.turns import POLL_SECONDS, Turn
-from replication.log.bodies import queue_for_healing
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
 from replication.repair import index_repair
 from replication.repair.anti_entropy import index_sums
 from replication.repair.core.healing_schedule import pause_seconds
-from replication.repair.healing import body_requests, fetch_and_rebalance, outside_copies
+from replication.repair.healing import fetch_and_rebalance
 from rs3gw.common import clock
 from rs3gw.common.slots import Slot
-from rs3gw.storage import blobs, body_upkeep, commit, row_checks, rows, unused_bodies
-from rs3gw.storage.body_upkeep import CheckResult
-from rs3gw.storage.disks import body_locations, disk_list
+from rs3gw.storage import commit, row_checks, rows
+from rs3gw.storage.disks import blobs, body_locations, body_upkeep, disk_list, unused_bodies
+from rs3gw.storage.disks.body_upkeep import CheckResult
 from rs3gw.storage.errors import BodyStoreDown
 from rs3gw.storage.models import InlineBody, ObjectVersion
 

@@ -5,15 +5,13 @@ from collections.abc import Collection, Sequence
 
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, call_many, json_of
-from replication.log import bodies
+from replication.bodies import body_reads, body_requests
 from replication.models import HealingItem, ItemKind
-from replication.repair.healing import body_requests
 from rs3gw.common import traffic_tables
 from rs3gw.common.commit_detection import cached_while_quiet
-from rs3gw.storage import blobs
 from rs3gw.storage.core.copy_wanted import is_removed
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks import blobs, disk_list
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.models import BodyLocation, Bucket, ObjectState, ObjectVersion, PartReference
 from rs3gw.storage.selectors import SERVED_STATES
@@ -37,7 +35,7 @@ def find_and_queue(entries: Sequence[Entry]) -> list[Entry]:
     lost = _on_no_member({body for one in stored for body in one.bodies() if not _is_here(body)})
     for kind, has_file in ((ItemKind.FETCH, False), (ItemKind.CHECK, True)):
         found = [(*body, 0) for body in lost if blobs.has_file(body[0]) is has_file]
-        bodies.queue_for_healing(kind, found, why="a comparison found no complete copy")
+        body_reads.queue_for_healing(kind, found, why="a comparison found no complete copy")
     return [one for one in stored if not lost.isdisjoint(one.bodies())]
 
 
@@ -106,7 +104,7 @@ def _buckets_of(names: frozenset[str]) -> dict[int, list[str]]:
 
 def _is_here(body: Body) -> bool:
     size_bytes = blobs.stored_bytes(body[0])
-    return bodies.has_body(body[0]) if size_bytes is None else size_bytes == body[1]
+    return body_reads.has_body(body[0]) if size_bytes is None else size_bytes == body[1]
 
 
 def _on_no_member(wanted: Collection[Body]) -> set[Body]:

@@ -8,8 +8,8 @@ from typing import Any
 
 from django.conf import settings
 
-from replication.log import bodies
-from replication.log.transfers import span_streams
+from replication.bodies import body_reads
+from replication.bodies.transfers import span_streams
 from replication.models import BucketReplicationConfig
 from rs3gw.backup import body_inventory, services
 from rs3gw.backup.core.backup_format import Consumer, DamagedBackup
@@ -18,8 +18,8 @@ from rs3gw.backup.region import backed_up_versions, finding
 from rs3gw.backup.region.finding import Found, Location
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.errors import SealError
-from rs3gw.storage import unused_bodies
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.disks import unused_bodies
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
@@ -32,7 +32,7 @@ class _BodyReader(Consumer):
         self._is_needed = is_needed
 
     def on_body(self, sha256: str, chunks: Iterator[bytes]) -> None:
-        if self._is_needed(sha256) and not bodies.has_body(sha256):
+        if self._is_needed(sha256) and not body_reads.has_body(sha256):
             span_streams.store_whole(sha256, chunks)
         deque(chunks, maxlen=0)
 
@@ -105,7 +105,7 @@ def _unreadable_keys() -> dict[Key, tuple[Bucket, Entry]]:
 
 def _fall_back(bucket: Bucket, lost: Entry, versions: list[Entry]) -> str:
     for entry in sorted(versions, key=lambda one: one.hlc, reverse=True):
-        if entry.hlc < lost.hlc and all(bodies.has_body(name) for name, _ in entry.bodies()):
+        if entry.hlc < lost.hlc and all(body_reads.has_body(name) for name, _ in entry.bodies()):
             with suppress(SealError):
                 backed_up_versions.write_again(bucket, entry)
                 return (

@@ -12,7 +12,8 @@ from django.conf import settings
 from rs3gw.backup import tables
 from rs3gw.backup.core.backup_format import Totals
 from rs3gw.backup.core.region_format import VERSIONS, bodies_of, compress
-from rs3gw.storage import blobs, rows
+from rs3gw.storage import rows
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.models import Bucket, KeptBody
 

@@ -6,12 +6,12 @@ alone: `unchanged` and `changed`.
 
 from collections.abc import Iterator
 
+from replication.bodies import body_requests
+from replication.bodies.core.body_spans import Span
+from replication.bodies.transfers import span_streams
 from replication.jobs.turns import Turn
 from replication.log import readable_versions, write_holds
-from replication.log.core.body_spans import Span
-from replication.log.transfers import span_streams
 from replication.models import CopyJob, CopyKind
-from replication.repair.healing import body_requests
 from rs3gw.backup.core import backup_paths
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.core.region_format import Row

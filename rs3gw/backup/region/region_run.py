@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from typing import Any
 
-from replication.log import bodies
+from replication.bodies import body_reads
 from replication.repair.anti_entropy import missing_events
 from rs3gw.backup import folder_mounts, restored_schedules, scheduling, services
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile
@@ -140,7 +140,7 @@ class RegionRun(Run):
         new_bytes = 0
         for body in index.bodies():
             if not packs.use_body(body[0]):
-                index.add_to(_SMALL if bodies.is_inline(body[1]) else _LARGE, body)
+                index.add_to(_SMALL if body_reads.is_inline(body[1]) else _LARGE, body)
                 new_bytes += body[1]
         # Perhaps only the usual node has a disk at that folder.
         is_makeshift = (
@@ -157,7 +157,7 @@ class RegionRun(Run):
 
     def _send(self, packs: PackSet, sha256: str, size_bytes: int) -> bool:
         with suppress(StorageError):
-            chunks = bodies.read_body_range(sha256, size_bytes, 0, size_bytes)
+            chunks = body_reads.read_body_range(sha256, size_bytes, 0, size_bytes)
             return packs.add_body(sha256, size_bytes, self._counted(chunks))
         return False
 

@@ -14,8 +14,8 @@ from cluster.core.node import NodeInfo
 from cluster.errors import PeerError
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import JSON_OBJECT, Endpoint, bytes_of, call, json_of, query_of
-from replication.log import backup_bodies
-from replication.log.core.body_spans import Span
+from replication.bodies import backup_bodies
+from replication.bodies.core.body_spans import Span
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.core.pack_format import PIECE_BYTES
 from rs3gw.backup.core.region_format import HeadName, Index

@@ -19,7 +19,8 @@ from rs3gw.backup.packs.pack_store import Store
 from rs3gw.common import clock, database
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.units import format_bytes
-from rs3gw.storage import disk_reserve, rows, unused_bodies
+from rs3gw.storage import rows
+from rs3gw.storage.disks import disk_reserve, unused_bodies
 
 NAMES_SHOWN = 20
 # SQLite writes a transaction twice, first to its log.

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from django.db.models import Count, Max, QuerySet, Sum
 
-from replication.log import bodies
+from replication.bodies import body_reads
 from replication.log.errors import ControlError
 from rs3gw.backup_status import object_check_state
 from rs3gw.backup_status.object_check_state import Check, CheckState, UnreadableObject
@@ -135,10 +135,12 @@ class _Turn:
         encryption = entry.headers.encryption
         if encryption and named_keys.stored_data_key(encryption):
             # Decryption checks each frame.
-            return sum(map(len, self._counted(bodies.open_body(entry)))) == entry.size_bytes
+            return sum(map(len, self._counted(body_reads.open_body(entry)))) == entry.size_bytes
         for sha256, size_bytes in entry.bodies():
             digest = hashlib.sha256()
-            for chunk in self._counted(bodies.read_body_range(sha256, size_bytes, 0, size_bytes)):
+            for chunk in self._counted(
+                body_reads.read_body_range(sha256, size_bytes, 0, size_bytes)
+            ):
                 digest.update(chunk)
             if digest.hexdigest() != sha256:
                 return False

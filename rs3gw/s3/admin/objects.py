@@ -4,7 +4,7 @@ from django import forms
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 
-from replication.log.body_holders import holder_ids
+from replication.bodies.body_holders import holder_ids
 from replication.log.errors import WriteIndeterminate
 from replication.log.visibility import latest_changes
 from rs3gw.common.errors import Rs3gwError

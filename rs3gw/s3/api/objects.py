@@ -15,8 +15,8 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from replication.log import bodies as bodies_service
-from replication.log.body_holders import holder_ids
+from replication.bodies import body_reads as bodies_service
+from replication.bodies.body_holders import holder_ids
 from replication.log.errors import WritesHeld
 from replication.log.visibility import latest_changes
 from replication.models import CopyJob

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 
 from django.conf import settings
 
-from replication.log.bodies import is_inline
+from replication.bodies.body_reads import is_inline
 from replication.log.writes import multipart_uploads
 from replication.models import StorageClass
 from replication.regions.importing.import_jobs import is_exact_import_open

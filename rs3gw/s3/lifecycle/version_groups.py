@@ -7,7 +7,7 @@ from datetime import datetime
 
 from django.conf import settings
 
-from replication.log.bodies import is_inline
+from replication.bodies.body_reads import is_inline
 from replication.models import StorageClass
 from rs3gw.common import cache, clock
 from rs3gw.s3 import bucket_settings

@@ -23,9 +23,10 @@ from rs3gw.s3.core import name_checks, object_lock, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.encryption import for_import, for_new_object
 from rs3gw.s3.member_access import current_actor, get_bucket
-from rs3gw.storage import blobs, listing, selectors
+from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, Entry, ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import NoSuchKey
 from rs3gw.storage.models import Bucket
 

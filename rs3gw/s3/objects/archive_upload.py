@@ -14,8 +14,8 @@ from rs3gw.s3.objects.headers import EXTRACT, META_PREFIX, is_header_true, new_o
 from rs3gw.s3.request import S3Request, decode_header_utf8
 from rs3gw.s3.request_body import receive_body
 from rs3gw.s3.response import S3Response
-from rs3gw.storage import blobs
 from rs3gw.storage.core import encrypted_bodies
+from rs3gw.storage.disks import blobs
 
 PREFIX = f"{META_PREFIX}minio-snowball-prefix"
 IGNORE_DIRS = f"{META_PREFIX}minio-snowball-ignore-dirs"

@@ -5,7 +5,8 @@ from urllib.parse import unquote_to_bytes
 
 from django.http import HttpResponse
 
-from replication.log import bodies, readable_versions
+from replication.bodies import body_reads
+from replication.log import readable_versions
 from replication.log.writes import bucket_consistency, object_writes
 from rs3gw.s3 import access_log_lines, authorization, encryption, quota_checks
 from rs3gw.s3.core import log_names, name_checks, xml
@@ -18,9 +19,10 @@ from rs3gw.s3.objects.headers import add_new_version_header, new_object_headers,
 from rs3gw.s3.objects.put import write_condition
 from rs3gw.s3.request import AccessLogEntry, S3Request, validate_version_id
 from rs3gw.s3.response import iso_date, xml_response
-from rs3gw.storage import blobs, past_versions, selectors
+from rs3gw.storage import past_versions, selectors
 from rs3gw.storage.core.bucket_name_rules import PAST_MARK
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import Bucket
 
 
@@ -203,7 +205,7 @@ def _store_copy(
     # With a shared body, either key would open both objects.
     changes_key = encryption.KMS in (old, new) and sealing.data_key
     if encryption.CUSTOMER_KIND in (old, new) or (new and not old) or algorithm or changes_key:
-        chunks = bodies.open_body(source, key=source_key)
+        chunks = body_reads.open_body(source, key=source_key)
         algorithms = [algorithm] if algorithm else list(source.checksums)
         body = blobs.stage(chunks, algorithms=algorithms, key=sealing.data_key)
         return object_writes.put_object(

@@ -6,7 +6,8 @@ from typing import Any
 
 from django.http import HttpResponse
 
-from replication.log import bodies, write_holds
+from replication.bodies import body_reads
+from replication.log import write_holds
 from replication.log.writes import body_forwarding, bucket_consistency, multipart_uploads
 from rs3gw.common.units import parse_count
 from rs3gw.s3 import encryption, quota_checks
@@ -28,9 +29,10 @@ from rs3gw.s3.objects.put import WRITE_CONDITIONS, precheck_condition, write_con
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.request_body import CHECKSUM_HEADERS, read_document, receive_body
 from rs3gw.s3.response import S3Response, iso_date, owner_xml, xml_response
-from rs3gw.storage import blobs, multipart_parts
+from rs3gw.storage import multipart_parts
 from rs3gw.storage.core import key_order
 from rs3gw.storage.core.objects import PartInfo
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import NoSuchUpload
 from rs3gw.storage.models import Bucket, MultipartUpload
 from rs3gw.storage.multipart_parts import PART_NUMBER_MAX
@@ -132,7 +134,7 @@ def copy_part(request: S3Request) -> HttpResponse:
     )
     sealed = upload.headers.get("encryption", {})
     key = encryption.part_key(sealed, request.headers)
-    chunks = bodies.open_body(source, start, length, key=source_key)
+    chunks = body_reads.open_body(source, start, length, key=source_key)
     body = blobs.stage(chunks, algorithms=algorithms, key=key)
     part = multipart_parts.put_part(upload=upload, number=part_number, body=body)
     body_forwarding.send_part(request.bucket, body, is_encrypted=key is not None)

@@ -3,7 +3,7 @@
 import mimetypes
 import re
 
-from replication.log import bodies
+from replication.bodies import body_reads
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.encryption import CUSTOMER_KIND
 from rs3gw.storage.core.objects import Entry
@@ -29,7 +29,7 @@ def preview_of(entry: Entry) -> dict[str, object]:
     if media := media_type(entry):
         return {"kind": "pdf" if media == PDF else media.partition("/")[0]}
     try:
-        data = b"".join(bodies.open_body(entry, 0, min(entry.size_bytes, TEXT_BYTES_MAX)))
+        data = b"".join(body_reads.open_body(entry, 0, min(entry.size_bytes, TEXT_BYTES_MAX)))
     except (Rs3gwError, OSError) as error:
         return {"problem": str(error)}
     text = data.decode(errors="replace")

@@ -6,7 +6,7 @@ from django.conf import settings
 from django.http import HttpResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
-from replication.log import bodies
+from replication.bodies import body_reads
 from replication.regions.importing import fetch_on_read
 from replication.regions.read_through import remote_reads
 from replication.regions.sync_status import version_status
@@ -126,19 +126,19 @@ def _body_response(
     if fetch_on_read.is_at_source(entry):
         return StreamingHttpResponse(fetch_on_read.open_at_source(request.bucket, entry, *span))
     slice_of = request.environ.get("rs3gw.file_slice")
-    file = bodies.local_file(entry, *span) if slice_of is not None else None
+    file = body_reads.local_file(entry, *span) if slice_of is not None else None
     if file is None or slice_of is None:
         is_small = span[1] <= settings.RS3GW_INLINE_BODY_MAX_BYTES
-        if not is_small and (data := bodies.modest_remote_body(entry, *span)):
+        if not is_small and (data := body_reads.modest_remote_body(entry, *span)):
             return S3Response(data)
-        chunks = bodies.open_body(entry, *span, key=key)
+        chunks = body_reads.open_body(entry, *span, key=key)
         return S3Response(b"".join(chunks)) if is_small else StreamingHttpResponse(chunks)
     response = S3Response()
     part = slice_of(file, *span)
     if file.folder.disk is None:
-        part.on_damage = partial(bodies.report_damage, entry.sha256, entry.size_bytes)
+        part.on_damage = partial(body_reads.report_damage, entry.sha256, entry.size_bytes)
     else:
-        part.read_other_copy = partial(bodies.read_body_range, entry.sha256, entry.size_bytes)
+        part.read_other_copy = partial(body_reads.read_body_range, entry.sha256, entry.size_bytes)
     response.file_to_stream = part  # type: ignore[attr-defined]
     response._resource_closers.append(file.close)
     return response

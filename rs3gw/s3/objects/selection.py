@@ -10,7 +10,7 @@ from typing import Any
 
 from django.http import StreamingHttpResponse
 
-from replication.log import bodies
+from replication.bodies import body_reads
 from replication.log.visibility import latest_changes
 from rs3gw.common.errors import SealError
 from rs3gw.s3.core.errors import S3Error
@@ -153,7 +153,7 @@ def _zip_chunks(selection: Selection) -> Iterator[bytes]:
                     selection.bucket, "GetObject", entry, sent_bytes=entry.size_bytes
                 )
                 with archive.open(info, "w") as file:
-                    for chunk in chain(bodies.open_body(entry), [b""]):
+                    for chunk in chain(body_reads.open_body(entry), [b""]):
                         file.write(chunk)
                         yield pipe.take()
         if left_out:

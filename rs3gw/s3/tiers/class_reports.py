@@ -7,15 +7,16 @@ from typing import Any
 from cluster import selectors as cluster
 from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import JSON_OBJECT, Endpoint, call_many
-from replication.log import bodies, tiered_bodies
-from replication.log.body_holders import holder_ids
+from replication.bodies import body_reads, tiered_bodies
+from replication.bodies.body_holders import holder_ids
 from replication.log.status import selectors
 from replication.models import AppliedActor, StorageClass
 from rs3gw.common import database, identity
 from rs3gw.s3.tiers import moved_versions, unknown_copies
 from rs3gw.s3.tiers.core import copies
 from rs3gw.s3.tiers.core.copies import Copy, CopyUsage
-from rs3gw.storage import blobs, rows
+from rs3gw.storage import rows
+from rs3gw.storage.disks import blobs
 
 TIMEOUT_SECONDS = 15.0
 COUNTERS = ("moved_bytes", "read_bytes", "freed_bytes")
@@ -32,7 +33,7 @@ class NodeReports:
     unreachable: list[str]
 
     def why_incomplete(self) -> str:
-        if self.unreachable or not bodies.covers_all_members(set(self.by_node)):
+        if self.unreachable or not body_reads.covers_all_members(set(self.by_node)):
             return f"{', '.join(self.unreachable) or 'a seed node'} does not answer"
         return ""
 

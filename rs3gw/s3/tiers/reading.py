@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from replication.bodies import body_reads, tiered_bodies
+from replication.bodies.body_holders import holder_ids
 from replication.jobs.turns import Turn
-from replication.log import bodies, tiered_bodies
-from replication.log.body_holders import holder_ids
 from replication.models import HealingItem, HealingJob, ItemKind, StorageClass
 from replication.repair.healing.scrub import MOVED
 from rs3gw.common import identity
@@ -53,7 +53,7 @@ def read_moved_body(sha256: str, size_bytes: int, start: int, length: int) -> It
         raise failure
     if damage:
         if not HealingItem.objects.filter(sha256=sha256).exists():
-            bodies.report_damage(sha256, size_bytes, damage)
+            body_reads.report_damage(sha256, size_bytes, damage)
         raise BodyLost("The bytes of this object are missing or damaged in its storage class.")
 
 
@@ -82,7 +82,7 @@ def scrub(turn: Turn[HealingJob]) -> bool:
                     # Healing looks for another copy, and reports the object if there is none.
                     why = f"{entry.key} is missing in {mark.name}"
                     logger.error("the body %s needs repair: %s", copy.sha256, why)
-                    bodies.queue_for_healing(
+                    body_reads.queue_for_healing(
                         ItemKind.FETCH, [(copy.sha256, size_bytes, 0)], why=why
                     )
         except EndpointFailed as error:
@@ -96,7 +96,11 @@ def bodies_for_backup() -> Iterator[tuple[str, Iterator[bytes]]]:
     node_id, seen = identity.load().node_id, set()
     for _, entry, _, _ in moved_versions.iter_moved_versions():
         for sha256, size_bytes in entry.bodies():
-            if sha256 not in seen and node_id in holder_ids(sha256) and not bodies.has_body(sha256):
+            if (
+                sha256 not in seen
+                and node_id in holder_ids(sha256)
+                and not body_reads.has_body(sha256)
+            ):
                 seen.add(sha256)
                 yield sha256, _read_unless_lost(sha256, size_bytes)
 

@@ -10,8 +10,8 @@ from botocore.exceptions import ClientError
 from django.db import DatabaseError
 
 from cluster.errors import PeerError
+from replication.bodies.transfers.body_transfers import Paced
 from replication.log.errors import ControlError, EventRefused
-from replication.log.transfers.body_transfers import Paced
 from replication.models import RegionKind, ReplicationRegion, StorageClass
 from replication.regions.s3_endpoints import endpoint_connection
 from replication.regions.s3_endpoints.errors import ignoring, translate_errors

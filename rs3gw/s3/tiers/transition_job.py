@@ -14,15 +14,15 @@ from typing import Any
 
 from django.conf import settings
 
+from replication.bodies import body_reads, body_requests, tiered_bodies
+from replication.bodies.core.body_placement import BodyAction
 from replication.jobs.controls import prune_finished_jobs, start_local
 from replication.jobs.turns import Turn
-from replication.log import bodies, tiered_bodies
-from replication.log.core.body_placement import BodyAction
 from replication.log.status import member_progress
 from replication.models import OPEN_STATES, HealingJob, JobKind, StorageClass, UnusedCopy
 from replication.regions.agreed import mirror_terms
 from replication.regions.importing.import_jobs import is_exact_import_open
-from replication.repair.healing import body_checks, body_requests, fetch_and_rebalance
+from replication.repair.healing import body_checks, fetch_and_rebalance
 from replication.repair.healing.healing_jobs import REGULAR_TRANSITIONS
 from rs3gw.common import clock
 from rs3gw.s3.lifecycle.core.expiry_decisions import rules_transitioning_to
@@ -38,9 +38,10 @@ from rs3gw.s3.tiers.classes import ENDPOINTS, open_store
 from rs3gw.s3.tiers.core.blocks import DamagedCopy
 from rs3gw.s3.tiers.core.copies import Copy, CopyUsage, may_delete
 from rs3gw.s3.tiers.errors import EndpointFailed
-from rs3gw.storage import blobs, body_upkeep, selectors, unused_bodies
+from rs3gw.storage import selectors
 from rs3gw.storage.core.attribute_merging import TierMark
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.disks import blobs, body_upkeep, unused_bodies
 from rs3gw.storage.errors import StorageError
 
 RESTORED_MESSAGE = (
@@ -160,7 +161,7 @@ class _JobRun:
             # An interrupted move has left some parts there.
             if not (entry.parts and store.is_intact(copy, size, self.paced)):
                 store.put(
-                    copy, size, bodies.read_body_range(copy.sha256, size, 0, size), self.paced
+                    copy, size, body_reads.read_body_range(copy.sha256, size, 0, size), self.paced
                 )
                 self.job.moved_bodies += 1
                 self.job.moved_bytes += size
@@ -197,7 +198,11 @@ class _JobRun:
         tier, cutoff = self.tiers[mark.uid], clock.now() - settings.RS3GW_BLOB_GRACE_SECONDS
         for copy, size in moved_versions.copies_made_by_move(entry, mark.move).items():
             sha256, arrived_at = copy.sha256, 0.0
-            if tier.uid in self.failed or bodies.is_inline(size) or not blobs.is_installed(sha256):
+            if (
+                tier.uid in self.failed
+                or body_reads.is_inline(size)
+                or not blobs.is_installed(sha256)
+            ):
                 continue
             if status := blobs.file_status(sha256):
                 arrived_at = status.st_mtime
@@ -272,7 +277,9 @@ class _JobRun:
         """Upload a copy again if it is missing, or if it `reads` the copy and finds damage."""
         store = open_store(tier)
         if not (store.is_intact(copy, size, self.paced) if reads else store.has(copy, size)):
-            store.put(copy, size, bodies.read_body_range(copy.sha256, size, 0, size), self.paced)
+            store.put(
+                copy, size, body_reads.read_body_range(copy.sha256, size, 0, size), self.paced
+            )
 
     def _unused_copies(self, tier: StorageClass, page: Mapping[Copy, int]) -> list[Copy]:
         """Return the copies that no node needs now, and none needed a grace period ago.

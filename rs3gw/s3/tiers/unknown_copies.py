@@ -6,8 +6,7 @@ from replication.models import StorageClass
 from rs3gw.s3.tiers import moved_versions
 from rs3gw.s3.tiers.core import copies
 from rs3gw.s3.tiers.core.copies import Copy
-from rs3gw.storage import unknown_files
-from rs3gw.storage.disks import blind_periods
+from rs3gw.storage.disks import blind_periods, unknown_files
 from rs3gw.storage.disks.blind_periods import class_place
 from rs3gw.storage.models import UnknownFile
 

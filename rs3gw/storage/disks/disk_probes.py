@@ -17,9 +17,8 @@ from django.conf import settings
 
 from rs3gw.common import clock, disk_check, identity, node_confirmation, process_state
 from rs3gw.common.private_file import sync_directory, write_durably
-from rs3gw.storage import disk_reserve
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, Marker, Probe, apply_probes
-from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks import disk_list, disk_reserve
 from rs3gw.storage.disks.body_folders import SLOW_SECONDS, disk_folder, state_after_write_error
 from rs3gw.storage.disks.disk_threads import Call, DiskTimeout, threads_of
 from rs3gw.storage.disks.shared_space import space_at

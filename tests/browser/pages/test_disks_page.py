@@ -6,9 +6,8 @@ import pytest
 
 from replication.log.writes import bucket_writes, object_writes
 from replication.repair.healing import disk_jobs
-from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.disks import disk_list, disk_probes
+from rs3gw.storage.disks import blobs, disk_list, disk_probes
 from tests.browser.axe import violations_in_both_schemes
 from tests.browser.page_checks import overflow, shoot
 

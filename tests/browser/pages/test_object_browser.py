@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 from playwright.sync_api import expect
 
-from replication.log import bodies
+from replication.bodies import body_reads
 from replication.log.writes import bucket_writes, object_writes
 from replication.regions.connections import region_writes
 from replication.regions.rules import rule_writes
@@ -17,9 +17,10 @@ from rs3gw.s3.core.policies.templates import bucket_policy_text
 from rs3gw.s3.objects import emptying
 from rs3gw.s3.objects import presigned_links as objects_links
 from rs3gw.s3.setting_handlers import handlers
-from rs3gw.storage import blobs, listing, selectors, usage
+from rs3gw.storage import listing, selectors, usage
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.core.quotas import Quota
+from rs3gw.storage.disks import blobs
 from rs3gw.usage.models import UsageDay
 from tests.browser import axe
 from tests.browser.page_checks import overflow, shoot
@@ -111,7 +112,7 @@ def test_files_are_uploaded_small_and_in_parts(photos, open_page, tmp_path):
     shoot(page, "uploaded")
     stored = selectors.find_entry(photos, "../2026/large.bin")
     assert len(stored.parts) == 3
-    whole = hashlib.sha256(b"".join(bodies.open_body(stored)))
+    whole = hashlib.sha256(b"".join(body_reads.open_body(stored)))
     assert whole.digest() == hashlib.sha256(large.read_bytes()).digest()
 
     dropped = page.evaluate_handle(
@@ -126,7 +127,7 @@ def test_files_are_uploaded_small_and_in_parts(photos, open_page, tmp_path):
     page.get_by_role("button", name="Replace all").click()
     page.get_by_text("Uploaded 1 of 1 files").wait_for()
     entry = selectors.find_entry(photos, "../2026/a <b>.txt")
-    assert b"".join(bodies.open_body(entry)) == b"other"
+    assert b"".join(body_reads.open_body(entry)) == b"other"
 
 
 def test_uploaded_html_cannot_call_admin_api(photos, open_page):

@@ -6,9 +6,9 @@ from cluster import selectors as cluster
 from cluster.models import Node
 from replication.log.writes import object_writes
 from replication.models import CopyJob, Delivery, Lane, ReplicationRegion
-from rs3gw.storage import blobs
 from rs3gw.storage import selectors as storage
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from tests.browser.axe import violations_in_both_schemes
 from tests.browser.page_checks import overflow, shoot
 

@@ -7,8 +7,9 @@ from playwright.sync_api import expect
 
 from replication.log.writes import bucket_writes, object_writes
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import blobs, commit, selectors, versions
+from rs3gw.storage import commit, selectors, versions
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import ConflictRecord
 from tests.browser.axe import violations_in_both_schemes
 from tests.browser.page_checks import overflow, shoot

@@ -6,8 +6,9 @@ from playwright.sync_api import expect
 from replication.log.writes import bucket_writes, object_writes
 from replication.regions.connections import region_writes
 from rs3gw.s3.accounts import access_keys
-from rs3gw.storage import blobs, usage
+from rs3gw.storage import usage
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import Bucket
 from tests.browser import axe
 from tests.browser.page_checks import overflow, shoot

@@ -6,8 +6,8 @@ from playwright.sync_api import expect
 from replication.log.writes import bucket_writes, object_writes
 from rs3gw.s3.admin import finding_pages
 from rs3gw.s3.finding import index_batches
-from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from tests.browser.page_checks import overflow, shoot
 
 pytestmark = pytest.mark.timeout(1200)

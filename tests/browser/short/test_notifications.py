@@ -7,8 +7,9 @@ from replication.log.writes import bucket_writes, object_writes
 from rs3gw.notifications import targets
 from rs3gw.notifications.delivery import deliver_to_target
 from rs3gw.notifications.models import NotificationTarget
-from rs3gw.storage import blobs, selectors
+from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from tests.browser.axe import violations_in_both_schemes
 from tests.browser.page_checks import overflow, shoot
 

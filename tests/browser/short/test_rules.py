@@ -11,8 +11,8 @@ from replication.regions.agreed import mirror_terms
 from replication.regions.mirrors import mirror_rules
 from replication.regions.region_endpoints import SPACE
 from replication.regions.rules import rule_writes
-from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import ClockShard
 from rs3gw.storage.selectors import get_bucket
 from tests.answers import peers_answer

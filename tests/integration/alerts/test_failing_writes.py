@@ -11,7 +11,8 @@ from django.db import DatabaseError, OperationalError, connection, transaction
 
 from rs3gw.alerts import services, tasks
 from rs3gw.common import cache, clock, write_failures
-from rs3gw.storage import blobs, unused_bodies, write_health
+from rs3gw.storage import write_health
+from rs3gw.storage.disks import blobs, unused_bodies
 from rs3gw.storage.errors import StorageFull
 from rs3gw.storage.tasks import check_data_directory
 from tests.integration.s3.in_process import client_of_views

@@ -10,7 +10,8 @@ from rs3gw.backup import scheduling, tasks
 from rs3gw.backup_status import node_backups
 from rs3gw.common import clock
 from rs3gw.console.machine_findings import machine_findings
-from rs3gw.storage import selectors, unused_bodies
+from rs3gw.storage import selectors
+from rs3gw.storage.disks import unused_bodies
 from tests.integration.storage.disks.disk_helpers import put
 from tests.servers import wait_until
 

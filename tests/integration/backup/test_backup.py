@@ -10,7 +10,7 @@ from django.core.management import call_command
 
 from cluster.models import Node
 from cluster.services import joining
-from replication.log import bodies
+from replication.bodies import body_reads
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import AppliedActor
 from replication.models.register import Register
@@ -22,8 +22,9 @@ from rs3gw.common import identity, node_confirmation
 from rs3gw.config import services as config
 from rs3gw.s3.accounts import access_keys, sessions
 from rs3gw.s3.models import AccessKey
-from rs3gw.storage import blobs, clock_shards, selectors
+from rs3gw.storage import clock_shards, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import Bucket, ObjectVersion
 from tests.integration.s3.in_process import client_with
 from tests.integration.s3.sample_policies import READ, allowed
@@ -60,7 +61,7 @@ def put(key, data):
 
 def read(key):
     entry = selectors.find_entry(Bucket.objects.get(name="photos"), key)
-    return None if entry is None else b"".join(bodies.open_body(entry))
+    return None if entry is None else b"".join(body_reads.open_body(entry))
 
 
 def made(key=KEY, **options):

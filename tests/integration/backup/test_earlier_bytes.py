@@ -7,13 +7,13 @@ import pytest
 
 from cluster import selectors as cluster
 from cluster.errors import PeerUnreachable
-from replication.log import bodies
+from replication.bodies import body_reads
 from replication.log.writes import bucket_writes, object_writes
 from rs3gw.audit.models import AuditEntry
 from rs3gw.backup import earlier_bytes, lost_bodies, restored_versions, tasks
 from rs3gw.common import clock
-from rs3gw.storage import backup_holds, blobs, selectors
-from rs3gw.storage.disks import disk_probes
+from rs3gw.storage import selectors
+from rs3gw.storage.disks import backup_holds, blobs, disk_probes
 from tests.integration.backup.schedules import collect, delete
 from tests.integration.storage.disks.disk_helpers import entry, put, read, unmount
 
@@ -72,7 +72,7 @@ def test_member_keeps_the_bytes_of_its_file_until_all_are_done(members, size):
     put("cat", os.urandom(size))
     old = entry("cat")
     members.add(), put("cat"), tasks.back_up(), collect()
-    assert bodies.has_body(old.sha256)
+    assert body_reads.has_body(old.sha256)
 
     members.says = {"is_done": True}
     tasks.back_up(), tasks.back_up()

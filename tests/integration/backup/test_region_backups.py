@@ -28,7 +28,8 @@ from rs3gw.common import clock, node_confirmation
 from rs3gw.config import services as config
 from rs3gw.console.checklist import readiness
 from rs3gw.monitoring import task_list
-from rs3gw.storage import blobs, selectors
+from rs3gw.storage import selectors
+from rs3gw.storage.disks import blobs
 from tests.command_lines import run
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.integration.backup.schedules import (

@@ -13,9 +13,9 @@ from django.core.management import CommandError
 from django.test import Client
 
 from cluster.transport import PING_PATH, PeerClient, PeerUnreachable
+from replication.bodies import body_reads
 from replication.core.job_state import JobSpec
 from replication.jobs import controls
-from replication.log import bodies
 from rs3gw.backup import scheduling
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.rehearsal import object_check, tasks
@@ -197,7 +197,7 @@ def test_check_goes_on_in_turns_and_stops_within_an_object(rehearsal, monkeypatc
         pytest.fail("It reads on.")
 
     monkeypatch.setattr(object_check, "SAVE_SECONDS", 0)
-    monkeypatch.setattr(bodies, "read_body_range", read_while_stopping)
+    monkeypatch.setattr(body_reads, "read_body_range", read_while_stopping)
     tasks.rehearse()
 
     report = viewer.get("/api/rehearsal").json()

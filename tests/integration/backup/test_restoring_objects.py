@@ -28,8 +28,9 @@ from rs3gw.s3.accounts import users
 from rs3gw.s3.encryption import for_new_object
 from rs3gw.s3.objects import admin_actions, restoring
 from rs3gw.s3.objects.selection import Selection
-from rs3gw.storage import blobs, keyring_check, selectors
+from rs3gw.storage import keyring_check, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from tests.command_lines import run
 from tests.integration.backup.schedules import back_up, collect, command, delete, schedule, work
 from tests.integration.s3.in_process import client_of_views

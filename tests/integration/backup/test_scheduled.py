@@ -37,8 +37,7 @@ from rs3gw.console.checklist import readiness
 from rs3gw.people import current_login
 from rs3gw.s3.accounts import access_keys
 from rs3gw.server import secret_key_change
-from rs3gw.storage import blobs, disk_reserve, unused_bodies
-from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks import blobs, disk_list, disk_reserve, unused_bodies
 from tests.command_lines import run
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.integration.backup import schedules

@@ -11,12 +11,12 @@ from cluster.core.stream_frames import Frames
 from cluster.errors import PeerRefused, PeerTimeout
 from cluster.rpc import call, member_streams, start_calls
 from cluster.transport import PeerClient
-from replication.log.member_endpoints import READ_BODY
-from replication.log.transfers import span_streams
+from replication.bodies.body_endpoints import READ_BODY
+from replication.bodies.transfers import span_streams
 from rs3gw.common import identity, process_state
 from rs3gw.common.releases import OLDEST_NEIGHBOUR
 from rs3gw.server.app import cluster_port_app
-from rs3gw.storage import blobs
+from rs3gw.storage.disks import blobs
 from tests.integration.server.raw import Servers
 from tests.probe.cluster import wait_until
 

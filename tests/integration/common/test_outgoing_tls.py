@@ -32,7 +32,7 @@ from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
 from rs3gw.remote.client import Client
 from rs3gw.s3.sts import oidc_token_checks
 from rs3gw.server.devcluster import dev_authority
-from rs3gw.storage.s3_body_client import S3Endpoint
+from rs3gw.storage.disks.s3_body_client import S3Endpoint
 from tests.integration.alerts.receivers import MailServer, serving
 from tests.programs import program
 
@@ -48,7 +48,7 @@ def _only_public_authorities(node, settings, monkeypatch):
     for name in (trusted_authorities.SETTING, "SSL_CERT_FILE", "SSL_CERT_DIR"):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("no_proxy", "*")
-    monkeypatch.setattr("rs3gw.storage.s3_body_client.ATTEMPTS", 1)
+    monkeypatch.setattr("rs3gw.storage.disks.s3_body_client.ATTEMPTS", 1)
 
 
 @pytest.fixture(scope="module")

@@ -12,7 +12,7 @@ from cluster.services import disk_space
 from rs3gw.common import clock
 from rs3gw.console.storage_tiles import forecast_text, unresponsive_nodes_text
 from rs3gw.storage import usage
-from rs3gw.storage.disk_reserve import RESERVE_BYTES
+from rs3gw.storage.disks.disk_reserve import RESERVE_BYTES
 from rs3gw.usage import member_figures, request_rates
 from rs3gw.usage.core.capacity import daily_growth, days_until_full
 from rs3gw.usage.models import SIZES, UsageDay

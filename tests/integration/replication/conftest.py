@@ -13,8 +13,9 @@ from replication.log.writes import bucket_writes, object_writes
 from replication.models import MemberFrontier
 from rs3gw.common import clock, hlc, identity, process_state
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import blobs, clock_shards
+from rs3gw.storage import clock_shards
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import ClockShard
 
 

@@ -1,7 +1,7 @@
 """Prepare a source bucket, run its import, and read the result."""
 
+from replication.bodies import body_reads
 from replication.jobs import turns
-from replication.log import bodies
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
@@ -26,7 +26,7 @@ def entry_of(key):
 
 def read(key):
     entry = entry_of(key)
-    return None if entry is None else b"".join(bodies.open_body(entry))
+    return None if entry is None else b"".join(body_reads.open_body(entry))
 
 
 def put_large(origin, key):

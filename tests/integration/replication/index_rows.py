@@ -1,8 +1,8 @@
 """Fill the index of a bucket."""
 
 from replication.log.writes import object_writes
-from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import ObjectVersion
 
 LOST_WRITER = 4096

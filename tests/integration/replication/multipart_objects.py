@@ -1,8 +1,9 @@
 """Store an object in parts."""
 
 from replication.log.writes import multipart_uploads
-from rs3gw.storage import blobs, multipart_parts
+from rs3gw.storage import multipart_parts
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 
 
 def put_in_parts(far, key, parts):

@@ -3,10 +3,10 @@
 from collections import defaultdict
 
 from cluster.transport import PeerResponse
-from replication.log.core import encrypted_streams
-from replication.log.core.body_spans import parse_spans
-from replication.log.member_endpoints import SPAN_RESULTS, SPANS_PATH
-from replication.log.transfers import span_streams
+from replication.bodies.body_endpoints import SPAN_RESULTS, SPANS_PATH
+from replication.bodies.core import encrypted_streams
+from replication.bodies.core.body_spans import parse_spans
+from replication.bodies.transfers import span_streams
 
 
 def spans_in(path):

@@ -6,8 +6,9 @@ from pathlib import Path
 import pytest
 
 from replication.log.writes import bucket_writes, object_writes
-from rs3gw.storage import blobs, clock_shards
+from rs3gw.storage import clock_shards
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 
 README = Path(__file__).resolve().parents[3] / "replication" / "README.md"
 

@@ -10,7 +10,8 @@ from django.db import OperationalError
 
 from cluster.transport import PeerClient
 from rs3gw.common import database, identity, returning_writers
-from rs3gw.storage import clock_shards, commit, unused_bodies
+from rs3gw.storage import clock_shards, commit
+from rs3gw.storage.disks import unused_bodies
 from rs3gw.storage.errors import NotSynced
 from rs3gw.storage.models import ClockShard
 from tests.integration.server.raw import Recorder

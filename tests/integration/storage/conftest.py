@@ -7,8 +7,9 @@ import pytest
 from django.db import connection
 
 from rs3gw.common import clock
-from rs3gw.storage import blobs, bucket_rows, clock_shards, commit, rows, versions
+from rs3gw.storage import bucket_rows, clock_shards, commit, rows, versions
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.disks import blobs
 
 collect_ignore = [] if connection.vendor == "sqlite" else ["test_body_lookups.py"]
 

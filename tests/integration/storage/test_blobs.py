@@ -7,9 +7,10 @@ import pytest
 from django.conf import settings
 
 from rs3gw.common import clock
-from rs3gw.storage import blobs, file_sums, rows, unused_bodies, writeback
+from rs3gw.storage import rows
 from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.checksums import ALGORITHMS, checksum_of
+from rs3gw.storage.disks import blobs, file_sums, unused_bodies, writeback
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import EntityTooLarge
 from rs3gw.storage.models import InlineBody, ObjectVersion

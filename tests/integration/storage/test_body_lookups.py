@@ -4,10 +4,11 @@ import re
 
 from django.db import connection
 
-from replication.log import tiered_bodies
+from replication.bodies import tiered_bodies
 from replication.repair.healing import body_health, scrub
 from rs3gw.common import clock
-from rs3gw.storage import rows, unused_bodies
+from rs3gw.storage import rows
+from rs3gw.storage.disks import unused_bodies
 
 
 def test_lookups_by_hash_use_the_index(db, settings, tmp_path):

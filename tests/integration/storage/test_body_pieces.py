@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from rs3gw.storage import blobs, body_pieces, file_sums, unused_bodies
+from rs3gw.storage.disks import blobs, body_pieces, file_sums, unused_bodies
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyBusy, BodyMismatch
 

@@ -19,7 +19,6 @@ from rs3gw.storage import (
     listing,
     rows,
     selectors,
-    unused_bodies,
     version_attributes,
     versions,
 )
@@ -28,6 +27,7 @@ from rs3gw.storage.core.conflict_ids import entry_from_json, entry_to_json
 from rs3gw.storage.core.conflict_winner import make_strategy
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, ResolvedConflict
 from rs3gw.storage.core.siblings import Stamp, causal_context, conflicting_values, join
+from rs3gw.storage.disks import unused_bodies
 from rs3gw.storage.models import (
     Bucket,
     ConflictCount,

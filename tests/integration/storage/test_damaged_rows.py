@@ -11,7 +11,6 @@ from hypothesis import strategies as st
 from rs3gw.common import clock
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import (
-    blobs,
     bucket_rows,
     commit,
     damaged_rows,
@@ -26,6 +25,7 @@ from rs3gw.storage.core.attribute_merging import TAGGING, Attribute
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo, ResolvedConflict
 from rs3gw.storage.core.row_sums import dump, row_checksums
 from rs3gw.storage.core.siblings import Stamp
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import InlineBody, ObjectVersion
 from rs3gw.storage.version_attributes import VersionDot

@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from rs3gw.storage import blobs, file_sums
+from rs3gw.storage.disks import blobs, file_sums
 
 SIZE = 9 * 2**20 + 5
 DATA = random.Random(1).randbytes(SIZE)

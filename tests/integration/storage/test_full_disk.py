@@ -9,7 +9,7 @@ import pytest
 from django.db import connection
 
 from rs3gw.common import clock
-from rs3gw.storage import blobs, disk_reserve, unused_bodies
+from rs3gw.storage.disks import blobs, disk_reserve, unused_bodies
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import StorageFull
 

@@ -18,8 +18,8 @@ from rs3gw.common.allowed_addresses import LINK_LOCAL_EXCEPT_METADATA, refusal_r
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.common.outgoing_proxy import proxies_for
 from rs3gw.common.s3_client.multipart_upload import upload_in_parts
+from rs3gw.storage.disks.s3_body_client import S3Endpoint
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
-from rs3gw.storage.s3_body_client import S3Endpoint
 
 KEYS = {"access_key": "RSKEY", "secret_key": "0" * 30}
 LOCATION = {"Bucket": "bodies", "Key": "large"}

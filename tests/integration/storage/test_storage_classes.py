@@ -11,8 +11,9 @@ from botocore.exceptions import ClientError
 from django.contrib.auth import get_user_model
 
 from cluster.services import joining
+from replication.bodies import body_reads
 from replication.jobs import turns
-from replication.log import bodies, registers
+from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes, object_writes
@@ -35,9 +36,10 @@ from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.s3.tiers import classes, moved_versions, store, transition_job
 from rs3gw.s3.tiers.core.copies import Copy
-from rs3gw.storage import blobs, clock_shards, commit, rows, selectors, versions
+from rs3gw.storage import clock_shards, commit, rows, selectors, versions
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import BodyLost
 from tests import webhooks
 from tests.crash.client import SECRET_KEY
@@ -105,7 +107,7 @@ def delete(key):
 
 
 def read(key):
-    return b"".join(bodies.open_body(selectors.find_entry(photos(), key)))
+    return b"".join(body_reads.open_body(selectors.find_entry(photos(), key)))
 
 
 def run(times=1):

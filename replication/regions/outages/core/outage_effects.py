@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from cluster.core.config import ReplicationMode
 from cluster.core.voting_sets import Electorate
-from replication.log.core.body_placement import Load, Plan
+from replication.bodies.core.body_placement import Load, Plan
 
 _SHARD_NAME = "{:03x}"
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from cluster.core.voting_sets import majority
-from replication.log.core.body_placement import Load, Move
+from replication.bodies.core.body_placement import Load, Move
 from replication.regions.outages.core.outage_effects import Outage
 from rs3gw.common.units import format_bytes, format_duration
 

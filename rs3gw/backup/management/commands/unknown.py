@@ -11,7 +11,7 @@ from django.core.management.base import CommandError
 from rs3gw.backup import unknown_report
 from rs3gw.common.management_command import ReportCommand, add_json_option, confirm
 from rs3gw.common.units import format_bytes
-from rs3gw.storage import unused_bodies
+from rs3gw.storage.disks import unused_bodies
 
 
 class Command(ReportCommand):

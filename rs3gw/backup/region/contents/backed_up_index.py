@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
-from replication.log.core.body_spans import Span
+from replication.bodies.core.body_spans import Span
 from replication.log.errors import ControlError
 from replication.regions.agreed import region_instance
 from rs3gw.backup.core.backup_format import BackupError, DamagedBackup

@@ -9,7 +9,7 @@ from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.management_command import ReportCommand
 from rs3gw.common.units import format_bytes
-from rs3gw.storage import move_bodies
+from rs3gw.storage.disks import move_bodies
 
 PROGRESS_SECONDS = 2.0
 

@@ -5,9 +5,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from replication.bodies.errors import TransferInterrupted
 from replication.core.rules import PriorityClass
 from replication.log.core.bandwidth_shares import ActiveLimit, Traffic
-from replication.log.errors import ControlError, TransferInterrupted
+from replication.log.errors import ControlError
 from replication.log.sending import throttling
 from replication.log.sending.throttling import Meter
 from replication.log.status import lane_counters

@@ -9,16 +9,16 @@ from django.test import Client
 
 from cluster.request_signing import UNSIGNED_BODY
 from cluster.transport import PeerRefused, PeerResponse, PeerUnreachable
-from replication.log import bodies
-from replication.log.core.body_spans import Span, format_spans
-from replication.log.errors import TransferInterrupted
-from replication.log.transfers import span_streams, transfer_runs
-from replication.log.transfers.body_offers import send_bodies
-from replication.log.transfers.body_transfers import Pull
-from replication.log.transfers.stream_encoding import StreamEncoding
-from replication.log.transfers.transfer_runs import Pacing
+from replication.bodies import body_reads
+from replication.bodies.core.body_spans import Span, format_spans
+from replication.bodies.errors import TransferInterrupted
+from replication.bodies.transfers import span_streams, transfer_runs
+from replication.bodies.transfers.body_offers import send_bodies
+from replication.bodies.transfers.body_transfers import Pull
+from replication.bodies.transfers.stream_encoding import StreamEncoding
+from replication.bodies.transfers.transfer_runs import Pacing
 from replication.regions.connections import region_writes
-from rs3gw.storage import blobs
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import BodyMissing
 from tests.integration.cluster.peer_caller import PeerCaller
 
@@ -91,7 +91,7 @@ def line(region, settings, monkeypatch):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     region_writes.save_region(name="eu-west-1", endpoints=["127.0.0.2:9"], pairing_key=SECRET)
     made = Line()
-    monkeypatch.setattr(bodies, "read_body_range", made.read)
+    monkeypatch.setattr(body_reads, "read_body_range", made.read)
     return made
 
 

@@ -13,9 +13,10 @@ from replication.log.writes import bucket_writes, object_writes
 from replication.models import AppliedActor
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import blobs, clock_shards
+from rs3gw.storage import clock_shards
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import ObjectVersion, VersionAttribute
 
 ACTOR, THIRD_ACTOR = 5 << 8, 6 << 8

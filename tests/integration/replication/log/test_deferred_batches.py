@@ -9,13 +9,13 @@ import pytest
 from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.rpc import peer_threads
+from replication.bodies.transfers import body_offers
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log.core.batch_encoding import ItemResult, decode_batch, encode_results
 from replication.log.core.body_copies import BodyCopies
 from replication.log.core.consistency_and_quorum_sizes import AckTracker
 from replication.log.core.durability import CopyRule
 from replication.log.sending import deferral, link_breakers
-from replication.log.transfers import body_offers
 from replication.log.writes import quorum_writes
 from replication.log.writes.quorum_writes import PendingWrite, Pusher
 from rs3gw.common import identity

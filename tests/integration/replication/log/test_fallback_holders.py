@@ -12,16 +12,16 @@ from cluster import transport
 from cluster.core.config import ReplicationMode
 from cluster.core.placement import Member
 from cluster.rpc import member_streams, peer_threads
+from replication.bodies import body_holders
+from replication.bodies.body_endpoints import WANTED_BODIES
+from replication.bodies.core.body_placement import Plan
+from replication.bodies.transfers import body_offers
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log import body_holders
 from replication.log.core.batch_encoding import ItemResult, decode_batch, encode_results
-from replication.log.core.body_placement import Plan
-from replication.log.member_endpoints import WANTED_BODIES
 from replication.log.sending import link_breakers
-from replication.log.transfers import body_offers
 from replication.log.writes import quorum_writes, write_modes
 from rs3gw.common import identity
-from rs3gw.storage import blobs
+from rs3gw.storage.disks import blobs
 from tests.integration.replication.member_nodes import node
 from tests.servers import patience
 

@@ -15,8 +15,9 @@ from replication.log.errors import UploadSettling, WriteIndeterminate, WriteRefu
 from replication.log.writes import bucket_writes, multipart_uploads, write_modes
 from replication.log.writes.multipart_uploads import Completion, previous_completion
 from rs3gw.common import clock
-from rs3gw.storage import blobs, bucket_rows, clock_shards, multipart_parts, rows
+from rs3gw.storage import bucket_rows, clock_shards, multipart_parts, rows
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import NodesUnreachable, NoSuchUpload
 from rs3gw.storage.models import EndedUpload
 from rs3gw.storage.multipart_parts import NewUpload

@@ -12,7 +12,7 @@ from replication.log.sending import lanes
 from replication.models import Lane
 from rs3gw.common import clock, hlc
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import blobs, disk_reserve
+from rs3gw.storage.disks import blobs, disk_reserve
 from rs3gw.storage.models import ClockShard
 
 PEER = 512

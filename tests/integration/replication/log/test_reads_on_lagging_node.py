@@ -6,7 +6,7 @@ import pytest
 from prometheus_client import REGISTRY
 
 from cluster.models import Node
-from replication.log import bodies
+from replication.bodies import body_reads
 from replication.log.receiving import copy_on_join
 from replication.log.writes import bucket_writes, quorum_reads
 from replication.repair import read_repair
@@ -75,7 +75,7 @@ def test_lagging_node_finds_missing_key_on_peer(region, others, bucket, monkeypa
     before = lookup_count("key", "found")
     assert read_repair.fetch_missing_key(bucket, "k")
     found = selectors.find_entry(bucket, "k")
-    assert b"".join(bodies.open_body(found)) == b"text"
+    assert b"".join(body_reads.open_body(found)) == b"text"
     assert (others.asked, lookup_count("key", "found") - before) == (1, 1)
 
 

@@ -19,9 +19,10 @@ from replication.log.writes import bucket_writes, object_writes
 from replication.models import AppliedActor, ReplicationEventRecord
 from replication.models.register import Register, RegisterRevision
 from rs3gw.common import identity
-from rs3gw.storage import blobs, clock_shards, listing, selectors
+from rs3gw.storage import clock_shards, listing, selectors
 from rs3gw.storage.core.attribute_merging import LEGAL_HOLD, RETENTION, TAGGING, retention_value
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import Bucket, ObjectVersion, VersionAttribute
 
 UNTIL = "2040-01-01T00:00:00.000Z"

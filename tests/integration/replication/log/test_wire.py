@@ -10,20 +10,20 @@ import pytest
 
 from cluster import transport as cluster_transport
 from cluster.rpc import call
+from replication.bodies import body_reads
+from replication.bodies.transfers.body_offers import send_bodies
+from replication.bodies.transfers.stream_encoding import StreamEncoding, encoding_for
+from replication.bodies.transfers.transfer_runs import Pacing
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule
-from replication.log import bodies
 from replication.log.core.batch_encoding import Batch, encode_batch
 from replication.log.member_endpoints import EVENTS
 from replication.log.sending import event_transport
-from replication.log.transfers.body_offers import send_bodies
-from replication.log.transfers.stream_encoding import StreamEncoding, encoding_for
-from replication.log.transfers.transfer_runs import Pacing
 from replication.models import ReplicationRegion
 from replication.regions.agreed import pairing_keys
 from replication.regions.connections import region_writes
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import blobs
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.selectors import get_bucket
 from tests.integration.cluster.peer_caller import PeerCaller
 
@@ -75,7 +75,9 @@ def coding(**options):
 def test_compressed_body_arrives_unchanged(link, is_encrypted, monkeypatch):
     text = b"0123456789" * 50_000
     body = blobs.stage([text])
-    monkeypatch.setattr(bodies, "read_body_range", lambda _, __, at, size: [text[at : at + size]])
+    monkeypatch.setattr(
+        body_reads, "read_body_range", lambda _, __, at, size: [text[at : at + size]]
+    )
     sent = send_bodies(
         link, [(body.sha256_hex, len(text))], Pacing(), coding=coding(encryption=is_encrypted)
     )
@@ -100,7 +102,7 @@ def test_encrypted_batch_is_applied(link):
 def test_stream_encrypted_with_wrong_key_is_rejected(link, monkeypatch):
     noise = os.urandom(50_000)
     body = blobs.stage([noise])
-    monkeypatch.setattr(bodies, "read_body_range", lambda *_: iter([noise]))
+    monkeypatch.setattr(body_reads, "read_body_range", lambda *_: iter([noise]))
     strange = StreamEncoding(0, "q" * 43)
     with pytest.raises(cluster_transport.PeerRefused, match="rotated"):
         send_bodies(link, [(body.sha256_hex, len(noise))], Pacing(), coding=strange)

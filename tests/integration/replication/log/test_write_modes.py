@@ -14,9 +14,9 @@ from cluster.core.config import ReplicationMode
 from cluster.core.placement import Member
 from cluster.core.voting_sets import Electorate
 from cluster.rpc import peer_threads
-from replication.log import bodies, body_holders
+from replication.bodies import body_holders, body_reads
+from replication.bodies.core.body_placement import Plan
 from replication.log.core.batch_encoding import encode_batch
-from replication.log.core.body_placement import Plan
 from replication.log.core.consistency_and_quorum_sizes import make_consistency
 from replication.log.errors import KeyClaimed, ReadRefused, WriteIndeterminate, WriteRefused
 from replication.log.member_endpoints import CLAIM_KEY
@@ -35,10 +35,11 @@ from replication.repair import read_repair
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.logs import request_ids
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import blobs, bucket_rows, clock_shards, selectors
+from rs3gw.storage import bucket_rows, clock_shards, selectors
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.core.siblings import ConcurrentWinner
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import BucketNotEmpty, NoSuchBucket
 from tests.answers import members_answer
 from tests.integration.replication.member_nodes import node
@@ -334,7 +335,7 @@ def test_quorum_read_repairs_local_state_from_peers(region, bucket):
     region.answers = {"east-2": new, "east-3": None}
     read_repair.prepare_read(bucket, "k")
     found = selectors.find_entry(bucket, "k")
-    assert b"".join(bodies.open_body(found)) == b"new"
+    assert b"".join(body_reads.open_body(found)) == b"new"
 
 
 def test_quorum_read_does_not_count_a_member_whose_clock_is_ahead(region, bucket):

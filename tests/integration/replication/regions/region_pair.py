@@ -15,9 +15,10 @@ from replication.log.sending import lanes, link_breakers
 from replication.log.writes import object_writes
 from replication.regions.sending.region_routes import region_route
 from rs3gw.common import cache, identity
-from rs3gw.storage import blobs, clock_shards
+from rs3gw.storage import clock_shards
 from rs3gw.storage import selectors as stored
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import Bucket, ClockShard, InlineBody, ObjectVersion, VersionAttribute
 from tests.answers import own_response
 

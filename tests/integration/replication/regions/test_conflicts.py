@@ -4,10 +4,11 @@ import json
 
 import pytest
 
+from replication.bodies import body_reads
 from replication.core.bucket_config import BucketReplicationConfig
 from replication.core.events import EventKind
 from replication.core.region import ReplicationRegion
-from replication.log import bodies, event_log
+from replication.log import event_log
 from replication.log.entry_conversion import entry_from_event
 from replication.log.errors import ControlError, StaleEdit
 from replication.log.writes import bucket_writes
@@ -46,7 +47,7 @@ def fresh(bucket):
 
 def body_of(bucket, key):
     entry = selectors.find_entry(fresh(bucket), key)
-    return None if entry is None else b"".join(bodies.open_body(entry))
+    return None if entry is None else b"".join(body_reads.open_body(entry))
 
 
 def last_event():

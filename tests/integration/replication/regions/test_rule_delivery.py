@@ -6,11 +6,11 @@ from dataclasses import dataclass, replace
 
 import pytest
 
+from replication.bodies.body_endpoints import WANTED_BODIES
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import OnExit, Rule
 from replication.log.core.batch_encoding import decode_batch, encode_results
 from replication.log.event_log import read_after
-from replication.log.member_endpoints import WANTED_BODIES
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending import event_transport
 from replication.log.writes import object_writes
@@ -20,8 +20,9 @@ from replication.regions.rules import rule_writes
 from replication.regions.sending import region_routes
 from replication.regions.sending.region_sender import RegionSender
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import blobs, selectors
+from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.version_attributes import VersionDot, read
 
 HERE, THERE = "us-east-1", "eu-west-1"

@@ -15,9 +15,10 @@ from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from cluster.core.node import NodeInfo, NodeState
 from cluster.core.voting_sets import Electorate
+from replication.bodies import body_reads
 from replication.jobs import controls
 from replication.jobs.turns import Turn
-from replication.log import bodies, entry_conversion
+from replication.log import entry_conversion
 from replication.log.core.batch_encoding import decode_batch
 from replication.log.errors import ControlError
 from replication.log.receiving import copy_on_join
@@ -134,7 +135,7 @@ def run_comparison(peer, repairs_max=1000, **options):
 
 def text_of(bucket, key):
     found = selectors.find_entry(bucket, key)
-    return None if found is None else b"".join(bodies.open_body(found)).decode()
+    return None if found is None else b"".join(body_reads.open_body(found)).decode()
 
 
 def test_identical_indexes_compare_equal(peer):

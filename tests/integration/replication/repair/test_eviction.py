@@ -32,7 +32,7 @@ from replication.regions.connections import region_writes
 from replication.repair import absent_changes, eviction, log_and_tombstone_cleanup, returned_members
 from rs3gw.common import clock
 from rs3gw.storage import selectors as storage_selectors
-from rs3gw.storage import unused_bodies
+from rs3gw.storage.disks import unused_bodies
 from rs3gw.storage.models import ClockShard, KeptBody, ObjectVersion
 
 PEER = 7 << 8

@@ -7,8 +7,8 @@ import pytest
 from django.conf import settings as django_settings
 from django.db import connection
 
+from replication.bodies import body_reads
 from replication.jobs.turns import run_time_slice
-from replication.log import bodies
 from replication.log.member_endpoints import ENTRIES_BY_DOT
 from replication.log.receiving import copy_on_join
 from replication.log.writes import bucket_writes, object_writes, quorum_reads
@@ -80,7 +80,7 @@ def test_damage_in_any_column_is_repaired_from_member(member, bucket, put, colum
     assert all_rows() != before
     assert index_repair.repair_rows(entry.row_id)
     assert all_rows() == before
-    assert b"".join(bodies.open_body(selectors.find_entry(bucket, "k"))) == b"text"
+    assert b"".join(body_reads.open_body(selectors.find_entry(bucket, "k"))) == b"text"
     noted = DamagedBody.objects.all()
     # Which version readers see, a node knows by itself.
     assert [row.repaired_at is None for row in noted] == ([] if column == "is_latest" else [False])
@@ -157,7 +157,7 @@ def test_single_node_keeps_damaged_row_until_operator_removes_it(region, bucket,
     assert selectors.find_entry(bucket, "k") is None
     assert body_health.summary().damaged_entries == 0
     put("k", "anew")
-    assert b"".join(bodies.open_body(selectors.find_entry(bucket, "k"))) == b"anew"
+    assert b"".join(body_reads.open_body(selectors.find_entry(bucket, "k"))) == b"anew"
 
 
 def test_damaged_row_unknown_to_members_is_not_removed(member, bucket, put):

@@ -18,8 +18,9 @@ from rs3gw.remote.commands import remote
 from rs3gw.s3 import kept_access
 from rs3gw.s3.finding import index_batches, space_report
 from rs3gw.s3.finding.core import space_tally
-from rs3gw.storage import blobs, multipart_parts, selectors, usage
+from rs3gw.storage import multipart_parts, selectors, usage
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from tests.team_members import logged_in, make_member
 
 OBJECTS, SPACE = "/api/buckets/photos/objects/", "/api/buckets/photos/space/"

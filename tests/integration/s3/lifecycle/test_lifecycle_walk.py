@@ -23,8 +23,9 @@ from rs3gw.s3.lifecycle.core.expiry_decisions import (
 from rs3gw.s3.lifecycle.core.lifecycle_xml import to_json
 from rs3gw.s3.lifecycle.expiry_run import Checkpoint, LifecycleScan
 from rs3gw.s3.lifecycle.version_groups import group_by_key
-from rs3gw.storage import blobs, clock_shards, listing, multipart_parts, selectors
+from rs3gw.storage import clock_shards, listing, multipart_parts, selectors
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import StorageBusy
 from rs3gw.storage.models import MultipartUpload
 

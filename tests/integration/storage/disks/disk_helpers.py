@@ -4,12 +4,12 @@ import os
 import re
 from pathlib import Path
 
-from replication.log import bodies
+from replication.bodies import body_reads
 from replication.log.writes import object_writes
 from replication.repair.healing import disk_jobs
-from rs3gw.storage import blobs, selectors
+from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.disks import disk_changes, disk_probes
+from rs3gw.storage.disks import blobs, disk_changes, disk_probes
 from tests.servers import wait_until
 
 SIZE_BYTES = 20_000
@@ -31,7 +31,7 @@ def entry(key):
 
 
 def read(key):
-    return b"".join(bodies.open_body(entry(key)))
+    return b"".join(body_reads.open_body(entry(key)))
 
 
 def read_all(keys):

@@ -20,9 +20,9 @@ from rs3gw.backup import tables
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.common import clock, identity
-from rs3gw.storage import blobs, body_pieces, selectors, unused_bodies
-from rs3gw.storage.disks import disk_probes
-from rs3gw.storage.incoming_files import folders_for_writing
+from rs3gw.storage import selectors
+from rs3gw.storage.disks import blobs, body_pieces, disk_probes, unused_bodies
+from rs3gw.storage.disks.incoming_files import folders_for_writing
 from rs3gw.storage.models import BodyLocation, ObjectVersion
 from tests.integration.storage.disks.disk_helpers import (
     checked,

@@ -8,15 +8,15 @@ from pathlib import Path
 import pytest
 from django.db import connections
 
+from replication.bodies import body_reads
 from replication.jobs import controls
-from replication.log import bodies
 from replication.log.writes import object_writes
 from replication.models import Delivery, HealingJob, JobKind, Lane, ReplicationEventRecord
 from replication.repair.healing import disk_jobs, disk_moves, disk_reports, lost_objects
 from rs3gw.common import clock
-from rs3gw.storage import blobs, selectors
+from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.disks import disk_changes, disk_list
+from rs3gw.storage.disks import blobs, disk_changes, disk_list
 from rs3gw.storage.errors import BodyMissing, DiskError, StorageFull
 from rs3gw.storage.models import BodyLocation
 from tests.integration.storage.disks.disk_helpers import (
@@ -87,7 +87,7 @@ def test_hanging_disk_blocks_only_its_own_objects(mounts, on_sync, settings):
     try:
         written |= put_many(30, "later")
         wait_until(lambda: checked(mounts[0]).state == "hanging", seconds=10, what="it is noticed")
-        assert not bodies.has_body(entry(affected[0]).sha256)
+        assert not body_reads.has_body(entry(affected[0]).sha256)
         with pytest.raises(BodyMissing, match="on a disk that"):
             read(affected[0])
         assert all(read(key) == written[key] for key in written if key not in affected)

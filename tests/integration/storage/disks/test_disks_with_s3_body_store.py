@@ -6,8 +6,7 @@ import pytest
 
 from rs3gw.common import process_state
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
-from rs3gw.storage import blobs, move_bodies, s3_bodies, s3_body_client
-from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks import blobs, disk_list, move_bodies, s3_bodies, s3_body_client
 from rs3gw.storage.errors import StorageFull
 from tests.integration.replication.regions.s3_endpoints.standins import PROVIDERS, StandIn
 from tests.integration.storage.disks.disk_helpers import checked, entry, files_on, put, read

@@ -17,8 +17,8 @@ from rs3gw.backup import services as backup
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.common import clock
 from rs3gw.server import unconfirmed_start
-from rs3gw.storage import blobs, disk_reserve, selectors, unused_bodies
-from rs3gw.storage.disks import disk_changes, disk_probes
+from rs3gw.storage import selectors
+from rs3gw.storage.disks import blobs, disk_changes, disk_probes, disk_reserve, unused_bodies
 from rs3gw.storage.models import BodyLocation, ClockShard, ObjectVersion
 from tests.integration.storage.disks.disk_helpers import entry, files_on, put, put_many, run_jobs
 from tests.servers import free_port

@@ -5,12 +5,13 @@ import os
 
 import pytest
 
-from replication.log import bodies
+from replication.bodies import body_reads
 from replication.log.writes import bucket_writes, object_writes
 from rs3gw.common import process_state
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
-from rs3gw.storage import blobs, checks, endpoint_features, s3_bodies, s3_body_client
+from rs3gw.storage import checks, endpoint_features
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs, s3_bodies, s3_body_client
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyStoreRefused
 from tests.integration.replication.regions.s3_endpoints.standins import PROVIDERS, StandIn
@@ -48,7 +49,7 @@ def put(key, data):
 
 
 def read(entry):
-    return b"".join(bodies.open_body(entry))
+    return b"".join(body_reads.open_body(entry))
 
 
 def stored_bodies(server):

@@ -11,8 +11,8 @@ import pytest
 from django.core.management import CommandError, call_command
 
 from cluster.rpc import recent_failures
-from replication.log import bodies
-from replication.log.core.body_placement import BodyAction
+from replication.bodies import body_reads
+from replication.bodies.core.body_placement import BodyAction
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import DamagedBody, HealingItem
 from replication.repair.healing import body_checks, scrub
@@ -24,18 +24,18 @@ from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.common.errors import SettingError
 from rs3gw.server import first_start
-from rs3gw.storage import (
+from rs3gw.storage import checks
+from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import (
     blobs,
     body_pieces,
     body_upkeep,
-    checks,
     s3_bodies,
     s3_body_client,
     unknown_files,
     unused_bodies,
 )
-from rs3gw.storage.blobs import open_local
-from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks.blobs import open_local
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyMissing, BodyStoreDown, BodyStoreRefused
 from rs3gw.storage.models import ClockShard, ObjectVersion
@@ -97,7 +97,7 @@ def put(bucket):
 
 
 def read(entry, start=0, length=None):
-    return b"".join(bodies.open_body(entry, start, length))
+    return b"".join(body_reads.open_body(entry, start, length))
 
 
 def sweep(hours):
@@ -129,7 +129,7 @@ def test_small_and_encrypted_bodies_round_trip(store, put, bucket):
     body = blobs.stage([DATA], key=key)
     headers = ObjectHeaders(encryption={"algorithm": "AES256", "key_md5": "of the client"})
     entry = object_writes.put_object(bucket=bucket, key="sealed", body=body, headers=headers)
-    assert b"".join(bodies.open_body(entry, 7, 100_000, key=key)) == DATA[7:100_007]
+    assert b"".join(body_reads.open_body(entry, 7, 100_000, key=key)) == DATA[7:100_007]
     held = open_local(entry.sha256)
     assert DATA[:1000] not in b"".join(held.read(0, held.size_bytes))
 
@@ -146,9 +146,9 @@ def test_unreferenced_body_is_swept_after_grace_period(store, put):
     ObjectVersion.objects.all().delete()
     assert sweep(0) == 0
     assert sweep(0.5) == 0
-    assert bodies.has_body(SHA256)
+    assert body_reads.has_body(SHA256)
     assert sum(sweep(hours) for hours in (2, 4)) == 1
-    assert not bodies.has_body(SHA256)
+    assert not body_reads.has_body(SHA256)
 
 
 def test_recently_written_body_is_not_deleted(store, put):
@@ -222,7 +222,7 @@ def test_small_objects_cause_no_endpoint_requests(at_endpoint, put, monkeypatch)
         raise AssertionError("a request")
 
     watch_s3(monkeypatch, before=ask)
-    assert bodies.has_body(small.sha256)
+    assert body_reads.has_body(small.sha256)
     assert body_checks.required_action(small.sha256, 5) == BodyAction.KEEP
     assert b"".join(open_local(small.sha256).read(1, 3)) == b"mal"
     assert read(small) == b"small"
@@ -329,7 +329,7 @@ def test_repaired_body_is_not_quarantined(at_endpoint, put, tmp_path):
     entry = put()
     assert not s3_bodies.quarantine(SHA256, tmp_path / "aside")
     assert list(tmp_path.iterdir()) == []
-    assert bodies.has_body(SHA256)
+    assert body_reads.has_body(SHA256)
     assert read(entry) == DATA
 
 

@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.core.placement import SHARDS
-from replication.log.core.body_placement import (
+from replication.bodies.core.body_placement import (
     Load,
     NodeView,
     Plan,

@@ -8,8 +8,8 @@ import pytest
 
 from cluster.core.config import ReplicationMode
 from cluster.core.placement import Member
+from replication.bodies.core.body_placement import Plan
 from replication.log.core.body_copies import BodyCopies
-from replication.log.core.body_placement import Plan
 from replication.log.core.durability import Layout, advice, copy_rule, promise, zone_of
 
 QUORUM = ReplicationMode.QUORUM

@@ -2,7 +2,7 @@
 
 import pytest
 
-from replication.log.core.consistency_and_quorum_sizes import write_targets
+from replication.bodies.core.body_placement import write_targets
 
 ORDER = ["a", "b", "c", "d"]
 

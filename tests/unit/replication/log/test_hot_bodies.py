@@ -4,8 +4,8 @@ import hashlib
 
 import pytest
 
-from replication.log import hot_bodies
-from replication.log.hot_bodies import HotBodies
+from replication.bodies import hot_bodies
+from replication.bodies.hot_bodies import HotBodies
 from tests.probe.cluster import wait_until
 
 

@@ -5,7 +5,7 @@ import math
 
 import pytest
 
-from replication.log.core.transfer_window import TransferWindow
+from replication.bodies.core.transfer_window import TransferWindow
 
 SECONDS = 300
 

@@ -1,6 +1,6 @@
 """The preview shown before a node leaves or is removed."""
 
-from replication.log.core.body_placement import Load, Move
+from replication.bodies.core.body_placement import Load, Move
 from replication.regions.outages.core.outage_effects import Outage
 from replication.regions.outages.core.removal_effects import Facts, Step, predict_effects
 

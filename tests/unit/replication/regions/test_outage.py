@@ -3,7 +3,7 @@
 from cluster.core.config import ReplicationMode
 from cluster.core.placement import Member
 from cluster.core.voting_sets import Electorate
-from replication.log.core.body_placement import Load, Plan
+from replication.bodies.core.body_placement import Load, Plan
 from replication.regions.outages.core.outage_effects import (
     Backlog,
     BucketFacts,

@@ -4,7 +4,7 @@ import pytest
 
 from cluster.core.peer_health import PeerHealth, order_for_reading
 from cluster.core.placement import Member
-from replication.log.core.body_placement import (
+from replication.bodies.core.body_placement import (
     BodyAction,
     NodeView,
     Plan,

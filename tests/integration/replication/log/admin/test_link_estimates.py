@@ -7,8 +7,8 @@ from replication.log.sending import link_breakers
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import CopyJob, Lane, LinkCanary, LinkSample, PeerLink, Span
 from rs3gw.common import clock
-from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import BucketUsage
 
 

@@ -17,8 +17,8 @@ from replication.regions.region_endpoints import RULES
 from replication.regions.rules import rule_preview, rule_writes
 from replication.regions.sync_status.core.rule_loops import Edge, Place
 from rs3gw.common import clock
-from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from tests.answers import peers_answer
 from tests.command_lines import CommandFailed, call_rs3gw
 

@@ -18,8 +18,8 @@ from replication.regions.openings import services as openings
 from replication.regions.rules import rule_writes
 from replication.regions.sharing import share_agreements
 from rs3gw.s3.core.policies import acl
-from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import find_bucket, find_entry, get_bucket
 from tests.integration.replication.regions.region_pair import EAST, WEST, deliver, put, texts

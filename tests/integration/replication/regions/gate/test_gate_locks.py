@@ -16,9 +16,9 @@ from replication.models import CopyJob, DeleteHold, Refusal, ReplicationRegion
 from replication.regions.copying import job_sender
 from replication.regions.delete_guard import held_deletes
 from replication.regions.rules import rule_writes
-from rs3gw.storage import blobs
 from rs3gw.storage.core.attribute_merging import LEGAL_HOLD, RETENTION, TAGGING, retention_value
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.selectors import find_entry, get_bucket
 from tests.integration.replication.lock_settings import DEFAULT, LOCK, configure
 from tests.integration.replication.regions.region_pair import EAST, WEST, deliver, put, texts

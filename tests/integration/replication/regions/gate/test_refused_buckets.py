@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from replication.bodies.body_endpoints import WANTED_BODIES
 from replication.core.job_state import JobSpec
 from replication.jobs import controls, turns
-from replication.log.member_endpoints import WANTED_BODIES
 from replication.log.sending import drain, lanes, large_transfers, operator_actions
 from replication.log.status import failures, member_progress, rpo_targets, rule_backlog, selectors
 from replication.log.writes import bucket_writes, object_writes

@@ -5,7 +5,7 @@ from hashlib import sha256
 
 import pytest
 
-from replication.log import bodies
+from replication.bodies import body_reads
 from replication.regions.tasks import fetch_conflict_bodies
 from rs3gw.alerts import tasks as alert_tasks
 from rs3gw.alerts.models import AlertStanding
@@ -134,6 +134,6 @@ def test_node_fetches_a_body_that_only_its_conflict_needs(both, monkeypatch):
     [file] = us.directory.rglob(sha256(text.encode()).hexdigest())
     file.unlink()
     with us.entered(), monkeypatch.context() as members:
-        members.setattr(bodies, "read_body_range", lambda *_: iter([text.encode()]))
+        members.setattr(body_reads, "read_body_range", lambda *_: iter([text.encode()]))
         fetch_conflict_bodies()
     assert kept_texts(us) == {text, eu.region}

@@ -23,8 +23,8 @@ from replication.regions.kept_deletes.core import key_plan
 from replication.regions.mirrors import missed_deletions
 from rs3gw.common import clock
 from rs3gw.people import services as people
-from rs3gw.storage import unused_bodies
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
+from rs3gw.storage.disks import unused_bodies
 from rs3gw.storage.models import InlineBody, ObjectVersion
 from tests.integration.replication.regions.mirrors.contents import ALICE, HOLD, TAGS, contents
 from tests.integration.replication.regions.mirrors.mirrored_regions import (

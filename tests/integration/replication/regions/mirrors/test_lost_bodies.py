@@ -7,13 +7,13 @@ from hashlib import md5, sha256
 import pytest
 
 from cluster.errors import PeerRefused
-from replication.log import bodies, region_bodies
-from replication.log.core import encrypted_streams
-from replication.log.core.body_spans import Span
+from replication.bodies import body_reads, region_bodies
+from replication.bodies.core import encrypted_streams
+from replication.bodies.core.body_spans import Span
+from replication.bodies.transfers.stream_encoding import link_keys
 from replication.log.sending import large_transfers, throttling
-from replication.log.transfers.stream_encoding import link_keys
 from replication.models import HealingItem, HealingJob, JobKind
-from replication.regions.lost_bodies import body_reads, body_sources
+from replication.regions.lost_bodies import body_sources, partner_reads
 from replication.repair.healing import disk_jobs, fetch_and_rebalance, healing_jobs
 from rs3gw.storage.models import InlineBody
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
@@ -175,7 +175,7 @@ def test_scrub_repairs_both_ends_of_an_ordinary_rule(sites, network):
 
 def test_missing_file_can_be_copied_and_read_in_a_small_range(mirrored, monkeypatch):
     us, _ = mirrored
-    monkeypatch.setattr(body_reads, "EXTRA_BYTES_MAX", 0)
+    monkeypatch.setattr(partner_reads, "EXTRA_BYTES_MAX", 0)
     files(us)[0].unlink()
     for key, headers in (("same", {}), ("encrypted", {SSE: "AES256"})):
         source = {"x-amz-copy-source": "/photos/key"}
@@ -206,12 +206,12 @@ def test_body_that_was_given_up_is_fetched_when_the_region_returns(mirrored, net
 
 def test_wrong_bytes_are_neither_served_nor_stored(mirrored, monkeypatch):
     us, _ = mirrored
-    read = bodies.read_body_range
+    read = body_reads.read_body_range
 
     def read_wrongly(*span, asks_regions=True):
         return read(*span) if asks_regions else iter([b"x" * span[3]])
 
-    monkeypatch.setattr(bodies, "read_body_range", read_wrongly)
+    monkeypatch.setattr(body_reads, "read_body_range", read_wrongly)
     files(us)[0].unlink()
     assert us.get("photos/key") == 500
     assert us.s3(ALICE, "GET", "/photos/key", headers={"range": "bytes=0-9"}).status == 500

@@ -10,8 +10,7 @@ from replication.regions.sync_status import region_watch
 from replication.repair.healing import disk_jobs
 from rs3gw.common import clock
 from rs3gw.common.background_tasks import status_socket
-from rs3gw.storage import unused_bodies
-from rs3gw.storage.disks import disk_probes
+from rs3gw.storage.disks import disk_probes, unused_bodies
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, mirror, work
 from tests.integration.replication.regions.mirrors.regions_with_disks import (
     add_disk,

@@ -15,7 +15,7 @@ from replication.regions.copying import compare_and_copy, unsendable_gaps
 from replication.regions.tasks import fetch_statements
 from replication.repair import writer_ids
 from replication.repair.anti_entropy import index_queries, member_gaps
-from rs3gw.storage import blobs
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import ObjectVersion
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,

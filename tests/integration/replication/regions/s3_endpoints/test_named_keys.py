@@ -7,8 +7,8 @@ from replication.models import ReplicationRegion
 from replication.regions.rules import rule_writes
 from rs3gw.kms import services
 from rs3gw.s3 import encryption
-from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from tests.integration.replication.regions.s3_endpoints import standins
 
 

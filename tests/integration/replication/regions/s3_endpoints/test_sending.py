@@ -11,8 +11,9 @@ from replication.models import BucketReplicationConfig
 from replication.regions.rules import rule_writes
 from replication.regions.s3_endpoints.core import IDENTITY_NAME, parse_identity
 from rs3gw.common.crypto import keyring
-from rs3gw.storage import blobs, selectors
+from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 
 
 def rule(far, **options):

@@ -11,8 +11,9 @@ from cluster import transport
 from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes, object_writes
 from rs3gw.common import identity, process_state
-from rs3gw.storage import blobs, body_upkeep, clock_shards
+from rs3gw.storage import clock_shards
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs, body_upkeep
 from tests.integration.replication.repair.healing.region import Region, create_row
 
 LARGE_BYTES = 50_000

@@ -9,15 +9,22 @@ from django.contrib.auth import get_user_model
 
 from cluster import selectors
 from cluster.models import Node
+from replication.bodies import body_holders, body_reads
 from replication.jobs.turns import Turn, run_time_slice
-from replication.log import bodies, body_holders
 from replication.log.writes import object_writes
 from replication.models import DamagedBody, DropMark, HealingItem, HealingJob, JobState
 from replication.repair.healing import body_health, healing_jobs, scrub
 from replication.repair.peer_views import body_inventory
 from rs3gw.common import clock
-from rs3gw.storage import blobs, body_upkeep, file_sums, rows, unknown_files, unused_bodies
-from rs3gw.storage.disks import blind_periods
+from rs3gw.storage import rows
+from rs3gw.storage.disks import (
+    blind_periods,
+    blobs,
+    body_upkeep,
+    file_sums,
+    unknown_files,
+    unused_bodies,
+)
 from rs3gw.storage.errors import BodyLost, BodyMissing
 from rs3gw.storage.models import ClockShard, InlineBody, ObjectVersion
 from tests.command_lines import CommandFailed, call_rs3gw
@@ -58,12 +65,12 @@ def test_file_of_a_wrong_size_is_never_served_and_is_replaced(region, put, chang
     (other,) = region.add("node-2")
     sha256, data, entry = put("a")
     corrupt_file(sha256, change)
-    assert bodies.local_file(entry, 0, len(data)) is None
+    assert body_reads.local_file(entry, 0, len(data)) is None
     with pytest.raises(BodyLost) as caught:
-        list(bodies.open_body(entry))
+        list(body_reads.open_body(entry))
     assert caught.value.code == "InternalError"
     other.take((sha256, data))
-    assert b"".join(bodies.open_body(entry)) == data
+    assert b"".join(body_reads.open_body(entry)) == data
     assert HealingItem.objects.get().kind == "check"
     heal()
     assert blobs.file_path(sha256).read_bytes() == data
@@ -77,14 +84,14 @@ def test_file_of_a_wrong_size_is_never_served_and_is_replaced(region, put, chang
 def test_corrupt_byte_in_file_is_never_served(region, put, start):
     (other,) = region.add("node-2")
     sha256, data, entry = put("a")
-    with bodies.local_file(entry, 0, len(data)) as file:
+    with body_reads.local_file(entry, 0, len(data)) as file:
         assert file.read() == data
     corrupt_file(sha256, flip)
-    assert bodies.local_file(entry, start, 1000) is None
+    assert body_reads.local_file(entry, start, 1000) is None
     with pytest.raises(BodyLost):
-        list(bodies.open_body(entry, start, 1000))
+        list(body_reads.open_body(entry, start, 1000))
     other.take((sha256, data))
-    assert b"".join(bodies.open_body(entry, start, 1000)) == data[start : start + 1000]
+    assert b"".join(body_reads.open_body(entry, start, 1000)) == data[start : start + 1000]
     heal()
     assert blobs.file_path(sha256).read_bytes() == data
 
@@ -96,13 +103,13 @@ def test_unreadable_file_is_kept_until_replica_is_available(region, put):
     # Opening it fails, as on a disk with an error.
     path.mkdir()
     with pytest.raises(BodyLost):
-        list(bodies.open_body(entry))
+        list(body_reads.open_body(entry))
     heal()
     assert path.is_dir()
     assert not DamagedBody.objects.exists()
     (other,) = region.add("node-2")
     other.take((sha256, data))
-    assert b"".join(bodies.open_body(entry)) == data
+    assert b"".join(body_reads.open_body(entry)) == data
     heal()
     assert path.read_bytes() == data
 
@@ -118,7 +125,7 @@ def test_failed_read_continues_from_another_replica(region, put, monkeypatch):
             raise OSError(errno.EIO, "Input/output error")
 
     monkeypatch.setattr(file_sums, "read_range", fail_half_way)
-    assert b"".join(bodies.open_body(entry, 500, 5000)) == data[500:5500]
+    assert b"".join(body_reads.open_body(entry, 500, 5000)) == data[500:5500]
     assert HealingItem.objects.get().kind == "check"
 
 
@@ -128,7 +135,7 @@ def test_standalone_node_raises_and_reports_lost_body(region, put):
     run_scrub()
     assert not blobs.has_file(sha256)
     with pytest.raises(BodyLost):
-        list(bodies.open_body(entry))
+        list(body_reads.open_body(entry))
     heal()
     assert body_health.summary().damaged == 1
     assert body_health.summary().missing.bodies == 1
@@ -157,8 +164,8 @@ def test_scrub_quarantines_only_corrupt_files_and_rows(region, put):
     assert HealingItem.objects.filter(kind="fetch").count() == 3
     heal()
     for sha256, data, entry in written:
-        assert b"".join(bodies.read_body_range(sha256, len(data), 0, len(data))) == data
-        assert b"".join(bodies.open_body(entry)) == data
+        assert b"".join(body_reads.read_body_range(sha256, len(data), 0, len(data))) == data
+        assert b"".join(body_reads.open_body(entry)) == data
     assert DamagedBody.objects.filter(repaired_at__isnull=True).count() == 0
     assert body_health.healing_counts()["damaged"].bodies == 3
     assert body_health.last_scrub_at() > 0
@@ -205,7 +212,7 @@ def test_file_replaced_during_scrub_is_not_quarantined(region, put):
 def test_intact_file_is_kept_when_row_has_wrong_size(region, put):
     sha256, data, _ = put("a")
     with pytest.raises(BodyMissing):
-        list(bodies.read_body_range(sha256, len(data) + 1, 0, 1))
+        list(body_reads.read_body_range(sha256, len(data) + 1, 0, 1))
     heal()
     assert blobs.file_path(sha256).read_bytes() == data
     assert not DamagedBody.objects.exists()

@@ -3,10 +3,10 @@
 import pytest
 
 from cluster.services.hooks import node_state_changed
+from replication.bodies import body_holders, body_reads
+from replication.bodies.core.body_placement import BodyAction
 from replication.jobs import controls
 from replication.jobs.turns import Turn, run_time_slice
-from replication.log import bodies, body_holders
-from replication.log.core.body_placement import BodyAction
 from replication.log.errors import ControlError
 from replication.log.sending.worker_wakeup import TASK_HEAL
 from replication.models import DropMark, HealingItem, HealingJob, JobKind, JobState
@@ -17,8 +17,9 @@ from replication.repair.healing import (
     leave_handover,
 )
 from rs3gw.common import clock, identity
-from rs3gw.storage import blobs, multipart_parts, rows
+from rs3gw.storage import multipart_parts, rows
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyLost, BodyMissing
 from rs3gw.storage.models import InlineBody, MultipartUpload
@@ -31,7 +32,7 @@ def place_bodies(monkeypatch, *, others=()):
     for module in (
         "replication.repair.healing.body_checks",
         "replication.repair.healing.fetch_and_rebalance",
-        "replication.log.bodies",
+        "replication.bodies.body_reads",
     ):
         monkeypatch.setattr(f"{module}.holder_ids", lambda _: names)
 
@@ -251,16 +252,18 @@ def test_leave_skips_failed_holder_if_others_can_take_replica(region, put):
 
 def test_read_skips_recently_failed_holder(region, put, monkeypatch):
     place_bodies(monkeypatch, others=["node-2", "node-3"])
-    monkeypatch.setattr("replication.log.body_holders.holder_ids", lambda _: ["node-2", "node-3"])
+    monkeypatch.setattr(
+        "replication.bodies.body_holders.holder_ids", lambda _: ["node-2", "node-3"]
+    )
     two, three = region.add("node-2", "node-3")
     sha256, data, entry = put("a")
     lose(sha256)
     three.take((sha256, data))
     two.is_down = True
-    assert b"".join(bodies.open_body(entry)) == data
+    assert b"".join(body_reads.open_body(entry)) == data
     two.is_down = False
     two.take((sha256, data))
-    assert b"".join(bodies.open_body(entry, 10, 20)) == data[10:30]
+    assert b"".join(body_reads.open_body(entry, 10, 20)) == data[10:30]
     assert two.asked == []
     assert isinstance(two, Member)
 
@@ -270,10 +273,10 @@ def test_body_is_lost_only_when_every_member_reports_it_missing(region, put):
     sha256, _, entry = put("a")
     lose(sha256)
     with pytest.raises(BodyLost):
-        list(bodies.open_body(entry))
+        list(body_reads.open_body(entry))
     two.is_down = True
     with pytest.raises(BodyMissing) as caught:
-        list(bodies.open_body(entry))
+        list(body_reads.open_body(entry))
     assert not isinstance(caught.value, BodyLost)
 
 

@@ -10,7 +10,7 @@ import pytest
 from django.db import connections
 
 from cluster.transport import PeerClient
-from replication.log import bodies
+from replication.bodies import body_reads
 from rs3gw.s3.accounts import access_keys
 from rs3gw.server.app import s3_port_app
 from rs3gw.server.devcluster import dev_authority
@@ -72,7 +72,7 @@ def short_timeout(reads, settings, monkeypatch):
     """Shorten the timeout only once the file is open, so that a slow machine cannot reach it."""
     # A call gets more time for its size.
     monkeypatch.setattr("rs3gw.storage.disks.body_folders.BYTES_PER_SECOND_MIN", 2**40)
-    local_file = bodies.local_file
+    local_file = body_reads.local_file
 
     def open_and_shorten(*arguments):
         file = local_file(*arguments)
@@ -80,7 +80,7 @@ def short_timeout(reads, settings, monkeypatch):
             settings.RS3GW_DISK_TIMEOUT_SECONDS = 1.0
         return file
 
-    monkeypatch.setattr(bodies, "local_file", open_and_shorten)
+    monkeypatch.setattr(body_reads, "local_file", open_and_shorten)
 
 
 def get(key, **headers):

@@ -12,16 +12,16 @@ from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.rpc import call
-from replication.jobs.job_throttling import RateLimiter
-from replication.log.bodies import blob_path
-from replication.log.core.transfer_window import REQUEST_BYTES_MAX
-from replication.log.errors import TransferInterrupted
-from replication.log.member_endpoints import HELD_BODIES, OfferedBodies, WantedBodies
-from replication.log.transfers import body_offers
-from replication.log.transfers.body_transfers import Push
+from replication.bodies.body_endpoints import HELD_BODIES, OfferedBodies, WantedBodies
+from replication.bodies.body_reads import blob_path
+from replication.bodies.core.transfer_window import REQUEST_BYTES_MAX
+from replication.bodies.errors import TransferInterrupted
+from replication.bodies.transfers import body_offers
+from replication.bodies.transfers.body_transfers import Push
+from replication.bodies.transfers.rate_limiter import RateLimiter
 from replication.models import HealingJob
 from rs3gw.common import process_state
-from rs3gw.storage import blobs
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.disks.body_locations import Body
 
 HELD_MAX = 500

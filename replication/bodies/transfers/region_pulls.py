@@ -5,13 +5,13 @@ from collections.abc import Sequence
 from http import HTTPStatus
 
 from cluster.errors import PeerRefused
-from replication.log import region_bodies
-from replication.log.core.body_spans import Span, format_spans
-from replication.log.member_endpoints import SpanResults
-from replication.log.region_bodies import RegionCopies
-from replication.log.transfers import span_streams
-from replication.log.transfers.body_transfers import Paced, Pull
-from replication.log.transfers.stream_encoding import link_keys
+from replication.bodies import region_bodies
+from replication.bodies.body_endpoints import SpanResults
+from replication.bodies.core.body_spans import Span, format_spans
+from replication.bodies.region_bodies import RegionCopies
+from replication.bodies.transfers import span_streams
+from replication.bodies.transfers.body_transfers import Paced, Pull
+from replication.bodies.transfers.stream_encoding import link_keys
 from rs3gw.common import clock
 from rs3gw.storage.disks.body_locations import Body
 

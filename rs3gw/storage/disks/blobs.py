@@ -20,15 +20,27 @@ from django.conf import settings
 
 from rs3gw.common import clock
 from rs3gw.common.private_file import sync_directory
-from rs3gw.storage import disk_reserve, file_sums, parallel_digests, rows, s3_bodies
+from rs3gw.storage import rows
 from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.checksums import Digests
 from rs3gw.storage.core.disk_states import DiskUse
-from rs3gw.storage.disks import body_locations, disk_list
+from rs3gw.storage.disks import (
+    body_locations,
+    disk_list,
+    disk_reserve,
+    file_sums,
+    parallel_digests,
+    s3_bodies,
+)
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait
 from rs3gw.storage.disks.disk_threads import DiskTimeout
+from rs3gw.storage.disks.incoming_files import (
+    IncomingFile,
+    OnWrite,
+    folders_for_writing,
+    no_disk_error,
+)
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable, EntityTooLarge, StorageFull
-from rs3gw.storage.incoming_files import IncomingFile, OnWrite, folders_for_writing, no_disk_error
 
 EMPTY_SHA256 = hashlib.sha256(b"").hexdigest()
 

@@ -16,12 +16,12 @@ from functools import partial
 from cluster import round_trips
 from cluster.errors import PeerError
 from cluster.rpc import peer_threads
-from replication.log.core import transfer_window
-from replication.log.core.body_spans import Span
-from replication.log.core.transfer_window import TransferWindow
-from replication.log.errors import TransferInterrupted
-from replication.log.member_endpoints import SPANS_PATH, SpanResults
-from replication.log.transfers.body_transfers import Push, Transfer
+from replication.bodies.body_endpoints import SPANS_PATH, SpanResults
+from replication.bodies.core import transfer_window
+from replication.bodies.core.body_spans import Span
+from replication.bodies.core.transfer_window import TransferWindow
+from replication.bodies.errors import TransferInterrupted
+from replication.bodies.transfers.body_transfers import Push, Transfer
 from rs3gw.common import clock, process_state
 from rs3gw.storage.disks import disk_list
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from cluster.transport import PeerClient
-from replication.log.core.body_spans import Span
+from replication.bodies.core.body_spans import Span
 from rs3gw.common.slots import Slot
 from rs3gw.storage.disks.body_locations import Body
 

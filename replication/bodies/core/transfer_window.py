@@ -9,6 +9,8 @@ requests come near their timeout.
 from dataclasses import dataclass
 
 KIB, MIB = 2**10, 2**20
+# Up to this size, bodies share requests; larger ones are sent one by one.
+MEDIUM_BYTES_MAX = MIB
 START_BYTES = MIB
 BYTES_MIN = 16 * KIB
 BYTES_MAX = 128 * MIB

@@ -9,11 +9,10 @@ from functools import partial
 from pathlib import Path
 
 from rs3gw.common import crowd
-from rs3gw.storage import disk_reserve, file_sums, writeback
 from rs3gw.storage.core.block_sums import BlockHasher, BlockSums
 from rs3gw.storage.core.disk_choice import order_for_writing
 from rs3gw.storage.core.disk_states import DiskState
-from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks import disk_list, disk_reserve, file_sums, writeback
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait, data_folder, disk_folder
 from rs3gw.storage.disks.disk_threads import DiskTimeout, threads_of
 

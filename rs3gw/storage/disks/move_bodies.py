@@ -11,8 +11,8 @@ from contextlib import suppress
 from django.conf import settings
 
 from rs3gw.common import clock
-from rs3gw.storage import blobs, body_upkeep, commit, rows, s3_bodies, unused_bodies
-from rs3gw.storage.disks import body_locations
+from rs3gw.storage import commit, rows
+from rs3gw.storage.disks import blobs, body_locations, body_upkeep, s3_bodies, unused_bodies
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import BodyStoreDown
 

@@ -246,3 +246,20 @@ def load_by_member(
 def _hash_in_shard(shard: int) -> str:
     assert 0 <= shard < SHARDS
     return f"{shard:03x}"
+
+
+def write_targets(
+    order: Sequence[str], reachable: Collection[str], replication_factor: int
+) -> list[str]:
+    """Return the members that store the replicas of a new body.
+
+    The next member in order replaces one that cannot be reached.
+
+    Args:
+        order: All members, best first.
+        reachable: Those that can be written to now.
+        replication_factor: Number of copies; 0 for one on every member.
+    """
+    ready = [node_id for node_id in order if node_id in reachable]
+    others = [node_id for node_id in order if node_id not in reachable]
+    return [*ready, *others][: replication_factor or len(order)]

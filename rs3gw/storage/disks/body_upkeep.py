@@ -14,8 +14,8 @@ from django.conf import settings
 
 from rs3gw.common import database
 from rs3gw.common.private_file import sync_directory
-from rs3gw.storage import blobs, file_sums, rows, s3_bodies, unused_bodies
-from rs3gw.storage.disks import body_locations
+from rs3gw.storage import rows
+from rs3gw.storage.disks import blobs, body_locations, file_sums, s3_bodies, unused_bodies
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, data_folder, working_folders
 from rs3gw.storage.disks.body_locations import DiskContents
 from rs3gw.storage.disks.disk_threads import DiskTimeout

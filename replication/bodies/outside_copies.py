@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from replication.log import backup_bodies, region_bodies
+from replication.bodies import backup_bodies, region_bodies
 from rs3gw.storage.disks.body_locations import Body
 
 

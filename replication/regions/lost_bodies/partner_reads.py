@@ -7,11 +7,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from cluster.errors import PeerError, PeerTimeout
 from cluster.rpc import recent_failures
 from cluster.transport import PeerClient
-from replication.log import bodies, region_bodies
-from replication.log.core import encrypted_streams
-from replication.log.core.body_spans import Span
-from replication.log.core.encrypted_streams import BrokenStream
-from replication.log.transfers.stream_encoding import link_keys
+from replication.bodies import body_reads, region_bodies
+from replication.bodies.core import encrypted_streams
+from replication.bodies.core.body_spans import Span
+from replication.bodies.core.encrypted_streams import BrokenStream
+from replication.bodies.transfers.stream_encoding import link_keys
 from replication.regions.lost_bodies.body_sources import nodes_to_try
 from rs3gw.storage.errors import BodyLost, BodyMissing
 
@@ -81,7 +81,7 @@ class _Download:
     def _read_node(self, region: str, client: PeerClient) -> Iterator[bytes]:
         name, keys = self._rest.name, list(link_keys(region))
         path = f"{region_bodies.PATH}?spans={name}"
-        with client.open_stream(path, timeout_seconds=bodies.READ_TIMEOUT_SECONDS) as stream:
+        with client.open_stream(path, timeout_seconds=body_reads.READ_TIMEOUT_SECONDS) as stream:
             recent_failures.record_response(client.name)
             for chunk in encrypted_streams.decode(stream, about=name, keys=keys, needs_key=True):
                 rest, count = self._rest, len(chunk)

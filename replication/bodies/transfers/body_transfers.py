@@ -11,22 +11,22 @@ from dataclasses import dataclass
 from cluster.errors import BrokenAnswer, ConnectionWasClosed
 from cluster.rpc.body_formats import PARSE_ERRORS
 from cluster.transport import STREAM_TIMEOUT_SECONDS, PeerClient
-from replication.log import bodies
-from replication.log.core import body_spans
-from replication.log.core.bandwidth_shares import MEDIUM_BYTES_MAX
-from replication.log.core.body_spans import Span
-from replication.log.core.encrypted_streams import BrokenStream
-from replication.log.member_endpoints import (
+from replication.bodies import body_reads
+from replication.bodies.body_endpoints import (
     FRAMES_CONTENT_TYPE,
     SPAN_RESULTS,
     SPANS_PATH,
     SpanResults,
     WantedBodies,
 )
-from replication.log.transfers import span_streams
-from replication.log.transfers.stream_encoding import StreamEncoding
-from rs3gw.storage import body_pieces
+from replication.bodies.core import body_spans
+from replication.bodies.core.body_spans import Span
+from replication.bodies.core.encrypted_streams import BrokenStream
+from replication.bodies.core.transfer_window import MEDIUM_BYTES_MAX
+from replication.bodies.transfers import span_streams
+from replication.bodies.transfers.stream_encoding import StreamEncoding
 from rs3gw.storage.core.byte_ranges import ByteRange
+from rs3gw.storage.disks import body_pieces
 from rs3gw.storage.disks.body_folders import BYTES_PER_SECOND_MIN
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import StorageError
@@ -158,7 +158,9 @@ class Pull(Transfer):
         return span_streams.store(spans, paced(self._get(_path_of(spans))), keys=())
 
     def _get(self, path: str) -> Iterator[bytes]:
-        with self.client.open_stream(path, timeout_seconds=bodies.READ_TIMEOUT_SECONDS) as chunks:
+        with self.client.open_stream(
+            path, timeout_seconds=body_reads.READ_TIMEOUT_SECONDS
+        ) as chunks:
             yield from chunks
 
 

@@ -14,17 +14,18 @@ from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.core.peer_health import order_for_reading
 from cluster.rpc import call, member_streams, recent_failures
-from replication.log import backup_bodies, body_holders, region_bodies, tiered_bodies
-from replication.log.body_holders import holder_ids
-from replication.log.core.body_spans import Span
-from replication.log.hot_bodies import hot_bodies
-from replication.log.member_endpoints import MODEST_BYTES_MAX, READ_BODY
+from replication.bodies import backup_bodies, body_holders, region_bodies, tiered_bodies
+from replication.bodies.body_endpoints import MODEST_BYTES_MAX, READ_BODY
+from replication.bodies.body_holders import holder_ids
+from replication.bodies.core.body_spans import Span
+from replication.bodies.hot_bodies import hot_bodies
 from replication.models import HealingItem, ItemKind
 from rs3gw.common import clock, crowd, identity
 from rs3gw.common.crypto import named_keys
-from rs3gw.storage import blobs, commit, file_sums, rows, s3_bodies
+from rs3gw.storage import commit, rows
 from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.disks import blobs, file_sums, s3_bodies
 from rs3gw.storage.disks.body_folders import BodyFile, Wait
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import (

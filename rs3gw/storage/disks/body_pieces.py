@@ -19,13 +19,13 @@ from functools import partial
 from pathlib import Path
 
 from rs3gw.common import clock
-from rs3gw.storage import blobs, disk_reserve, file_sums, writeback
 from rs3gw.storage.core.block_sums import BlockHasher
 from rs3gw.storage.core.byte_ranges import ByteRange, gaps
+from rs3gw.storage.disks import blobs, disk_reserve, file_sums, writeback
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait
 from rs3gw.storage.disks.body_locations import Body
+from rs3gw.storage.disks.incoming_files import folders_for_writing, no_disk_error, write_all
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyStoreDown, StorageFull
-from rs3gw.storage.incoming_files import folders_for_writing, no_disk_error, write_all
 
 READ_BYTES = 256 * 1024
 LOCK_SECONDS_MAX = 5.0

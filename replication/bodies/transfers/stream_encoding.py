@@ -1,13 +1,16 @@
 """Compresses and encrypts the traffic to another region as its rules ask."""
 
 import secrets
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from replication.bodies.core import encrypted_streams
+from replication.bodies.core.encrypted_streams import SALT_BYTES, LinkKey
 from replication.core.rules import Rule
-from replication.log import region_hooks
-from replication.log.core import encrypted_streams
-from replication.log.core.encrypted_streams import SALT_BYTES, LinkKey
+from rs3gw.common.slots import Slot
+
+# The pairing keys with which a region may encrypt.
+accepted_secrets: Slot[[str], Sequence[str]] = Slot()
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,4 +50,4 @@ def encoding_for(rules: Iterable[Rule | None], secret: str) -> StreamEncoding | 
 
 def link_keys(region: str) -> Iterator[LinkKey]:
     """Yield the keys that a region may use; they are read only if its stream is encrypted."""
-    yield from map(LinkKey.of, region_hooks.accepted_secrets(region))
+    yield from map(LinkKey.of, accepted_secrets(region))

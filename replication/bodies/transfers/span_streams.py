@@ -8,13 +8,14 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 
-from replication.log import bodies
-from replication.log.core import encrypted_streams
-from replication.log.core.body_spans import Span
-from replication.log.core.encrypted_streams import BrokenStream, LinkKey
-from replication.log.member_endpoints import SpanResults
-from replication.log.transfers.stream_encoding import StreamEncoding
-from rs3gw.storage import blobs, body_pieces, commit, rows
+from replication.bodies import body_reads
+from replication.bodies.body_endpoints import SpanResults
+from replication.bodies.core import encrypted_streams
+from replication.bodies.core.body_spans import Span
+from replication.bodies.core.encrypted_streams import BrokenStream, LinkKey
+from replication.bodies.transfers.stream_encoding import StreamEncoding
+from rs3gw.storage import commit, rows
+from rs3gw.storage.disks import blobs, body_pieces
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, BodyStoreDown
 
 # A body up to this size is checked by the request with its last piece, which saves a round trip.
@@ -27,7 +28,7 @@ ReadSpan = Callable[[Span], Iterable[bytes]]
 def read_anywhere(span: Span) -> Iterator[bytes]:
     """Yield a span from this node or its members, as far as any of them has it."""
     with suppress(BodyMissing):
-        yield from bodies.read_body_range(*span)
+        yield from body_reads.read_body_range(*span)
 
 
 def read_locally(span: Span) -> Iterator[bytes]:
@@ -38,12 +39,12 @@ def read_locally(span: Span) -> Iterator[bytes]:
         with closing(held):
             if held.size_bytes != span.size_bytes:
                 problem = f"it has {held.size_bytes} bytes instead of {span.size_bytes}"
-                bodies.report_damage(*span.body, problem)
+                body_reads.report_damage(*span.body, problem)
                 return
             try:
                 yield from held.read(span.start, span.length)
             except OSError as error:
-                bodies.report_damage(*span.body, f"its file cannot be read: {error.strerror}")
+                body_reads.report_damage(*span.body, f"its file cannot be read: {error.strerror}")
 
 
 def encode(spans: Sequence[Span], read: ReadSpan, coding: StreamEncoding | None) -> Iterator[bytes]:

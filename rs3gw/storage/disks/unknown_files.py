@@ -11,8 +11,8 @@ from functools import partial
 from django.db.models import QuerySet
 
 from rs3gw.common import clock, database
-from rs3gw.storage import commit, s3_bodies, short_transactions
-from rs3gw.storage.disks import blind_periods, body_locations
+from rs3gw.storage import commit, short_transactions
+from rs3gw.storage.disks import blind_periods, body_locations, s3_bodies
 from rs3gw.storage.disks.blind_periods import BODY_STORE, CLASS_PREFIX, Period
 from rs3gw.storage.disks.body_folders import Folder
 from rs3gw.storage.models import UnknownFile

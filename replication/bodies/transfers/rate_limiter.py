@@ -4,9 +4,9 @@ import math
 import threading
 from collections.abc import Callable, Iterable, Iterator
 
-from replication.log.core.token_bucket import TokenBucket
-from replication.log.errors import TransferInterrupted
-from replication.log.transfers.transfer_runs import Pacing
+from replication.bodies.errors import TransferInterrupted
+from replication.bodies.transfers.transfer_runs import Pacing
+from replication.core.token_bucket import TokenBucket
 from rs3gw.common import clock
 
 BURST_BYTES_MIN = 1024 * 1024

@@ -29,7 +29,7 @@ from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait
 from rs3gw.storage.errors import BodyStoreRefused, StoredBodyMismatch
 
 if TYPE_CHECKING:
-    from rs3gw.storage.s3_body_client import S3Endpoint
+    from rs3gw.storage.disks.s3_body_client import S3Endpoint
 
 logger = logging.getLogger(__name__)
 # An endpoint is listed more rarely than a disk: each thousand bodies are a request.
@@ -51,7 +51,7 @@ def endpoint() -> "S3Endpoint | None":
 @lru_cache(maxsize=1)
 def _open_endpoint(config: BodyEndpoint) -> "S3Endpoint":
     # Import boto3 only if it is needed: it takes time and memory.
-    from rs3gw.storage.s3_body_client import S3Endpoint
+    from rs3gw.storage.disks.s3_body_client import S3Endpoint
 
     node_id = identity.load().node_id
     store = S3Endpoint(config, node_id)

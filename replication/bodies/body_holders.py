@@ -8,9 +8,14 @@ from cluster import conf
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle, Liveness
 from cluster.selectors import Snapshot
-from replication.log.core.body_placement import NodeView, Plan, make_plan, parse_weight, violations
-from replication.log.core.consistency_and_quorum_sizes import write_targets
-from replication.log.core.durability import Layout
+from replication.bodies.core.body_placement import (
+    NodeView,
+    Plan,
+    make_plan,
+    parse_weight,
+    violations,
+    write_targets,
+)
 from rs3gw.common import clock
 from rs3gw.common.environment import env
 
@@ -24,14 +29,6 @@ def current_plan() -> Plan:
     if known is None or known[0] is not snapshot:
         known = _latest = snapshot, _plan_from_snapshot(snapshot)
     return known[1]
-
-
-def current_layout() -> Layout:
-    return Layout(
-        members=cluster_selectors.quorum_size(),
-        plan=current_plan(),
-        replication_factor=settings.RS3GW_REPLICATION_FACTOR,
-    )
 
 
 def holder_ids(sha256: str) -> list[str]:

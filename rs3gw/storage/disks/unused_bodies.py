@@ -17,15 +17,23 @@ from pathlib import Path
 from django.conf import settings
 
 from rs3gw.common import clock, database
-from rs3gw.storage import backup_holds, blobs, disk_reserve, rows, s3_bodies, unknown_files
+from rs3gw.storage import rows
 from rs3gw.storage.core.disk_states import DiskState
-from rs3gw.storage.disks import body_locations, disk_list
+from rs3gw.storage.disks import (
+    backup_holds,
+    blobs,
+    body_locations,
+    disk_list,
+    disk_reserve,
+    s3_bodies,
+    unknown_files,
+)
 from rs3gw.storage.disks.blind_periods import BODY_STORE
 from rs3gw.storage.disks.body_folders import PREFIXES, Folder, Wait, data_folder, working_folders
 from rs3gw.storage.disks.body_locations import BodyLock, names_with_prefix
+from rs3gw.storage.disks.unknown_files import FOLDERS
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable
 from rs3gw.storage.models import InlineBody
-from rs3gw.storage.unknown_files import FOLDERS
 
 BATCH_ROWS = 500
 # As long as a write waits for its commit. On a full disk, a body is deleted after twice this time.

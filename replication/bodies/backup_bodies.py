@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from replication.log.core.body_spans import Span
+from replication.bodies.core.body_spans import Span
 from rs3gw.common.slots import Slot
 
 PATH = "/_cluster/backups/body"

@@ -8,26 +8,26 @@ from cluster import selectors as cluster_selectors
 from cluster.errors import ConnectionWasClosed
 from cluster.rpc import call, peer_threads
 from cluster.transport import PeerClient
-from replication.log import bodies
-from replication.log.errors import TransferInterrupted
-from replication.log.member_endpoints import (
-    EVENTS,
+from replication.bodies import body_reads
+from replication.bodies.body_endpoints import (
     MODEST_BYTES_MAX,
     WANTED_BODIES,
     OfferedBodies,
     WantedBodies,
 )
-from replication.log.transfers import bodies_under_way, transfer_runs
-from replication.log.transfers.body_transfers import Push, SentBytes
-from replication.log.transfers.stream_encoding import StreamEncoding
-from replication.log.transfers.transfer_locks import LARGE_BODY_BYTES_MIN, TransferLock
-from replication.log.transfers.transfer_runs import Pacing
+from replication.bodies.errors import TransferInterrupted
+from replication.bodies.transfers import bodies_under_way, transfer_runs
+from replication.bodies.transfers.body_transfers import Push, SentBytes
+from replication.bodies.transfers.stream_encoding import StreamEncoding
+from replication.bodies.transfers.transfer_locks import LARGE_BODY_BYTES_MIN, TransferLock
+from replication.bodies.transfers.transfer_runs import Pacing
 from rs3gw.common import clock
-from rs3gw.storage import blobs
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import BodyMissing
 
 OFFERED_MAX = 1000
+OFFER_SECONDS = 30.0
 NEW_SECONDS = 2.0
 # Each lock is an open file.
 LOCKS_MAX = 32
@@ -86,7 +86,7 @@ def _offer_and_push(
     client: PeerClient, offered: Sequence[Body], pacing: Pacing, coding: StreamEncoding | None
 ) -> SentBytes:
     # The question may wait behind bodies on a slow line.
-    answer = offer(client, offered, timeout_seconds=EVENTS.timeout_seconds)
+    answer = offer(client, offered, timeout_seconds=OFFER_SECONDS)
     wanted = set(answer["wanted"])
     push = Push(client, [body for body in offered if body[0] in wanted], answer, coding)
     transfer_runs.run([push], pacing)
@@ -126,8 +126,8 @@ def is_modest_and_new(sha256: str, size_bytes: int) -> bool:
 
 def _put_whole(client: PeerClient, sha256: str, size_bytes: int) -> None:
     def put() -> None:
-        chunks = bodies.read_body_range(sha256, size_bytes, 0, size_bytes)
-        client.send_stream("PUT", bodies.BLOB_PATH + sha256, chunks, size_bytes)
+        chunks = body_reads.read_body_range(sha256, size_bytes, 0, size_bytes)
+        client.send_stream("PUT", body_reads.BLOB_PATH + sha256, chunks, size_bytes)
 
     try:
         put()
@@ -152,7 +152,7 @@ def lacks_body(client: PeerClient, sha256: str, size_bytes: int) -> bool:
 
 
 def _distinct_files(offered: Sequence[Body]) -> list[Body]:
-    return [body for body in dict(offered).items() if not bodies.is_inline(body[1])]
+    return [body for body in dict(offered).items() if not body_reads.is_inline(body[1])]
 
 
 def _groups(offered: Sequence[Body], count_max: int) -> list[Sequence[Body]]:
