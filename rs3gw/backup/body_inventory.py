@@ -17,7 +17,7 @@ from rs3gw.backup.core.backup_format import Writer
 from rs3gw.storage import commit
 from rs3gw.storage.core import body_name_set
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.disks import blind_periods, unknown_files, unused_bodies
+from rs3gw.storage.disks import blind_periods, body_locations, unknown_files, unused_bodies
 from rs3gw.storage.disks.body_folders import data_folder, working_folders
 from rs3gw.storage.disks.unknown_files import FOLDERS
 from rs3gw.storage.models import InlineBody, KeptBody, ObjectVersion, PartReference, UploadPart
@@ -85,7 +85,7 @@ def recover_from_trash() -> None:
     for folder in working_folders():
         with suppress(OSError):
             for name in filter(unused_bodies.is_referenced, folder.list_names("trash")):
-                unused_bodies.restore_from_trash(folder, name)
+                body_locations.restore_from_trash(folder, name)
 
 
 def entries_without_files() -> Iterator[Entry]:

@@ -33,6 +33,8 @@ _NOT_BACKED_UP = frozenset(
     {
         "sessions.session",
         "storage.bodylocation",
+        "storage.disktotal",
+        "storage.locationfill",
         "storage.unknownfile",
         *(f"replication.index{name}" for name in ("change", "sum", "sumstate")),
     }

@@ -16,7 +16,7 @@ T = TypeVar("T")
 _MODELS = {
     "storage": """
         bodylocation bucketusage clockshard endedupload inlinebody multipartupload objectversion
-        partreference uploadpart versionattribute
+        disktotal partreference uploadpart versionattribute
     """,
     "replication": """
         appliedactor delivery dropmark healingcount healingjob indexchange indexsum indexsumstate

@@ -1,6 +1,7 @@
 """Django application of the object store."""
 
 from django.apps import AppConfig
+from django.db.models.signals import post_migrate
 
 
 class StorageConfig(AppConfig):
@@ -10,3 +11,6 @@ class StorageConfig(AppConfig):
 
     def ready(self) -> None:
         from rs3gw.storage import checks  # noqa: F401  (registers the system check)
+        from rs3gw.storage.disks import disk_totals
+
+        post_migrate.connect(disk_totals.install_triggers, sender=self)

@@ -259,7 +259,7 @@ class InlineBody(models.Model):
 
 
 class BodyLocation(models.Model):
-    """The disk that has the file of a body, on a node with several disks."""
+    """Where the file of a body is: on a disk, in the data directory or at the S3 body store."""
 
     sha256 = models.CharField(primary_key=True, max_length=64)
     disk = models.CharField(max_length=16)
@@ -270,6 +270,47 @@ class BodyLocation(models.Model):
 
     def __str__(self) -> str:
         return f"{self.sha256} on {self.disk}"
+
+
+class DiskTotal(models.Model):
+    """A share of the sums over `BodyLocation`, for the hashes that begin with `digit`."""
+
+    disk = models.CharField(max_length=16)
+    digit = models.CharField(max_length=1)
+    writer = models.IntegerField()
+    bodies = models.BigIntegerField()
+    size_bytes = models.BigIntegerField()
+    changed_ms = models.BigIntegerField()
+
+    class Meta:
+        default_permissions = ()
+        constraints = [
+            models.UniqueConstraint(fields=["disk", "digit", "writer"], name="storage_one_total")
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.bodies} on {self.disk}"
+
+
+class LocationFill(models.Model):
+    """What is left to do until `BodyLocation` knows all files of a disk.
+
+    Attributes:
+        prefixes: The directories to compare with the table, separated by spaces.
+        digits: Those of `DiskTotal` that must be counted.
+        blind_until: The end of the last blind period that `prefixes` has taken into account.
+    """
+
+    disk = models.CharField(primary_key=True, max_length=16)
+    prefixes = models.TextField(blank=True, default="")
+    digits = models.CharField(max_length=16, blank=True, default="")
+    blind_until = models.FloatField(default=0.0)
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return self.disk
 
 
 class PartReference(models.Model):

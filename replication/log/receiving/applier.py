@@ -42,7 +42,8 @@ from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.core.batch_encoding import Batch, ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.notification_hooks import NOTIFY
-from replication.log.receiving import attached_bodies, future_changes, stand_ins
+from replication.log.receiving import future_changes, stand_ins
+from replication.log.receiving.attached_bodies import Arrivals
 from replication.log.region_hooks import Gate
 from replication.log.sending.worker_wakeup import notifier
 from rs3gw.common import clock, database, hlc
@@ -165,18 +166,21 @@ def apply_batch(
         on_frontiers: Gets the frontiers of the batch's writers after each commit.
     """
     gate = None if sender.is_member() else region_hooks.gate(batch, sender.region)
-    accepted, results = (list(batch.events), {}) if is_admitted else _validate_events(batch, gate)
-    if gate is None and (unkept := [event for event in accepted if UNKEPT in event.payload]):
-        region_hooks.keep_deleted(unkept)
-    applied: list[ItemResult] = []
-    shards: set[int] = set()
-    for start, end in _transaction_ranges(accepted):
-        # What the sender has sent completely is recorded with the last events.
-        part = batch if end >= len(accepted) else replace(batch, through={})
-        some = _commit_events(accepted[start:end], part, sender, gate)
-        applied += some.results
-        shards |= some.shards
-        on_frontiers(some.frontiers)
+    with Arrivals() as files:
+        accepted, results = (
+            (list(batch.events), {}) if is_admitted else _validate_events(batch, gate, files)
+        )
+        if gate is None and (unkept := [event for event in accepted if UNKEPT in event.payload]):
+            region_hooks.keep_deleted(unkept)
+        applied: list[ItemResult] = []
+        shards: set[int] = set()
+        for start, end in _transaction_ranges(accepted):
+            # What the sender has sent completely is recorded with the last events.
+            part = batch if end >= len(accepted) else replace(batch, through={})
+            some = _commit_events(accepted[start:end], part, sender, gate, files)
+            applied += some.results
+            shards |= some.shards
+            on_frontiers(some.frontiers)
     if gate is not None:
         gate.record_refusals()
     # A lane back to the sender only skips these events, which can wait for the sweep.
@@ -215,17 +219,24 @@ def _transaction_ranges(events: Sequence[ReplicationEvent]) -> Iterator[tuple[in
 
 
 def _commit_events(
-    events: Sequence[ReplicationEvent], batch: Batch, sender: Sender, gate: Gate | None
+    events: Sequence[ReplicationEvent],
+    batch: Batch,
+    sender: Sender,
+    gate: Gate | None,
+    files: Arrivals,
 ) -> _Applied:
-    try:
-        return short_transactions.run_with_preparation(
-            lambda: _apply_all(events, _BatchState(batch, sender, gate))
+    def apply(*, has_savepoints: bool = False) -> _Applied:
+        applied = _apply_all(
+            events, _BatchState(batch, sender, gate), has_savepoints=has_savepoints
         )
+        files.record()
+        return applied
+
+    try:
+        return short_transactions.run_with_preparation(apply)
     except _ApplyError:
         # This is rare, so only now does each event get a savepoint of its own.
-        return commit.run(
-            lambda: _apply_all(events, _BatchState(batch, sender, gate), has_savepoints=True)
-        )
+        return commit.run(lambda: apply(has_savepoints=True))
 
 
 def _item_result(
@@ -235,7 +246,7 @@ def _item_result(
 
 
 def _validate_events(
-    batch: Batch, gate: Gate | None
+    batch: Batch, gate: Gate | None, files: Arrivals
 ) -> tuple[list[ReplicationEvent], dict[Dot, ItemResult]]:
     """Return the events that can be applied now, and the results of the others.
 
@@ -245,7 +256,7 @@ def _validate_events(
     refused: dict[Dot, ItemResult] = {}
     newest_hlc = future_changes.newest_hlc()
     # Those of another region wait until the gate has admitted their events.
-    stored = attached_bodies.store_all(batch.attached_bodies) if gate is None else None
+    stored = files.store_all(batch.attached_bodies) if gate is None else None
     for arrived in batch.events:
         result = _check_register_scope(arrived) if arrived.kind in REGISTER_KINDS else None
         event = arrived if result or gate is None else gate.admit(arrived)
@@ -255,7 +266,7 @@ def _validate_events(
         if event.hlc > newest_hlc or PLACED in event.payload:
             result = result or _check_clock_skew(event)
         if event.kind == EventKind.PUT_OBJECT:
-            result = result or _check_bodies(event, batch, stored)
+            result = result or _check_bodies(event, batch, stored, files)
         if result is None:
             accepted.append(event)
         else:
@@ -288,7 +299,7 @@ def _check_register_scope(event: ReplicationEvent) -> ItemResult | None:
 
 
 def _check_bodies(
-    event: ReplicationEvent, batch: Batch, stored: set[str] | None
+    event: ReplicationEvent, batch: Batch, stored: set[str] | None, files: Arrivals
 ) -> ItemResult | None:
     """Return a refusal if a body is broken, or is not here and must be.
 
@@ -305,7 +316,7 @@ def _check_bodies(
             if stored is not None and sha256 not in stored:
                 # Even if placement chose others: the member counts a confirmation as a copy.
                 return _item_result(event, "need_body", sha256)
-            if stored is not None or attached_bodies.store(sha256, batch.attached_bodies[sha256]):
+            if stored is not None or files.store(sha256, batch.attached_bodies[sha256]):
                 continue
         if body_reads.is_inline(size_bytes):
             is_missing = not body_reads.has_body(sha256)

@@ -3,45 +3,70 @@
 from collections.abc import Mapping
 from concurrent.futures import wait
 from functools import partial
+from typing import Self
 
 from cluster.rpc import peer_threads
 from replication.bodies.transfers import span_streams
 from replication.log.member_endpoints import EVENTS
 from rs3gw.common import database
 from rs3gw.storage.disks import blobs
-from rs3gw.storage.errors import BodyMismatch, StorageError
+from rs3gw.storage.errors import StorageError
 
 _THREADS = ("own", "STORE", "attached bodies")
 
 
-def store(sha256: str, data: bytes) -> bool:
-    """Return False if the bytes have another hash; raise `StorageError` if the disk fails."""
-    blobs.reset_age(sha256)
-    try:
-        if not blobs.is_installed(sha256):
-            span_streams.store_whole(sha256, [data], expected_bytes=len(data))
-    except BodyMismatch:
-        return False
-    return True
+class Arrivals:
+    """The files of one batch. They are recorded in its transaction, which saves a commit each."""
 
+    def __init__(self) -> None:
+        self._installed: list[blobs.StagedBody] = []
+        self._has_ended = False
 
-def store_all(bodies: Mapping[str, bytes]) -> set[str]:
-    """Store bodies at the same time, so that the disk syncs them together; return those stored."""
-    if not bodies:
-        return set()
-    first, *others = bodies.items()
-    started = {peer_threads.start(_THREADS, partial(_try, *body)): body[0] for body in others}
-    stored = {first[0]} if _try(*first) else set()
-    database.release_connections()
-    done = wait(started, EVENTS.timeout_seconds).done
-    return stored | {started[one] for one in done if not one.exception() and one.result()}
+    def __enter__(self) -> Self:
+        return self
 
+    def __exit__(self, *_: object) -> None:
+        self._has_ended = True
+        for body in self._installed:
+            body.ensure_recorded()
 
-def _try(sha256: str, data: bytes) -> bool:
-    """A full disk must not fail the deletes of the same batch."""
-    try:
-        # Even if the file exists: a client that uploads an object again replaces damaged copies.
-        span_streams.store_whole(sha256, [data], expected_bytes=len(data))
-    except (StorageError, OSError):
-        return False
-    return True
+    def record(self) -> None:
+        for body in self._installed:
+            body.record_disk()
+
+    def store(self, sha256: str, data: bytes) -> bool:
+        """Return False if the bytes have another hash; raise `StorageError` if the disk fails."""
+        blobs.reset_age(sha256)
+        return blobs.is_installed(sha256) or self._write(sha256, data)
+
+    def store_all(self, bodies: Mapping[str, bytes]) -> set[str]:
+        """Store bodies at once, so that the disk syncs them together; return those stored."""
+        if not bodies:
+            return set()
+        first, *others = bodies.items()
+        started = {peer_threads.start(_THREADS, partial(self._try, *one)): one[0] for one in others}
+        stored = {first[0]} if self._try(*first) else set()
+        database.release_connections()
+        done = wait(started, EVENTS.timeout_seconds).done
+        return stored | {started[one] for one in done if not one.exception() and one.result()}
+
+    def _try(self, sha256: str, data: bytes) -> bool:
+        """A full disk must not fail the deletes of the same batch."""
+        try:
+            # Even if the file exists: a client that uploads it again replaces damaged copies.
+            return self._write(sha256, data)
+        except (StorageError, OSError):
+            return False
+
+    def _write(self, sha256: str, data: bytes) -> bool:
+        body = blobs.stage_raw([data], expected_bytes=len(data))
+        if body.sha256_hex != sha256:
+            body.discard()
+            return False
+        if body.inline is not None:
+            span_streams.install(body)
+        body.install(records_later=True)
+        self._installed.append(body)
+        if self._has_ended:
+            body.ensure_recorded()
+        return True

@@ -92,14 +92,17 @@ def put_object(
         checksum_type="FULL_OBJECT" if body.checksums else "",
     )
     make = partial(_new_version, entry, condition)
-    return _write_and_replicate(
-        bucket,
-        key,
-        make,
-        inline=body.inline,
-        also=None if body.folder is None else lambda _: body.record_disk(),
-        is_exclusive=condition is not None,
-    )
+    try:
+        return _write_and_replicate(
+            bucket,
+            key,
+            make,
+            inline=body.inline,
+            also=None if body.folder is None else lambda _: body.record_disk(),
+            is_exclusive=condition is not None,
+        )
+    finally:
+        body.ensure_recorded()
 
 
 def copy_object(

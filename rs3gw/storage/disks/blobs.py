@@ -33,6 +33,7 @@ from rs3gw.storage.disks import (
     s3_bodies,
 )
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait
+from rs3gw.storage.disks.body_locations import ENDPOINT_ID
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.disks.incoming_files import (
     IncomingFile,
@@ -43,6 +44,8 @@ from rs3gw.storage.disks.incoming_files import (
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable, EntityTooLarge, StorageFull
 
 EMPTY_SHA256 = hashlib.sha256(b"").hexdigest()
+# The disk and the size of an installed file whose row is left to the caller.
+Unrecorded = tuple[str, int] | None
 
 
 @dataclass(slots=True)
@@ -67,13 +70,14 @@ class StagedBody:
     temporary: Path | None = None
     plain_sha256_hex: str = ""
     folder: Folder | None = None
-    _unrecorded_bytes: int = field(default=0, init=False)
+    _unrecorded: Unrecorded = field(default=None, init=False)
 
     def install(self, *, records_later: bool = False) -> None:
         """Move the body into place; call this before a row refers to it.
 
         Args:
-            records_later: The caller saves a commit, and calls `record_disk` in its transaction.
+            records_later: The caller saves a commit. It calls `record_disk` in its transaction,
+                and `ensure_recorded` afterwards, also after an error.
 
         Raises:
             StorageFull: The disk is full or fails. The body is thrown away.
@@ -82,11 +86,9 @@ class StagedBody:
         if self.temporary is None or self.folder is None:
             return
         try:
-            if records_later and _is_first_copy(self.folder, self.sha256_hex):
-                size_bytes = move_into_place(self.folder, self.temporary, self.sha256_hex)
-                self._unrecorded_bytes = size_bytes
-            else:
-                install_file(self.folder, self.temporary, self.sha256_hex)
+            self._unrecorded = install_file(
+                self.folder, self.temporary, self.sha256_hex, records_later=records_later
+            )
         except (BodyStoreDown, StorageFull):
             self.discard()
             raise
@@ -97,8 +99,21 @@ class StagedBody:
 
     def record_disk(self) -> None:
         """Record the disk of the body, if `install` has left that to the caller's transaction."""
-        if self._unrecorded_bytes and self.folder is not None:
-            body_locations.record_first(self.folder, self.sha256_hex, self._unrecorded_bytes)
+        if self._unrecorded is not None:
+            body_locations.record_first(self._unrecorded[0], self.sha256_hex, self._unrecorded[1])
+
+    def ensure_recorded(self) -> None:
+        """Leave no file without a row, which only the scrub would find."""
+        if self._unrecorded is None:
+            return
+        disk_id, size_bytes = self._unrecorded
+        with body_locations.if_possible():
+            recorded_id = body_locations.row_of(self.sha256_hex)[0]
+            if not recorded_id:
+                body_locations.record_found(disk_id, [(self.sha256_hex, size_bytes)])
+            elif recorded_id != disk_id and body_locations.confirm(self.sha256_hex) == size_bytes:
+                # The same bytes have arrived on two disks at once.
+                _delete_former_copy(disk_id, self.sha256_hex)
 
     def discard(self) -> None:
         """Delete the staged body; does nothing once it was installed."""
@@ -232,48 +247,60 @@ def _stage_file(
     return StagedBody(*digests.finish(), temporary=temporary, folder=folder)
 
 
-def _is_first_copy(folder: Folder, sha256: str) -> bool:
-    """Return whether a body stays on this disk, and no other folder of this node has it."""
-    if folder.disk is None or settings.RS3GW_BODY_STORE == "s3":
-        return False
-    disk, before = disk_list.find(folder.id), body_locations.locate(sha256)
-    if disk is None or not disk.takes_writes or before.disk is not None:
-        return False
-    return not os.access(before.file_name(sha256), os.F_OK)
-
-
-def install_file(folder: Folder, temporary: Path, sha256: str) -> None:
+def install_file(
+    folder: Folder, temporary: Path, sha256: str, *, records_later: bool = False
+) -> Unrecorded:
     """Move a synced file to where the body with this hash belongs.
 
     Raises:
         BodyStoreDown: It belongs to an S3 endpoint that has not confirmed it; the file stays.
     """
-    if settings.RS3GW_BODY_STORE == "s3" and s3_bodies.upload(sha256, folder, temporary):
-        # The body is safe, so a disk that hangs now must not fail the write.
-        with contextlib.suppress(DiskTimeout):
-            folder.run(temporary.unlink, wait=Wait.BRIEFLY)
-    else:
-        install_on_disk(folder, temporary, sha256)
+    if settings.RS3GW_BODY_STORE == "s3":
+        size_bytes = folder.run(temporary.stat, wait=Wait.IF_FEW).st_size
+        if s3_bodies.upload(sha256, folder, temporary):
+            # The body is safe, so a disk that hangs now must not fail the write.
+            with contextlib.suppress(DiskTimeout):
+                folder.run(temporary.unlink, wait=Wait.BRIEFLY)
+            if records_later and _is_only_copy(ENDPOINT_ID, sha256):
+                return ENDPOINT_ID, size_bytes
+            _delete_former_copy(body_locations.record(ENDPOINT_ID, sha256, size_bytes), sha256)
+            return None
+    if records_later and _takes_writes(folder) and _is_only_copy(folder.id, sha256):
+        return folder.id, move_into_place(folder, temporary, sha256)
+    install_on_disk(folder, temporary, sha256)
+    return None
+
+
+def _is_only_copy(disk_id: str, sha256: str) -> bool:
+    return body_locations.row_of(sha256)[0] in {"", disk_id}
+
+
+def _takes_writes(folder: Folder) -> bool:
+    return folder.disk is None or bool((disk := disk_list.find(folder.id)) and disk.takes_writes)
+
+
+def _delete_former_copy(disk_id: str, sha256: str) -> None:
+    if folder := body_locations.folder_of(disk_id):
+        body_locations.delete_spare_copy(folder, sha256)
 
 
 def install_on_disk(folder: Folder, temporary: Path, sha256: str) -> None:
     """Like `install_file`, but never at the S3 endpoint. A copy on another disk is deleted."""
-    if folder.disk is None:
-        move_into_place(folder, temporary, sha256)
-        return
-    disk = disk_list.find(folder.id)
-    if disk is None or not disk.is_readable:
-        raise no_disk_error()
-    if disk.use == DiskUse.DRAINED or not disk.is_working:
-        # The disk was drained, or has failed, while the body arrived.
-        source, arrived = folder, temporary
-        file = source.run(partial(BodyFile, source, arrived))
-        folder, temporary = copy_file(file, sha256, folders_for_writing())
-        source.run_later(arrived.unlink)
+    if folder.disk is not None:
+        disk = disk_list.find(folder.id)
+        if disk is None or not disk.is_readable:
+            raise no_disk_error()
+        if disk.use == DiskUse.DRAINED or not disk.is_working:
+            # The disk was drained, or has failed, while the body arrived.
+            source, arrived = folder, temporary
+            file = source.run(partial(BodyFile, source, arrived))
+            folder, temporary = copy_file(file, sha256, folders_for_writing())
+            source.run_later(arrived.unlink)
     with body_locations.BodyLock(folder, sha256):
-        before = body_locations.record(folder, sha256, move_into_place(folder, temporary, sha256))
-    if before.id != folder.id and (before.disk or before.file_path(sha256).exists()):
-        body_locations.delete_spare_copy(before, sha256)
+        size_bytes = move_into_place(folder, temporary, sha256)
+        before_id = body_locations.record(folder.id, sha256, size_bytes)
+    if before_id not in {"", folder.id}:
+        _delete_former_copy(before_id, sha256)
 
 
 def copy_file(
@@ -371,6 +398,9 @@ def open_checked(
             raise DiskUnavailable from error
         if file is not None or problem:
             return file, problem
+        if body_locations.row_of(sha256)[0] == folder.id:
+            with body_locations.if_possible():
+                body_locations.confirm(sha256)
         folder, tried = body_locations.locate(sha256), folder.id
     return None, ""
 

@@ -1,4 +1,4 @@
-"""Records which disk has a body. A body without a row is in the data directory, or not here.
+"""The table of this node's files. `recorded_size` gives its answer, and `confirm` the disk's.
 
 Two rules keep a row from naming a disk without the file, whatever runs at the same time. Both
 hold under `lock`: a row is pointed at a disk only after the file is durable there, and a spare copy
@@ -8,39 +8,178 @@ is deleted only while the row names another disk.
 import contextlib
 import errno
 import hashlib
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Sequence
 from functools import partial
 
-from django.db.models import Count, Sum
+from django.conf import settings
+from django.db import DatabaseError
 
 from rs3gw.common import database, node_confirmation
 from rs3gw.common.named_locks import NamedLock
 from rs3gw.storage import commit
-from rs3gw.storage.core.disk_states import Disk
-from rs3gw.storage.disks import disk_list
-from rs3gw.storage.disks.body_folders import PREFIXES, Folder, Wait, data_folder, disk_folder
+from rs3gw.storage.core.disk_states import Disk, DiskState
+from rs3gw.storage.disks import disk_list, disk_totals, s3_bodies
+from rs3gw.storage.disks.body_folders import (
+    DATA_DIRECTORY_ID,
+    PREFIXES,
+    Folder,
+    Wait,
+    data_folder,
+    disk_folder,
+    working_folders,
+)
+from rs3gw.storage.disks.body_references import is_referenced
+from rs3gw.storage.disks.disk_totals import DiskContents as DiskContents
+from rs3gw.storage.errors import StorageError
 from rs3gw.storage.models import BodyLocation
 
 LOCK_NAME = "bodies.lock"
 LOCK_SECONDS_MAX = 10.0
 BATCH_ROWS = 200
-_SELECT = "SELECT disk FROM storage_bodylocation WHERE sha256 = %s"
-_INSERT = "INSERT INTO storage_bodylocation (sha256, disk, size_bytes) VALUES (%s, %s, %s) "
+ENDPOINT_ID = "s3"
+_SELECT = "SELECT disk, size_bytes FROM storage_bodylocation WHERE sha256 = %s"
 _UPSERT = (
-    f"{_INSERT}ON CONFLICT (sha256) DO UPDATE "
-    "SET disk = excluded.disk, size_bytes = excluded.size_bytes"
+    "INSERT INTO storage_bodylocation AS l (sha256, disk, size_bytes) VALUES (%s, %s, %s) "
+    "ON CONFLICT (sha256) DO UPDATE SET disk = excluded.disk, size_bytes = excluded.size_bytes"
 )
-_INSERT_IF_NEW = f"{_INSERT}ON CONFLICT (sha256) DO NOTHING"
+_INSERT_IF_NEW = f"{_UPSERT} WHERE l.disk = excluded.disk AND l.size_bytes <> excluded.size_bytes"
 _DELETE = "DELETE FROM storage_bodylocation WHERE sha256 = %s AND disk = %s"
+_UNFILLED = "SELECT disk, prefixes FROM storage_locationfill WHERE prefixes <> ''"
 # The hash of a body and its size in bytes.
 Body = tuple[str, int]
 
 
-@dataclass(frozen=True, slots=True)
-class DiskContents:
-    bodies: int
-    size_bytes: int
+def row_of(sha256: str) -> tuple[str, int]:
+    """Return the ID of the disk that a body is recorded for, and its size; "" without a row."""
+    return database.fetch_one(_SELECT, (sha256,)) or ("", 0)
+
+
+def working_ids() -> list[str]:
+    """Return the IDs of the places whose rows count as copies."""
+    ids = [folder.id for folder in working_folders()]
+    return ids if settings.RS3GW_BODY_ENDPOINT is None else [*ids, ENDPOINT_ID]
+
+
+def folder_of(disk_id: str) -> Folder | None:
+    """Return the folder with this ID; None for the endpoint, and for a disk that was removed."""
+    if disk_id == DATA_DIRECTORY_ID:
+        return data_folder()
+    disk = disk_list.find(disk_id)
+    return None if disk is None else disk_folder(disk)
+
+
+def is_whole() -> bool:
+    """Return whether the table knows the files of all disks that work."""
+    return _unfilled_ids().isdisjoint(working_ids())
+
+
+def _unfilled_ids(prefix: str = "") -> set[str]:
+    ids = {disk_id for disk_id, left in database.fetch_all(_UNFILLED, ()) if prefix in left}
+    return ids.union(disk.id for disk in disk_list.all_disks() if not disk.is_indexed)
+
+
+def recorded_size(sha256: str) -> int | None:
+    """Return a file's size by the table; None if it is not here, or its disk has failed.
+
+    Only where the table is not filled yet, it asks the disk.
+    """
+    disk_id, size_bytes = row_of(sha256)
+    if disk_id == DATA_DIRECTORY_ID or (disk_id and disk_id in working_ids()):
+        return size_bytes
+    if _unfilled_ids(sha256[:2]):
+        with contextlib.suppress(OSError):
+            return confirm(sha256, searches=False)
+    return None
+
+
+def confirm(sha256: str, *, searches: bool = True) -> int | None:
+    """Ask the disk or the endpoint for a file's size, and correct the table.
+
+    A file on a failed disk is no copy, but keeps its row. The same holds for one in the trash,
+    unless something refers to it: then it is brought back.
+
+    Args:
+        searches: Without the file, also ask the disks on which a whole table does not expect it.
+            That costs a seek on each.
+
+    Raises:
+        OSError: A disk that may have it does not answer.
+        BodyStoreDown: The endpoint does not respond.
+    """
+    row, asked = row_of(sha256), {""}
+    # The body may move to another disk meanwhile.
+    while row[0] not in asked:
+        asked.add(row[0])
+        if (size_bytes := _confirm_on(row[0], sha256, row, Wait.IF_FEW)) is not None:
+            return size_bytes
+        row = row_of(sha256)
+    disks = disk_list.all_disks()
+    likely = {DATA_DIRECTORY_ID, ENDPOINT_ID, *(_unfilled_ids(sha256[:2]) if disks else ())}
+    others = {disk.id for disk in disks if searches and disk.state != DiskState.SLOW}
+    failure = None
+    for disk_id in filter(((likely | others) - asked).__contains__, working_ids()):
+        try:
+            if (size_bytes := _confirm_on(disk_id, sha256, row, Wait.BRIEFLY)) is not None:
+                return size_bytes
+        except OSError as error:
+            failure = error if disk_id in likely else failure
+    if failure is not None:
+        raise failure
+    return None
+
+
+def _confirm_on(disk_id: str, sha256: str, row: tuple[str, int], wait: Wait) -> int | None:
+    if disk_id == ENDPOINT_ID:
+        return _confirm_at_endpoint(sha256, row)
+    folder = folder_of(disk_id)
+    if folder is None or not folder.is_working:
+        return None
+    status = folder.stat(folder.file_name(sha256), wait)
+    if status is None and (row[0] == disk_id or folder.disk is None):
+        if folder.stat(folder.trash_name(sha256), wait) and is_referenced(sha256):
+            restore_from_trash(folder, sha256)
+            status = folder.stat(folder.file_name(sha256), wait)
+        elif row[0] == disk_id:
+            with if_possible():
+                forget_if_gone(folder, sha256)
+    if status is not None and row != (disk_id, status.st_size):
+        with if_possible():
+            record_if_present(folder, sha256)
+    return None if status is None else status.st_size
+
+
+def _confirm_at_endpoint(sha256: str, row: tuple[str, int]) -> int | None:
+    if settings.RS3GW_BODY_ENDPOINT is None:
+        return None
+    size_bytes = s3_bodies.size_of(sha256)
+    if size_bytes is None and row[0] == ENDPOINT_ID:
+        with if_possible():
+            forget(ENDPOINT_ID, [sha256])
+        # A write that has found the old row has added none.
+        row, size_bytes = ("", 0), s3_bodies.size_of(sha256)
+    if size_bytes is not None and row != (ENDPOINT_ID, size_bytes):
+        with if_possible():
+            record(ENDPOINT_ID, sha256, size_bytes)
+    return size_bytes
+
+
+def if_possible() -> contextlib.AbstractContextManager[None]:
+    """For a correction of the table: a node whose database takes no writes must still read."""
+    return contextlib.suppress(OSError, DatabaseError, StorageError)
+
+
+def restore_from_trash(folder: Folder, sha256: str) -> None:
+    """Restore a body from the trash, unless a new copy has arrived."""
+    path, trashed = folder.file_path(sha256), folder.trash_path(sha256)
+
+    def restore() -> None:
+        with contextlib.suppress(FileNotFoundError):
+            if path.exists():
+                trashed.unlink()
+            else:
+                folder.create_in(str(path.parent), partial(trashed.replace, path))
+
+    folder.run(restore)
 
 
 def locate(sha256: str) -> Folder:
@@ -48,17 +187,19 @@ def locate(sha256: str) -> Folder:
     disks = disk_list.all_disks()
     if not disks:
         return data_folder()
-    [disk_id] = database.fetch_one(_SELECT, (sha256,)) or [""]
+    disk_id = row_of(sha256)[0]
     for disk in disks:
         if disk.id == disk_id:
             return disk_folder(disk)
-    return search_unindexed(sha256) or data_folder()
+    if disk_id in {DATA_DIRECTORY_ID, ENDPOINT_ID}:
+        return data_folder()
+    return search_unindexed(sha256, _unfilled_ids(sha256[:2])) or data_folder()
 
 
-def search_unindexed(sha256: str) -> Folder | None:
+def search_unindexed(sha256: str, more_ids: Collection[str] = ()) -> Folder | None:
     """Ask the disks whose files are not all recorded yet for a body."""
     for disk in disk_list.all_disks():
-        if not disk.is_indexed and disk.is_readable:
+        if (not disk.is_indexed or disk.id in more_ids) and disk.is_readable:
             folder = disk_folder(disk)
             with contextlib.suppress(OSError):
                 if folder.run(folder.file_path(sha256).exists, wait=Wait.BRIEFLY):
@@ -90,22 +231,41 @@ class BodyLocked(OSError):
         super().__init__(errno.EBUSY, "another process is busy with this body")
 
 
-def record(folder: Folder, sha256: str, size_bytes: int) -> Folder:
-    """Record that a folder has a body, and return the one that had it. Hold the `BodyLock`."""
-    before = locate(sha256)
-    if folder.disk is None:
-        commit.run(partial(database.execute, _DELETE, (sha256, before.id)))
-    else:
-        commit.run(partial(database.execute, _UPSERT, (sha256, folder.id, size_bytes)))
+def record(disk_id: str, sha256: str, size_bytes: int) -> str:
+    """Record where a body is, and return where it was. For a folder, hold the `BodyLock`."""
+    before = row_of(sha256)[0]
+    _commit(disk_id, _UPSERT, [(sha256, disk_id, size_bytes)])
+    if before == ENDPOINT_ID != disk_id:
+        s3_bodies.mark_unused(sha256)
     return before
 
 
-def record_first(folder: Folder, sha256: str, size_bytes: int) -> None:
-    """Record a body that had no row when its file arrived; runs in the caller's transaction.
+def record_if_present(folder: Folder, sha256: str) -> None:
+    with BodyLock(folder, sha256):
+        if status := folder.stat(folder.file_name(sha256)):
+            record(folder.id, sha256, status.st_size)
+
+
+def record_first(disk_id: str, sha256: str, size_bytes: int) -> None:
+    """Record a body unless it is recorded for another disk; runs in the caller's transaction.
 
     It needs no lock. The file counts as a spare copy only once another row exists, and that stays.
     """
-    database.execute(_INSERT_IF_NEW, (sha256, folder.id, size_bytes))
+    database.execute(_INSERT_IF_NEW, (sha256, disk_id, size_bytes))
+
+
+def record_found(disk_id: str, bodies: Sequence[Body]) -> None:
+    """Like `record_first`, in a transaction of its own."""
+    _commit(disk_id, _INSERT_IF_NEW, [(name, disk_id, size_bytes) for name, size_bytes in bodies])
+
+
+def _commit(disk_id: str, statement: str, rows: Sequence[Sequence[object]]) -> None:
+    def change() -> None:
+        database.execute_many(statement, rows)
+        disk_totals.note_change(disk_id)
+
+    if rows:
+        commit.run(change)
 
 
 def delete_spare_copy(folder: Folder, sha256: str) -> None:
@@ -117,7 +277,7 @@ def delete_spare_copy(folder: Folder, sha256: str) -> None:
         lock = BodyLock(folder, sha256, wait_seconds=0)
     except BodyLocked:
         return
-    if locate(sha256).id == folder.id:
+    if row_of(sha256)[0] in {"", folder.id}:
         lock.release()
         return
     # A loss of power must not bring back the old row.
@@ -130,20 +290,19 @@ def delete_spare_copy(folder: Folder, sha256: str) -> None:
     folder.run_later(delete)
 
 
-def forget_if_gone(folder: Folder, sha256: str) -> None:
-    """Delete the row of a body whose file was deleted from this folder."""
-    if folder.disk is None:
-        return
-    with BodyLock(folder, sha256):
-        # In this order, a file that returns from the trash just now is seen.
-        paths = folder.trash_path(sha256), folder.file_path(sha256)
-        if not any(map(folder.stat, paths)):
-            forget(folder.id, [sha256])
+def forget_if_gone(folder: Folder, *names: str) -> None:
+    """Delete the rows of those bodies whose files are no longer in this folder."""
+    # In this order, a file that returns from the trash just now is seen.
+    paths = folder.trash_name, folder.file_name
+    gone = [name for name in names if not any(folder.stat(path(name)) for path in paths)]
+    forget(folder.id, gone)
+    # A write that came in between has found the old row, and added none.
+    back = [(name, s.st_size) for name in gone if (s := folder.stat(folder.file_name(name)))]
+    record_found(folder.id, back)
 
 
 def forget(disk_id: str, names: Sequence[str]) -> None:
-    if names:
-        commit.run(partial(database.execute_many, _DELETE, [(name, disk_id) for name in names]))
+    _commit(disk_id, _DELETE, [(name, disk_id) for name in names])
 
 
 def bodies_on(disk_id: str, after: str = "", limit: int = BATCH_ROWS) -> list[Body]:
@@ -166,10 +325,8 @@ def all_with_prefix(prefix: str) -> list[tuple[str, Disk]]:
 
 
 def contents_of(disk_id: str) -> DiskContents:
-    """Count the bodies of a disk; it reads a row for each."""
-    rows = BodyLocation.objects.filter(disk=disk_id)
-    totals = rows.aggregate(bodies=Count("pk"), size=Sum("size_bytes"))
-    return DiskContents(totals["bodies"], int(totals["size"] or 0))
+    """Return the totals of a disk, which are kept; too low while the table is being filled."""
+    return disk_totals.read(disk_id)
 
 
 def index_new_disks() -> None:

@@ -58,7 +58,9 @@ def drop(sha256: str, *, older_than: float) -> bool:
         return is_gone
     if blobs.file_status(sha256) or is_used_by_upload(sha256):
         return False
-    return s3_bodies.drop(sha256, older_than=older_than)
+    if is_gone := s3_bodies.drop(sha256, older_than=older_than):
+        body_locations.forget(body_locations.ENDPOINT_ID, [sha256])
+    return is_gone
 
 
 def _drop_file(sha256: str, *, older_than: float) -> bool:
@@ -72,7 +74,7 @@ def _drop_file(sha256: str, *, older_than: float) -> bool:
         if trashed is None:
             return False
         if trashed.st_mtime >= older_than or is_used_by_upload(sha256):
-            unused_bodies.restore_from_trash(folder, sha256)
+            body_locations.restore_from_trash(folder, sha256)
             return False
         # The collector may have put it back in between: then it is simply still there.
         unused_bodies.delete_from_trash(folder, sha256)
@@ -159,7 +161,10 @@ def quarantine_file(sha256: str, *, inode: int, now_ms: int) -> Path | None:
     """
     if inode == AT_ENDPOINT:
         target = _quarantine_path(data_folder(), sha256, now_ms)
-        return target if s3_bodies.quarantine(sha256, target) else None
+        if not s3_bodies.quarantine(sha256, target):
+            return None
+        body_locations.forget(body_locations.ENDPOINT_ID, [sha256])
+        return target
     folder = body_locations.locate(sha256)
 
     def move() -> Path | None:

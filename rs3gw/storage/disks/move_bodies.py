@@ -62,8 +62,8 @@ def _move_to_endpoint(sha256: str) -> int:
     try:
         if not s3_bodies.upload(sha256, folder, path):
             return 0
-        folder.run(path.unlink)
-        body_locations.forget_if_gone(folder, sha256)
+        body_locations.record(body_locations.ENDPOINT_ID, sha256, status.st_size)
+        body_locations.delete_spare_copy(folder, sha256)
     except (FileNotFoundError, DiskTimeout):
         return 0
     except BodyStoreDown:

@@ -142,6 +142,12 @@ def reset_age(sha256: str) -> None:
             os.utime(_unused_marker(sha256))
 
 
+def mark_unused(sha256: str) -> None:
+    """Let the collector look at a body after the grace period, unless it is marked already."""
+    if not _unused_marker(sha256).exists():
+        _touch(_unused_marker(sha256))
+
+
 def drop(sha256: str, *, older_than: float) -> bool:
     """Delete a body unless it arrived after `older_than` (Unix seconds); return if it is gone."""
     store = endpoint()

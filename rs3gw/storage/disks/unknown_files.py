@@ -57,7 +57,7 @@ def _record_location(folder: Folder, name: str, size_bytes: int) -> None:
     if folder.disk is not None and len(name) == HASH_CHARS:
         with body_locations.BodyLock(folder, name):
             if body_locations.locate(name).disk is None:
-                body_locations.record(folder, name, size_bytes)
+                body_locations.record(folder.id, name, size_bytes)
 
 
 def search_body_store(is_known: IsKnown) -> None:

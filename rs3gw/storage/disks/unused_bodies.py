@@ -23,14 +23,14 @@ from rs3gw.storage.disks import (
     backup_holds,
     blobs,
     body_locations,
-    disk_list,
     disk_reserve,
     s3_bodies,
     unknown_files,
 )
 from rs3gw.storage.disks.blind_periods import BODY_STORE
 from rs3gw.storage.disks.body_folders import PREFIXES, Folder, Wait, data_folder, working_folders
-from rs3gw.storage.disks.body_locations import BodyLock, names_with_prefix
+from rs3gw.storage.disks.body_locations import names_with_prefix, restore_from_trash
+from rs3gw.storage.disks.body_references import is_referenced as is_referenced
 from rs3gw.storage.disks.unknown_files import FOLDERS
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable
 from rs3gw.storage.models import InlineBody
@@ -40,13 +40,6 @@ BATCH_ROWS = 500
 FULL_DISK_GRACE_SECONDS = 60.0
 FULL_DISK_RESERVES = 4
 LOCK_NAME = "collector.lock"
-# SQLite uses the partial index on sha256 only if a query repeats its condition word for word.
-_IS_NAMED = (
-    "SELECT 1 FROM storage_objectversion WHERE sha256 = %s AND NOT (sha256 = '') "
-    "UNION ALL SELECT 1 FROM storage_partreference WHERE sha256 = %s "
-    "UNION ALL SELECT 1 FROM storage_uploadpart WHERE sha256 = %s "
-    "UNION ALL SELECT 1 FROM storage_keptbody WHERE sha256 = %s LIMIT 1"
-)
 _DELETE_INLINE = (
     "DELETE FROM storage_inlinebody WHERE sha256 = %s AND touched_at < %s "
     "AND NOT EXISTS (SELECT 1 FROM storage_objectversion v "
@@ -55,15 +48,6 @@ _DELETE_INLINE = (
     "AND NOT EXISTS (SELECT 1 FROM storage_uploadpart u WHERE u.sha256 = %s) "
     "AND NOT EXISTS (SELECT 1 FROM storage_keptbody k WHERE k.sha256 = %s)"
 )
-
-
-def is_referenced(sha256: str) -> bool:
-    """Return whether anything on this node needs a body."""
-    if database.fetch_one(_IS_NAMED, (sha256,) * 4) is not None:
-        return True
-    # A loss of power must not bring back an object whose body was deleted meanwhile.
-    database.wait_for_sync()
-    return False
 
 
 def collect(*, now: float, grace_seconds: float) -> int:
@@ -172,14 +156,14 @@ def _collector_flock(flags: int) -> Iterator[bool]:
 def _collect_files(folder: Folder, cutoff: float) -> int:
     deleted = _empty_trash(folder, cutoff)
     unknown_files.search_folder(folder, is_referenced)
-    has_disks, has_room = bool(disk_list.all_disks()), not _is_nearly_full(folder)
+    has_room = not _is_nearly_full(folder)
     for prefix in PREFIXES:
-        recorded = set() if folder.disk is None else names_with_prefix(folder.id, prefix)
+        recorded = names_with_prefix(folder.id, prefix)
         names = folder.list_names(f"blobs/{prefix}")
         for name in names:
             if not must_stay(name, heeds_backups=has_room):
                 _trash_if_old(folder, name, cutoff)
-            elif has_disks and name not in recorded:
+            elif name not in recorded:
                 _keep_one_copy(folder, name)
         for name in recorded.difference(names):
             body_locations.forget_if_gone(folder, name)
@@ -188,15 +172,10 @@ def _collect_files(folder: Folder, cutoff: float) -> int:
 
 def _keep_one_copy(folder: Folder, sha256: str) -> None:
     """Delete a file that another disk has too, or else record that this folder has it."""
-    if body_locations.locate(sha256).id == folder.id:
-        if folder.disk is None:
-            return
-    elif _is_recorded_copy_intact(sha256):
+    if body_locations.locate(sha256).id != folder.id and _is_recorded_copy_intact(sha256):
         body_locations.delete_spare_copy(folder, sha256)
-        return
-    with BodyLock(folder, sha256):
-        if status := folder.stat(folder.file_path(sha256)):
-            body_locations.record(folder, sha256, status.st_size)
+    else:
+        body_locations.record_if_present(folder, sha256)
 
 
 def _is_recorded_copy_intact(sha256: str) -> bool:
@@ -251,20 +230,6 @@ def move_to_trash(folder: Folder, sha256: str) -> os.stat_result | None:
         return None
 
     return folder.run(move)
-
-
-def restore_from_trash(folder: Folder, sha256: str) -> None:
-    """Restore a body from the trash, unless a new copy has arrived."""
-    path, trashed = folder.file_path(sha256), folder.trash_path(sha256)
-
-    def restore() -> None:
-        with suppress(FileNotFoundError):
-            if path.exists():
-                trashed.unlink()
-            else:
-                trashed.replace(path)
-
-    folder.run(restore)
 
 
 def delete_from_trash(folder: Folder, sha256: str) -> None:

@@ -36,7 +36,7 @@ def test_small_body_stays_in_memory():
     assert body.sha256_hex == hashlib.sha256(b"hello").hexdigest()
 
 
-def test_large_body_is_a_file_named_by_its_hash():
+def test_large_body_is_a_file_named_by_its_hash(db):
     body = blobs.stage(chunks(LARGE))
     assert body.inline is None
     assert not blobs.has_file(LARGE_SHA256)
@@ -47,7 +47,7 @@ def test_large_body_is_a_file_named_by_its_hash():
 
 
 @pytest.mark.parametrize("piece_bytes", [len(LARGE), 100_000, 5000])
-def test_body_is_whole_and_private_whatever_size_was_expected(piece_bytes):
+def test_body_is_whole_and_private_whatever_size_was_expected(db, piece_bytes):
     blobs.stage(chunks(LARGE, piece_bytes), expected_bytes=piece_bytes).install()
     assert blobs.file_path(LARGE_SHA256).read_bytes() == LARGE
     assert blobs.file_status(LARGE_SHA256).st_mode & 0o077 == 0

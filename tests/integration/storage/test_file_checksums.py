@@ -14,7 +14,7 @@ NAME = hashlib.sha256(DATA).hexdigest()
 
 
 @pytest.fixture
-def path():
+def path(db):
     body = blobs.stage([DATA[:70_000], DATA[70_000:]])
     body.install()
     return blobs.file_path(NAME)

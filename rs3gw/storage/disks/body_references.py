@@ -1,0 +1,21 @@
+"""What refers to a body: versions, their parts, parts of uploads and `KeptBody` rows."""
+
+from rs3gw.common import database
+
+# SQLite uses the partial index on sha256 only if a query repeats its condition word for word.
+REFERENCES = (
+    "SELECT sha256 FROM storage_objectversion WHERE sha256 {test} AND NOT (sha256 = '') "
+    "UNION ALL SELECT sha256 FROM storage_partreference WHERE sha256 {test} "
+    "UNION ALL SELECT sha256 FROM storage_uploadpart WHERE sha256 {test} "
+    "UNION ALL SELECT sha256 FROM storage_keptbody WHERE sha256 {test}"
+)
+_OF_ONE = REFERENCES.format(test="= %s") + " LIMIT 1"
+
+
+def is_referenced(sha256: str) -> bool:
+    """Return whether anything on this node needs a body."""
+    if database.fetch_one(_OF_ONE, (sha256,) * 4) is not None:
+        return True
+    # A loss of power must not bring back an object whose body was deleted meanwhile.
+    database.wait_for_sync()
+    return False

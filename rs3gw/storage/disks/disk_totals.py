@@ -1,0 +1,110 @@
+"""How many bodies and bytes each disk has. Triggers on `BodyLocation` keep the sums.
+
+On PostgreSQL each connection adds to rows of its own, so that no writer waits for another.
+"""
+
+from dataclasses import dataclass
+from functools import partial
+
+from django.db import connection, transaction
+from django.db.models import Max
+
+from rs3gw.common import clock, database
+from rs3gw.storage import commit
+from rs3gw.storage.models import DiskTotal, LocationFill
+
+DIGITS = "0123456789abcdef"
+_WRITER = {"sqlite": "0", "postgresql": "pg_backend_pid()"}
+_ADD = (
+    "INSERT INTO storage_disktotal (writer, disk, digit, bodies, size_bytes, changed_ms) "
+    "VALUES ({writer}, {values}) ON CONFLICT (disk, digit, writer) DO UPDATE SET "
+    "bodies = storage_disktotal.bodies + excluded.bodies, "
+    "size_bytes = storage_disktotal.size_bytes + excluded.size_bytes, "
+    "changed_ms = COALESCE(NULLIF(excluded.changed_ms, 0), storage_disktotal.changed_ms)"
+)
+_VALUES = "%s, %s, %s, %s, %s"
+_KEPT = (
+    "SELECT COALESCE(SUM(bodies), 0) AS n, COALESCE(SUM(size_bytes), 0) AS size "
+    "FROM storage_disktotal WHERE disk = %s"
+)
+# One statement sees both tables at one moment, and later changes leave the difference as it is.
+_DIFFERENCE = (
+    "SELECT counted.n - kept.n, counted.size - kept.size FROM "  # noqa: S608  (our own SQL)
+    "(SELECT COUNT(*) AS n, COALESCE(SUM(size_bytes), 0) AS size FROM storage_bodylocation "
+    f"WHERE disk = %s AND sha256 BETWEEN %s AND %s) counted, ({_KEPT} AND digit = %s) kept"
+)
+_EXISTING = {
+    "sqlite": "SELECT name FROM sqlite_master WHERE type = 'trigger'",
+    "postgresql": "SELECT tgname FROM pg_trigger WHERE pg_table_is_visible(tgrelid)",
+}
+_CREATE = {
+    "sqlite": "CREATE TRIGGER {name} AFTER {event} ON storage_bodylocation BEGIN {body}; END",
+    "postgresql": (
+        "CREATE OR REPLACE FUNCTION {name}() RETURNS trigger LANGUAGE plpgsql "
+        "AS $$ BEGIN {body}; RETURN NULL; END $$; CREATE TRIGGER {name} AFTER {event} "
+        "ON storage_bodylocation FOR EACH ROW EXECUTE FUNCTION {name}()"
+    ),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class DiskContents:
+    bodies: int
+    size_bytes: int
+
+
+def read(disk_id: str) -> DiskContents:
+    [(bodies, size_bytes)] = database.fetch_all(_KEPT, (disk_id,))
+    return DiskContents(max(0, int(bodies)), max(0, int(size_bytes)))
+
+
+def recount(disk_id: str, digit: str) -> None:
+    """Add the rows that are older than the triggers. Only one thread may do so for a disk."""
+    span = digit.ljust(64, "0"), digit.ljust(64, "f")
+    [(bodies, size_bytes)] = database.fetch_all(_DIFFERENCE, (disk_id, *span, disk_id, digit))
+    if bodies or size_bytes:
+        values = disk_id, digit, int(bodies), int(size_bytes), 0
+        commit.run(partial(database.execute, _add(_VALUES), values))
+
+
+def note_change(disk_id: str) -> None:
+    """Record the time of a change that has no event in the log, in the caller's transaction."""
+    database.execute(_add(_VALUES), (disk_id, DIGITS[0], 0, 0, clock.now_ms()))
+
+
+def newest_change() -> float:
+    """Return the time of the last `note_change`, in Unix seconds."""
+    return int(DiskTotal.objects.aggregate(newest=Max("changed_ms"))["newest"] or 0) / 1000
+
+
+def merge_writers() -> None:
+    """Add up the rows of PostgreSQL's connections, which come and go."""
+    rows = DiskTotal.objects.exclude(writer=0).order_by("changed_ms")
+
+    def merge() -> None:
+        taken = list(rows.select_for_update(skip_locked=True))
+        values = [(r.disk, r.digit, r.bodies, r.size_bytes, r.changed_ms) for r in taken]
+        database.execute_many(_ADD.format(writer=0, values=_VALUES), values)
+        rows.filter(pk__in=[row.pk for row in taken]).delete()
+
+    if connection.vendor != "sqlite" and rows.exists():
+        commit.run(merge)
+
+
+def install_triggers(**_: object) -> None:
+    """Create missing triggers after `migrate`; the next start then counts the rows again."""
+    if DiskTotal._meta.db_table not in connection.introspection.table_names():
+        return
+    existing = {name for (name,) in database.fetch_all(_EXISTING[connection.vendor], ())}
+    new = _add("NEW.disk, substr(NEW.sha256, 1, 1), 1, NEW.size_bytes, 0")
+    old = _add("OLD.disk, substr(OLD.sha256, 1, 1), -1, -OLD.size_bytes, 0")
+    for event, body in {"insert": new, "delete": old, "update": f"{old}; {new}"}.items():
+        name = f"storage_bodylocation_total_{event}"
+        if name not in existing:
+            with transaction.atomic(), connection.cursor() as cursor:
+                cursor.execute(_CREATE[connection.vendor].format(name=name, event=event, body=body))
+                LocationFill.objects.all().delete()
+
+
+def _add(values: str) -> str:
+    return _ADD.format(writer=_WRITER[connection.vendor], values=values)
