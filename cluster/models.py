@@ -57,6 +57,7 @@ class Node(models.Model):
         "free bytes", null=True, blank=True, help_text="On the disk with its data."
     )
     disk_total_bytes = models.BigIntegerField("size of its disk", null=True, blank=True)
+    room_bytes = models.BigIntegerField(null=True, blank=True, editable=False)
     disk_problems = models.JSONField(null=True, blank=True, editable=False)
     is_self = models.BooleanField("this node", default=False)
 

@@ -23,7 +23,7 @@ from cluster.services import (
     token_admission,
 )
 from replication import member_changes
-from replication.bodies import backup_bodies, region_bodies, tiered_bodies
+from replication.bodies import backup_bodies, member_room, region_bodies, tiered_bodies
 from replication.bodies.core.body_spans import Span
 from replication.bodies.transfers import stream_encoding
 from replication.clocks import clock_recovery, stored_timestamps
@@ -155,6 +155,7 @@ def connect() -> None:
 def _connect_membership() -> None:
     conf.capacity_bytes.connect(disk_reports.capacity_bytes)
     disk_space.space_of_disks.connect(disk_reports.body_space)
+    disk_space.own_room_bytes.connect(lambda: member_room.own_room().free_bytes)
     hooks.copy_from.connect(returned_members.copy_from)
     hooks.catch_up_from.connect(missing_events.fetch_missing)
     hooks.review_old_data.connect(returned_members.review_old_data)
@@ -178,6 +179,7 @@ def _connect_gossip() -> None:
         removal.SECTION: hooks.stored_section(removal.gossip_section, removal.merge_gossip_section),
         reachability.SECTION: (reachability.gossip_section, reachability.merge_gossip_section),
         disk_space.SECTION: (disk_space.gossip_section, disk_space.merge_gossip_section),
+        disk_space.ROOM_SECTION: (disk_space.own_room_bytes, disk_space.merge_room_section),
         disk_reports.SECTION: (disk_reports.gossip_section, disk_reports.save_from_gossip),
         join_tokens.SECTION: hooks.stored_section(
             join_tokens.gossip_section, join_tokens.merge_gossip_section

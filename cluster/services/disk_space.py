@@ -1,4 +1,4 @@
-"""Free space of each node's data disk, sent by gossip.
+"""Free space of each node's disks, and how much of it bodies may use, sent by gossip.
 
 A node that stores objects at an S3 endpoint reports none. Small changes are not stored.
 """
@@ -10,17 +10,25 @@ from django.conf import settings
 
 from cluster import selectors
 from cluster.models import Node
+from cluster.services import broadcast
 from rs3gw.common import identity
 from rs3gw.common.free_space import STORED_CHANGE_FRACTION_MIN
 from rs3gw.common.slots import Slot
 
 logger = logging.getLogger(__name__)
 SECTION = "disk"
+ROOM_SECTION = "room"
 BYTES_MAX = 2**62
+# The room of a nearly full node is stored when it has changed by this part of it,
+ROOM_CHANGE_FRACTION_MIN = 0.05
+# and by more than the commit that stores it can use up.
+ROOM_CHANGE_BYTES_MIN = 128 * 2**10
 
 
 # The free and total bytes of the node's disks; None if its bodies are in the data directory.
 space_of_disks: Slot[[], tuple[int, int] | None] = Slot()
+# The bytes of bodies that the node still takes.
+own_room_bytes: Slot[[], int] = Slot()
 
 
 def measure() -> tuple[int, int]:
@@ -63,9 +71,40 @@ def merge_gossip_section(node_id: str, section: object) -> None:
             change = max(
                 abs(free - (row.disk_free_bytes or 0)), abs(total - (row.disk_total_bytes or 0))
             )
-            has_changed = change >= STORED_CHANGE_FRACTION_MIN * total
+            has_changed = (
+                row.disk_total_bytes is None or change > STORED_CHANGE_FRACTION_MIN * total
+            )
         case _:
             logger.warning("%s sent malformed disk space", node_id)
             return
     if has_changed:
         Node.objects.filter(pk=row.pk).update(disk_free_bytes=free, disk_total_bytes=total)
+
+
+def store_own_space() -> None:
+    """Store this node's figures; all peers hear at once that it is full, or has room again."""
+    gossip_section()
+    node_id, room_bytes = identity.load().node_id, own_room_bytes()
+    row = selectors.snapshot().rows.get(node_id)
+    if row is not None and (row.room_bytes == 0) != (room_bytes == 0):
+        broadcast.send_gossip_section(ROOM_SECTION, room_bytes)
+    merge_room_section(node_id, room_bytes)
+
+
+def merge_room_section(node_id: str, room_bytes: object) -> None:
+    row = selectors.snapshot().rows.get(node_id)
+    if type(room_bytes) is not int or not 0 <= room_bytes <= BYTES_MAX:
+        logger.warning("%s sent a malformed report of its room", node_id)
+    elif row is not None and _has_room_changed(row, room_bytes):
+        Node.objects.filter(pk=row.pk).update(room_bytes=room_bytes)
+        selectors.invalidate_cache()
+
+
+def _has_room_changed(row: Node, room_bytes: int) -> bool:
+    if not row.room_bytes or not room_bytes:
+        return row.room_bytes != room_bytes
+    step_bytes = min(
+        STORED_CHANGE_FRACTION_MIN * (row.disk_total_bytes or room_bytes),
+        ROOM_CHANGE_FRACTION_MIN * room_bytes,
+    )
+    return abs(room_bytes - row.room_bytes) > max(ROOM_CHANGE_BYTES_MIN, step_bytes)

@@ -180,7 +180,7 @@ def _gossip_if_needed(
     memory: WorkerMemory, snapshot: Snapshot, addresses: Sequence[str], now: float
 ) -> None:
     """Gossip with the peers that may lack news, or that have missed a heartbeat."""
-    disk_space.gossip_section()
+    disk_space.store_own_space()
     marks, urgent = commit_detection.quiet_marks(), hooks.urgent_progress()
     progress_seconds = PROGRESS_TICKS * conf.cluster_config().gossip_interval.total_seconds()
     overdue = {peer.address for peer in snapshot.peers if memory.is_overdue(peer.node_id, now)}

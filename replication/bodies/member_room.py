@@ -6,17 +6,39 @@ from cluster import selectors as cluster_selectors
 from cluster.services import disk_space
 from replication.bodies.core.node_room import UNLIMITED, Room
 from rs3gw.common import identity
-from rs3gw.storage.disks import disk_reserve
+from rs3gw.storage.core.disk_states import DiskUse, space_of
+from rs3gw.storage.disks import disk_list, disk_reserve
 
 
 def room_of(node_id: str) -> Room:
+    """Return a member's room, without a query and without waiting for a disk of bodies."""
     if node_id == identity.load().node_id:
-        return UNLIMITED if settings.RS3GW_BODY_STORE == "s3" else _room(*disk_space.measure())
+        return own_room()
     row = cluster_selectors.snapshot().rows.get(node_id)
     if row is None or row.disk_total_bytes is None:
         return UNLIMITED
-    return _room(row.disk_free_bytes or 0, row.disk_total_bytes)
+    free_bytes = row.room_bytes
+    if free_bytes is None:
+        free_bytes = _above_reserve(row.disk_free_bytes or 0, row.disk_total_bytes)
+    return Room(free_bytes, row.disk_total_bytes)
 
 
-def _room(free_bytes: int, total_bytes: int) -> Room:
-    return Room(max(0, free_bytes - int(disk_reserve.reserve_bytes(total_bytes))), total_bytes)
+def own_room() -> Room:
+    if settings.RS3GW_BODY_STORE == "s3":
+        return UNLIMITED
+    disks = disk_list.all_disks()
+    if not disks:
+        free_bytes, total_bytes = disk_space.measure()
+        has_inodes = disk_reserve.has_free_inodes(settings.RS3GW_DATA_DIR)
+        return Room(_above_reserve(free_bytes, total_bytes) if has_inodes else 0, total_bytes)
+    in_use = [disk for disk in disks if disk.is_working and disk.use == DiskUse.IN_USE]
+    by_file_system = {
+        disk.device: _above_reserve(disk.free_bytes, disk.total_bytes)
+        for disk in sorted(in_use, key=lambda disk: disk.free_bytes)
+        if disk.takes_writes
+    }
+    return Room(sum(by_file_system.values()), space_of(in_use)[1])
+
+
+def _above_reserve(free_bytes: int, total_bytes: int) -> int:
+    return max(0, free_bytes - int(disk_reserve.reserve_bytes(total_bytes)))

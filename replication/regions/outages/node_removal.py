@@ -17,6 +17,7 @@ from replication.regions.outages import simulator
 from replication.regions.outages.core.outage_effects import predict_node_outage
 from replication.regions.outages.core.removal_effects import Effect, Facts, Step, predict_effects
 from replication.repair.healing import body_health
+from replication.repair.placement import move_previews
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,7 +64,7 @@ def predict_step(node_id: str, step: Step) -> StepPrediction:
     is_departure = step in (Step.LEAVE, Step.REMOVE)
     facts = _facts_without_node(node_id, step) if is_departure else Facts(node_id=node_id)
     if step is Step.REBUILD:
-        held = body_health.preview().before.get(node_id, Load())
+        held = move_previews.preview().before.get(node_id, Load())
         facts = replace(facts, held=held, missing=body_health.summary().missing)
     return StepPrediction(
         effects=predict_effects(step, facts),

@@ -23,7 +23,7 @@ from replication.regions.outages.core.outage_effects import (
     predict_node_outage,
     predict_region_outage,
 )
-from replication.repair.healing import body_health
+from replication.repair.placement import move_previews
 from rs3gw.common import clock, identity
 from rs3gw.storage import selectors as storage
 from rs3gw.storage.models import Bucket
@@ -101,7 +101,7 @@ def region_facts() -> RegionFacts:
         electorate=cluster_selectors.electorate(),
         reachable=frozenset(node.node_id for node in cluster_selectors.routable()),
         buckets=tuple(map(_bucket_facts, storage.list_buckets())),
-        shards=body_health.shard_loads(),
+        shards=move_previews.shard_loads(),
         plan=body_holders.current_plan(),
         replication_factor=settings.RS3GW_REPLICATION_FACTOR,
         only_there=_unreplicated_counts(),

@@ -16,6 +16,7 @@ from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.models import DamagedBody, HealingJob, JobKind
 from replication.repair import index_repair
 from replication.repair.healing import body_health, healing_jobs
+from replication.repair.placement import move_previews
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, ModelSerializer, Serializer, operation
 from rs3gw.people.core.roles import ADMIN_ONLY
@@ -213,10 +214,10 @@ class PlacementView(APIView):
         """Return the placement of bodies now, and after `node` left or had another weight."""
         plan = None
         if data.get("node"):
-            plan = body_health.plan_with_weight(
+            plan = move_previews.plan_with_weight(
                 data["node"], weight=0.0 if data["leaving"] else data["weight"]
             )
-        preview = body_health.preview(plan)
+        preview = move_previews.preview(plan)
         moved = Load()
         for move in preview.moves:
             moved = moved.plus(move.load)

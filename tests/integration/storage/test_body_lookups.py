@@ -5,7 +5,8 @@ import re
 from django.db import connection
 
 from replication.bodies import tiered_bodies
-from replication.repair.healing import body_health, scrub
+from replication.repair.healing import scrub
+from replication.repair.placement import move_previews
 from rs3gw.common import clock
 from rs3gw.storage import rows
 from rs3gw.storage.disks import unused_bodies
@@ -24,7 +25,7 @@ def test_lookups_by_hash_use_the_index(db, settings, tmp_path):
         assert unused_bodies.collect(now=clock.now() + 60, grace_seconds=1) == 1
         assert not tiered_bodies.is_needed_on_disk(sha256)
         assert scrub.indexed_size(sha256) is None
-        assert body_health.shard_loads() == {}
+        assert move_previews.shard_loads() == {}
 
     lookups = [
         (sql, params)
