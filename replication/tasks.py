@@ -19,7 +19,7 @@ from replication.log.sending import (
 )
 from replication.log.sending.worker_wakeup import TASK_CARRY, TASK_DRAIN_LANE, TASK_HEAL, notifier
 from replication.log.status import member_progress
-from replication.log.writes import multipart_uploads
+from replication.log.writes import multipart_uploads, upload_sharing
 from replication.repair import eviction, log_and_tombstone_cleanup
 from replication.repair.anti_entropy import comparison_jobs, index_sums, missing_events
 from replication.repair.healing import disk_jobs, healing_jobs
@@ -116,6 +116,12 @@ def rejoin(**_: object) -> NextRun:
     """Join the region again if this node was evicted."""
     eviction.rejoin()
     return AGAIN if member_progress.is_rejoining() else IDLE
+
+
+@background_task("replication.tasks.share_uploads", Every(min(10.0, TRIM_SECONDS), "share-uploads"))
+def share_uploads(**_: object) -> NextRun:
+    """Send the records of unfinished multipart uploads to the members that may lack them."""
+    return AGAIN if upload_sharing.send_missing() else IDLE
 
 
 @background_task("replication.tasks.finish_uploads", Every(TRIM_SECONDS, "finish-uploads"))

@@ -34,7 +34,7 @@ from replication.log import notification_hooks, region_hooks, registers, write_h
 from replication.log.receiving import applier
 from replication.log.sending import drain, lane_routes
 from replication.log.status import link_reports, member_progress
-from replication.log.writes import bucket_consistency, bucket_writes
+from replication.log.writes import bucket_consistency, bucket_writes, upload_sharing
 from replication.models import Comparison, CopyJob, CopyKind, JobKind
 from replication.regions import applied_registers
 from replication.regions.agreed import (
@@ -167,7 +167,10 @@ def _connect_membership() -> None:
         [
             drain.flush_member_lanes,
             missing_events.wait_for_handover,
+            # Members keep the body of a part only if they have its record.
+            upload_sharing.hand_over,
             leave_handover.drain_and_wait,
+            upload_sharing.hand_over,
             queue_sync.hand_over_queues,
         ]
     )

@@ -69,6 +69,8 @@ REFILLS = "refills"
 RESTORES = "restores"
 # Key of a payload: the region whose delete reached a node that lacked the deleted version.
 UNKEPT = "unkept"
+# Key of a payload: in the region of its origin, the object's parts were placed when they arrived.
+PARTS_PLACED = "parts_placed"
 # Key of a payload: a mirror sends this change of a bucket. The receiver's gate checks that.
 MIRRORED = "mirrored"
 # Key of a payload: time and text of the last values that a protective setting had at its sender.

@@ -416,7 +416,18 @@ def _insert_generation(
     )
 
 
+def _end_uploads(generation: Bucket, delete_hlc: int) -> None:
+    """End the uploads of a deleted bucket, which would otherwise appear in the next of its name."""
+    uploads = storage_selectors.open_uploads().filter(bucket=primary_row(generation))
+    if generation.alias_of_id or generation.delete_hlc or len(generations(generation)) > 1:
+        # The later ones may belong to a bucket that stays.
+        uploads = uploads.filter(initiated_at__lte=clock.from_ms(hlc.physical_ms(delete_hlc)))
+    uploads.update(ended_with=[])
+
+
 def _record_delete(bucket: Bucket, hlc: int, seen: VectorClock) -> None:
+    if hlc > (bucket.delete_hlc or 0):
+        _end_uploads(bucket, hlc)
     context = VectorClock.from_json(bucket.delete_context).merge(seen)
     bucket.delete_hlc = max(bucket.delete_hlc or 0, hlc)
     bucket.delete_context = context.to_json()

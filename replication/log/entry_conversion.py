@@ -5,10 +5,14 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import Any
 
+from django.conf import settings
+
+from cluster import selectors as cluster_selectors
 from replication.core.events import (
     COPIED,
     OF_ORIGINAL,
     ORIGINAL,
+    PARTS_PLACED,
     PLACED,
     EventKind,
     ReplicationEvent,
@@ -16,6 +20,7 @@ from replication.core.events import (
 from replication.core.filters import ObjectProperties
 from rs3gw.common import clock, hlc
 from rs3gw.common.logs import request_ids
+from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage.core.attribute_merging import (
     ACL,
     KEPT,
@@ -329,3 +334,20 @@ def event_bodies(event: ReplicationEvent) -> list[tuple[str, int]]:
     is_sealed = bool(event.payload.get("headers", {}).get("encryption"))
     size_of = encrypted_size if is_sealed else int
     return [(part.sha256, size_of(part.size_bytes)) for part in parts]
+
+
+def bodies_for_members(event: ReplicationEvent) -> list[tuple[str, int]]:
+    """Return the bodies that an event brings to their holders in this region.
+
+    Parts that were placed are left out. A holder that lacks one fetches it in the background.
+    """
+    bodies = event_bodies(event)
+    is_placed = PARTS_PLACED in event.payload and event.origin_region == settings.RS3GW_REGION
+    if not is_placed or _does_any_member_demand_parts():
+        return bodies
+    return [body for body in bodies if body[1] <= settings.RS3GW_INLINE_BODY_MAX_BYTES]
+
+
+@fallback_for(Level.V0_3_0)
+def _does_any_member_demand_parts() -> bool:
+    return any(node.level < Level.V0_4_0 for node in cluster_selectors.peers())

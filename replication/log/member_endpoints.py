@@ -263,11 +263,29 @@ class UploadOutcomeReport(TypedDict):
 
 
 class UploadDescription(TypedDict, total=False):
-    """Either how an upload has ended, or its row and each part with its time."""
+    """Either how an upload has ended, or its row and each part with its time.
+
+    Attributes:
+        copies: `UploadPart.copies` of each part.
+    """
 
     ended: UploadOutcomeReport
     upload: dict[str, Any]
     parts: list[Any]
+    copies: list[int | None]
+
+
+class UploadChanges(TypedDict):
+    """An upload with some of its parts.
+
+    Attributes:
+        buckets: How to create its bucket, by incarnation.
+        inline: The small bodies of these parts in base64, by hash.
+    """
+
+    description: UploadDescription
+    buckets: dict[str, dict[str, Any]]
+    inline: dict[str, str]
 
 
 class PartsQuery(TypedDict, total=False):
@@ -297,6 +315,16 @@ READ_UPLOAD = Endpoint(
     "/_cluster/uploads/<upload_id>",
     request=query_of(PartsQuery),
     answer=json_of(UploadDescription),
+)
+#: Merges the record of a multipart upload and up to 200 parts. Answers how it has `ended`, or the
+#: later `parts` that this node has with the same numbers; 404 if its bucket was deleted.
+MERGE_UPLOAD = Endpoint(
+    "POST",
+    "/_cluster/upload-parts",
+    request=json_of(UploadChanges),
+    answer=json_of(UploadDescription),
+    timeout_seconds=10.0,
+    is_frequent=True,
 )
 #: Reports that the upload has ended: `outcome`, `result`.
 END_UPLOAD = Endpoint(

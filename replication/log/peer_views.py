@@ -46,9 +46,11 @@ from replication.log.member_endpoints import (
     END_UPLOAD,
     EVENTS,
     LIST_UPLOADS,
+    MERGE_UPLOAD,
     PROMISE,
     READ_UPLOAD,
     PartsQuery,
+    UploadChanges,
     UploadDescription,
     UploadOutcomeReport,
     UploadPage,
@@ -64,14 +66,13 @@ from replication.log.sending.event_transport import (
 )
 from replication.log.status import member_progress
 from replication.log.visibility import change_notes, promise_table
-from replication.log.writes import multipart_uploads
+from replication.log.writes import upload_ends, upload_records, upload_sharing
 from rs3gw.common import clock, crowd, database
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.plain_response import PlainResponse
 from rs3gw.storage import selectors
 from rs3gw.storage.disks import blobs, body_pieces
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, DiskUnavailable
-from rs3gw.storage.models import UploadOutcome
 
 # How long a sender is asked to wait while batches, or the same body, are being received.
 BATCH_RETRY_SECONDS = 1
@@ -366,30 +367,42 @@ def read_body(_: Caller, body: tuple[str, int]) -> bytes:
 
 @serve(READ_UPLOAD)
 def read_upload(caller: Caller, query: PartsQuery) -> UploadDescription:
-    description = multipart_uploads.describe_upload(caller.path_argument, **query)
+    description = upload_records.describe_upload(caller.path_argument, **query)
     if description is None:
         raise UnknownUpload
     return description
 
 
+@serve(MERGE_UPLOAD)
+def merge_upload(caller: Caller, changes: UploadChanges) -> UploadDescription:
+    if member_progress.is_evicted_or_removed(caller.node_id):
+        raise RequestRefused(f"{caller.node_id} was evicted or removed: it must join again.")
+    with reject_parse_errors():
+        answer = upload_records.merge_changes(changes)
+    if answer is None:
+        raise UnknownBucket
+    return answer
+
+
 @serve(END_UPLOAD)
 def end_upload(caller: Caller, report: UploadOutcomeReport) -> None:
     with reject_parse_errors():
-        outcome = UploadOutcome(report["outcome"])
-    multipart_uploads.record_ended(caller.path_argument, outcome, report["result"])
+        upload_ends.record(caller.path_argument, report)
 
 
 @serve(LIST_UPLOADS)
-def list_uploads(_: Caller, query: UploadQuery) -> UploadPage:
+def list_uploads(caller: Caller, query: UploadQuery) -> UploadPage:
     """Return a page of this node's uploads of a bucket."""
     bucket = selectors.find_incarnation(query.get("incarnation", ""))
     if bucket is None:
         raise UnknownBucket
-    return multipart_uploads.describe_uploads(
+    return upload_records.describe_uploads(
         bucket,
         query.get("prefix", ""),
         query.get("key_marker", ""),
         query.get("id_marker", ""),
         min(query.get("limit", LIMIT_MAX), LIMIT_MAX),
-        has_sizes=bool(query.get("sizes")),
+        # Such a member would add up what all members answer.
+        has_sizes=bool(query.get("sizes"))
+        and caller.node_id not in upload_sharing.members_without_records(),
     )

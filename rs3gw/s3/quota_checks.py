@@ -2,7 +2,7 @@
 
 A process reads the usage from the database at most once a second, and adds the writes it accepts.
 So writes that overlap or arrive within the same second may exceed a quota together. Copies from
-other nodes are never refused. Parts of unfinished uploads count on the node that has them.
+other nodes are never refused. Parts of unfinished uploads count once, on every node.
 """
 
 from collections.abc import Collection, Iterator, Sequence

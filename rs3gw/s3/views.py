@@ -58,7 +58,7 @@ _UNSTORABLE_CHARS = re.compile("[\0\ud800-\udfff]")
 SESSION_HEADER = "x-rs3gw-after"
 _WITHOUT_BODY = frozenset({"GET", "HEAD", "DELETE"})
 LAG_HEADER = "x-rs3gw-replication-lag"
-# Writes that add to the backlog. Parts do not: they are replicated when their upload is completed.
+# Writes that add to the backlog. Parts do not: they do not pass through the log.
 THROTTLED_OPERATIONS = frozenset(
     {"CompleteMultipartUpload", "CopyObject", "CreateMultipartUpload", "PostObject", "PutObject"}
 )

@@ -131,6 +131,9 @@ class MultipartUploadAdmin(KeyPrefixSearch):
     ordering = ["-pk"]
     fields = ["bucket", "key", "owner", "initiated_at", "upload_id", "part_list"]
 
+    def get_queryset(self, request: HttpRequest) -> QuerySet[MultipartUpload]:
+        return super().get_queryset(request).filter(ended_with__isnull=True)
+
     @admin.display(description="Parts so far")
     def part_list(self, upload: MultipartUpload) -> SafeString:
         parts = upload.parts.order_by("number")[:PARTS_SHOWN]

@@ -465,7 +465,14 @@ class ClockShard(models.Model):
 
 
 class MultipartUpload(models.Model):
-    """An unfinished upload; the node that started it and each node with a part have a row."""
+    """An unfinished upload. Every member gets its row and those of its parts.
+
+    Attributes:
+        sent_through: The ID of the last part that each member was sent, by its writer ID.
+        sent_to: Names the set of members that were sent all parts; None after a change.
+        ended_with: None while it is open. After its end, the rows only keep the bodies until the
+            change with this dot has arrived, which names them too; [] if there is no such change.
+    """
 
     upload_id = models.CharField(max_length=128, unique=True)
     bucket = models.ForeignKey(Bucket, on_delete=models.CASCADE)
@@ -477,6 +484,9 @@ class MultipartUpload(models.Model):
     tags = models.JSONField(default=dict)
     checksum_algorithm = models.CharField(max_length=9, blank=True)
     checksum_type = models.CharField(max_length=11, blank=True)
+    sent_through = models.JSONField(null=True, blank=True)
+    sent_to = models.BigIntegerField(null=True, blank=True, db_index=True)
+    ended_with = models.JSONField(null=True, blank=True)
 
     class Meta:
         indexes = [models.Index(fields=["bucket", "key"], name="storage_upload_key")]
@@ -513,7 +523,12 @@ class EndedUpload(models.Model):
 
 
 class UploadPart(models.Model):
-    """One part of an upload; uploading a number again replaces it."""
+    """One part of an upload. Uploading a number again replaces it by a row with a higher ID.
+
+    Attributes:
+        size_bytes: Before encryption.
+        copies: How many members had its body when it was acknowledged; None if nobody counted.
+    """
 
     upload = models.ForeignKey(MultipartUpload, on_delete=models.CASCADE, related_name="parts")
     number = models.PositiveIntegerField()
@@ -522,6 +537,7 @@ class UploadPart(models.Model):
     sha256 = models.CharField(max_length=64, db_index=True)
     checksums = models.JSONField(default=dict)
     uploaded_at = models.DateTimeField()
+    copies = models.IntegerField(null=True, blank=True)
 
     class Meta:
         constraints = [

@@ -1,8 +1,8 @@
-"""Multipart uploads on this node: their records, the parts that arrived here, and their outcome."""
+"""Multipart uploads on this node: the rows of each upload and of its parts, and its outcome."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
-from datetime import datetime
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
 from typing import Any
 
 from django.conf import settings
@@ -10,8 +10,9 @@ from django.db import IntegrityError
 from django.db.models import Q, Sum
 
 from rs3gw.common import clock, database, identity, ids
-from rs3gw.storage import commit, rows, short_transactions
+from rs3gw.storage import commit, rows, selectors, short_transactions
 from rs3gw.storage.core import checksums
+from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import EncodedParts, Entry, ObjectHeaders, PartInfo
 from rs3gw.storage.disks.blobs import StagedBody
 from rs3gw.storage.errors import EntityTooSmall, InvalidPart, InvalidPartOrder, NoSuchUpload
@@ -19,11 +20,13 @@ from rs3gw.storage.models import Bucket, EndedUpload, MultipartUpload, UploadOut
 
 PART_SIZE_MIN_BYTES = 5 * 2**20
 PART_NUMBER_MAX = 10_000
+_TICK = timedelta(microseconds=1)
 # CROSS JOIN makes SQLite begin with the uploads: an account may have thousands of buckets.
 _BYTES_OF_ACCOUNT = (
     "SELECT COALESCE(SUM(p.size_bytes), 0) FROM storage_multipartupload u "
     "CROSS JOIN storage_bucket b CROSS JOIN storage_uploadpart p WHERE b.id = u.bucket_id "
-    "AND b.owner = %s AND b.state IN ('live', 'delete_conflict') AND p.upload_id = u.id"
+    "AND b.owner = %s AND b.state IN ('live', 'delete_conflict') AND p.upload_id = u.id "
+    "AND u.ended_with IS NULL"
 )
 
 
@@ -45,6 +48,35 @@ class NewUpload:
     checksum_algorithm: str = ""
     checksum_type: str = ""
     conditions: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class PartRecord:
+    """A part as all members know it; see `UploadPart`."""
+
+    info: PartInfo
+    uploaded_at: datetime
+    copies: int | None = None
+
+    @classmethod
+    def of(cls, row: UploadPart) -> "PartRecord":
+        info = PartInfo(
+            number=row.number,
+            size_bytes=row.size_bytes,
+            etag=row.etag,
+            sha256=row.sha256,
+            checksums=row.checksums,
+        )
+        return cls(info, row.uploaded_at, row.copies)
+
+    def replaces(self, other: "PartRecord | None") -> bool:
+        """Return whether this one counts, of two parts with one number."""
+        if other is None:
+            return True
+        return (self.uploaded_at, self.info.sha256) > (other.uploaded_at, other.info.sha256)
+
+    def later_than(self, moment: datetime) -> "PartRecord":
+        return replace(self, uploaded_at=max(self.uploaded_at, moment + _TICK))
 
 
 def create_upload(*, bucket: Bucket, new: NewUpload) -> MultipartUpload:
@@ -78,6 +110,12 @@ def upload_headers(upload: MultipartUpload) -> ObjectHeaders:
     return ObjectHeaders.from_json(upload.headers, upload.metadata, upload.tags)
 
 
+def stored_body(upload: MultipartUpload, part: PartInfo) -> tuple[str, int]:
+    """Return the name of a part's body, and its size as it is stored."""
+    is_sealed = bool(upload.headers.get("encryption"))
+    return part.sha256, encrypted_size(part.size_bytes) if is_sealed else part.size_bytes
+
+
 def stored_conditions(headers: Mapping[str, Any]) -> dict[str, str]:
     """Return `NewUpload.conditions` from the stored headers of an upload."""
     return dict(headers.get("conditions", {}))
@@ -86,11 +124,13 @@ def stored_conditions(headers: Mapping[str, Any]) -> dict[str, str]:
 def adopt_upload(
     *, bucket: Bucket, new: NewUpload, upload_id: str, initiated_at: datetime
 ) -> MultipartUpload:
-    """Record an upload that another node has started."""
+    """Record an upload that another node has started; raise `NoSuchUpload` if it has ended."""
     upload = _new_row(bucket, new, upload_id, initiated_at)
 
     def change() -> MultipartUpload:
         known = MultipartUpload.objects.filter(upload_id=upload_id).first()
+        if find_ended_upload(upload_id) or (known and known.ended_with is not None):
+            raise NoSuchUpload
         if known is None:
             upload.save()
         return known or upload
@@ -102,46 +142,101 @@ def adopt_upload(
         return MultipartUpload.objects.get(upload_id=upload_id)
 
 
-def put_part(*, upload: MultipartUpload, number: int, body: StagedBody) -> UploadPart:
-    """Store a part, or replace the one with this number.
+def put_part(
+    *, upload: MultipartUpload, number: int, body: StagedBody, copies: int | None = None
+) -> UploadPart:
+    """Store a part on this node, or replace the one with this number.
 
     Raises:
         NoSuchUpload: The upload was completed or aborted meanwhile.
     """
     assert 1 <= number <= PART_NUMBER_MAX
-    body.install()
+    body.install(records_later=True)
+    info = PartInfo(
+        number=number,
+        size_bytes=body.size_bytes,
+        etag=body.md5_hex,
+        sha256=body.sha256_hex,
+        checksums=dict(body.checksums),
+    )
 
     def change() -> UploadPart:
-        # The lock keeps the upload from ending between this check and the commit.
-        locked = MultipartUpload.objects.select_for_update().filter(pk=upload.pk)
-        if locked.values_list("pk", flat=True).first() is None:
-            raise NoSuchUpload
+        _lock_for_change(upload)
         if body.inline is not None:
             rows.upsert_inline(body.sha256_hex, body.inline)
-        part, _ = UploadPart.objects.update_or_create(
-            upload=upload,
-            number=number,
-            defaults={
-                "size_bytes": body.size_bytes,
-                "etag": body.md5_hex,
-                "sha256": body.sha256_hex,
-                "checksums": dict(body.checksums),
-                "uploaded_at": clock.utcnow(),
-            },
-        )
-        return part
+        part = PartRecord(info, clock.utcnow(), copies)
+        if before := upload.parts.filter(number=number).first():
+            # Its time may come from a clock that is ahead.
+            part = part.later_than(before.uploaded_at)
+            before.delete()
+        row = _part_row(upload, part)
+        row.save()
+        body.record_disk()
+        return row
 
-    return commit.run(change)
+    try:
+        return commit.run(change)
+    finally:
+        body.ensure_recorded()
+
+
+def merge_parts(
+    upload: MultipartUpload, parts: Sequence[PartRecord], inline: Mapping[str, bytes]
+) -> list[PartRecord]:
+    """Store a page of parts with their small bodies; return the known parts that replace some.
+
+    Raises:
+        NoSuchUpload: The upload was completed or aborted meanwhile.
+    """
+    arrived = {part.info.number: part for part in parts}
+
+    def compare() -> tuple[list[PartRecord], list[PartRecord]]:
+        known = {row.number: PartRecord.of(row) for row in upload.parts.filter(number__in=arrived)}
+        return (
+            [part for number, part in arrived.items() if part.replaces(known.get(number))],
+            [part for number, part in known.items() if part.replaces(arrived[number])],
+        )
+
+    def change() -> list[PartRecord]:
+        _lock_for_change(upload)
+        new, later = compare()
+        for sha256 in inline.keys() & {part.info.sha256 for part in new}:
+            rows.upsert_inline(sha256, inline[sha256])
+        upload.parts.filter(number__in=[part.info.number for part in new]).delete()
+        UploadPart.objects.bulk_create(_part_row(upload, part) for part in new)
+        return later
+
+    new, later = compare()
+    return commit.run(change) if new else later
+
+
+def _lock_for_change(upload: MultipartUpload) -> None:
+    """Keep an upload open until the commit. The IDs of its parts thus ascend with their commits."""
+    if not selectors.open_uploads().filter(pk=upload.pk).update(sent_to=None):
+        raise NoSuchUpload
+
+
+def _part_row(upload: MultipartUpload, part: PartRecord) -> UploadPart:
+    return UploadPart(
+        upload=upload,
+        number=part.info.number,
+        size_bytes=part.info.size_bytes,
+        etag=part.info.etag,
+        sha256=part.info.sha256,
+        checksums=dict(part.info.checksums),
+        uploaded_at=part.uploaded_at,
+        copies=part.copies,
+    )
 
 
 def bytes_of_parts(**only: object) -> int:
-    """Return the size of this node's parts that match a filter, such as `upload=upload`."""
-    parts = UploadPart.objects.filter(**only)
+    """Return the size of the parts that match a filter, such as `upload=upload`."""
+    parts = selectors.open_parts().filter(**only)
     return int(parts.aggregate(size=Sum("size_bytes", default=0))["size"])
 
 
 def bytes_of_account_parts(owner: str) -> int:
-    """Return the size of this node's parts in the buckets of an account."""
+    """Return the size of the parts in the buckets of an account."""
     return int(database.fetch_all(_BYTES_OF_ACCOUNT, (owner,))[0][0])
 
 
@@ -205,6 +300,7 @@ def end_upload(
     *,
     is_confirmed: bool = True,
     untold: Sequence[str] = (),
+    awaited: Sequence[int] = (),
 ) -> None:
     """Delete an upload and its parts and record its outcome, in the caller's transaction.
 
@@ -212,6 +308,7 @@ def end_upload(
         result: The response for a client that repeats its request.
         is_confirmed: False while the object has yet to reach the nodes that it must.
         untold: Members that must still be notified.
+        awaited: The dot of its object, if that has not arrived. The rows stay until it has.
 
     Raises:
         NoSuchUpload: The upload has already ended with another outcome.
@@ -219,8 +316,10 @@ def end_upload(
     known = EndedUpload.objects.filter(upload_id=upload_id).first()
     if known is not None and known.outcome != outcome:
         raise NoSuchUpload
-    UploadPart.objects.filter(upload__upload_id=upload_id).delete()
-    MultipartUpload.objects.filter(upload_id=upload_id).delete()
+    upload = MultipartUpload.objects.filter(upload_id=upload_id)
+    # The update also waits for a part that is being stored.
+    if upload.update(ended_with=list(awaited)) and not awaited:
+        upload.delete()
     if known is None:
         EndedUpload.objects.create(
             upload_id=upload_id,

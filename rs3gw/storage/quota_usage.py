@@ -10,8 +10,8 @@ from django.db.models import Sum
 from rs3gw.common.slots import Slot
 from rs3gw.conditions.core import declared
 from rs3gw.storage.core.quotas import Amount, Quota, parse_quota
-from rs3gw.storage.models import BucketUsage, UploadPart
-from rs3gw.storage.selectors import SERVED_STATES
+from rs3gw.storage.models import BucketUsage
+from rs3gw.storage.selectors import SERVED_STATES, open_parts
 
 # The quota of each account that has one.
 account_quotas: Slot[[], Mapping[str, str]] = Slot()
@@ -36,7 +36,7 @@ class QuotaUsage:
 
 
 def all_quotas() -> list[QuotaUsage]:
-    """Return all buckets and accounts that have a quota, with the parts that are on this node."""
+    """Return all buckets and accounts that have a quota, with their unfinished uploads."""
     served = BucketUsage.objects.filter(bucket__state__in=SERVED_STATES)
     limited = list(served.exclude(bucket__quota="").select_related("bucket"))
     accounts = list(account_quotas().items())
@@ -64,7 +64,7 @@ def _bytes_of_parts() -> tuple[Counter[int], Counter[str]]:
     """Return the size of unfinished uploads by the id of their bucket, and by its owner."""
     in_bucket: Counter[int] = Counter()
     of_account: Counter[str] = Counter()
-    parts = UploadPart.objects.filter(upload__bucket__state__in=SERVED_STATES).order_by()
+    parts = open_parts().filter(upload__bucket__state__in=SERVED_STATES).order_by()
     groups = parts.values_list("upload__bucket", "upload__bucket__owner")
     for bucket_id, owner, size_bytes in groups.annotate(size=Sum("size_bytes")):
         in_bucket[bucket_id] += size_bytes

@@ -31,6 +31,7 @@ from rs3gw.storage.models import (
     BucketState,
     BucketUsage,
     MultipartUpload,
+    UploadPart,
 )
 from rs3gw.storage.version_attributes import VersionDot
 
@@ -337,6 +338,14 @@ def is_bucket_empty(bucket: Bucket) -> bool:
     return database.fetch_one(statement, (bucket.pk,)) is None
 
 
+def open_uploads() -> QuerySet[MultipartUpload]:
+    return MultipartUpload.objects.filter(ended_with__isnull=True)
+
+
+def open_parts() -> QuerySet[UploadPart]:
+    return UploadPart.objects.filter(upload__ended_with__isnull=True)
+
+
 def list_uploads(
     bucket: Bucket,
     *,
@@ -346,7 +355,7 @@ def list_uploads(
     limit: int = 1000,
 ) -> list[MultipartUpload]:
     """Return uploads in progress by key and id, one more than `limit` when there are more."""
-    uploads = MultipartUpload.objects.filter(bucket=bucket, key__gte=max(prefix, key_marker))
+    uploads = open_uploads().filter(bucket=bucket, key__gte=max(prefix, key_marker))
     end = key_order.successor(prefix) if prefix else None
     if end is not None:
         uploads = uploads.filter(key__lt=end)

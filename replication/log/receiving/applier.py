@@ -306,7 +306,10 @@ def _check_bodies(
     Args:
         stored: The attached bodies of a member that are here now; None for another region.
     """
-    for sha256, size_bytes in entry_conversion.event_bodies(event):
+    bodies_of = (
+        entry_conversion.event_bodies if stored is None else entry_conversion.bodies_for_members
+    )
+    for sha256, size_bytes in bodies_of(event):
         inline = batch.inline_bodies.get(sha256)
         if inline is not None:
             if not rows.matches_hash(sha256, inline):

@@ -120,7 +120,9 @@ class PeerSender:
         if not events:
             return lambda: (0, [])
         records, is_stream = self.cached_bucket_records(events), self.deferral.begin_batch()
-        batch = pack_batch(events, attached=attached, records=records, asks_to_defer=is_stream)
+        batch = pack_batch(
+            events, attached=attached, records=records, asks_to_defer=is_stream, is_for_member=True
+        )
         return partial(send_bodies_and_batch, self.client, batch, deferral=self.deferral)
 
     def cached_bucket_records(
@@ -207,6 +209,7 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
     records: Mapping[str, Mapping[str, object]] | None = None,
     asks_to_defer: bool = False,
     renews_promise: bool = False,
+    is_for_member: bool = False,
 ) -> PackedBatch:
     """Encode events for one request.
 
@@ -219,7 +222,10 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
     """
     bodies, unread, large = dict(inline or {}), set(), []
     small_bytes_max = settings.RS3GW_INLINE_BODY_MAX_BYTES
-    for sha256, size_bytes in chain.from_iterable(map(entry_conversion.event_bodies, events)):
+    bodies_of = (
+        entry_conversion.bodies_for_members if is_for_member else entry_conversion.event_bodies
+    )
+    for sha256, size_bytes in chain.from_iterable(map(bodies_of, events)):
         if size_bytes > small_bytes_max:
             large.append((sha256, size_bytes))
         elif sha256 not in bodies:

@@ -95,6 +95,7 @@ def _choose_stream(lane: Lane, parcel: OutgoingEvent, small_bytes_max: int) -> s
     if all(size <= min(small_bytes_max, throttling.BATCH_BYTES_MIN) for _, size in wanted):
         return ""
     if lane.destination_kind == DestinationKind.MEMBER:
+        wanted = entry_conversion.bodies_for_members(parcel.event)
         wanted = [body for body in wanted if lane.destination in body_holders.holder_ids(body[0])]
     sizes = [size for _, size in wanted]
     if max(sizes, default=0) > throttling.BATCH_BYTES_MIN:

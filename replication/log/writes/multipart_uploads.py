@@ -1,8 +1,8 @@
 """Multipart uploads whose requests arrive on different nodes.
 
-The row of an upload is on the node where it began, and parts stay where they arrived. Nothing is
-replicated until the upload is complete: the node that completes it asks the others for their parts.
-Of two parts with one number, the later one counts.
+Every member gets the records of an upload (`upload_sharing`), but any one may lag. So a listing or
+a completion merges those of all members that answer. The parts are on their holders already
+(`part_writes`), and completing an upload only writes its entry.
 """
 
 import contextlib
@@ -14,38 +14,40 @@ from datetime import datetime, timedelta
 from http import HTTPStatus
 from typing import Any, cast
 
-from django.db.models import Min, Sum
+from django.db.models import Min
 
 from cluster import selectors as cluster_selectors
 from cluster.conf import cluster_config
 from cluster.core.node import NodeInfo
 from cluster.rpc import call_many
-from replication.bodies import body_reads
 from replication.core.events import ReplicationEvent
 from replication.log.errors import ControlError, UploadSettling, WriteIndeterminate, WriteRefused
 from replication.log.member_endpoints import (
-    END_UPLOAD,
     LIST_UPLOADS,
     READ_UPLOAD,
     PartsQuery,
     UploadDescription,
     UploadOutcomeReport,
-    UploadPage,
     UploadQuery,
 )
-from replication.log.visibility import latest_changes
-from replication.log.writes import bucket_consistency
+from replication.log.status.selectors import frontiers
+from replication.log.writes import (
+    bucket_consistency,
+    part_writes,
+    upload_ends,
+    upload_records,
+    upload_sharing,
+)
 from replication.log.writes.object_writes import Condition, commit_upload
 from replication.log.writes.write_modes import ReplicationEngine
 from rs3gw.common import clock, identity, ids
 from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
-from rs3gw.storage import commit, multipart_parts, selectors
-from rs3gw.storage.core.encrypted_bodies import encrypted_size
-from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
+from rs3gw.storage import clock_shards, commit, multipart_parts, selectors
+from rs3gw.storage.core.objects import Entry, PartInfo
 from rs3gw.storage.errors import InvalidPart, NodesUnreachable, NoSuchUpload
-from rs3gw.storage.models import Bucket, EndedUpload, MultipartUpload, UploadOutcome, UploadPart
-from rs3gw.storage.multipart_parts import PART_NUMBER_MAX
+from rs3gw.storage.models import Bucket, EndedUpload, MultipartUpload, UploadOutcome
+from rs3gw.storage.multipart_parts import PART_NUMBER_MAX, PartRecord
 
 ENDED_RETENTION = timedelta(days=1)
 STALE_AFTER = timedelta(hours=1)
@@ -63,98 +65,20 @@ class MergedUpload:
 
     Attributes:
         parts: The valid part of each number.
-        uploaded_at: When it arrived, by number.
         is_whole: Whether every member answered.
         ended: How the upload ended, if a member knows that it did.
     """
 
-    parts: Mapping[int, PartInfo] = field(default_factory=dict)
-    uploaded_at: Mapping[int, datetime] = field(default_factory=dict)
+    parts: Mapping[int, PartRecord] = field(default_factory=dict)
     is_whole: bool = True
     ended: UploadOutcomeReport | None = None
-
-
-def describe_upload(
-    upload_id: str, *, after: int = 0, limit: int | None = None
-) -> UploadDescription | None:
-    """Return this node's description of an upload, None if it is unknown here."""
-    upload = MultipartUpload.objects.filter(upload_id=upload_id).select_related("bucket").first()
-    parts = list(upload.parts.filter(number__gt=after)[:limit]) if upload else []
-    # Read last: an upload that ends meanwhile must not seem to be open without its parts.
-    ended = multipart_parts.find_ended_upload(upload_id)
-    if ended is not None:
-        state: UploadOutcomeReport = {
-            "outcome": ended.outcome,
-            "result": ended.result,
-            "is_confirmed": ended.is_confirmed,
-        }
-        return {"ended": state}
-    if upload is None:
-        return None
-    return {
-        "upload": _upload_record(upload),
-        "parts": [_part_record(p) for p in parts],
-    }
-
-
-def _upload_record(upload: MultipartUpload) -> Json:
-    return {
-        "upload_id": upload.upload_id,
-        "incarnation": str(upload.bucket.incarnation),
-        "key": upload.key,
-        "owner": upload.owner,
-        "initiated_at": upload.initiated_at.isoformat(),
-        "headers": upload.headers,
-        "metadata": upload.metadata,
-        "tags": upload.tags,
-        "checksum_algorithm": upload.checksum_algorithm,
-        "checksum_type": upload.checksum_type,
-    }
-
-
-def _part_record(part: UploadPart) -> list[Any]:
-    info = PartInfo(
-        number=part.number,
-        size_bytes=part.size_bytes,
-        etag=part.etag,
-        sha256=part.sha256,
-        checksums=part.checksums,
-    )
-    return [info.to_json(), part.uploaded_at.isoformat()]
-
-
-def describe_uploads(
-    bucket: Bucket, prefix: str, key_marker: str, id_marker: str, limit: int, *, has_sizes: bool
-) -> UploadPage:
-    """Return a page of this node's uploads of a bucket."""
-    page = selectors.list_uploads(
-        bucket, prefix=prefix, key_marker=key_marker, id_marker=id_marker, limit=limit
-    )
-    records = [dict(_upload_record(upload)) for upload in page]
-    if has_sizes:
-        parts = UploadPart.objects.filter(upload__in=page).order_by()
-        sizes = dict(parts.values_list("upload__upload_id").annotate(Sum("size_bytes")))
-        for record in records:
-            record["size_bytes"] = int(sizes.get(record["upload_id"], 0))
-    return {"uploads": records}
-
-
-def _other_members() -> list[NodeInfo]:
-    own_id = identity.load().node_id
-    return [node for node in cluster_selectors.registered_members() if node.node_id != own_id]
-
-
-def _filter_routable(nodes: Sequence[NodeInfo]) -> list[NodeInfo]:
-    routable = {node.node_id for node in cluster_selectors.routable()}
-    routable -= latest_changes.silent_member_ids()
-    return [node for node in nodes if node.node_id in routable]
 
 
 def _fetch_descriptions(
     nodes: Sequence[NodeInfo], upload_id: str, parts: PartsQuery = _NO_PARTS
 ) -> list[UploadDescription | None]:
     """Return each node's description: {} if it knows nothing, None if it did not answer."""
-    replies = call_many(_filter_routable(nodes), READ_UPLOAD.at(upload_id), parts)
+    replies = call_many(upload_ends.answering(nodes), READ_UPLOAD.at(upload_id), parts)
     unknown = replies.refused_with(HTTPStatus.NOT_FOUND)
     return [{} if node.node_id in unknown else replies.answers.get(node.node_id) for node in nodes]
 
@@ -166,9 +90,7 @@ def find_upload(bucket: Bucket, key: str, upload_id: str) -> MultipartUpload:
         NoSuchUpload: Nobody knows it, it has ended, or it has another key.
         NodesMissing: The node where it began does not answer, and no other node knows it.
     """
-    upload = MultipartUpload.objects.filter(upload_id=upload_id).select_related("bucket").first()
-    if upload is None:
-        upload = _fetch_upload_row(upload_id)
+    upload = upload_records.find_open(upload_id) or _fetch_upload_row(upload_id)
     if upload.bucket_id != bucket.pk or upload.key != key:
         raise NoSuchUpload
     return upload
@@ -178,7 +100,7 @@ def _fetch_upload_row(upload_id: str) -> MultipartUpload:
     if multipart_parts.find_ended_upload(upload_id) is not None:
         raise NoSuchUpload
     home = ids.node_of_upload(upload_id)
-    others = _other_members()
+    others = cluster_selectors.registered_peers()
     if not home or not others:
         raise NoSuchUpload
     is_home_down = False
@@ -188,7 +110,7 @@ def _fetch_upload_row(upload_id: str) -> MultipartUpload:
             if answer and "ended" in answer:
                 raise NoSuchUpload
             if answer and "upload" in answer:
-                return _save_row(answer["upload"])
+                return upload_records.save_upload(answer["upload"])
             is_home_down |= answer is None and node.node_id == home
     if is_home_down:
         raise NodesUnreachable(
@@ -198,43 +120,23 @@ def _fetch_upload_row(upload_id: str) -> MultipartUpload:
     raise NoSuchUpload
 
 
-def _save_row(record: Json) -> MultipartUpload:
-    bucket = selectors.find_incarnation(str(record["incarnation"]))
-    if bucket is None:
-        raise NoSuchUpload
-    headers = ObjectHeaders.from_json(record["headers"], record["metadata"], record["tags"])
-    return multipart_parts.adopt_upload(
-        bucket=bucket,
-        new=multipart_parts.NewUpload(
-            key=record["key"],
-            headers=headers,
-            owner=record["owner"],
-            conditions=multipart_parts.stored_conditions(record["headers"]),
-            checksum_algorithm=record["checksum_algorithm"],
-            checksum_type=record["checksum_type"],
-        ),
-        upload_id=record["upload_id"],
-        initiated_at=datetime.fromisoformat(record["initiated_at"]),
-    )
-
-
 def gather_parts(upload_id: str, *, after: int = 0, limit: int = PART_NUMBER_MAX) -> MergedUpload:
     """Return an upload, merged from all members that respond.
 
     It has at least the first `limit` parts after a number, and may have others.
     """
-    answers = _fetch_descriptions(_other_members(), upload_id, PartsQuery(after=after, limit=limit))
-    own = describe_upload(upload_id, after=after, limit=limit)
+    answers = _fetch_descriptions(
+        cluster_selectors.registered_peers(), upload_id, PartsQuery(after=after, limit=limit)
+    )
+    own = upload_records.describe_upload(upload_id, after=after, limit=limit)
     descriptions = [answer for answer in (own, *answers) if answer]
-    parts: dict[int, PartInfo] = {}
-    arrived: dict[int, datetime] = {}
+    parts: dict[int, PartRecord] = {}
     for answer in descriptions:
-        for record, text in answer.get("parts", []):
-            info, uploaded_at = PartInfo.from_json(record), datetime.fromisoformat(text)
-            if info.number not in arrived or uploaded_at > arrived[info.number]:
-                parts[info.number], arrived[info.number] = info, uploaded_at
+        for part in upload_records.parts_of(answer):
+            if part.replaces(parts.get(part.info.number)):
+                parts[part.info.number] = part
     ended = next((answer["ended"] for answer in descriptions if "ended" in answer), None)
-    return MergedUpload(parts, arrived, None not in answers, ended)
+    return MergedUpload(parts, None not in answers, ended)
 
 
 def gather_uploads(
@@ -250,20 +152,26 @@ def gather_uploads(
     query = cast("UploadQuery", {"incarnation": str(bucket.incarnation), **page})
     by_id = {upload.upload_id: upload for upload in selectors.list_uploads(bucket, **page)}
     for answer in call_many(
-        _filter_routable(_other_members()), LIST_UPLOADS, query
+        upload_ends.answering(cluster_selectors.registered_peers()), LIST_UPLOADS, query
     ).answers.values():
         for record in answer.get("uploads", []):
-            if record["upload_id"] not in by_id and not multipart_parts.find_ended_upload(
-                record["upload_id"]
-            ):
+            if record["upload_id"] not in by_id and _is_open(record):
                 by_id[record["upload_id"]] = _unsaved_row(bucket, record)
     ordered = sorted(by_id.values(), key=lambda upload: (upload.key, upload.upload_id))
     return ordered[: limit + 1]
 
 
+def _is_open(record: Json) -> bool:
+    """A member may not have heard yet that an upload has ended, or that its bucket was deleted."""
+    is_known = selectors.find_exact_incarnation(record["incarnation"]) is not None
+    if is_known and upload_records.bucket_of(record) is None:
+        return False
+    return multipart_parts.find_ended_upload(record["upload_id"]) is None
+
+
 @dataclass(slots=True)
 class OpenUpload:
-    """An unfinished upload, with the size of its parts on all members."""
+    """An unfinished upload, with the size of its parts."""
 
     key: str
     upload_id: str
@@ -273,18 +181,22 @@ class OpenUpload:
 
 def gather_sizes(bucket: Bucket, prefix: str, *, limit: int) -> tuple[list[OpenUpload], bool]:
     """Return about `limit` uploads of each member, and whether no upload or size is missing."""
-    others = _other_members()
+    others = cluster_selectors.registered_peers()
     query = UploadQuery(incarnation=str(bucket.incarnation), prefix=prefix, limit=limit, sizes=1)
-    answers = call_many(_filter_routable(others), LIST_UPLOADS, query).answers.values()
+    answers = call_many(upload_ends.answering(others), LIST_UPLOADS, query).answers
     is_complete = len(answers) == len(others)
+    own = upload_records.describe_uploads(bucket, prefix, "", "", limit, has_sizes=True)
+    unshared = upload_sharing.members_without_records()
     by_id: dict[str, OpenUpload] = {}
-    for answer in (describe_uploads(bucket, prefix, "", "", limit, has_sizes=True), *answers):
+    for node_id, answer in sorted({"": own, **answers}.items(), key=lambda one: one[0] in unshared):
         records = answer.get("uploads", [])
         is_complete &= len(records) <= limit and all("size_bytes" in one for one in records)
         for record in records:
             began = datetime.fromisoformat(record["initiated_at"])
             upload = OpenUpload(record["key"], record["upload_id"], began)
-            by_id.setdefault(upload.upload_id, upload).size_bytes += record.get("size_bytes", 0)
+            upload = by_id.setdefault(upload.upload_id, upload)
+            sizes = upload.size_bytes, record.get("size_bytes", 0)
+            upload.size_bytes = sum(sizes) if node_id in unshared else max(sizes)
     unended = [
         one for one in by_id.values() if not multipart_parts.find_ended_upload(one.upload_id)
     ]
@@ -312,75 +224,40 @@ def choose_parts(gathered: MergedUpload, named: Sequence[tuple[int, str]]) -> tu
         NodesMissing: A part is unknown, and a member that may have it does not answer.
         InvalidPart, InvalidPartOrder, EntityTooSmall: The list does not match the uploaded parts.
     """
+    uploaded = {number: part.info for number, part in gathered.parts.items()}
     try:
-        return multipart_parts.select_completion_parts(gathered.parts, named)
+        return multipart_parts.select_completion_parts(uploaded, named)
     except InvalidPart:
         if gathered.is_whole:
             raise
         raise NodesUnreachable from None
 
 
-def _fetch_parts(parts: Sequence[PartInfo], *, is_sealed: bool) -> None:
-    """Copy the bodies of parts that are on other nodes to this one.
-
-    Raises:
-        BodyMissing: No reachable node has one of them.
-        StorageFull: This node's disk is full.
-    """
-    for part in parts:
-        stored_bytes = encrypted_size(part.size_bytes) if is_sealed else part.size_bytes
-        if (not part.size_bytes and not is_sealed) or body_reads.has_body(part.sha256):
-            continue
-        if not body_reads.fetch_body(part.sha256, stored_bytes):
-            raise InvalidPart(f"Part {part.number} arrived damaged. Complete the upload again.")
-
-
-def _announce_ended(upload_id: str) -> None:
-    """Notify the members that an upload has ended; `replicate_completed_uploads` retries."""
-    ended = multipart_parts.find_ended_upload(upload_id)
-    if ended is None:
-        return
-    nodes = [node for node in _other_members() if node.node_id in ended.untold]
-    report = UploadOutcomeReport(outcome=ended.outcome, result=ended.result)
-    replies = call_many(_filter_routable(nodes), END_UPLOAD.at(upload_id), report)
-    reached = {*replies.answers, *replies.refused_with(HTTPStatus.NOT_FOUND)}
-    unreached = [node.node_id for node in nodes if node.node_id not in reached]
-    if not ended.is_confirmed or unreached != ended.untold:
-        multipart_parts.mark_outcome_confirmed(upload_id, untold=unreached)
-
-
-def record_ended(upload_id: str, outcome: str, result: Mapping[str, Any]) -> None:
-    """Record that an upload has ended on another node."""
-    # If it ended differently here at the same time, each node keeps its own outcome.
-    with contextlib.suppress(NoSuchUpload):
-        commit.run(lambda: multipart_parts.end_upload(upload_id, UploadOutcome(outcome), result))
-
-
 def next_work() -> NextRun:
     """Return when `replicate_completed_uploads` or `delete_stale_uploads` next has work."""
-    if multipart_parts.pending_outcomes(after=0, limit=1):
+    if multipart_parts.pending_outcomes(after=0, limit=1) or upload_ends.leftovers().exists():
         return AGAIN
     oldest = MultipartUpload.objects.aggregate(oldest=Min("initiated_at"))["oldest"]
-    if oldest is None or not _other_members():
+    if oldest is None or not cluster_selectors.registered_peers():
         return IDLE
     return next_run.for_check(next_run.at(oldest + STALE_AFTER).idle_seconds)
 
 
 def delete_stale_uploads() -> None:
     """Delete old uploads that have ended elsewhere without this node being notified."""
+    upload_ends.delete_leftovers()
     now = clock.utcnow()
     multipart_parts.delete_old_outcomes(before=now - ENDED_RETENTION)
-    by_id = {node.node_id: node for node in _other_members()}
-    for upload in MultipartUpload.objects.filter(initiated_at__lt=now - STALE_AFTER).iterator():
-        home = by_id.get(ids.node_of_upload(upload.upload_id))
+    by_id = {node.node_id: node for node in cluster_selectors.registered_peers()}
+    for upload in selectors.open_uploads().filter(initiated_at__lt=now - STALE_AFTER).iterator():
+        home = by_id.get(ids.node_of_upload(upload.upload_id)) or next(iter(by_id.values()), None)
         # This runs once a minute and asks for each upload once an hour.
         if home is None or upload.pk % MINUTES_PER_HOUR != now.minute:
             continue
         [answer] = _fetch_descriptions([home], upload.upload_id)
         # A node that does not know its own upload may have lost its disk; then keep what is here.
         if answer and "ended" in answer:
-            ended = answer["ended"]
-            record_ended(upload.upload_id, ended["outcome"], ended["result"])
+            upload_ends.record(upload.upload_id, answer["ended"])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -419,8 +296,9 @@ def complete_upload(*, upload: MultipartUpload, completion: Completion) -> Entry
         checksums=dict(checksums),
         checksum_type=checksum_type,
     )
-    _fetch_parts(chosen, is_sealed=bool(entry.headers.encryption))
-    members = [node.node_id for node in _other_members()]
+    part_writes.require_bodies(upload, chosen)
+    is_placed = part_writes.are_placed(upload, [gathered.parts[part.number] for part in chosen])
+    members = [node.node_id for node in cluster_selectors.registered_peers()]
     digest = _part_list_digest(completion.parts)
 
     def end(stored: Entry) -> None:
@@ -435,15 +313,20 @@ def complete_upload(*, upload: MultipartUpload, completion: Completion) -> Entry
         )
 
     stored = commit_upload(
-        bucket=upload.bucket, entry=entry, condition=completion.condition, end=end
+        bucket=upload.bucket,
+        entry=entry,
+        condition=completion.condition,
+        end=end,
+        is_placed=is_placed,
     )
-    _announce_ended(upload.upload_id)
+    upload_ends.announce(upload.upload_id)
     return stored
 
 
 def _completion_result(entry: Entry, bucket: Bucket, parts_digest: str) -> dict[str, object]:
     """Return the result to store for a client that repeats its request."""
     return {
+        upload_ends.OBJECT_DOT: [entry.actor, entry.seq],
         "bucket": bucket.name,
         "key": entry.key,
         "named": parts_digest,
@@ -482,7 +365,7 @@ def previous_completion(
         return None
     if not here.is_confirmed:
         _replicate_object(here)
-        _announce_ended(upload_id)
+        upload_ends.announce(upload_id)
     return dict(here.result)
 
 
@@ -545,26 +428,38 @@ def abort_upload(*, upload: MultipartUpload, must_answer: Sequence[NodeInfo] = (
         _outcome_at(must_answer, upload.upload_id) or gather_parts(upload.upload_id, limit=0).ended
     )
     if ended is not None:
-        if ended.get("is_confirmed", True):
-            record_ended(upload.upload_id, ended["outcome"], ended["result"])
+        upload_ends.record(upload.upload_id, ended)
         raise NoSuchUpload
-    members = [node.node_id for node in _other_members()]
+    _abort(upload, {})
+
+
+def end_saved_upload(upload: MultipartUpload) -> None:
+    """End an upload after this node has written a version of its key from the parts."""
+    actor = identity.load().actor | clock_shards.shard_of(upload.bucket.name, upload.key)
+    seq = frontiers().get(actor)
+    _abort(upload, {upload_ends.OBJECT_DOT: [actor, seq]} if seq else {})
+
+
+def _abort(upload: MultipartUpload, result: Mapping[str, Any]) -> None:
+    members = [node.node_id for node in cluster_selectors.registered_peers()]
     commit.run(
         lambda: multipart_parts.end_upload(
-            upload.upload_id, UploadOutcome.ABORTED, {}, untold=members
+            upload.upload_id, UploadOutcome.ABORTED, result, untold=members
         )
     )
-    _announce_ended(upload.upload_id)
+    upload_ends.announce(upload.upload_id)
 
 
 def replicate_completed_uploads() -> None:
     """Replicate completed objects to enough nodes, and notify members that missed the end."""
-    after = 0
+    after, away = 0, set(upload_ends.absent_member_ids())
     while pending := multipart_parts.pending_outcomes(after=after, limit=PAGE_ROWS):
         after = pending[-1].pk
         for ended in pending:
+            if ended.is_confirmed and away.issuperset(ended.untold):
+                continue
             if ended.is_confirmed or _retry_replication(ended):
-                _announce_ended(ended.upload_id)
+                upload_ends.announce(ended.upload_id)
 
 
 def _retry_replication(ended: EndedUpload) -> bool:

@@ -12,7 +12,7 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
 from replication.bodies import body_reads
-from replication.core.events import ReplicationEvent
+from replication.core.events import PARTS_PLACED, ReplicationEvent
 from replication.log import bucket_state, event_log, notification_hooks, write_holds
 from replication.log.entry_conversion import attribute_event, event_from_entry
 from replication.log.sending import worker_wakeup
@@ -162,12 +162,17 @@ def write_conflict_winner(*, bucket: Bucket, source: Entry, author: str, check: 
 
 
 def commit_upload(
-    *, bucket: Bucket, entry: Entry, condition: Condition | None, end: Callable[[Entry], None]
+    *,
+    bucket: Bucket,
+    entry: Entry,
+    condition: Condition | None,
+    end: Callable[[Entry], None],
+    is_placed: bool,
 ) -> Entry:
     """Store the object of a completed upload, and replicate it.
 
     Args:
-        entry: The object's entry; the bodies of all its parts are here.
+        is_placed: Its parts have their copies already, so only the entry is replicated.
         condition: As in `put_object`.
         end: Called in the transaction with the stored entry; raises to refuse the write.
 
@@ -177,7 +182,7 @@ def commit_upload(
     """
     make = partial(_new_version, entry, condition)
     return _write_and_replicate(
-        bucket, entry.key, make, also=end, is_exclusive=condition is not None
+        bucket, entry.key, make, also=end, is_exclusive=condition is not None, is_placed=is_placed
     )
 
 
@@ -414,7 +419,7 @@ def current_bucket(bucket: Bucket) -> Bucket:
     return current
 
 
-def _write_and_replicate(
+def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
     bucket: Bucket,
     key: str,
     make: EntryFactory,
@@ -422,6 +427,7 @@ def _write_and_replicate(
     inline: bytes | None = None,
     also: Callable[[Entry], None] | None = None,
     is_exclusive: bool = False,
+    is_placed: bool = False,
 ) -> Entry:
     """Store an entry with its event, and replicate it as the write mode requires.
 
@@ -429,6 +435,7 @@ def _write_and_replicate(
         inline: The small body, if the caller has it in memory.
         also: Called in the transaction with the stored entry.
         is_exclusive: `make` compares with what the key holds, so it needs a claim.
+        is_placed: As in `commit_upload`.
     """
     mode = bucket_consistency.write_mode(bucket)
     shard = clock_shards.shard_of(bucket.name, key)
@@ -440,7 +447,7 @@ def _write_and_replicate(
         stored = versions.write_entry(make(current), stamp=stamp, inline=inline, siblings=siblings)
         if also is not None:
             also(stored)
-        return stored, _append_to_log(stored, current, shard, position)
+        return stored, _append_to_log(stored, current, shard, position, is_placed=is_placed)
 
     bucket_consistency.fetch_key_before_write(bucket, key)
     if mode == ReplicationMode.ASYNCHRONOUS:
@@ -453,7 +460,7 @@ def _write_and_replicate(
         return stored
     with key_claims.lock_key(bucket, key) if is_exclusive else nullcontext():
         stored, event = commit.run(change, may_wait=True)
-        write = _UnconfirmedWrite(bucket, shard, stored)
+        write = _UnconfirmedWrite(bucket, shard, stored, is_placed)
         # A write that beats one under a claim is concurrent with it, so their order is free.
         restamp = None if is_exclusive else write.restamp
         write_modes.replicate_and_wait(
@@ -469,6 +476,7 @@ class _UnconfirmedWrite:
     bucket: Bucket
     shard: int
     entry: Entry
+    is_placed: bool = False
 
     def restamp(self, newer: ConcurrentWinner, dots: Collection[Dot]) -> ReplicationEvent | None:
         """Store the write again, with a later timestamp than another node's newer value."""
@@ -485,15 +493,21 @@ class _UnconfirmedWrite:
             stamp, position = rows.allocate_stamp(self.shard, clock.now_ms())
             entry = replace(self.entry, bucket_id=current.id, row_id=None)
             stored = versions.write_entry(entry, stamp=stamp, inline=None, seen=newer.context)
-            return stored, _append_to_log(stored, current, self.shard, position)
+            return stored, _append_to_log(
+                stored, current, self.shard, position, is_placed=self.is_placed
+            )
 
         self.entry, event = commit.run(change)
         return event
 
 
-def _append_to_log(stored: Entry, bucket: Bucket, shard: int, position: int) -> ReplicationEvent:
+def _append_to_log(
+    stored: Entry, bucket: Bucket, shard: int, position: int, *, is_placed: bool = False
+) -> ReplicationEvent:
     """Write the event of a stored entry to the log, and return it."""
     event = event_from_entry(stored, bucket, origin_region=settings.RS3GW_REGION)
+    if is_placed:
+        event = replace(event, payload={**event.payload, PARTS_PLACED: True})
     if bucket.state == BucketState.DELETE_CONFLICT:
         bucket_state.recompute_bucket_rows(bucket_state.base_name(bucket))
     # The source of an exact import has sent the notifications of its versions.

@@ -16,7 +16,7 @@ from replication.log import event_log
 from replication.log.core.body_copies import BodyCopies
 from replication.log.core.consistency_and_quorum_sizes import AckTracker, acks_needed
 from replication.log.core.durability import Layout, copy_rule, zone_of
-from replication.log.entry_conversion import event_bodies
+from replication.log.entry_conversion import bodies_for_members
 from replication.log.errors import ControlError, WriteIndeterminate, WriteRefused
 from replication.log.sending import link_breakers
 from replication.log.sending.worker_wakeup import notifier
@@ -152,7 +152,7 @@ def replicate_and_wait(
         event, mode, inline=inline, can_be_overtaken=restamp is not None
     )
     change_notes.add(write.event, write.confirmed_by)
-    extra_seconds = event.body_size_bytes / BODY_BYTES_PER_SECOND_MIN
+    extra_seconds = write.body_bytes / BODY_BYTES_PER_SECOND_MIN
     deadline = write.sent_at + settings.RS3GW_WRITE_TIMEOUT_SECONDS + extra_seconds
     for attempt in range(RESTAMPS_MAX + 1):
         outcome = write.wait(max(0.0, deadline - clock.monotonic()))
@@ -225,7 +225,7 @@ def _body_copies(event: ReplicationEvent, mode: ReplicationMode) -> dict[str, Bo
     This node's copy counts even if placement chose others: it is kept until they have theirs.
     It may have none if the object is a copy of another.
     """
-    large = {sha256: size for sha256, size in event_bodies(event) if not is_inline(size)}
+    large = {sha256: size for sha256, size in bodies_for_members(event) if not is_inline(size)}
     if not large:
         return {}
     own, layout, reachable = {identity.load().node_id}, current_layout(), _reachable_member_ids()

@@ -10,7 +10,7 @@ from django.conf import settings
 
 from replication.bodies.transfers.rate_limiter import RateLimiter
 from replication.log.errors import EventRefused
-from replication.log.writes import multipart_uploads, object_writes
+from replication.log.writes import multipart_uploads, object_writes, part_writes
 from replication.regions.importing.core.import_plan import (
     ListedVersion,
     LocalKeyState,
@@ -27,6 +27,7 @@ from rs3gw.storage import key_heads, multipart_parts, selectors
 from rs3gw.storage.core.checksums import multipart_etag
 from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders
 from rs3gw.storage.disks import blobs
+from rs3gw.storage.errors import InvalidPart
 from rs3gw.storage.models import Bucket, MultipartUpload, UploadPart
 from rs3gw.storage.multipart_parts import upload_headers
 
@@ -195,7 +196,7 @@ def _import_in_parts(
 
     def fetch(number: int) -> None:
         chunks = transfer.read(source.read(listed, starts[number - 1], lengths[number]))
-        multipart_parts.put_part(upload=upload, number=number, body=blobs.stage(chunks, key=key))
+        part_writes.put_part(upload, number, blobs.stage(chunks, key=key))
 
     missing = [number for number, length in lengths.items() if sizes.get(number) != length]
     downloads = ParallelTransfers(source.window, transfer.bytes_per_second())
@@ -205,23 +206,28 @@ def _import_in_parts(
         multipart_uploads.abort_upload(upload=upload)
         raise EventRefused(f"{listed.key}: its bytes arrived damaged")
     etags = [(part.number, part.etag) for part in parts]
-    if save:
-        gathered = multipart_uploads.gather_parts(upload.upload_id)
-        chosen = multipart_uploads.choose_parts(gathered, etags)
-        save(source_object, multipart_parts.multipart_entry(upload, chosen), None)
-        multipart_uploads.abort_upload(upload=upload)
-        return listed.size_bytes
     completion = multipart_uploads.Completion(
         parts=etags,
         checksums=lambda _: ({}, ""),
         condition=_unchanged_condition(bucket, listed.key),
     )
     try:
-        multipart_uploads.complete_upload(upload=upload, completion=completion)
-    except KeyChangedLocally:
+        if save:
+            save(source_object, _entry_of(upload, etags), None)
+            multipart_uploads.end_saved_upload(upload)
+        else:
+            multipart_uploads.complete_upload(upload=upload, completion=completion)
+    except (KeyChangedLocally, InvalidPart):
+        # After the loss of a part, the next attempt must fetch it again.
         multipart_uploads.abort_upload(upload=upload)
         raise
     return listed.size_bytes
+
+
+def _entry_of(upload: MultipartUpload, etags: Sequence[tuple[int, str]]) -> Entry:
+    chosen = multipart_uploads.choose_parts(multipart_uploads.gather_parts(upload.upload_id), etags)
+    part_writes.require_bodies(upload, chosen)
+    return multipart_parts.multipart_entry(upload, chosen)
 
 
 def _parts_are_intact(
@@ -244,5 +250,5 @@ def _parts_are_intact(
 
 def _find_open_upload(bucket: Bucket, listed: ListedVersion) -> MultipartUpload | None:
     """Return the open upload of this version, if there is one."""
-    candidates = MultipartUpload.objects.filter(bucket=bucket, key=listed.key)
+    candidates = selectors.open_uploads().filter(bucket=bucket, key=listed.key)
     return next((one for one in candidates if upload_headers(one).imported == listed.mark), None)

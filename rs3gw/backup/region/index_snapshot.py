@@ -22,7 +22,7 @@ BLOCK_BYTES = 4 * 2**20
 BATCH_ROWS = 500
 # A row in a database, with its indexes, is up to so many times as large as its JSON.
 DATABASE_GROWTH = 2
-# Small bodies go into packs. Unfinished uploads are spread over the nodes. The rest describes the
+# Small bodies go into packs. Unfinished uploads are not backed up. The rest describes the
 # files of one node.
 _LEFT_OUT = frozenset(
     {

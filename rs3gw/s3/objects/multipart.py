@@ -7,8 +7,7 @@ from typing import Any
 from django.http import HttpResponse
 
 from replication.bodies import body_reads
-from replication.log import write_holds
-from replication.log.writes import body_forwarding, bucket_consistency, multipart_uploads
+from replication.log.writes import bucket_consistency, multipart_uploads, part_writes, write_modes
 from rs3gw.common.units import parse_count
 from rs3gw.s3 import encryption, quota_checks
 from rs3gw.s3.core import xml
@@ -48,9 +47,16 @@ def _requested_upload(request: S3Request) -> MultipartUpload:
     return multipart_uploads.find_upload(request.bucket, request.target.key, upload_id)
 
 
+def _upload_for_part(request: S3Request) -> MultipartUpload:
+    upload = _requested_upload(request)
+    # Write holds apply only to the completion, so that an upload outlasts a short one.
+    write_modes.preflight(bucket_consistency.write_mode(request.bucket))
+    return upload
+
+
 def create_upload(request: S3Request) -> HttpResponse:
     bucket = request.bucket
-    write_holds.check_accepts_writes(bucket)
+    bucket_consistency.preflight(bucket)
     algorithm, kind = part_checksums.requested_checksum(request.headers)
     sealing = encryption.for_new_object(request.headers, bucket, request.caller.owner)
     quota_checks.check_new_upload(bucket, request.target.key)
@@ -61,7 +67,7 @@ def create_upload(request: S3Request) -> HttpResponse:
     # Policies judge the parts and the completion by these headers too.
     for name in UPLOAD_HEADERS & request.headers.keys():
         conditions[name] = request.headers[name].replace("\0", " ")
-    upload = multipart_parts.create_upload(
+    upload = part_writes.begin_upload(
         bucket=bucket,
         new=multipart_parts.NewUpload(
             key=request.target.key,
@@ -100,7 +106,7 @@ def _part_number(request: S3Request) -> int:
 
 def put_part(request: S3Request) -> HttpResponse:
     part_number = _part_number(request)
-    upload = _requested_upload(request)
+    upload = _upload_for_part(request)
     quota_checks.check_part(
         request.bucket, upload, part_number, quota_checks.declared_bytes(request)
     )
@@ -109,8 +115,7 @@ def put_part(request: S3Request) -> HttpResponse:
     sealed = upload.headers.get("encryption", {})
     key = encryption.part_key(sealed, request.headers)
     body = receive_body(request, key=key, algorithm=algorithm, is_forwarded=True)
-    part = multipart_parts.put_part(upload=upload, number=part_number, body=body)
-    body_forwarding.send_part(request.bucket, body, is_encrypted=key is not None)
+    part = part_writes.put_part(upload, part_number, body).info
     response = S3Response()
     response["ETag"] = f'"{part.etag}"'
     encryption.add_encryption_headers(response, sealed, request)
@@ -121,7 +126,7 @@ def put_part(request: S3Request) -> HttpResponse:
 
 def copy_part(request: S3Request) -> HttpResponse:
     part_number = _part_number(request)
-    upload = _requested_upload(request)
+    upload = _upload_for_part(request)
     source_bucket, source = source_entry(request)
     header = request.headers.get("x-amz-copy-source-range")
     start, length = 0, source.size_bytes
@@ -136,12 +141,11 @@ def copy_part(request: S3Request) -> HttpResponse:
     key = encryption.part_key(sealed, request.headers)
     chunks = body_reads.open_body(source, start, length, key=source_key)
     body = blobs.stage(chunks, algorithms=algorithms, key=key)
-    part = multipart_parts.put_part(upload=upload, number=part_number, body=body)
-    body_forwarding.send_part(request.bucket, body, is_encrypted=key is not None)
+    part = part_writes.put_part(upload, part_number, body)
     request.stored_bytes = length
-    result = xml.tags(LastModified=iso_date(part.uploaded_at), ETag=f'"{part.etag}"')
+    result = xml.tags(LastModified=iso_date(part.uploaded_at), ETag=f'"{part.info.etag}"')
     response = xml_response(
-        xml.document("CopyPartResult", result, xml.checksum_tags(part.checksums))
+        xml.document("CopyPartResult", result, xml.checksum_tags(part.info.checksums))
     )
     add_source_version_header(response, source_bucket, source)
     encryption.add_encryption_headers(response, sealed, request)
@@ -254,12 +258,12 @@ def list_parts(request: S3Request) -> HttpResponse:
         owner_xml(request.caller.owner, _object_owner(upload)),
         xml.tag("StorageClass", upload.headers.get("storage_class", "STANDARD")),
         xml.tag("PartNumberMarker", after),
-        xml.tag("NextPartNumberMarker", shown[-1].number if shown else after),
+        xml.tag("NextPartNumberMarker", shown[-1].info.number if shown else after),
         xml.tag("MaxParts", limit),
         # Never true for an empty page, or clients would ask for it forever.
         xml.tag("IsTruncated", str(0 < limit < len(remaining)).lower()),
         _algorithm_xml(upload),
-        *(_part_xml(part, iso_date(gathered.uploaded_at[part.number])) for part in shown),
+        *(_part_xml(part.info, iso_date(part.uploaded_at)) for part in shown),
     )
     return xml_response(body)
 

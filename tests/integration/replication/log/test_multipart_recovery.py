@@ -12,7 +12,7 @@ from replication.core.events import ReplicationEvent
 from replication.log import event_log
 from replication.log.core.consistency_and_quorum_sizes import make_consistency
 from replication.log.errors import UploadSettling, WriteIndeterminate, WriteRefused
-from replication.log.writes import bucket_writes, multipart_uploads, write_modes
+from replication.log.writes import bucket_writes, multipart_uploads, upload_records, write_modes
 from replication.log.writes.multipart_uploads import Completion, previous_completion
 from rs3gw.common import clock
 from rs3gw.storage import bucket_rows, clock_shards, multipart_parts, rows
@@ -106,7 +106,7 @@ def test_repeated_completion_is_refused_while_peer_reports_it_unconfirmed(
     upload, named, monkeypatch
 ):
     complete(upload, named)
-    ended = {**multipart_uploads.describe_upload(upload.upload_id)["ended"], "is_confirmed": False}
+    ended = {**upload_records.describe_upload(upload.upload_id)["ended"], "is_confirmed": False}
     EndedUpload.objects.all().delete()
     gathered = multipart_uploads.MergedUpload(ended=ended)
     monkeypatch.setattr(multipart_uploads, "gather_parts", lambda _, **_options: gathered)
