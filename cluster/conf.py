@@ -11,17 +11,21 @@ from django.dispatch import receiver
 from cluster.core import announced_levels, tls_policy
 from cluster.core.config import ClusterConfig, ReplicationMode
 from cluster.core.node import (
+    LABEL_AUTO_WEIGHT,
     LABEL_COMMIT,
     LABEL_SECRETS,
+    LABEL_SET,
     LABEL_SETTINGS,
+    LABEL_SIZE,
     LABEL_TLS,
+    LABEL_WEIGHT,
 )
 from cluster.core.region_wide_settings import to_label
 from cluster.request_signing import body_sha256
 from rs3gw.common import identity, process_state
 from rs3gw.common.build_info import commit
 from rs3gw.common.crypto import secretbox
-from rs3gw.common.environment import join_grant
+from rs3gw.common.environment import env, join_grant
 from rs3gw.common.slots import Slot
 
 CLUSTER_NAMESPACE = uuid.UUID("6f1c2f6e-5a0b-4a3e-9d1e-7f0f6f7f2b61")
@@ -109,6 +113,10 @@ CAPACITY_WEIGHT_MAX = 999.0
 capacity_bytes: Slot[[], int] = Slot()
 
 
+def size_bytes() -> int:
+    return 0 if settings.RS3GW_BODY_STORE == "s3" else capacity_bytes()
+
+
 def weight_label() -> str:
     """Return the weight; `auto` is the capacity in TB, in two digits so that it rarely changes."""
     weight = settings.RS3GW_NODE_WEIGHT
@@ -119,8 +127,12 @@ def weight_label() -> str:
 
 def configured_labels() -> Mapping[str, str]:
     labels = {"zone": settings.RS3GW_ZONE} if settings.RS3GW_ZONE else {}
-    if settings.RS3GW_NODE_WEIGHT != 1.0:
-        labels["weight"] = weight_label()
+    if settings.RS3GW_NODE_WEIGHT != 1.0 or env.is_set("RS3GW_NODE_WEIGHT"):
+        labels[LABEL_WEIGHT] = weight_label()
+    if settings.RS3GW_NODE_WEIGHT is None:
+        labels[LABEL_AUTO_WEIGHT] = LABEL_SET
+    if is_enabled():
+        labels[LABEL_SIZE] = str(size_bytes())
     if settings.RS3GW_CLUSTER_TLS != "off":
         labels[LABEL_TLS] = settings.RS3GW_CLUSTER_TLS
     if keys.label:

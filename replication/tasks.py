@@ -24,6 +24,7 @@ from replication.repair import eviction, log_and_tombstone_cleanup
 from replication.repair.anti_entropy import comparison_jobs, index_sums, missing_events
 from replication.repair.healing import disk_jobs, healing_jobs
 from replication.repair.healing.healing_jobs import heal_round, scrub_round
+from replication.repair.placement import map_versions
 from rs3gw.common import clock, traffic_tables
 from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
@@ -109,6 +110,13 @@ def trim_log(**_: object) -> NextRun:
     if log_and_tombstone_cleanup.has_backlog():
         return AGAIN
     return next_run.for_cleanup(settings.RS3GW_EVENT_RETENTION_SECONDS)
+
+
+@background_task("replication.tasks.update_map", Every(5.0, "update-map"))
+def update_map(**_: object) -> NextRun:
+    """Announce this node's size, and store the placement map when the nodes have changed."""
+    is_waiting = run_steps(own_weight.announce_if_changed, map_versions.store_if_changed)
+    return AGAIN if any(is_waiting) else IDLE
 
 
 @background_task("replication.tasks.rejoin", Every(TRIM_SECONDS, "rejoin"))

@@ -564,9 +564,9 @@ RS3GW_ZONE = envstr(
     allowed="1 to 63 letters, digits, dots, hyphens and underscores",
 )
 # None follows the node's capacity.
-#: Share of large objects that this node keeps, compared with the others, or
-#: [`auto`](disks.md#the-share-of-a-node) for its capacity in TB. With `0` it keeps none and hands
-#: over what it has.
+#: [Share of large objects](placement.md#the-share-of-a-node) that this node keeps, compared with
+#: the others, or `auto` for its capacity in TB. With `0` it keeps none and hands over what it has.
+#: Default: by its size, `1.0` for an average node
 RS3GW_NODE_WEIGHT = (
     None
     if envstr("RS3GW_NODE_WEIGHT").strip().lower() == "auto"

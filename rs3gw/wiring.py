@@ -23,7 +23,13 @@ from cluster.services import (
     token_admission,
 )
 from replication import member_changes
-from replication.bodies import backup_bodies, member_room, region_bodies, tiered_bodies
+from replication.bodies import (
+    backup_bodies,
+    body_holders,
+    member_room,
+    region_bodies,
+    tiered_bodies,
+)
 from replication.bodies.core.body_spans import Span
 from replication.bodies.transfers import stream_encoding
 from replication.clocks import clock_recovery, stored_timestamps
@@ -87,6 +93,7 @@ from replication.regions.tracing import member_trace
 from replication.repair import eviction, index_repair, returned_members, writer_ids
 from replication.repair.anti_entropy import comparison_jobs, missing_events
 from replication.repair.healing import body_checks, disk_moves, disk_reports, leave_handover, scrub
+from replication.repair.placement import map_versions, node_maintenance
 from rs3gw.alerts import alert_registers, measuring
 from rs3gw.backup_status import backup_registers, node_backups
 from rs3gw.common.background_tasks import clock_jumps
@@ -156,6 +163,8 @@ def _connect_membership() -> None:
     conf.capacity_bytes.connect(disk_reports.capacity_bytes)
     disk_space.space_of_disks.connect(disk_reports.body_space)
     disk_space.own_room_bytes.connect(lambda: member_room.own_room().free_bytes)
+    body_holders.stored_map.connect(map_versions.stored)
+    body_holders.under_maintenance.connect(node_maintenance.current)
     hooks.copy_from.connect(returned_members.copy_from)
     hooks.catch_up_from.connect(missing_events.fetch_missing)
     hooks.review_old_data.connect(returned_members.review_old_data)
@@ -439,6 +448,8 @@ def _define_registers() -> None:
         applied_registers.BUCKET_SETTINGS,
         applied_registers.LIMITS,
         write_holds.HOLDS,
+        map_versions.MAPS,
+        node_maintenance.PERIODS,
         job_registers.JOBS,
         job_registers.PROGRESS,
         hold_registers.HOLDS,

@@ -25,6 +25,16 @@ LABEL_FOUNDED = "rs3gw.founded"
 LABEL_TLS = "rs3gw.tls"
 LABEL_SETTINGS = "rs3gw.settings"
 LABEL_COMMIT = "rs3gw.commit"
+LABEL_WEIGHT = "weight"
+LABEL_AUTO_WEIGHT = "rs3gw.auto_weight"
+LABEL_SIZE = "rs3gw.size"
+# The node was one of several under a release without a map of bodies.
+LABEL_BEFORE_MAP = "rs3gw.before_map"
+
+
+def predates_map(labels: Mapping[str, str]) -> bool:
+    """Return whether a node runs, or once ran, a release that places bodies by rank."""
+    return LABEL_SIZE not in labels or LABEL_BEFORE_MAP in labels
 
 
 class NodeState(StrEnum):
@@ -130,6 +140,12 @@ class NodeInfo:
     @property
     def commit(self) -> str:
         return self.metadata.get(LABEL_COMMIT, "")
+
+    @property
+    def size_bytes(self) -> int:
+        """The size of its disks, failed ones too; 0 if it is unknown, as with an S3 body store."""
+        text = self.metadata.get(LABEL_SIZE, "")
+        return int(text) if text.isdecimal() else 0
 
     @property
     def is_stopping(self) -> bool:

@@ -1,4 +1,6 @@
-"""Chooses the members that store an object: weighted rendezvous hashing over virtual shards.
+"""Ranks the members for an object: weighted rendezvous hashing over virtual shards.
+
+The map of bodies starts from this ranking, and takes the order of its stand-ins from it.
 
 Each member scores `-weight / ln(u)` on each of 4096 shards, with u in (0, 1) from a hash of its
 name and the shard (Thaler and Ravishankar 1998; Schindelhauer 2005). So a member that joins or
@@ -32,6 +34,10 @@ class Member:
     weight: float = 1.0
     zone: str = ""
 
+    @property
+    def failure_domain(self) -> str:
+        return self.zone or f"\0{self.node_id}"
+
 
 def shard_of(sha256: str) -> int:
     return int(sha256[:_SHARD_HEX_DIGITS], 16)
@@ -61,7 +67,7 @@ def _rank(members: Sequence[Member], shard: int) -> tuple[str, ...]:
     seen_in_zone: Counter[str] = Counter()
     keyed: list[tuple[int, int, str]] = []
     for place, member in enumerate(by_score):
-        zone = member.zone or f"\0{member.node_id}"
+        zone = member.failure_domain
         keyed.append((seen_in_zone[zone], place, member.node_id))
         seen_in_zone[zone] += 1
     return tuple(node_id for _, _, node_id in sorted(keyed))

@@ -25,6 +25,7 @@ from cluster.core.membership import (
 )
 from cluster.core.node import (
     LABEL_AWAITS,
+    LABEL_BEFORE_MAP,
     LABEL_COUNTED,
     LABEL_FOUNDED,
     LABEL_LEFT_AT,
@@ -33,6 +34,7 @@ from cluster.core.node import (
     Lifecycle,
     Liveness,
     is_valid_transition,
+    predates_map,
 )
 from cluster.core.probe_helpers import flap_penalty_end, recent_failures
 from cluster.core.removed_nodes import Removal
@@ -271,6 +273,8 @@ def update_own_state(
         incarnation = max(row.incarnation + 1, incarnation_min)
         added = retained_labels(row, lifecycle, is_member=is_member) if labels is None else labels
         added = {**added, **_founding_label(row, is_member=is_member)}
+        if predates_map(row.metadata) and Node.objects.count() > 1:
+            added |= {LABEL_BEFORE_MAP: LABEL_SET}
         record = _new_own_record(incarnation, lifecycle, is_member=is_member, labels=added)
         fields = {**_row_fields(record), "is_self": True, "last_seen": clock.utcnow()}
         if update_row(row, fields, reason=reason, always_in_history=always_in_history):

@@ -1,18 +1,21 @@
-"""Announces a new weight when `RS3GW_NODE_WEIGHT` is `auto` and the node's capacity has changed."""
+"""Announces this node's size, and with `auto` its weight, when its capacity has changed."""
 
-from django.conf import settings
+import math
 
 from cluster import conf, selectors
-from cluster.core.node import Lifecycle
+from cluster.core.node import LABEL_WEIGHT, Lifecycle
 from cluster.services import member_table
 from cluster.services.broadcast import broadcast_record
 
+SIZE_CHANGE_FRACTION_MIN = 0.01
+
 
 def announce_if_changed() -> None:
-    if settings.RS3GW_NODE_WEIGHT is not None or not conf.is_enabled():
-        return
     own = selectors.self_info()
-    if own.lifecycle == Lifecycle.ACTIVE and own.metadata.get("weight") != conf.weight_label():
+    if not conf.is_enabled() or own.lifecycle != Lifecycle.ACTIVE:
+        return
+    is_same_size = math.isclose(own.size_bytes, conf.size_bytes(), rel_tol=SIZE_CHANGE_FRACTION_MIN)
+    if not is_same_size or own.metadata.get(LABEL_WEIGHT, "1") != conf.weight_label():
         member_table.update_own_state(
             own.lifecycle, is_member=own.is_member, reason="has another capacity"
         )

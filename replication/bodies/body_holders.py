@@ -1,34 +1,74 @@
-"""Chooses the members that keep a body, from the membership as this node sees it."""
+"""Chooses the members that keep a body, from the stored map and the members as seen here."""
 
+import threading
 from collections.abc import Collection
+from dataclasses import dataclass, replace
 
 from django.conf import settings
 
 from cluster import conf
 from cluster import selectors as cluster_selectors
-from cluster.core.node import Lifecycle, Liveness
+from cluster.core.node import (
+    LABEL_AUTO_WEIGHT,
+    LABEL_WEIGHT,
+    Lifecycle,
+    Liveness,
+    NodeInfo,
+    predates_map,
+)
 from cluster.selectors import Snapshot
 from replication.bodies.core.body_placement import (
     NodeView,
     Plan,
+    Weighing,
     make_plan,
     parse_weight,
     violations,
     write_targets,
 )
-from rs3gw.common import clock
+from replication.bodies.core.stored_map import StoredMap, apply_map, resized
+from rs3gw.common import cache, clock
 from rs3gw.common.environment import env
+from rs3gw.common.slots import Slot
 
-_latest: tuple[Snapshot, Plan] | None = None
+# Both are registers, read through `cache`.
+stored_map: Slot[[], StoredMap | None] = Slot()
+under_maintenance: Slot[[], Collection[str]] = Slot()
+
+_latest: tuple[Snapshot, bytes, Plan] | None = None
+# One thread adapts the map; the others then find it in the cache.
+_adapting = threading.Lock()
+
+
+@dataclass(frozen=True, slots=True)
+class PlanInputs:
+    """All that decides where bodies belong. Until a map is stored, `stored` has version 0."""
+
+    nodes: tuple[NodeView, ...]
+    stored: StoredMap
+    factor: int
+
+    def plan(self) -> Plan:
+        wait_seconds = settings.RS3GW_REBUILD_AFTER_SECONDS
+        ranked = make_plan(self.nodes, now=clock.now(), rebuild_after_seconds=wait_seconds)
+        return apply_map(ranked, self.nodes, self.stored, self.factor)
+
+    def by_size(self) -> "PlanInputs":
+        """Return these inputs with a map for the sizes that the nodes have now."""
+        sizes = self.stored.sizes | resized(self.nodes, self.stored)
+        return replace(self, stored=replace(self.stored, is_by_size=True, sizes=sizes))
 
 
 def current_plan() -> Plan:
     """Return the plan, which is computed once for each snapshot of the membership."""
     global _latest
-    snapshot, known = cluster_selectors.snapshot(), _latest
-    if known is None or known[0] is not snapshot:
-        known = _latest = snapshot, _plan_from_snapshot(snapshot)
-    return known[1]
+    snapshot, version, known = cluster_selectors.snapshot(), cache.version(), _latest
+    if known is None or known[0] is not snapshot or known[1] != version:
+        inputs = current_inputs()
+        with _adapting:
+            plan = inputs.plan()
+        known = _latest = snapshot, version, known[2] if known and known[2] == plan else plan
+    return known[2]
 
 
 def holder_ids(sha256: str) -> list[str]:
@@ -62,20 +102,33 @@ def current_violations() -> tuple[str, ...]:
     return violations(plan, settings.RS3GW_REPLICATION_FACTOR)
 
 
-def _plan_from_snapshot(snapshot: Snapshot) -> Plan:
-    nodes = []
-    for node in snapshot.registered:
-        row = snapshot.rows.get(node.node_id)
-        has_failed = node.liveness == Liveness.FAILED and not node.is_self and row is not None
-        nodes.append(
-            NodeView(
-                node_id=node.node_id,
-                weight=parse_weight(str(node.metadata.get("weight", ""))),
-                zone=str(node.metadata.get("zone", "")),
-                is_leaving=node.lifecycle in {Lifecycle.LEAVING, Lifecycle.LEFT},
-                failed_since=row.state_changed_at.timestamp() if has_failed and row else None,
-            )
-        )
-    return make_plan(
-        nodes, now=clock.now(), rebuild_after_seconds=settings.RS3GW_REBUILD_AFTER_SECONDS
+def current_inputs() -> PlanInputs:
+    snapshot = cluster_selectors.snapshot()
+    stored, maintained = StoredMap(), set[str]()
+    if len(snapshot.rows) > 1:
+        is_upgraded = any(predates_map(row.metadata) for row in snapshot.rows.values())
+        stored = stored_map() or StoredMap(is_by_size=not is_upgraded)
+        maintained.update(under_maintenance())
+    nodes = tuple(
+        _view_of(node, snapshot, maintained)
+        for node in snapshot.members
+        # A member that joins again with an empty disk keeps its place meanwhile.
+        if node.is_counted or (node.node_id in stored.sizes and node.lifecycle != Lifecycle.LEFT)
+    )
+    return PlanInputs(nodes, stored, settings.RS3GW_REPLICATION_FACTOR)
+
+
+def _view_of(node: NodeInfo, snapshot: Snapshot, maintained: Collection[str]) -> NodeView:
+    row, labels = snapshot.rows.get(node.node_id), node.metadata
+    has_failed = node.liveness == Liveness.FAILED and not node.is_self
+    weighing = Weighing.FIXED if LABEL_WEIGHT in labels else Weighing.BY_SIZE
+    return NodeView(
+        node_id=node.node_id,
+        weight=parse_weight(str(labels.get(LABEL_WEIGHT, ""))),
+        zone=str(labels.get("zone", "")),
+        is_leaving=node.lifecycle == Lifecycle.LEAVING,
+        failed_since=row.state_changed_at.timestamp() if has_failed and row else None,
+        size_bytes=node.size_bytes,
+        weighing=Weighing.TERABYTES if LABEL_AUTO_WEIGHT in labels else weighing,
+        is_under_maintenance=node.node_id in maintained,
     )

@@ -11,10 +11,19 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from cluster.core.placement import SHARDS, Member, holders
+from cluster.core.placement import SHARDS, Member, holders, shard_of
+from replication.bodies.core.shard_map import ShardMap, adapt
 
 WEIGHT_MAX = 1000.0
 PARTITION = "possible partition of this node"
+
+
+class Weighing(StrEnum):
+    """What a node's `RS3GW_NODE_WEIGHT` is: not set, `auto`, or a number."""
+
+    BY_SIZE = "by size"
+    TERABYTES = "terabytes"
+    FIXED = "fixed"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -25,6 +34,7 @@ class NodeView:
         weight: Its share compared with others; 0 takes no new bodies.
         zone: Its failure domain; "" for one of its own.
         failed_since: Seconds since 1970 when it failed; None while it answers.
+        size_bytes: The size of its disks; 0 if it is unknown.
     """
 
     node_id: str
@@ -32,6 +42,9 @@ class NodeView:
     zone: str = ""
     is_leaving: bool = False
     failed_since: float | None = None
+    size_bytes: int = 0
+    weighing: Weighing = Weighing.BY_SIZE
+    is_under_maintenance: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,19 +55,30 @@ class Plan:
         members: The members that count, by name; one with weight 0 only gives bodies away.
         given_up: Members that failed so long ago that their share is copied elsewhere.
         withheld: Why failed members are not given up; "" if they are.
+        maintained: Members under maintenance, which are never given up.
+        shard_map: None if the holders are the members that rank highest.
     """
 
     members: tuple[Member, ...]
     given_up: tuple[str, ...] = ()
     withheld: str = ""
+    maintained: tuple[str, ...] = ()
+    shard_map: ShardMap | None = None
 
     def key(self) -> str:
         """Return a fingerprint that changes if bodies have to move."""
+        if self.shard_map is not None:
+            return "\n".join([*(m.node_id for m in self.shard_map.takers), self.shard_map.digest])
         return "\n".join(f"{m.node_id} {m.weight:g} {m.zone}" for m in self.members if m.weight)
 
     def holders(self, sha256: str, replication_factor: int) -> list[str]:
-        """Return the members that should keep a body, best first."""
-        return holders(sha256, self.members, replication_factor)
+        """Return the members that should keep a body; with 0, then those that stand in."""
+        if self.shard_map is None:
+            return holders(sha256, self.members, replication_factor)
+        shard = shard_of(sha256)
+        if replication_factor == self.shard_map.slot_count:
+            return [name for name in self.shard_map.rows[shard] if name]
+        return list(self.shard_map.order(shard)[: replication_factor or None])
 
 
 def parse_weight(text: str) -> float:
@@ -90,12 +114,16 @@ def make_plan(nodes: Iterable[NodeView], *, now: float, rebuild_after_seconds: f
         if now - last < rebuild_after_seconds:
             break
         given_up |= {node.node_id for node in group}
+    maintained = tuple(node.node_id for node in by_name if node.is_under_maintenance)
+    given_up.difference_update(maintained)
     members = tuple(
         Member(node.node_id, 0.0 if node.is_leaving else node.weight, node.zone)
         for node in by_name
         if node.node_id not in given_up
     )
-    return Plan(members=members, given_up=tuple(sorted(given_up)), withheld=withheld)
+    return Plan(
+        members=members, given_up=tuple(sorted(given_up)), withheld=withheld, maintained=maintained
+    )
 
 
 def _failure_groups(nodes: Sequence[NodeView], span_seconds: float) -> list[list[NodeView]]:
@@ -117,11 +145,16 @@ def with_weight(plan: Plan, node_id: str, weight: float) -> Plan:
         replace(member, weight=weight) if member.node_id == node_id else member
         for member in plan.members
     )
-    return replace(plan, members=members)
+    return _with_members(plan, members)
 
 
 def without_member(plan: Plan, node_id: str) -> Plan:
-    return replace(plan, members=tuple(m for m in plan.members if m.node_id != node_id))
+    return _with_members(plan, tuple(m for m in plan.members if m.node_id != node_id))
+
+
+def _with_members(plan: Plan, members: tuple[Member, ...]) -> Plan:
+    slots = plan.shard_map and adapt(plan.shard_map, members, plan.shard_map.slot_count)
+    return replace(plan, members=members, shard_map=slots)
 
 
 def violations(plan: Plan, replication_factor: int) -> tuple[str, ...]:
@@ -133,7 +166,7 @@ def violations(plan: Plan, replication_factor: int) -> tuple[str, ...]:
             f"Each object should have {replication_factor} copies, but the nodes of this region "
             f"can hold only {len(takers)}."
         )
-    zones = {member.zone or f"\0{member.node_id}" for member in takers}
+    zones = {member.failure_domain for member in takers}
     wanted = min(replication_factor or len(takers), len(takers))
     if len(zones) < wanted and any(member.zone for member in takers):
         problems.append(
