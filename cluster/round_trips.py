@@ -9,6 +9,7 @@ SECONDS_MAX = 0.7
 PAUSE_SECONDS = 0.5
 # The seconds, and when they were measured.
 _shortest: dict[str, tuple[float, float]] = process_state.resettable({})
+_least: dict[str, float] = process_state.resettable({})
 _used_at: dict[str, float] = process_state.resettable({})
 
 
@@ -19,6 +20,7 @@ def record(address: str, started_at: float) -> None:
     was_idle = started_at - _used_at.get(address, 0.0) > PAUSE_SECONDS
     if known is None or was_idle or seconds <= known[0] or now - known[1] > KEPT_SECONDS:
         _shortest[address] = seconds, now
+        _least[address] = min(seconds, _least.get(address, seconds))
     record_use(address)
 
 
@@ -29,3 +31,8 @@ def record_use(address: str) -> None:
 def seconds_to(address: str) -> float:
     """Return 0.0 before the first response."""
     return _shortest.get(address, (0.0, 0.0))[0]
+
+
+def least_seconds_to(address: str) -> float:
+    """Like `seconds_to`, but of all requests so far, so that load does not look like distance."""
+    return _least.get(address, 0.0)

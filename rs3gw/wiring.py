@@ -11,7 +11,7 @@ from django.db.models.signals import post_save
 from prometheus_client.core import Metric
 
 from cluster import conf, transport
-from cluster.peer import auth, instance_door, join_requests, plain_requests
+from cluster.peer import auth, instance_door, join_requests, plain_requests, relaying
 from cluster.peer.serving import PAIR_PREFIX
 from cluster.services import (
     disk_space,
@@ -29,6 +29,7 @@ from replication.bodies import (
     member_room,
     region_bodies,
     tiered_bodies,
+    write_room,
 )
 from replication.bodies.core.body_spans import Span
 from replication.bodies.transfers import stream_encoding
@@ -37,7 +38,7 @@ from replication.core.rules import Rule
 from replication.jobs import job_registers
 from replication.jobs.turns import JobHandler, Turn, kinds
 from replication.log import notification_hooks, region_hooks, registers, write_holds
-from replication.log.receiving import applier
+from replication.log.receiving import applier, wanted_bodies
 from replication.log.sending import drain, lane_routes
 from replication.log.status import link_reports, member_progress
 from replication.log.writes import bucket_consistency, bucket_writes, upload_sharing
@@ -137,7 +138,7 @@ from rs3gw.shared_people import (
 )
 from rs3gw.storage import quota_usage
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.disks import backup_holds
+from rs3gw.storage.disks import backup_holds, disk_reserve
 from rs3gw.storage.models import Bucket
 from rs3gw.teams import invitations
 from rs3gw.usage import team_usage
@@ -161,6 +162,8 @@ def connect() -> None:
 
 def _connect_membership() -> None:
     conf.capacity_bytes.connect(disk_reports.capacity_bytes)
+    disk_reserve.others_have_room.connect(write_room.others_have_room)
+    relaying.receiver_with_room.connect(wanted_bodies.receiver_with_room)
     disk_space.space_of_disks.connect(disk_reports.body_space)
     disk_space.own_room_bytes.connect(lambda: member_room.own_room().free_bytes)
     body_holders.stored_map.connect(map_versions.stored)

@@ -273,7 +273,7 @@ def _respond_at_receiver(
     """Respond here, unless another region has begun its transfers with another member."""
     if request.peer.scope == conf.cluster_id() or not request.path.startswith(node_affinity.PATHS):
         return respond()
-    node = relaying.other_receiver(request)
+    node = relaying.other_receiver(request, request.peer_body)
     if node is None:
         response = respond()
     else:

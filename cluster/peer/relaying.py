@@ -11,17 +11,29 @@ from django.http import HttpRequest, HttpResponse
 from cluster import node_affinity, selectors, transport
 from cluster.core.node import NodeInfo
 from cluster.rpc import recent_failures
-from rs3gw.common import database
+from rs3gw.common import database, identity
+from rs3gw.common.slots import Slot
 
 # The member may have to read a very large body before it answers.
 TIMEOUT_SECONDS = 120.0
 SKIP_SECONDS = 10.0
 READ_BYTES = 256 * 1024
 _RECEIVER_KEY = "HTTP_" + node_affinity.HEADER.upper().replace("-", "_")
+_RELAYED, _RELAYED_KEY = "X-Rs3gw-Relayed", "HTTP_X_RS3GW_RELAYED"
+# The member that takes a request with this body, if the named one has no room for what it brings.
+receiver_with_room: Slot[[HttpRequest, bytes, str], NodeInfo | None] = Slot()
 
 
-def other_receiver(request: HttpRequest) -> NodeInfo | None:
-    """Return the member that a request is meant for; None if this node has to answer it."""
+def other_receiver(request: HttpRequest, content: bytes) -> NodeInfo | None:
+    """Return the member that is to answer a request; None for this node."""
+    if _RELAYED_KEY in request.META:
+        return None
+    named = _named_receiver(request)
+    node = receiver_with_room(request, content, (named or identity.load()).node_id) or named
+    return None if node is None or node.is_self else node
+
+
+def _named_receiver(request: HttpRequest) -> NodeInfo | None:
     node_id = request.META.get(_RECEIVER_KEY)
     if not node_id or recent_failures.is_failing(node_id, within_seconds=SKIP_SECONDS):
         return None
@@ -37,6 +49,7 @@ def relay(
         PeerUnreachable: The member does not answer.
     """
     chunks: Iterable[bytes] = iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
+    signature = {**signature, _RELAYED: "1"}
     client = transport.PeerClient(node.address, node_id=node.node_id, signature=signature)
     database.release_connections()
     try:

@@ -19,10 +19,12 @@ class WantedBodies(TypedDict):
 
     Attributes:
         missing: The ranges that are still needed of a body that comes in spans.
+        full: Those of `take` that the receiver lacks, and has no room for.
     """
 
     wanted: list[str]
     missing: NotRequired[dict[str, list[tuple[int, int]]]]
+    full: NotRequired[list[str]]
 
 
 class SpanResults(TypedDict):
@@ -43,7 +45,7 @@ SPAN_RESULTS = json_of(SpanResults)
 FORWARDED_BODY_PATH = "/_cluster/blobs/forwarded"
 #: Answers which of the named bodies this node needs. The node also asks for all missing bodies in
 #: `take`, for which it stands in for an unreachable member. After an interrupted transfer,
-#: `missing` has the ranges that a body still lacks.
+#: `missing` has the ranges that a body still lacks. `full` names those in `take` that do not fit.
 WANTED_BODIES = Endpoint(
     "POST",
     "/_cluster/blobs/wanted",
@@ -70,5 +72,15 @@ READ_BODY = Endpoint(
     "/_cluster/blobs/read",
     request=json_of(tuple[str, int]),
     answer=bytes_of("application/octet-stream"),
+    is_frequent=True,
+)
+#: Stores a body of about 1 MiB at most, ahead of its event. Answers its SHA-256, or an empty text
+#: if the node has no room for it.
+STORE_BODY = Endpoint(
+    "POST",
+    "/_cluster/blobs/store",
+    request=bytes_of("application/octet-stream"),
+    answer=json_of(str),
+    timeout_seconds=30.0,
     is_frequent=True,
 )

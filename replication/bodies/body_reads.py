@@ -16,11 +16,10 @@ from cluster.core.peer_health import order_for_reading
 from cluster.rpc import call, member_streams, recent_failures
 from replication.bodies import backup_bodies, body_holders, region_bodies, tiered_bodies
 from replication.bodies.body_endpoints import MODEST_BYTES_MAX, READ_BODY
-from replication.bodies.body_holders import holder_ids
 from replication.bodies.core.body_spans import Span
 from replication.bodies.hot_bodies import hot_bodies
 from replication.models import HealingItem, ItemKind
-from rs3gw.common import clock, crowd, identity
+from rs3gw.common import clock, crowd
 from rs3gw.common.crypto import named_keys
 from rs3gw.storage import commit, rows
 from rs3gw.storage.core import encrypted_bodies
@@ -61,15 +60,6 @@ def has_body(sha256: str) -> bool:
         or rows.read_inline(sha256) is not None
         or s3_bodies.size_of(sha256) is not None
     )
-
-
-def should_receive_body(sha256: str, *, from_member: bool) -> bool:
-    """Return whether this node should be sent a body.
-
-    A member sends it to the nodes that placement chose, another region to the node it talks to.
-    """
-    is_for_us = not from_member or identity.load().node_id in holder_ids(sha256)
-    return is_for_us and not has_body(sha256)
 
 
 def fetch_body(sha256: str, size_bytes: int) -> bool:

@@ -22,10 +22,11 @@ from cluster.core.voting_sets import Electorate
 from cluster.peer.auth import IS_STREAM, SignedRequest, signed
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
 from cluster.rpc import MEMBERS_AND_REGIONS
-from replication.bodies import body_reads
+from replication.bodies import body_reads, write_room
 from replication.bodies.body_endpoints import (
     MODEST_BYTES_MAX,
     READ_BODY,
+    STORE_BODY,
     WANTED_BODIES,
     OfferedBodies,
     WantedBodies,
@@ -56,7 +57,7 @@ from replication.log.member_endpoints import (
     UploadPage,
     UploadQuery,
 )
-from replication.log.receiving import applier
+from replication.log.receiving import applier, early_bodies, wanted_bodies
 from replication.log.sending import deliveries, event_transport, link_breakers
 from replication.log.sending.event_transport import (
     APPLIED_HEADER,
@@ -71,8 +72,8 @@ from rs3gw.common import clock, crowd, database
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.plain_response import PlainResponse
 from rs3gw.storage import selectors
-from rs3gw.storage.disks import blobs, body_pieces
-from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, DiskUnavailable
+from rs3gw.storage.disks import blobs, body_pieces, incoming_files
+from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, DiskUnavailable, StorageFull
 
 # How long a sender is asked to wait while batches, or the same body, are being received.
 BATCH_RETRY_SECONDS = 1
@@ -218,35 +219,34 @@ def _members_header(electorate: Electorate) -> str:
 @serve(WANTED_BODIES)
 def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     """Return which of the offered bodies this node needs."""
-    sizes = dict(offer["bodies"][:WANTED_MAX])
-    must_take, from_member = set(offer.get("take", [])), caller.is_member
-    wanted = [
-        h
-        for h in sizes
-        if _SHA256.match(h)
-        and (
-            body_reads.should_receive_body(h, from_member=from_member and h not in must_take)
-            or (h in must_take and _is_in_trash(h))
-        )
-    ]
-    for sha256 in set(sizes).difference(wanted):
-        if _SHA256.match(sha256):
-            # The upload may take hours, and until it ends nothing keeps the collector away.
-            blobs.reset_age(sha256)
-    return {
-        "wanted": wanted,
-        "missing": body_pieces.missing_ranges((h, sizes[h]) for h in wanted),
-    }
+    sizes = {name: size for name, size in offer["bodies"][:WANTED_MAX] if _SHA256.match(name)}
+    must_take = sizes.keys() & offer.get("take", [])
+    lacking = must_take - wanted_bodies.lasting_copies(must_take) if must_take else set()
+    is_wanted = partial(wanted_bodies.is_wanted, from_member=caller.is_member)
+    wanted = [name for name, size in sizes.items() if name in lacking or is_wanted(name, size)]
+    for sha256 in set(sizes).difference(wanted, must_take):
+        # The upload may take hours, and until it ends nothing keeps the collector away.
+        blobs.reset_age(sha256)
+    missing = body_pieces.missing_ranges((name, sizes[name]) for name in wanted)
+    answer = WantedBodies(wanted=wanted, missing=missing)
+    if full := [name for name in lacking if not incoming_files.has_room(sizes[name])]:
+        answer["full"] = full
+    return answer
 
 
-def _is_in_trash(sha256: str) -> bool:
-    """Return whether a body may be deleted at any moment, as an early part of a long upload may."""
-    return blobs.has_file(sha256) and not blobs.is_installed(sha256)
+@serve(STORE_BODY)
+def store_body(_: Caller, data: bytes) -> str:
+    if len(data) > MODEST_BYTES_MAX:
+        raise RequestRefused("Send a large body with PUT.")
+    try:
+        return early_bodies.store(data)
+    except StorageFull:
+        return ""
 
 
 #: Takes a body that the sender is still receiving, in chunks, and stores it under the hash of the
 #: bytes that arrived; discards one that is cut off. 429 while a quarter of `RS3GW_PEER_THREADS`
-#: receive such bodies.
+#: receive such bodies, except with `?size=`: that sender is full, and cannot send it later.
 #: Request: PUT blobs/forwarded
 #: By: members
 @signed(body="stream")
@@ -257,18 +257,22 @@ def forwarded_blob(request: SignedRequest) -> HttpResponse:
     """
     if request.method != "PUT":
         return _error_response(405, "MethodNotAllowed", "Send a body with PUT.")
+    if size_bytes := parse_count(request.GET.get("size", "")):
+        return _storing_response(partial(_store_forwarded, request, size_bytes))
     if not _forward_slots.acquire(blocking=False):
         message = "This node is receiving too many bodies. Send this one when it is complete."
         return _retry_later("Busy", message, BODY_RETRY_SECONDS)
     try:
-        read = crowd.piece_reader(request.META["wsgi.input"])
-        staged = blobs.stage_raw(iter(partial(read, crowd.PIECE_BYTES_MAX), b""))
-    except ConnectionError:
-        return _error_response(400, "IncompleteBody", "The body was cut off, and is discarded.")
+        return _storing_response(partial(_store_forwarded, request, 0))
     finally:
         _forward_slots.release()
+
+
+def _store_forwarded(request: SignedRequest, expected_bytes: int) -> dict[str, int]:
+    read = partial(crowd.piece_reader(request.META["wsgi.input"]), crowd.PIECE_BYTES_MAX)
+    staged = blobs.stage_raw(iter(read, b""), expected_bytes=expected_bytes)
     span_streams.install(staged)
-    return JsonResponse({"size_bytes": staged.size_bytes})
+    return {"size_bytes": staged.size_bytes}
 
 
 #: Takes a body; refused when the bytes have another hash.
@@ -289,7 +293,9 @@ def blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
     if not is_member or request.method != "PUT":
         return _error_response(403, "Forbidden", "Only members may read or store whole bodies.")
     chunks = iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
-    return _storing_response(lambda: {"size_bytes": span_streams.store_whole(sha256, chunks)})
+    size_bytes = parse_count(request.META.get("CONTENT_LENGTH", "")) or 0
+    store = partial(span_streams.store_whole, sha256, chunks, expected_bytes=size_bytes)
+    return _storing_response(lambda: {"size_bytes": store()})
 
 
 def _storing_response(store: Callable[[], object]) -> HttpResponse:
@@ -299,6 +305,8 @@ def _storing_response(store: Callable[[], object]) -> HttpResponse:
         return _error_response(400, "BrokenStream", str(error))
     except ConnectionError:
         return _error_response(400, "IncompleteBody", "The body was cut off.")
+    except StorageFull as error:
+        return _error_response(503, write_room.NO_ROOM, error.message)
     except BodyBusy as error:
         return _retry_later(error.code, error.message, BODY_RETRY_SECONDS)
     except BodyMismatch as error:
@@ -322,6 +330,8 @@ def spans(request: SignedRequest) -> HttpResponseBase:
         return _error_response(400, "MalformedRequest", str(error))
     sender = sender_of(request)
     if request.method == "PUT":
+        if not sender.is_member() and (new := [one.length for one in named if not one.start]):
+            write_room.require_room(max(new))
         keys = [] if sender.is_member() else list(link_keys(sender.region))
         chunks = iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
         return _storing_response(partial(span_streams.store, named, chunks, keys))

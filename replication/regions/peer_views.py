@@ -125,6 +125,8 @@ def canary(_: Caller, data: bytes) -> str:
         write_health.require_writable_data_directory()
         if disk_reserve.has_free_space() and not write_health.problem():
             return hashlib.sha256(data).hexdigest()
+    if write_health.passes_bodies_on() and not write_health.problem():
+        return hashlib.sha256(data).hexdigest()
     staged = blobs.stage([data])
     staged.install()
     small = data[: settings.RS3GW_INLINE_BODY_MAX_BYTES]

@@ -10,6 +10,7 @@ from django.views.decorators.http import require_safe
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from replication.bodies import write_room
 from replication.log.errors import WriteRefused
 from replication.log.writes import bucket_consistency
 from replication.regions.core.drill_names import DRILL_PREFIX
@@ -22,6 +23,7 @@ from rs3gw.monitoring.health_checks import why_not_ready
 from rs3gw.storage import selectors, write_health
 from rs3gw.storage.disks import disk_reserve
 from rs3gw.storage.disks.incoming_files import folders_for_writing
+from rs3gw.storage.errors import RegionFull
 from rs3gw.storage.models import Bucket
 
 REQUIREMENTS = frozenset({"fresh", "writable"})
@@ -48,9 +50,7 @@ class SiteHealth:
 
 def _bucket_health(buckets: Sequence[Bucket]) -> list[BucketHealth]:
     lags = freshness.lags_by_bucket(bucket.name for bucket in buckets)
-    full = [] if disk_reserve.has_free_space() else ["The disk of this node is full."]
-    if not folders_for_writing():
-        full.append("No disk of this node takes writes.")
+    full = _room_problems()
     if not full and (problem := write_health.problem()):
         full.append(problem.reason)
     # It is not notified of a fail-over, so load balancers must not send it writes.
@@ -62,6 +62,19 @@ def _bucket_health(buckets: Sequence[Bucket]) -> list[BucketHealth]:
         closed = unconfirmed or full or _unwritable_reasons(bucket)
         healths.append(BucketHealth(bucket.name, not stale, not closed, stale + closed, sources))
     return healths
+
+
+def _room_problems() -> list[str]:
+    if write_health.passes_bodies_on():
+        return []
+    found = [] if disk_reserve.has_free_space() else ["The disk of this node is full."]
+    if not folders_for_writing():
+        found.append("No disk of this node takes writes.")
+    try:
+        write_room.require_room(disk_reserve.FULL_BYTES)
+    except RegionFull:
+        return found or ["This region is full."]
+    return found
 
 
 def _stale_reason(source: freshness.SourceLag) -> str:

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from django.conf import settings
 
 from replication.bodies.transfers.transfer_locks import LARGE_BODY_BYTES_MIN
+from replication.log.writes import bucket_consistency, new_bodies
 from replication.log.writes.body_forwarding import Forwarding
 from rs3gw.common import crowd
 from rs3gw.s3 import ignored_headers, quota_checks
@@ -45,17 +46,19 @@ def receive_body(
         algorithms.append(algorithm)
     length = request.headers.get("content-length", "")
     expected_bytes = int(length) if _SIZE.fullmatch(length) else 0
+    if decoder is not None:
+        expected_bytes = quota_checks.declared_bytes(request)
     forwarding = None
-    if is_forwarded and (expected_bytes >= LARGE_BODY_BYTES_MIN or decoder is not None):
-        forwarding = _forwarding(request, is_encrypted=key is not None)
+    if is_forwarded and expected_bytes >= LARGE_BODY_BYTES_MIN:
+        forwarding = _forwarding(request, expected_bytes, is_encrypted=key is not None)
     staged = None
     try:
-        staged = blobs.stage(
+        staged = new_bodies.receive(
             decoder or _read_plain_body(request),
             algorithms=algorithms,
             key=key,
             expected_bytes=expected_bytes,
-            on_write=forwarding.on_write if forwarding else None,
+            forwarding=forwarding,
         )
         _verify_digests(request, staged, md5_hex, declared, decoder)
     except BaseException:
@@ -69,12 +72,12 @@ def receive_body(
     return staged
 
 
-def _forwarding(request: S3Request, *, is_encrypted: bool) -> Forwarding | None:
-    if quota_checks.declared_bytes(request) < LARGE_BODY_BYTES_MIN:
+def _forwarding(request: S3Request, size_bytes: int, *, is_encrypted: bool) -> Forwarding | None:
+    if not bucket_consistency.requires_acks(request.bucket):
         return None
     # A body is named by the hash of the bytes that are stored.
     is_named = not is_encrypted and _HEX_SHA256.fullmatch(request.declared_sha256)
-    return Forwarding(request.bucket, request.declared_sha256.lower() if is_named else "")
+    return Forwarding(size_bytes, request.declared_sha256.lower() if is_named else "")
 
 
 def receive_file(
@@ -88,7 +91,7 @@ def receive_file(
     """
     md5_hex = _declared_md5(put.headers)
     declared, algorithms = _declared_checksums(put.headers)
-    staged = blobs.stage(pieces, algorithms=algorithms, key=key)
+    staged = new_bodies.receive(pieces, algorithms=algorithms, key=key)
     try:
         _verify_digests(put, staged, md5_hex, declared, None)
     except S3Error:

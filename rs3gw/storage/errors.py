@@ -97,6 +97,26 @@ class StorageFull(StorageError):
         return cls(f"{problem}: {error.strerror}.{advice if error.errno == errno.ENOSPC else ''}")
 
 
+class RegionFull(StorageFull):
+    """Too few nodes have room for the copies of a body."""
+
+    _ADVICE = (
+        "Nothing was stored. Add a disk or a node, or delete objects and their older versions: "
+        "the space is free within 3 minutes."
+    )
+    default_message = (
+        "This region is full: the nodes with room are too few for this bucket's write mode, or "
+        f"all in one zone. {_ADVICE}"
+    )
+
+    @classmethod
+    def of(cls, *, needed: int, with_room: int) -> "RegionFull":
+        return cls(
+            f"This region is full: there is room for {with_room} of {needed} copies of this "
+            f"object. {cls._ADVICE}"
+        )
+
+
 class DiskError(Rs3gwError):
     """A disk cannot be added, drained or replaced as asked."""
 

@@ -16,8 +16,8 @@ from django.db import Error as DatabaseError
 
 from rs3gw.common import clock, disk_check, live_columns, write_failures
 from rs3gw.storage import commit, rows
-from rs3gw.storage.disks import blobs, disk_reserve, unused_bodies
-from rs3gw.storage.errors import BodyStoreDown, NotSynced, StorageFull
+from rs3gw.storage.disks import blobs, disk_reserve, incoming_files, unused_bodies
+from rs3gw.storage.errors import BodyStoreDown, NotSynced, RegionFull, StorageFull
 
 REASON_CHARS_MAX = 200
 # A worker that has stopped does not withdraw its last result.
@@ -75,15 +75,27 @@ def _try_write() -> Problem | None:
     except (DatabaseError, OSError, NotSynced) as error:
         return Problem(describe(error), is_broken=disk_reserve.has_free_space())
     try:
-        for size_bytes in (1, settings.RS3GW_INLINE_BODY_MAX_BYTES + 1):
-            blobs.stage([bytes(size_bytes)]).discard()
+        blobs.stage([bytes(1)])
+        if not passes_bodies_on():
+            blobs.stage([bytes(settings.RS3GW_INLINE_BODY_MAX_BYTES + 1)]).discard()
     except StorageFull as error:
         return Problem(describe(error))
     return None
 
 
+def passes_bodies_on() -> bool:
+    """Return whether this node is full, and takes writes all the same."""
+    return (
+        not incoming_files.has_room(disk_reserve.FULL_BYTES)
+        and disk_reserve.others_have_room()
+        and disk_reserve.has_database_space(int(clock.monotonic() * 10))
+    )
+
+
 def is_fault_of_node(error: Exception) -> bool:
     """Return whether a write has failed because of this node's storage, and not its request."""
+    if isinstance(error, RegionFull):
+        return False
     if isinstance(error, StorageFull):
         # A client may announce a body for which no disk has room.
         return getattr(error.__cause__, "errno", None) != errno.EFBIG

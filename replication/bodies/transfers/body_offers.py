@@ -2,13 +2,14 @@
 
 import contextlib
 import math
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from functools import partial
 
 from cluster import selectors as cluster_selectors
-from cluster.errors import ConnectionWasClosed
+from cluster.errors import ConnectionWasClosed, PeerRefused
 from cluster.rpc import call, peer_threads
 from cluster.transport import PeerClient
-from replication.bodies import body_reads
+from replication.bodies import body_reads, write_room
 from replication.bodies.body_endpoints import (
     MODEST_BYTES_MAX,
     WANTED_BODIES,
@@ -35,6 +36,7 @@ LOCKS_MAX = 32
 # rate that is waited for.
 MEMBER_POLL_SECONDS = 1.0
 OTHER_TRANSFER_BYTES_PER_SECOND_MIN = 1024 * 1024
+Read = Callable[[], Iterable[bytes]]
 
 
 def send_bodies(
@@ -95,27 +97,52 @@ def _offer_and_push(
     return push.sent
 
 
-def send_for_write(client: PeerClient, offered: Sequence[Body], must_take: Collection[str]) -> None:
-    """Send the bodies of a write that a client waits for, each whole and without any queue.
+def send_for_write(
+    client: PeerClient,
+    offered: Sequence[Body],
+    must_take: Collection[str],
+    *,
+    read: Read | None = None,
+) -> set[str]:
+    """Send the bodies of a write that a client waits for; return those for which it has no room.
 
-    The member must keep those in `must_take`, even if placement chose others.
+    Each goes whole and without any queue. The member must keep those in `must_take`, even if
+    placement chose others. `read` gives the bytes of a single body that is not stored yet.
 
     Raises:
         PeerError: The member does not answer, or refuses a body.
         BodyMissing: No node has a body that the member must take.
     """
+    refused: set[str] = set()
     for group in _groups(_distinct_files(offered), OFFERED_MAX):
-        wanted = set(must_take)
+        wanted, full = set(must_take), set[str]()
         if not all(body[0] in wanted and is_modest_and_new(*body) for body in group):
-            wanted = set(offer(client, group, must_take)["wanted"])
+            answer = offer(client, group, must_take)
+            wanted = set(answer["wanted"])
+            full = set(answer.get("full", ()))
         for body in (body for body in group if body[0] in wanted):
             try:
-                with _sole_transfer(client, body, Pacing()) as is_needed:
-                    if is_needed:
-                        _put_whole(client, *body)
+                if not _send_whole(client, body, read, has_room=body[0] not in full):
+                    refused.add(body[0])
+                    write_room.record_refusal(client.name, body[1])
             except BodyMissing:
                 if body[0] in must_take:
                     raise
+    return refused
+
+
+def _send_whole(client: PeerClient, body: Body, read: Read | None, *, has_room: bool) -> bool:
+    """Return whether the member has it now; a transfer under way may have taken its last room."""
+    read = read or partial(body_reads.read_body_range, *body, 0, body[1])
+    try:
+        with _sole_transfer(client, body, Pacing()) as is_needed:
+            if is_needed and has_room:
+                _put_whole(client, *body, read)
+    except PeerRefused as error:
+        if not write_room.is_refusal(error):
+            raise
+        return False
+    return has_room or not is_needed
 
 
 def is_modest_and_new(sha256: str, size_bytes: int) -> bool:
@@ -124,10 +151,9 @@ def is_modest_and_new(sha256: str, size_bytes: int) -> bool:
     return status is not None and clock.now() - status.st_mtime < NEW_SECONDS
 
 
-def _put_whole(client: PeerClient, sha256: str, size_bytes: int) -> None:
+def _put_whole(client: PeerClient, sha256: str, size_bytes: int, read: Read) -> None:
     def put() -> None:
-        chunks = body_reads.read_body_range(sha256, size_bytes, 0, size_bytes)
-        client.send_stream("PUT", body_reads.BLOB_PATH + sha256, chunks, size_bytes)
+        client.send_stream("PUT", body_reads.BLOB_PATH + sha256, read(), size_bytes)
 
     try:
         put()

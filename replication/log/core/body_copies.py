@@ -2,9 +2,25 @@
 
 from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from replication.log.core.durability import CopyRule
+
+
+def choose_keepers(with_room: Sequence[str], zones: Mapping[str, str], count: int) -> list[str]:
+    """Return who keeps a body, of the members with room in their order; other zones come first."""
+    left, chosen = list(with_room), list[str]()
+    while left and len(chosen) < count:
+        taken = [zones[node_id] for node_id in chosen]
+        shares = [taken.count(zones[node_id]) for node_id in left]
+        chosen.append(left.pop(shares.index(min(shares))))
+    return chosen
+
+
+def missing_copies(rule: CopyRule, zones: Mapping[str, str], holders: AbstractSet[str]) -> int:
+    """Return how many copies are needed besides those on these members."""
+    lacks_zone = rule.needs_two_zones and len(set(map(zones.get, holders))) < 2
+    return max(rule.copies - len(holders), int(lacks_zone))
 
 
 @dataclass(slots=True, kw_only=True)
@@ -16,6 +32,7 @@ class BodyCopies:
         zones: The failure domain of each member.
         asked: Those that were asked to take one.
         stored: Those that have one.
+        full: Those that have no room for one.
     """
 
     size_bytes: int
@@ -24,19 +41,18 @@ class BodyCopies:
     zones: Mapping[str, str]
     asked: set[str]
     stored: set[str]
+    full: set[str] = field(default_factory=set)
 
     def state(self, *, confirmed: AbstractSet[str], failed: AbstractSet[str]) -> str:
         """Return `reached`, `impossible` if too few members are left, else `pending`."""
         counted = self.stored & confirmed
         if not self.missing(counted):
             return "reached"
-        possible = counted | (set(self.candidates) - failed)
+        possible = counted | (set(self.candidates) - failed - self.full)
         return "impossible" if self.missing(possible) else "pending"
 
     def missing(self, holders: AbstractSet[str]) -> int:
-        """Return how many copies are needed besides those on these members."""
-        lacks_zone = self.rule.needs_two_zones and len(set(map(self.zones.get, holders))) < 2
-        return max(self.rule.copies - len(holders), int(lacks_zone))
+        return missing_copies(self.rule, self.zones, holders)
 
     def ask_substitutes(
         self, *, confirmed: AbstractSet[str], given_up: AbstractSet[str]
@@ -45,6 +61,7 @@ class BodyCopies:
 
         They are among those that have confirmed the entry, and so have just answered.
         """
+        given_up = given_up | self.full
         expected = (self.stored & confirmed) | (self.asked - given_up)
         chosen = []
         for node_id in self.candidates:

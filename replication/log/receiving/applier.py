@@ -42,7 +42,7 @@ from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.core.batch_encoding import Batch, ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.notification_hooks import NOTIFY
-from replication.log.receiving import future_changes, stand_ins
+from replication.log.receiving import future_changes, stand_ins, wanted_bodies
 from replication.log.receiving.attached_bodies import Arrivals
 from replication.log.region_hooks import Gate
 from replication.log.sending.worker_wakeup import notifier
@@ -324,7 +324,9 @@ def _check_bodies(
         if body_reads.is_inline(size_bytes):
             is_missing = not body_reads.has_body(sha256)
         else:
-            is_missing = body_reads.should_receive_body(sha256, from_member=stored is not None)
+            is_missing = not files.adopt(sha256) and wanted_bodies.is_wanted(
+                sha256, size_bytes, from_member=stored is not None
+            )
         if is_missing:
             return None if _is_obsolete(event) else _item_result(event, "need_body", sha256)
     return None

@@ -6,8 +6,10 @@ from functools import partial
 from typing import Self
 
 from cluster.rpc import peer_threads
+from replication.bodies import write_room
 from replication.bodies.transfers import span_streams
 from replication.log.member_endpoints import EVENTS
+from replication.log.receiving import early_bodies, wanted_bodies
 from rs3gw.common import database
 from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import StorageError
@@ -37,7 +39,17 @@ class Arrivals:
     def store(self, sha256: str, data: bytes) -> bool:
         """Return False if the bytes have another hash; raise `StorageError` if the disk fails."""
         blobs.reset_age(sha256)
-        return blobs.is_installed(sha256) or self._write(sha256, data)
+        if wanted_bodies.is_on_disk(sha256):
+            return True
+        write_room.require_room(len(data))
+        return self._write(sha256, data)
+
+    def adopt(self, sha256: str) -> bool:
+        """Return whether a body has arrived just before this batch, which then records it."""
+        body = early_bodies.take(sha256)
+        if body is not None:
+            self._installed.append(body)
+        return body is not None
 
     def store_all(self, bodies: Mapping[str, bytes]) -> set[str]:
         """Store bodies at once, so that the disk syncs them together; return those stored."""

@@ -27,6 +27,7 @@ from django.db import connection
 
 from cluster import transport as cluster_transport
 from cluster.services import LeaveProgress
+from replication.bodies import write_room
 from replication.bodies.errors import TransferInterrupted
 from replication.log import event_log
 from replication.log.core import bandwidth_shares, batch_results
@@ -370,6 +371,8 @@ class BatchPipeline:
         """
         modest = [one for one in for_streams if one[1].startswith(bandwidth_shares.MEDIUM)]
         bytes_max = ATTACHED_BYTES_MAX if self._is_to_region else BATCH_BODY_BYTES_MAX
+        if modest and not self._is_to_region:
+            bytes_max = min(bytes_max, write_room.free_bytes(self._lane.destination))
         is_possible = (
             0 < sum(parcel.event.body_size_bytes for parcel, _ in modest) <= bytes_max
             and not self._lane.attempts

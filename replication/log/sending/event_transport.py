@@ -15,12 +15,14 @@ from typing import Any
 from django.conf import settings
 
 from cluster import conf
+from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from cluster.core.instance_headers import InstanceTerms
 from cluster.errors import BrokenAnswer
 from cluster.rpc import Peer, PeerGroup, call, call_with_headers, peer_threads
 from cluster.rpc.body_formats import PARSE_ERRORS
 from cluster.rpc.membership_endpoints import PING
+from replication.bodies import write_room
 from replication.bodies.body_endpoints import FRAMES_CONTENT_TYPE
 from replication.bodies.core.body_spans import Span
 from replication.bodies.transfers import body_offers, span_streams
@@ -150,7 +152,12 @@ def send_bodies_and_batch(
     sent = SentBytes(len(batch.data), batch.plain_bytes)
     if batch.large_bodies:
         pacing = throttling.current_pacing()
-        sent = sent.plus(body_offers.send_bodies(client, batch.large_bodies, pacing, coding))
+        try:
+            sent = sent.plus(body_offers.send_bodies(client, batch.large_bodies, pacing, coding))
+        except cluster_transport.PeerRefused as error:
+            # A member that has just filled up takes the events without their bodies.
+            if not write_room.is_refusal(error) or cluster_selectors.member(client.name) is None:
+                raise
     peer_threads.release_database()
     answer = send_batch(client, batch)
     if deferral is not None:
@@ -205,6 +212,7 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
     coding: StreamEncoding | None = None,
     inline: Mapping[str, bytes] | None = None,
     attached: Collection[str] = (),
+    in_memory: Mapping[str, bytes] | None = None,
     settled: Mapping[int, int] | None = None,
     records: Mapping[str, Mapping[str, object]] | None = None,
     asks_to_defer: bool = False,
@@ -217,6 +225,7 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
         events: At most 500, in log order.
         inline: Small bodies that the caller has in memory; others are read from the database.
         attached: Larger bodies to put into the batch, if this node has them.
+        in_memory: Those of them that need not be read.
         settled: For another region: the number up to which this node has sent all its changes.
         records: How to create the buckets there; read from the database when None.
     """
@@ -232,7 +241,8 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
             unread.add(sha256)
     if unread:
         bodies |= rows.read_inline_bodies(sorted(unread))
-    files = _read_files([body for body in large if body[0] in attached])
+    files = dict(in_memory or {})
+    files |= _read_files([body for body in large if body[0] in attached and body[0] not in files])
     large = [body for body in large if body[0] not in files]
     if records is None:
         records = bucket_records({event.bucket_incarnation for event in events})

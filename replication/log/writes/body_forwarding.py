@@ -19,19 +19,15 @@ from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.rpc import peer_threads
-from replication.bodies import body_holders
+from replication.bodies import body_holders, write_room
 from replication.bodies.body_endpoints import FORWARDED_BODY_PATH
 from replication.bodies.transfers import body_offers
-from replication.bodies.transfers.transfer_locks import LARGE_BODY_BYTES_MIN, TransferLock
+from replication.bodies.transfers.transfer_locks import TransferLock
 from replication.log.sending import link_breakers
-from replication.log.writes import bucket_consistency
 from rs3gw.common import identity
 from rs3gw.common.file_ranges import FileRange
-from rs3gw.storage.core.encrypted_bodies import encrypted_size
-from rs3gw.storage.disks.blobs import StagedBody
 from rs3gw.storage.disks.body_folders import BodyFile
 from rs3gw.storage.errors import BodyMissing
-from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
 PIECE_BYTES = 2**20
@@ -48,14 +44,14 @@ class UploadAbandoned(Exception):
 
 
 class Forwarding:
-    """The streams of one arriving body. Pass `on_write` to `blobs.stage`, then `finish` or `abort`.
+    """The streams of one arriving body. Pass it to `new_bodies.receive`, then `finish` or `abort`.
 
     Args:
         sha256: The name that the body will have if it is valid; "" if that is unknown.
     """
 
-    def __init__(self, bucket: Bucket, sha256: str = "") -> None:
-        self._bucket, self._sha256 = bucket, sha256
+    def __init__(self, size_bytes: int, sha256: str = "") -> None:
+        self._size_bytes, self._sha256 = size_bytes, sha256
         self._changed = threading.Condition()
         self._has_started = self._is_complete = self._is_aborted = False
         self._written_bytes = 0
@@ -70,7 +66,7 @@ class Forwarding:
             self._written_bytes = written_bytes
         if not self._has_started:
             self._has_started = True
-            for node in _other_holders(self._bucket, self._sha256):
+            for node in _other_holders(self._sha256, self._size_bytes):
                 self._start_stream(node, file)
 
     def finish(self, sha256: str) -> None:
@@ -143,33 +139,16 @@ class Forwarding:
         return self._written_bytes >= offset + PIECE_BYTES or self._is_complete or self._is_aborted
 
 
-def send_part(bucket: Bucket, body: StagedBody, *, is_encrypted: bool) -> None:
-    """Start sending a stored part to its holders, so that completing the upload need not."""
-    if body.size_bytes < LARGE_BODY_BYTES_MIN:
-        return
-    stored_bytes = encrypted_size(body.size_bytes) if is_encrypted else body.size_bytes
-    for node in _other_holders(bucket, body.sha256_hex):
-        send = partial(_send_part, node, body.sha256_hex, stored_bytes)
-        peer_threads.threads.submit((node.node_id, "PUT", "part"), send)
-
-
-def _send_part(node: NodeInfo, sha256: str, size_bytes: int) -> None:
-    with _logged_failure(node):
-        if not link_breakers.should_skip_member(node.node_id):
-            client = transport.client(node)
-            body_offers.send_for_write(client, [(sha256, size_bytes)], must_take=[sha256])
-
-
-def _other_holders(bucket: Bucket, sha256: str) -> list[NodeInfo]:
+def _other_holders(sha256: str, size_bytes: int) -> list[NodeInfo]:
     """Return the members that a write would wait for; none if they depend on an unknown hash."""
-    if not bucket_consistency.requires_acks(bucket):
-        return []
     if not sha256 and not body_holders.is_every_member_a_holder():
         return []
     others = [node for node in cluster_selectors.routable() if not node.is_self]
     usable = {node.node_id: node for node in link_breakers.usable_members(others)}
     targets = body_holders.write_target_ids(sha256 or "0" * 64, {identity.load().node_id, *usable})
-    return [usable[node_id] for node_id in targets if node_id in usable]
+    # A copy under way must not make its member look too full for that same copy.
+    full = write_room.without_room(usable, 2 * size_bytes)
+    return [usable[one] for one in targets if one in usable and one not in full]
 
 
 @contextlib.contextmanager

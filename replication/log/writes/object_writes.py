@@ -11,14 +11,15 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
-from replication.bodies import body_reads
 from replication.core.events import PARTS_PLACED, ReplicationEvent
 from replication.log import bucket_state, event_log, notification_hooks, write_holds
 from replication.log.entry_conversion import attribute_event, event_from_entry
+from replication.log.errors import WriteIndeterminate
 from replication.log.sending import worker_wakeup
 from replication.log.status.selectors import importing_buckets
 from replication.log.visibility import change_notes
-from replication.log.writes import bucket_consistency, key_claims, write_modes
+from replication.log.writes import bucket_consistency, key_claims, new_bodies, write_modes
+from replication.log.writes.body_spool import SpooledBody
 from replication.models import AppliedActor
 from rs3gw.common import clock, identity, ids
 from rs3gw.common.errors import Rs3gwError
@@ -80,7 +81,6 @@ def put_object(
         NoSuchBucket: The bucket was deleted in the meantime.
         WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
     """
-    body.install(records_later=True)
     entry = _new_entry(
         bucket,
         key,
@@ -92,6 +92,9 @@ def put_object(
         checksum_type="FULL_OBJECT" if body.checksums else "",
     )
     make = partial(_new_version, entry, condition)
+    if isinstance(body, SpooledBody):
+        return _write_spooled(bucket, key, make, body, is_exclusive=condition is not None)
+    body.install(records_later=True)
     try:
         return _write_and_replicate(
             bucket,
@@ -102,6 +105,28 @@ def put_object(
             is_exclusive=condition is not None,
         )
     finally:
+        body.ensure_recorded()
+
+
+def _write_spooled(
+    bucket: Bucket, key: str, make: EntryFactory, body: SpooledBody, *, is_exclusive: bool
+) -> Entry:
+    try:
+        new_bodies.prepare_commit(body, bucket_consistency.write_mode(bucket))
+        return _write_and_replicate(
+            bucket,
+            key,
+            make,
+            body=body,
+            also=lambda _: body.record_disk(),
+            is_exclusive=is_exclusive,
+        )
+    except WriteIndeterminate:
+        # Its keepers may not know of the object.
+        new_bodies.try_to_keep(body)
+        raise
+    finally:
+        body.discard()
         body.ensure_recorded()
 
 
@@ -120,7 +145,7 @@ def copy_object(
         WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
     """
     if source.headers.tier:
-        body_reads.fetch_tiered_bodies(source)
+        new_bodies.fetch_tiered_bodies(source)
     # The copy is a local write, even if its source was imported.
     entry = _with_content_of(source, _new_entry(bucket, key, replace(headers, imported={})))
     make = partial(_new_version, entry, condition)
@@ -425,6 +450,7 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
     make: EntryFactory,
     *,
     inline: bytes | None = None,
+    body: SpooledBody | None = None,
     also: Callable[[Entry], None] | None = None,
     is_exclusive: bool = False,
     is_placed: bool = False,
@@ -433,6 +459,7 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
 
     Args:
         inline: The small body, if the caller has it in memory.
+        body: The large body, if it has just arrived.
         also: Called in the transaction with the stored entry.
         is_exclusive: `make` compares with what the key holds, so it needs a claim.
         is_placed: As in `commit_upload`.
@@ -457,6 +484,8 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
             )
             change_notes.add(event)
         request_ids.record_write(event.actor, event.seq)
+        if body and not body.is_here and not write_modes.wait_for_members(event, body.keepers):
+            new_bodies.try_to_keep(body)
         return stored
     with key_claims.lock_key(bucket, key) if is_exclusive else nullcontext():
         stored, event = commit.run(change, may_wait=True)
@@ -464,7 +493,7 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
         # A write that beats one under a claim is concurrent with it, so their order is free.
         restamp = None if is_exclusive else write.restamp
         write_modes.replicate_and_wait(
-            event, shard=shard, inline=inline, mode=mode, restamp=restamp
+            event, shard=shard, inline=inline, body=body, mode=mode, restamp=restamp
         )
     return write.entry
 

@@ -37,13 +37,14 @@ from replication.log.sending import deliveries, event_transport, link_breakers, 
 from replication.log.sending.deferral import Deferral
 from replication.log.visibility import promise_table
 from replication.log.visibility.promise_requests import Renewal, renewer
+from replication.log.writes.body_spool import Spool
 from rs3gw.common import clock
 from rs3gw.common.database import release_connections
 from rs3gw.common.logs import request_ids
 from rs3gw.common.returning_writers import COUNT_MAX, ReturningWriters
 from rs3gw.storage import commit
 from rs3gw.storage.core.siblings import ConcurrentWinner, Dot
-from rs3gw.storage.errors import BodyMissing
+from rs3gw.storage.errors import BodyMissing, StorageFull
 
 logger = logging.getLogger(__name__)
 BATCH_EVENTS_MAX = 200
@@ -56,6 +57,10 @@ BATCH_BODY_BYTES_MAX = 4 * 2**20
 OVERDUE_SECONDS = 2.0
 OVERDUE_BYTES_PER_SECOND = 8 * 1024 * 1024
 CONFIRMED_CODES = frozenset({"applied", "duplicate", "superseded"})
+
+
+def overdue_seconds(size_bytes: int) -> float:
+    return OVERDUE_SECONDS + size_bytes / OVERDUE_BYTES_PER_SECOND
 
 
 @dataclass(slots=True, weakref_slot=True)
@@ -76,6 +81,7 @@ class PendingWrite:
         counts_majorities: Also ask for a majority of each set of members that a peer reports.
         not_offered_to: Members that got the entry without an offer of its large bodies.
         spare: The pushers of the members that it needs only if another fails.
+        spool: Where its large body has just arrived.
         sent_at: When it was queued for the members, by `clock.monotonic`.
     """
 
@@ -88,6 +94,7 @@ class PendingWrite:
     newer: ConcurrentWinner | None = None
     counts_majorities: bool = False
     sent_at: float = 0.0
+    spool: Spool | None = None
     failed_members: set[str] = field(default_factory=set)
     not_offered_to: set[str] = field(default_factory=set)
     spare: Collection["PeerPusher"] = ()
@@ -182,12 +189,18 @@ class PendingWrite:
             for peer in self.spare:
                 peer.hurry()
 
-    def record_stored(self, node_id: str, hashes: Iterable[str]) -> None:
+    def record_stored(
+        self, node_id: str, hashes: Iterable[str], refused: Collection[str] = ()
+    ) -> None:
+        """Record that a member has these bodies, except those for which it has no room."""
         with self._lock:
             for sha256 in hashes:
-                self.copies[sha256].stored.add(node_id)
-            if node_id in self._confirmed:
+                body = self.copies[sha256]
+                (body.full if sha256 in refused else body.stored).add(node_id)
+            if refused or node_id in self._confirmed:
                 self._wakeups.put(None)
+        for peer in self.spare if refused else ():
+            peer.hurry()
 
     def wait(self, timeout_seconds: float) -> str:
         """Wait for `reached`, `impossible` or `overtaken`; return `pending` if time runs out."""
@@ -212,9 +225,7 @@ class PendingWrite:
                 if self._overdue_at:
                     late = (c.asked - (c.stored & self._confirmed) for c in self.copies.values())
                     self._overdue = set().union(*late)
-                self._overdue_at = (
-                    now + OVERDUE_SECONDS + self.body_bytes / OVERDUE_BYTES_PER_SECOND
-                )
+                self._overdue_at = now + overdue_seconds(self.body_bytes)
             given_up = self.failed_members | self._with_new_disk | self._overdue
             for sha256, body in self.copies.items():
                 for node_id in body.ask_substitutes(confirmed=self._confirmed, given_up=given_up):
@@ -373,6 +384,7 @@ class PeerPusher:
             records=sender.cached_bucket_records(events),
             asks_to_defer=self._deferral.begin_batch() and not self._without_bodies,
             attached=attached,
+            in_memory=_bodies_in_memory(batch) if attached else None,
             renews_promise=renewal.is_due,
         )
         # PostgreSQL's pool has fewer connections than a large region has pushers.
@@ -475,11 +487,17 @@ class Pusher:
         hashes = [sha256 for sha256, body in write.copies.items() if node_id in body.asked]
         if not hashes or link_breakers.should_skip_member(node_id):
             return False
-        if _can_attach(write, node_id):
+        if all(node_id in write.copies[sha256].stored for sha256 in hashes):
+            peer.submit(write)
+        elif _can_attach(write, node_id):
             self._with_bodies[node_id].submit(write)
         else:
             _start_transfer(write, node_id, hashes, then=peer.submit)
         return True
+
+
+def _bodies_in_memory(batch: Iterable[PendingWrite]) -> dict[str, bytes]:
+    return {one.event.body_sha256: data for one in batch if one.spool and (data := one.spool.data)}
 
 
 def _can_attach(write: PendingWrite, node_id: str) -> bool:
@@ -488,7 +506,10 @@ def _can_attach(write: PendingWrite, node_id: str) -> bool:
         node is not None
         and len(write.copies) == 1
         and member_streams.is_supported(cluster_transport.client(node))
-        and body_offers.is_modest_and_new(next(iter(write.copies)), write.body_bytes)
+        and (
+            bool(write.spool and write.spool.data)
+            or body_offers.is_modest_and_new(next(iter(write.copies)), write.body_bytes)
+        )
     )
 
 
@@ -502,8 +523,7 @@ def _start_transfer(
 
     def transfer() -> None:
         try:
-            _store_bodies(write, node_id, hashes)
-            write.record_stored(node_id, hashes)
+            write.record_stored(node_id, hashes, _store_bodies(write, node_id, hashes))
             then(write)
         except Exception as error:
             if not isinstance(error, cluster_transport.PeerError | BodyMissing):
@@ -514,18 +534,27 @@ def _start_transfer(
         write.fail(node_id)
 
 
-def _store_bodies(write: PendingWrite, node_id: str, hashes: Collection[str]) -> None:
+def _store_bodies(write: PendingWrite, node_id: str, hashes: Collection[str]) -> set[str]:
+    """Return the bodies for which the member has no room."""
     node = cluster_selectors.member(node_id)
     if node is None:
         raise cluster_transport.PeerUnreachable(f"{node_id} is no longer a member.")
     if node.is_self:
-        for sha256 in hashes:
-            if not fetch_body(sha256, write.copies[sha256].size_bytes):
-                raise BodyMissing(f"The body {sha256} arrived damaged.")
-        return
+        return {name for name in hashes if not _fetch(name, write.copies[name].size_bytes)}
     # All are offered: the member may know of a placement that gives it more.
     offered = [(sha256, body.size_bytes) for sha256, body in write.copies.items()]
-    body_offers.send_for_write(cluster_transport.client(node), offered, must_take=set(hashes))
+    return body_offers.send_for_write(
+        cluster_transport.client(node), offered, must_take=set(hashes)
+    )
+
+
+def _fetch(sha256: str, size_bytes: int) -> bool:
+    """Return False if this node has no room."""
+    with contextlib.suppress(StorageFull):
+        if not fetch_body(sha256, size_bytes):
+            raise BodyMissing(f"The body {sha256} arrived damaged.")
+        return True
+    return False
 
 
 pusher = Pusher()

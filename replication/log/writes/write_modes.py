@@ -9,8 +9,8 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.conf import default_write_mode
 from cluster.core.config import ClusterConfig, ReplicationMode
-from replication.bodies.body_holders import current_plan, write_target_ids
-from replication.bodies.body_reads import has_body, is_inline
+from replication.bodies import body_holders
+from replication.bodies.body_reads import is_inline
 from replication.core.events import ReplicationEvent
 from replication.log import event_log
 from replication.log.core.body_copies import BodyCopies
@@ -18,10 +18,12 @@ from replication.log.core.consistency_and_quorum_sizes import AckTracker, acks_n
 from replication.log.core.durability import Layout, copy_rule, zone_of
 from replication.log.entry_conversion import bodies_for_members
 from replication.log.errors import ControlError, WriteIndeterminate, WriteRefused
+from replication.log.receiving import wanted_bodies
 from replication.log.sending import link_breakers
 from replication.log.sending.worker_wakeup import notifier
 from replication.log.status.selectors import replication_stats
 from replication.log.visibility import change_notes
+from replication.log.writes.body_spool import SpooledBody
 from replication.log.writes.quorum_writes import PendingWrite, pusher
 from rs3gw.common import clock, identity
 from rs3gw.common.logs import request_ids
@@ -52,7 +54,7 @@ class EngineStats:
 def current_layout() -> Layout:
     return Layout(
         members=cluster_selectors.quorum_size(),
-        plan=current_plan(),
+        plan=body_holders.current_plan(),
         replication_factor=settings.RS3GW_REPLICATION_FACTOR,
     )
 
@@ -73,7 +75,7 @@ def require_writable() -> None:
         raise WriteRefused(reason)
 
 
-def _reachable_member_ids() -> set[str]:
+def reachable_member_ids() -> set[str]:
     """Return the members that can be written to now, this node included."""
     own = identity.load().node_id
     return {
@@ -104,7 +106,7 @@ def preflight(mode: ReplicationMode | None = None) -> None:
     mode = mode or default_write_mode()
     if mode == ReplicationMode.ASYNCHRONOUS:
         return
-    routable = _reachable_member_ids()
+    routable = reachable_member_ids()
     electorate = cluster_selectors.electorate()
     is_enough = electorate.is_reached(routable)
     if len(routable) < needed_acks(mode) or not is_enough:
@@ -115,7 +117,7 @@ def preflight(mode: ReplicationMode | None = None) -> None:
         )
 
 
-def replicate_and_wait(
+def replicate_and_wait(  # noqa: PLR0913  (options)
     event: ReplicationEvent,
     *,
     shard: int,
@@ -123,6 +125,7 @@ def replicate_and_wait(
     mode: ReplicationMode | None = None,
     restamp: Restamp | None = None,
     pushed: PendingWrite | None = None,
+    body: SpooledBody | None = None,
 ) -> None:
     """Replicate a committed event; return when its write mode is satisfied.
 
@@ -134,6 +137,7 @@ def replicate_and_wait(
             and returns the new event, or None if somebody has already changed the key on top of it.
             Without it, such a member counts as a confirmation.
         pushed: The result of `start_replication`, if the caller sends several events first.
+        body: Its large body, if that has just arrived.
 
     Raises:
         WriteIndeterminate: Too few members confirmed in time. The change stays, and its lanes
@@ -149,7 +153,7 @@ def replicate_and_wait(
             raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=needed)
         return
     write = pushed or start_replication(
-        event, mode, inline=inline, can_be_overtaken=restamp is not None
+        event, mode, inline=inline, body=body, can_be_overtaken=restamp is not None
     )
     change_notes.add(write.event, write.confirmed_by)
     extra_seconds = write.body_bytes / BODY_BYTES_PER_SECOND_MIN
@@ -164,7 +168,7 @@ def replicate_and_wait(
             write.accept_newer()
         else:
             request_ids.record_write(again.actor, again.seq)
-            write = start_replication(again, mode, inline=inline, former_dots=write.dots)
+            write = start_replication(again, mode, inline=inline, body=body, former_dots=write.dots)
             change_notes.add(again, write.confirmed_by)
     # Lanes to members have something to do only if a push has failed just now. A member whose link
     # is open gets everything once it is back; until then, draining its lane would only take disk
@@ -181,6 +185,7 @@ def start_replication(
     mode: ReplicationMode,
     *,
     inline: bytes | None = None,
+    body: SpooledBody | None = None,
     former_dots: Collection[Dot] = (),
     can_be_overtaken: bool = True,
 ) -> PendingWrite:
@@ -192,7 +197,8 @@ def start_replication(
         event,
         inline,
         trackers,
-        copies=_body_copies(event, mode),
+        copies=_body_copies(event, mode, body),
+        spool=body.spool if body else None,
         can_be_overtaken=can_be_overtaken,
         dots=(*former_dots, (event.actor, event.seq)),
         sent_at=clock.monotonic(),
@@ -204,22 +210,23 @@ def start_replication(
     return write
 
 
-def wait_for_members(event: ReplicationEvent) -> None:
-    """Send a committed setting to each member that is up, and wait briefly until all have it.
+def wait_for_members(event: ReplicationEvent, only: Collection[str] | None = None) -> bool:
+    """Send a committed change to the members that are up; return whether any has it after a wait.
 
     A member that does not confirm it gets it from its lane.
     """
     writes = []
     for node in cluster_selectors.routable():
-        if not node.is_self:
+        if not node.is_self and (only is None or node.node_id in only):
             writes.append(PendingWrite(event, None, [AckTracker(needed=1, members=[node.node_id])]))
             pusher.push(writes[-1], [node.node_id])
     deadline = clock.monotonic() + MEMBERS_WAIT_SECONDS
-    for write in writes:
-        write.wait(max(0.0, deadline - clock.monotonic()))
+    return "reached" in [write.wait(max(0.0, deadline - clock.monotonic())) for write in writes]
 
 
-def _body_copies(event: ReplicationEvent, mode: ReplicationMode) -> dict[str, BodyCopies]:
+def _body_copies(
+    event: ReplicationEvent, mode: ReplicationMode, body: SpooledBody | None
+) -> dict[str, BodyCopies]:
     """Return the copies that each large body of an event needs, by its hash.
 
     This node's copy counts even if placement chose others: it is kept until they have theirs.
@@ -228,7 +235,11 @@ def _body_copies(event: ReplicationEvent, mode: ReplicationMode) -> dict[str, Bo
     large = {sha256: size for sha256, size in bodies_for_members(event) if not is_inline(size)}
     if not large:
         return {}
-    own, layout, reachable = {identity.load().node_id}, current_layout(), _reachable_member_ids()
+    own, layout = {identity.load().node_id}, current_layout()
+    keepers = body.keepers if body else set()
+    placed = keepers if body and body.is_placed else None
+    reachable = placed or reachable_member_ids()
+    here = set() if body else wanted_bodies.lasting_copies(large)
     rule = copy_rule(mode, layout)
     zones = {member.node_id: zone_of(member) for member in layout.plan.members}
     return {
@@ -237,8 +248,8 @@ def _body_copies(event: ReplicationEvent, mode: ReplicationMode) -> dict[str, Bo
             rule=rule,
             candidates=layout.plan.holders(sha256, 0),
             zones=zones,
-            asked=set(write_target_ids(sha256, reachable)) - own,
-            stored=set(own) if has_body(sha256) else set(),
+            asked=set(placed or body_holders.write_target_ids(sha256, reachable)) - own,
+            stored=set(own if sha256 in here else keepers),
         )
         for sha256, size_bytes in large.items()
     }

@@ -10,7 +10,7 @@ from django.conf import settings
 
 from replication.bodies.transfers.rate_limiter import RateLimiter
 from replication.log.errors import EventRefused
-from replication.log.writes import multipart_uploads, object_writes, part_writes
+from replication.log.writes import multipart_uploads, new_bodies, object_writes, part_writes
 from replication.regions.importing.core.import_plan import (
     ListedVersion,
     LocalKeyState,
@@ -127,7 +127,9 @@ def _import_whole(
     source_object, chunks = source.open(key, listed.version_id)
     size_bytes, etag = source_object.listed.size_bytes, source_object.listed.tag
     headers = _headers_of(bucket, source_object, save)
-    body = blobs.stage(transfer.read(chunks), key=stored_data_key(headers.encryption))
+    body = new_bodies.receive(
+        transfer.read(chunks), expected_bytes=size_bytes, key=stored_data_key(headers.encryption)
+    )
     try:
         if body.size_bytes != size_bytes:
             raise EventRefused(f"{key}: {body.size_bytes} of {size_bytes} bytes arrived")
@@ -137,7 +139,7 @@ def _import_whole(
         # Keep the ETag, so that clients find the object unchanged.
         body.md5_hex = etag or body.md5_hex
         if save:
-            body.install()
+            new_bodies.place(bucket, body)
             entry = Entry(bucket_id=bucket.pk, key=key, headers=headers, etag=body.md5_hex)
             entry.sha256, entry.size_bytes = body.sha256_hex, body.size_bytes
             save(source_object, entry, body.inline)

@@ -23,6 +23,7 @@ from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ObjectProperties
 from replication.core.rules import Rule, object_properties
 from replication.log import entry_conversion
+from replication.log.writes import new_bodies
 from replication.regions.transforms.core import event_rewriting
 from replication.regions.transforms.core.event_rewriting import Step
 from rs3gw.common import database
@@ -30,7 +31,6 @@ from rs3gw.common.crypto import named_keys
 from rs3gw.storage import commit, rows, version_attributes
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.version_attributes import VersionDot
 
@@ -147,7 +147,7 @@ def _retagged_version_event(event: ReplicationEvent, rule: Rule) -> ReplicationE
 
 
 def _with_new_body(event: ReplicationEvent, steps: tuple[Step, ...]) -> ReplicationEvent:
-    """Return the event of an object with changed bytes, which this node then holds."""
+    """Return the event of an object with changed bytes, which this region then holds."""
     bucket = Bucket(pk=0, name=event.bucket)
     entry = entry_conversion.entry_from_event(event, bucket)
     encryption = entry.headers.encryption
@@ -155,8 +155,8 @@ def _with_new_body(event: ReplicationEvent, steps: tuple[Step, ...]) -> Replicat
     if encryption and data_key is None:
         raise TransformFailed("it is encrypted with a key that only its writer has")
     chunks, encoding = _transformed_chunks(entry, event, steps)
-    staged = blobs.stage(chunks, key=data_key)
-    staged.install()
+    staged = new_bodies.receive(chunks, key=data_key)
+    new_bodies.keep_anywhere(staged)
     small = staged.inline
     if small is not None:
         commit.run(lambda: rows.upsert_inline(staged.sha256_hex, small))

@@ -14,7 +14,7 @@ from urllib.parse import quote
 from replication.log import readable_versions
 from replication.log.errors import WriteIndeterminate
 from replication.log.visibility import latest_changes
-from replication.log.writes import bucket_consistency, object_writes
+from replication.log.writes import bucket_consistency, new_bodies, object_writes
 from replication.models import BucketReplicationConfig
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
@@ -26,7 +26,6 @@ from rs3gw.s3.member_access import current_actor, get_bucket
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, Entry, ObjectHeaders
-from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import NoSuchKey
 from rs3gw.storage.models import Bucket
 
@@ -107,7 +106,7 @@ def store_object(
         encryption=sealing.description,
     )
     bucket_consistency.preflight(bucket)
-    body = blobs.stage(chunks, key=sealing.data_key)
+    body = new_bodies.receive(chunks, key=sealing.data_key)
     with _recorded(bucket, "PutObject", key, None, {"size_bytes": body.size_bytes}):
         return object_writes.put_object(
             bucket=bucket,

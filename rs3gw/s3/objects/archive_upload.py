@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from django.conf import settings
 from django.http import HttpResponse
 
-from replication.log.writes import bucket_consistency, object_writes
+from replication.log.writes import bucket_consistency, new_bodies, object_writes
+from replication.log.writes.body_spool import SpooledBody
 from rs3gw.s3 import authorization, encryption, quota_checks
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects.core import archives
@@ -75,6 +76,9 @@ def _members(
 
 
 def _read_staged(body: blobs.StagedBody) -> Iterator[bytes]:
+    if isinstance(body, SpooledBody):
+        yield from body.read()
+        return
     if body.temporary is None:
         yield body.inline or b""
         return
@@ -86,5 +90,7 @@ def _read_staged(body: blobs.StagedBody) -> Iterator[bytes]:
 def _store_member(put: S3Request, member: archives.Member, algorithms: list[str]) -> None:
     sealing = encryption.for_new_object(put.headers, put.bucket, put.caller.owner)
     headers = new_object_headers(put, sealing)
-    body = blobs.stage(member.chunks, algorithms=algorithms, key=sealing.data_key)
+    body = new_bodies.receive(
+        member.chunks, expected_bytes=member.size_bytes, algorithms=algorithms, key=sealing.data_key
+    )
     object_writes.put_object(bucket=put.bucket, key=member.key, body=body, headers=headers)

@@ -7,7 +7,7 @@ from django.http import HttpResponse
 
 from replication.bodies import body_reads
 from replication.log import readable_versions
-from replication.log.writes import bucket_consistency, object_writes
+from replication.log.writes import bucket_consistency, new_bodies, object_writes
 from rs3gw.s3 import access_log_lines, authorization, encryption, quota_checks
 from rs3gw.s3.core import log_names, name_checks, xml
 from rs3gw.s3.core.conditional_requests import check_read
@@ -22,7 +22,6 @@ from rs3gw.s3.response import iso_date, xml_response
 from rs3gw.storage import past_versions, selectors
 from rs3gw.storage.core.bucket_name_rules import PAST_MARK
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
-from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import Bucket
 
 
@@ -207,7 +206,9 @@ def _store_copy(
     if encryption.CUSTOMER_KIND in (old, new) or (new and not old) or algorithm or changes_key:
         chunks = body_reads.open_body(source, key=source_key)
         algorithms = [algorithm] if algorithm else list(source.checksums)
-        body = blobs.stage(chunks, algorithms=algorithms, key=sealing.data_key)
+        body = new_bodies.receive(
+            chunks, expected_bytes=source.size_bytes, algorithms=algorithms, key=sealing.data_key
+        )
         return object_writes.put_object(
             bucket=bucket, key=key, body=body, headers=headers, condition=condition
         )

@@ -9,7 +9,7 @@ from replication.bodies import body_reads
 from replication.jobs.turns import Turn
 from replication.log import bucket_owners, write_holds
 from replication.log.errors import ControlError
-from replication.log.writes import bucket_consistency, object_writes
+from replication.log.writes import bucket_consistency, new_bodies, object_writes
 from replication.models import CopyJob, CopyKind
 from replication.repair import read_repair
 from rs3gw.common.errors import Rs3gwError
@@ -21,7 +21,6 @@ from rs3gw.s3.objects import admin_actions, bulk_jobs, job_askers
 from rs3gw.s3.objects.selection import Selection
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
-from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import Bucket
 
 
@@ -121,7 +120,9 @@ def move_object(
         sealing = encryption.for_copy({}, target, target.owner, headers.encryption)
     with suppress(_AlreadyCopied):
         if sealing.data_key:
-            body = blobs.stage(body_reads.open_body(entry), key=sealing.data_key)
+            body = new_bodies.receive(
+                body_reads.open_body(entry), expected_bytes=entry.size_bytes, key=sealing.data_key
+            )
             headers = replace(headers, encryption=sealing.description, imported={})
             object_writes.put_object(
                 bucket=target, key=key, body=body, headers=headers, condition=check_free

@@ -37,13 +37,13 @@ from rs3gw.storage.disks.body_locations import ENDPOINT_ID
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.disks.incoming_files import (
     IncomingFile,
-    OnWrite,
     folders_for_writing,
     no_disk_error,
 )
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable, EntityTooLarge, StorageFull
 
 EMPTY_SHA256 = hashlib.sha256(b"").hexdigest()
+Sink = Callable[[Iterator[bytes]], None]
 # The disk and the size of an installed file whose row is left to the caller.
 Unrecorded = tuple[str, int] | None
 
@@ -123,13 +123,17 @@ class StagedBody:
             self.temporary = None
 
 
+# Stores a large body: its hashed beginning, the rest, their digests and the largest allowed size.
+_Store = Callable[[list[bytes], Iterator[bytes], Digests, int], StagedBody]
+
+
 def stage(
     chunks: Iterable[bytes],
     *,
     algorithms: Collection[str] = (),
     key: bytes | None = None,
     expected_bytes: int = 0,
-    on_write: OnWrite | None = None,
+    sink: Sink | None = None,
 ) -> StagedBody:
     """Receive a body in one pass, hashing while it is written.
 
@@ -138,7 +142,7 @@ def stage(
         algorithms: Checksums to compute besides MD5 and SHA-256.
         key: 32 bytes to encrypt the body with; None stores it as it is.
         expected_bytes: Its size if that is known, to choose a disk that has room for it.
-        on_write: Called whenever its temporary file has grown.
+        sink: Takes the bytes of a body that is not small, in place of a temporary file.
 
     Raises:
         EntityTooLarge: The body exceeds RS3GW_OBJECT_SIZE_MAX.
@@ -147,14 +151,17 @@ def stage(
     digests = Digests(algorithms)
 
     def new_file() -> IncomingFile:
-        return IncomingFile(folders_for_writing(), expected_bytes, on_write)
+        return IncomingFile(folders_for_writing(), expected_bytes)
 
+    store = (
+        partial(_stage_in_sink, sink, expected_bytes) if sink else partial(_stage_file, new_file)
+    )
     if key is None:
-        return _stage(chunks, digests, settings.RS3GW_OBJECT_SIZE_MAX_BYTES, new_file)
+        return _stage(chunks, digests, settings.RS3GW_OBJECT_SIZE_MAX_BYTES, store)
     salt = secrets.token_bytes(encrypted_bodies.SALT_BYTES)
     with contextlib.closing(parallel_digests.hashed(chunks, digests, expected_bytes)) as hashed:
         encrypted = encrypted_bodies.encrypt_stream(_limit_size(hashed, digests), key, salt)
-        body = _stage_as_stored(encrypted, new_file)
+        body = _stage_as_stored(encrypted, store)
     body.size_bytes, body.md5_hex, body.plain_sha256_hex, body.checksums = digests.finish()
     return body
 
@@ -182,12 +189,12 @@ def stage_raw(
             folders or folders_for_writing(), expected_bytes, stays_cached=stays_cached
         )
 
-    return _stage_as_stored(chunks, new_file)
+    return _stage_as_stored(chunks, partial(_stage_file, new_file))
 
 
-def _stage_as_stored(chunks: Iterable[bytes], new_file: Callable[[], IncomingFile]) -> StagedBody:
+def _stage_as_stored(chunks: Iterable[bytes], store: _Store) -> StagedBody:
     size_max_bytes = encrypted_bodies.encrypted_size(settings.RS3GW_OBJECT_SIZE_MAX_BYTES)
-    return _stage(chunks, Digests(also=["sha256"]), size_max_bytes, new_file)
+    return _stage(chunks, Digests(also=["sha256"]), size_max_bytes, store)
 
 
 def _limit_size(chunks: Iterable[bytes], digests: Digests) -> Iterator[bytes]:
@@ -201,7 +208,7 @@ def _stage(
     chunks: Iterable[bytes],
     digests: Digests,
     size_max_bytes: int,
-    new_file: Callable[[], IncomingFile],
+    store: _Store,
 ) -> StagedBody:
     # In a list, so that `_stage_file` can free it. Adding to empty bytes copies nothing.
     head = [b""]
@@ -212,19 +219,41 @@ def _stage(
         if digests.size_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES:
             # The rest may take long to arrive.
             del chunk
-            return _stage_file(new_file(), head, iterator, digests, size_max_bytes)
+            return store(head, iterator, digests, size_max_bytes)
     if not disk_reserve.has_database_space(int(clock.monotonic() * 10)):
         raise StorageFull.because("The body cannot be written", disk_reserve.disk_full_error())
     return StagedBody(*digests.finish(), inline=head[0])
 
 
-def _stage_file(
-    file: IncomingFile,
+def _stage_in_sink(
+    sink: Sink,
+    expected_bytes: int,
     head: list[bytes],
     rest: Iterator[bytes],
     digests: Digests,
     size_max_bytes: int,
 ) -> StagedBody:
+    def chunks() -> Iterator[bytes]:
+        yield head.pop()
+        for chunk in hashed:
+            if digests.size_bytes > size_max_bytes:
+                raise EntityTooLarge
+            yield chunk
+            del chunk
+
+    with contextlib.closing(parallel_digests.hashed(rest, digests, expected_bytes)) as hashed:
+        sink(chunks())
+    return StagedBody(*digests.finish())
+
+
+def _stage_file(
+    new_file: Callable[[], IncomingFile],
+    head: list[bytes],
+    rest: Iterator[bytes],
+    digests: Digests,
+    size_max_bytes: int,
+) -> StagedBody:
+    file = new_file()
     try:
         file.write(head.pop())
         with contextlib.closing(

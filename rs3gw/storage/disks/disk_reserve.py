@@ -10,11 +10,16 @@ from django.conf import settings
 from django.db import connection
 
 from rs3gw.common import database, process_state
+from rs3gw.common.slots import Slot
 
 RESERVE_BYTES = 256 * 2**20
 RESERVE_FRACTION = 0.05
 # For the files that a start makes.
 RESERVE_INODES = 100
+# With less room than this besides the reserve, a disk that refuses a body is full.
+FULL_BYTES = 2 * 2**20
+# Whether the other nodes of the region take the bodies for which this one has no room.
+others_have_room: Slot[[], bool] = Slot()
 _UNUSED = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size"
 
 
@@ -47,7 +52,7 @@ def has_free_inodes(directory: Path | str, reserves: float = 1) -> bool:
 def require_space(directory: str, size_bytes: int = 0) -> None:
     """Raise `OSError` unless so many more bytes leave the reserve of a directory's disk free."""
     spare_bytes = _spare_bytes(directory)
-    if spare_bytes < 0:
+    if spare_bytes < min(size_bytes, FULL_BYTES):
         raise disk_full_error()
     # Half of them, so that the disk counts as full before uploads are refused.
     if not has_free_inodes(directory, 0.5):
@@ -64,4 +69,5 @@ def has_database_space(_moment: int) -> bool:
         return True
     # SQLite's file does not shrink, but the pages of deleted objects are used again.
     row = database.fetch_one(_UNUSED, ())
-    return has_free_space(more_bytes=int(row[0]) if row else 0)
+    # A node that passes bodies on gets the small objects of all other nodes anyway.
+    return has_free_space(0.25 if others_have_room() else 1, more_bytes=int(row[0]) if row else 0)

@@ -4,7 +4,7 @@ import contextlib
 import errno
 import os
 import secrets
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -20,6 +20,8 @@ from rs3gw.storage.disks.disk_threads import DiskTimeout, threads_of
 BUFFER_BYTES = 2**20
 # A disk with a call that is this late is tried last: it may have begun to hang.
 BUSY_SECONDS = 0.25
+# Free space is checked once for this much.
+CHECK_BYTES = 256 * 1024
 _NEW_FILE = os.O_RDWR | os.O_CREAT | os.O_EXCL
 Chunk = bytes | bytearray
 # Called with a growing file and its size. It is open, and can be read, at least at the first call.
@@ -35,6 +37,16 @@ def folders_for_writing(name: str = "") -> list[Folder]:
     if ordered and threads_of(ordered[0].id).late_seconds() > BUSY_SECONDS:
         ordered.sort(key=lambda disk: threads_of(disk.id).late_seconds() > BUSY_SECONDS)
     return list(map(disk_folder, ordered))
+
+
+def has_room(size_bytes: int) -> bool:
+    """Ask the disks whether one of them takes a body of this size."""
+    for folder in folders_for_writing():
+        with contextlib.suppress(OSError):
+            check = partial(disk_reserve.require_space, folder.root, size_bytes)
+            folder.run(check, wait=Wait.BRIEFLY)
+            return True
+    return False
 
 
 def no_disk_error() -> OSError:
@@ -70,6 +82,7 @@ class IncomingFile:
         self._buffered_bytes = 0
         self._buffer_bytes_max = BUFFER_BYTES if folders and folders[0].disk else 0
         self._summing = BlockHasher()
+        self._is_finished = False
         self.size_bytes = 0
 
     def write(self, chunk: Chunk) -> None:
@@ -85,9 +98,24 @@ class IncomingFile:
 
     def finish(self) -> tuple[Folder, Path]:
         """Sync and close the file; return where it is."""
+        # A failed sync is never tried again on the same file.
+        if self._is_finished:
+            raise OSError(errno.EIO, "the disk has not taken it")
+        self._is_finished = True
         file = self._flush(self._summing.result())
         self._report_write(file)
         return file.folder, Path(file.name)
+
+    def read_back(self) -> Iterator[bytes]:
+        """Yield all that `write` was given, even if it has failed; any thread may do that."""
+        unwritten, end = list(self._buffer), self.size_bytes - self._buffered_bytes
+        if self._file is not None:
+            folder = self._file.folder
+            with folder.run(partial(BodyFile, folder, self._file.name)) as file:
+                step = crowd.piece_bytes(BUFFER_BYTES)
+                for start in range(0, end, step):
+                    yield file.run(partial(os.pread, file.fileno(), min(step, end - start), start))
+        yield from map(bytes, unwritten)
 
     def discard(self) -> None:
         if self._file is not None:
@@ -98,8 +126,12 @@ class IncomingFile:
             self._on_write(file, self.size_bytes)
 
     def _flush(self, sums: BlockSums | None) -> BodyFile:
-        chunks, size_bytes = self._buffer, self.size_bytes if sums else self._buffered_bytes
+        file = self._write_buffer(sums)
         self._buffer, self._buffered_bytes = [], 0
+        return file
+
+    def _write_buffer(self, sums: BlockSums | None) -> BodyFile:
+        chunks, size_bytes = self._buffer, self.size_bytes if sums else self._buffered_bytes
         if self._file is None:
             self._file = self._create_on_any_disk(chunks, sums)
             return self._file
@@ -128,7 +160,7 @@ class IncomingFile:
 def _create(
     folder: Folder, expected_bytes: int, chunks: list[Chunk], sums: BlockSums | None
 ) -> BodyFile:
-    if folder.disk is not None and sums is None:
+    if expected_bytes and sums is None:
         disk_reserve.require_space(folder.root, expected_bytes)
     directory = f"{folder.root}/incoming"
     name = f"{directory}/new-{secrets.token_hex(8)}"
@@ -148,16 +180,17 @@ def _append(
 ) -> None:
     """Write chunks; with `sums`, they are the last ones."""
     before_bytes = file.tell()
+    after_bytes = before_bytes + sum(map(len, chunks))
+    # Before the bytes are written, so that they never take the room of the database.
+    if sums is not None or before_bytes // CHECK_BYTES != after_bytes // CHECK_BYTES:
+        disk_reserve.require_space(file.folder.root, after_bytes - before_bytes)
     for chunk in chunks:
         write_all(file, chunk)
-    after_bytes = before_bytes + sum(map(len, chunks))
     writeback.start_writeback(file.fileno(), before_bytes, after_bytes)
     if not stays_cached:
         writeback.drop_written_pages(file.fileno(), before_bytes, after_bytes)
     if sums is not None:
-        disk_reserve.require_space(file.folder.root)
         file_sums.store_sums(file, sums)
-        # A failed sync fails the request; it is never tried again on the same file.
         os.fsync(file.fileno())
         file.close_now()
 

@@ -23,7 +23,7 @@ from replication.bodies.body_endpoints import FORWARDED_BODY_PATH
 from replication.bodies.core.body_placement import Plan
 from replication.bodies.transfers.body_offers import send_bodies
 from replication.log.sending import throttling
-from replication.log.writes import body_forwarding
+from replication.log.writes import body_forwarding, new_bodies
 from rs3gw.common import identity
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.request_body import receive_body
@@ -227,7 +227,7 @@ def test_refused_stream_is_replaced_by_the_usual_transfer(bucket, holders, data)
 
 
 def test_unsigned_part_is_sent_before_its_upload_is_completed(bucket, holders, data):
-    body_forwarding.send_part(bucket, receive(bucket, data, UNSIGNED), is_encrypted=False)
+    new_bodies.place(bucket, receive(bucket, data, UNSIGNED))
 
     eventually(lambda: holders["east-2"].bodies == {name_of(data)})
     assert not holders["east-3"].paths

@@ -1,0 +1,82 @@
+"""Which members have room for a new body, and whether the region has room for all its copies."""
+
+from collections.abc import Collection, Iterable
+from http import HTTPStatus
+
+from django.conf import settings
+
+from cluster import selectors as cluster_selectors
+from cluster.errors import PeerRefused
+from replication.bodies import body_holders, member_room
+from rs3gw.common import clock, identity, process_state
+from rs3gw.common.releases import Level, fallback_for
+from rs3gw.storage.errors import RegionFull
+
+# The code of a member's refusal. Its status is 503, because a 507 would open the link's breaker.
+NO_ROOM = "NoRoom"
+REFUSAL_KEPT_SECONDS = 3.0
+# The size of the body that each member has last refused, and until when that counts.
+_refusals: dict[str, tuple[int, float]] = process_state.resettable({})
+
+
+def free_bytes(node_id: str) -> int:
+    """Return what a member still takes: what it has reported, or less if it has refused since."""
+    reported_bytes = member_room.room_of(node_id).free_bytes
+    refusal = _refusals.get(node_id)
+    if refusal is not None and clock.monotonic() < refusal[1]:
+        return min(reported_bytes, refusal[0] - 1)
+    return reported_bytes
+
+
+def without_room(node_ids: Iterable[str], size_bytes: int) -> set[str]:
+    return {node_id for node_id in node_ids if free_bytes(node_id) < size_bytes}
+
+
+def record_refusal(node_id: str, size_bytes: int) -> None:
+    _refusals[node_id] = size_bytes, clock.monotonic() + REFUSAL_KEPT_SECONDS
+
+
+def is_refusal(error: BaseException) -> bool:
+    """Return whether a member has answered that its disks do not take a body."""
+    return isinstance(error, PeerRefused) and (
+        error.peer_code == NO_ROOM
+        or error.status == HTTPStatus.INSUFFICIENT_STORAGE
+        or _is_refusal_without_code(error)
+    )
+
+
+@fallback_for(Level.V0_3_0)
+def _is_refusal_without_code(error: PeerRefused) -> bool:
+    return b"The body cannot be written" in error.body
+
+
+def taker_ids() -> list[str]:
+    """Return the members that take new bodies, also those that are down."""
+    return [member.node_id for member in body_holders.current_plan().members if member.weight > 0]
+
+
+def copies_needed(takers: Collection[str]) -> int:
+    """Return how many members must have room; a majority if every one is to have a copy."""
+    return int(min(settings.RS3GW_REPLICATION_FACTOR or len(takers) // 2 + 1, len(takers)))
+
+
+def require_room(size_bytes: int) -> None:
+    """Raise `RegionFull` unless enough members have room for a body of this size."""
+    takers = taker_ids()
+    require_enough(takers, without_room(takers, size_bytes))
+
+
+def require_enough(takers: Collection[str], full: set[str]) -> None:
+    needed, full = copies_needed(takers), full.intersection(takers)
+    if len(takers) - len(full) < needed:
+        raise RegionFull.of(needed=needed, with_room=len(takers) - len(full))
+
+
+def others_have_room() -> bool:
+    """Return whether the region can store bodies without this node's disks."""
+    if not cluster_selectors.registered_peers():
+        return False
+    takers = set(taker_ids())
+    others = takers - {identity.load().node_id}
+    full = without_room(others, settings.RS3GW_INLINE_BODY_MAX_BYTES + 1)
+    return len(others - full) >= max(1, copies_needed(takers))
