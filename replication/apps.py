@@ -9,10 +9,12 @@ class ReplicationConfig(AppConfig):
     verbose_name = "Replication"
 
     def ready(self) -> None:
+        from replication.bodies.census import body_triggers
         from replication.regions.agreed import rule_owners
         from replication.regions.grants import earlier_rules
         from replication.repair.anti_entropy import database_triggers
 
         post_migrate.connect(database_triggers.install, sender=self)
+        post_migrate.connect(body_triggers.install, sender=self)
         post_migrate.connect(rule_owners.after_migration, sender=self)
         post_migrate.connect(earlier_rules.after_migration, sender=self)

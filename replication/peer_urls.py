@@ -3,6 +3,8 @@
 from django.urls import path
 
 from cluster.peer.serving import routes
+from replication.bodies import copy_proofs
+from replication.bodies.census import table_reports
 from replication.clocks import peer_clocks
 from replication.log import peer_views as log
 from replication.log.visibility import peer_views as visibility
@@ -26,6 +28,7 @@ urlpatterns = [
     path("bodies", log.spans),
     path("blobs/forwarded", log.forwarded_blob),
     path("shared/bodies", body_answers.send_spans),
+    *routes(copy_proofs.handle_proof_request, table_reports.handle_table_request),
     *routes(body_answers.handle_search),
     *routes(log.blobs_wanted, log.read_body, log.store_body),
     *routes(log.read_upload, log.merge_upload, log.end_upload, log.list_uploads),

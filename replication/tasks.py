@@ -22,8 +22,15 @@ from replication.log.status import member_progress
 from replication.log.writes import multipart_uploads, upload_sharing
 from replication.repair import eviction, log_and_tombstone_cleanup
 from replication.repair.anti_entropy import comparison_jobs, index_sums, missing_events
-from replication.repair.healing import disk_jobs, healing_jobs
-from replication.repair.healing.healing_jobs import heal_round, scrub_round
+from replication.repair.healing import (
+    disk_jobs,
+    disk_workers,
+    healing_jobs,
+    scrub_jobs,
+)
+from replication.repair.healing import (
+    scrub as scrub_module,
+)
 from replication.repair.placement import map_versions
 from rs3gw.common import clock, traffic_tables
 from rs3gw.common.background_tasks import next_run
@@ -33,7 +40,6 @@ from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.storage.disks import disk_list
 
-HEAL_PAUSE_SECONDS = 2.0
 TRIM_SECONDS = settings.RS3GW_TRIM_INTERVAL_SECONDS
 
 
@@ -193,15 +199,25 @@ def delete_obsolete_rows(**_: object) -> NextRun:
 
 
 @background_task(
+    "replication.tasks.count_copies",
+    Every(min(5.0, settings.RS3GW_HEAL_INTERVAL_SECONDS), "count-copies"),
+)
+def count_copies(**_: object) -> NextRun:
+    """Count the copies of objects that have changed, and queue what has to be done about them."""
+    healing_jobs.count_round()
+    scrub_module.check_suspect_bodies(clock.monotonic() + 10)
+    disk_workers.work_on_all()
+    if healing_jobs.has_due_transfers():
+        healing_jobs.request_round()
+    return healing_jobs.next_count()
+
+
+@background_task(
     TASK_HEAL, Every(settings.RS3GW_HEAL_INTERVAL_SECONDS, "heal"), hangs_after_seconds=3600
 )
 def heal(**_: object) -> NextRun:
-    """Fetch missing copies of objects, and move misplaced ones."""
-    if heal_round():
-        heal.apply_async(
-            countdown=HEAL_PAUSE_SECONDS, expires=settings.RS3GW_HEAL_INTERVAL_SECONDS + 30
-        )
-        return AGAIN
+    """Fetch missing copies of objects, and hand objects over before leaving."""
+    healing_jobs.heal_round()
     return healing_jobs.next_healing()
 
 
@@ -232,5 +248,5 @@ _run_disk_round = cached_while_quiet(_disk_round, is_lasting=bool)
 )
 def scrub(**_: object) -> NextRun:
     """Check stored data for damage, and continue to move objects between storage classes."""
-    scrub_round()
-    return healing_jobs.next_scrub()
+    scrub_jobs.scrub_round()
+    return scrub_jobs.next_scrub()

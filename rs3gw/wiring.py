@@ -31,6 +31,7 @@ from replication.bodies import (
     tiered_bodies,
     write_room,
 )
+from replication.bodies.census import table_reports
 from replication.bodies.core.body_spans import Span
 from replication.bodies.transfers import stream_encoding
 from replication.clocks import clock_recovery, stored_timestamps
@@ -93,7 +94,7 @@ from replication.regions.sync_status import region_watch, sync_report, version_s
 from replication.regions.tracing import member_trace
 from replication.repair import eviction, index_repair, returned_members, writer_ids
 from replication.repair.anti_entropy import comparison_jobs, missing_events
-from replication.repair.healing import body_checks, disk_moves, disk_reports, leave_handover, scrub
+from replication.repair.healing import disk_moves, disk_reports, leave_handover, scrub
 from replication.repair.placement import map_versions, node_maintenance
 from rs3gw.alerts import alert_registers, measuring
 from rs3gw.backup_status import backup_registers, node_backups
@@ -195,6 +196,7 @@ def _connect_gossip() -> None:
         reachability.SECTION: (reachability.gossip_section, reachability.merge_gossip_section),
         disk_space.SECTION: (disk_space.gossip_section, disk_space.merge_gossip_section),
         disk_space.ROOM_SECTION: (disk_space.own_room_bytes, disk_space.merge_room_section),
+        table_reports.SECTION: (table_reports.gossip_section, table_reports.save_from_gossip),
         disk_reports.SECTION: (disk_reports.gossip_section, disk_reports.save_from_gossip),
         join_tokens.SECTION: hooks.stored_section(
             join_tokens.gossip_section, join_tokens.merge_gossip_section
@@ -516,10 +518,6 @@ def _define_jobs() -> None:
         CopyKind.REWRAP: JobHandler(work=_rewrap_key, started_by="Rotate the encryption key."),
     }
     node_jobs: dict[str, JobHandler] = {
-        JobKind.AUDIT: JobHandler(work=body_checks.check_all),
-        JobKind.REBUILD: JobHandler(work=body_checks.check_all),
-        JobKind.REPAIR: JobHandler(work=body_checks.fetch_known_missing),
-        JobKind.DRAIN: JobHandler(work=leave_handover.run_drain_job),
         JobKind.SCRUB: JobHandler(work=scrub.run_scrub),
         JobKind.REFILL: JobHandler(work=disk_moves.refill, is_due=disk_moves.is_due),
         JobKind.UNLOAD: JobHandler(work=disk_moves.unload, is_due=disk_moves.is_due),

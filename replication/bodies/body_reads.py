@@ -2,7 +2,7 @@
 
 import logging
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 
@@ -14,11 +14,11 @@ from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.core.peer_health import order_for_reading
 from cluster.rpc import call, member_streams, recent_failures
-from replication.bodies import backup_bodies, body_holders, region_bodies, tiered_bodies
+from replication.bodies import backup_bodies, body_holders, body_queue, region_bodies, tiered_bodies
 from replication.bodies.body_endpoints import MODEST_BYTES_MAX, READ_BODY
 from replication.bodies.core.body_spans import Span
 from replication.bodies.hot_bodies import hot_bodies
-from replication.models import HealingItem, ItemKind
+from replication.models import ItemKind
 from rs3gw.common import clock, crowd
 from rs3gw.common.crypto import named_keys
 from rs3gw.storage import commit, rows
@@ -139,7 +139,7 @@ def _open_intact_file(
         sha256, size_bytes, start, verify_bytes=verify_bytes, wait=wait
     )
     if problem:
-        report_damage(sha256, size_bytes, problem)
+        body_queue.report_damage(sha256, size_bytes, problem)
     return file
 
 
@@ -148,7 +148,9 @@ def _read_intact_inline(sha256: str, size_bytes: int) -> bytes | None:
     data = rows.read_inline_unchecked(sha256)
     if data is None or rows.matches_hash(sha256, data):
         return data
-    report_damage(sha256, size_bytes, "the bytes in its database row do not match its hash")
+    body_queue.report_damage(
+        sha256, size_bytes, "the bytes in its database row do not match its hash"
+    )
     return None
 
 
@@ -312,9 +314,9 @@ def _continue_from_backups(
 def _queue_fetch(sha256: str, size_bytes: int) -> None:
     """Like `report_damage`, but no error is logged: after a restore, every body is missing."""
     with suppress(DatabaseError, OSError, StorageError):
-        if not HealingItem.objects.filter(sha256=sha256).exists():
+        if not body_queue.suspects().filter(sha256=sha256).exists():
             why = "only a backup has it"
-            queue_for_healing(ItemKind.FETCH, [(sha256, size_bytes, 0)], why=why)
+            body_queue.request(ItemKind.FETCH, [(sha256, size_bytes)], why=why)
 
 
 def _continue_from_regions(
@@ -339,8 +341,8 @@ def _continue_from_regions(
 
 
 def _report_missing(sha256: str, size_bytes: int) -> None:
-    if not HealingItem.objects.filter(sha256=sha256).exists():
-        report_damage(sha256, size_bytes, "no reachable node of this region can read it")
+    if not body_queue.suspects().filter(sha256=sha256).exists():
+        body_queue.report_damage(sha256, size_bytes, "no reachable node of this region can read it")
 
 
 def _read_file(
@@ -360,7 +362,7 @@ def _read_file(
         raise DiskUnavailable from error
     except OSError as error:
         file.folder.report_read_error(sha256, error)
-        report_damage(sha256, size_bytes, f"its file cannot be read: {error.strerror}")
+        body_queue.report_damage(sha256, size_bytes, f"its file cannot be read: {error.strerror}")
 
 
 def _read_remote(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
@@ -374,7 +376,7 @@ def _read_remote(sha256: str, size_bytes: int, start: int, length: int) -> Itera
     try:
         chunks, problem = s3_bodies.open_range(sha256, size_bytes, start, length)
         if problem:
-            report_damage(sha256, size_bytes, problem)
+            body_queue.report_damage(sha256, size_bytes, problem)
         for chunk in chunks:
             sent += len(chunk)
             yield chunk
@@ -485,51 +487,3 @@ def covers_all_members(node_ids: set[str]) -> bool:
     """Return whether these nodes and this one are all that could have a body."""
     own = cluster_selectors.self_info().node_id
     return len(node_ids | {own}) >= cluster_selectors.quorum_size()
-
-
-def queue_for_healing(
-    kind: ItemKind, bodies: Iterable[tuple[str, int, int]], *, why: str = ""
-) -> None:
-    """Queue bodies to be verified or fetched; those already queued are retried.
-
-    Args:
-        bodies: SHA-256, size in bytes, and number of good copies elsewhere of each.
-        why: What was found, for the operator.
-    """
-    now = clock.utcnow()
-    rows = [
-        HealingItem(
-            sha256=sha256,
-            size_bytes=size_bytes,
-            kind=kind,
-            live_copies=live_copies,
-            next_attempt_at=now,
-            last_error=why,
-            created_at=now,
-        )
-        for sha256, size_bytes, live_copies in bodies
-    ]
-    if rows:
-        commit.run(lambda: _upsert_healing_items(rows))
-
-
-def _upsert_healing_items(rows: list[HealingItem]) -> None:
-    HealingItem.objects.bulk_create(
-        rows,
-        update_conflicts=True,
-        unique_fields=["sha256"],
-        update_fields=["size_bytes", "kind", "live_copies", "attempts", "next_attempt_at"],
-    )
-
-
-def report_damage(sha256: str, size_bytes: int, why: str) -> None:
-    """Record that a body is damaged on this node; never raises.
-
-    The caller goes on with another copy, so it must not fail because the database does.
-    """
-    logger.error("the body %s is damaged here: %s", sha256, why)
-    try:
-        if not HealingItem.objects.filter(sha256=sha256, attempts=0).exists():
-            queue_for_healing(ItemKind.CHECK, [(sha256, size_bytes, 0)], why=why)
-    except (DatabaseError, OSError):
-        logger.exception("the damage to %s could not be recorded", sha256)

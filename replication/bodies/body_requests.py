@@ -1,8 +1,7 @@
 """Queries which bodies other nodes have, and holds the bandwidth limit of repairs."""
 
 import contextlib
-import hashlib
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 
@@ -13,19 +12,15 @@ from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.rpc import call
 from replication.bodies.body_endpoints import HELD_BODIES, OfferedBodies, WantedBodies
-from replication.bodies.body_reads import blob_path
 from replication.bodies.core.transfer_window import REQUEST_BYTES_MAX
-from replication.bodies.errors import TransferInterrupted
 from replication.bodies.transfers import body_offers
 from replication.bodies.transfers.body_transfers import Push
 from replication.bodies.transfers.rate_limiter import RateLimiter
 from replication.models import HealingJob
 from rs3gw.common import process_state
-from rs3gw.storage.disks import blobs
 from rs3gw.storage.disks.body_locations import Body
 
 HELD_MAX = 500
-READ_TIMEOUT_SECONDS = 10.0
 # All transfers of this process share the limit.
 pace = RateLimiter(lambda: settings.RS3GW_HEAL_BYTES_PER_SECOND)
 
@@ -83,26 +78,11 @@ def fetch_inventories(
     }
 
 
-def has_intact_copy(node: NodeInfo, body: Body, is_halted: Callable[[], bool]) -> bool:
-    """Read a node's copy of a body; return whether all of it arrived and matches its hash."""
-    digest = hashlib.sha256()
-    with (
-        contextlib.suppress(transport.PeerError, TransferInterrupted),
-        transport.client(node).open_stream(
-            blob_path(*body), timeout_seconds=READ_TIMEOUT_SECONDS
-        ) as chunks,
-    ):
-        for chunk in pace.paced(chunks, is_halted):
-            digest.update(chunk)
-    return digest.hexdigest() == body[0]
-
-
 def push_to(node: NodeInfo, lacking: Sequence[Body]) -> Push:
-    """Return the transfer of those bodies to a node that are still here."""
+    """Return the transfer of bodies to a node."""
     client, answer = transport.client(node), WantedBodies(wanted=[])
-    here = [body for body in lacking if blobs.stored_bytes(body[0]) == body[1]]
-    if large := [body for body in here if body[1] > REQUEST_BYTES_MAX]:
+    if large := [body for body in lacking if body[1] > REQUEST_BYTES_MAX]:
         # Only to resume: a file of the wrong size is not wanted, but has to be replaced.
         with contextlib.suppress(transport.PeerError):
             answer = body_offers.offer(client, large, dict(large))
-    return Push(client, here, answer)
+    return Push(client, lacking, answer)

@@ -22,7 +22,7 @@ from cluster.core.voting_sets import Electorate
 from cluster.peer.auth import IS_STREAM, SignedRequest, signed
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
 from cluster.rpc import MEMBERS_AND_REGIONS
-from replication.bodies import body_reads, write_room
+from replication.bodies import body_queue, write_room
 from replication.bodies.body_endpoints import (
     MODEST_BYTES_MAX,
     READ_BODY,
@@ -352,7 +352,7 @@ def _serve_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
     wanted = parse_count(request.GET.get("size", ""))
     if wanted is not None and wanted != size_bytes:
         stored.close()
-        body_reads.report_damage(sha256, wanted, f"it has {size_bytes} bytes instead of {wanted}")
+        body_queue.report_damage(sha256, wanted, f"it has {size_bytes} bytes instead of {wanted}")
         return _error_response(404, BodyMissing.code, "This node's copy of that body is damaged.")
     match = _RANGE.match(request.headers.get("Range", ""))
     start, end = (int(match[1]), int(match[2])) if match else (0, size_bytes - 1)

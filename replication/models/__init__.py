@@ -2,6 +2,14 @@
 
 from replication.models import register as register  # only the log may import its models
 from replication.models.bandwidth_limit import BandwidthLimit, LimitScope
+from replication.models.census import (
+    BodyChange,
+    BodyReport,
+    BodySweep,
+    CopyGroup,
+    MemberTable,
+    RegionBody,
+)
 from replication.models.clock_reading import ClockReading
 from replication.models.grants import ClaimedBucket, ReplicationGrant, Unsent
 from replication.models.healing import (
@@ -86,6 +94,12 @@ __all__ = [
     "Eviction",
     "ForeignPart",
     "ForeignUpload",
+    "BodyChange",
+    "BodyReport",
+    "BodySweep",
+    "CopyGroup",
+    "MemberTable",
+    "RegionBody",
     "HealingCount",
     "HealingItem",
     "HealingJob",

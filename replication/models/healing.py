@@ -6,18 +6,35 @@ from django.db import models
 class ItemKind(models.TextChoices):
     FETCH = "fetch", "To be fetched"
     CHECK = "check", "To be read and compared with its hash"
+    STAT = "stat", "To be looked for on its disk"
+    SEND = "send", "To be sent to the nodes that stay"
+    MOVE = "move", "To be moved to another disk"
+    WAIT = "wait", "To be fetched by other nodes"
+    DROP = "drop", "Spare copy, to be deleted"
+    DELETE = "delete", "Unused, to be deleted"
+    FORGET = "forget", "Was on a failed disk, and is not needed"
+
+
+def item_kinds() -> list[tuple[str, str]]:
+    return ItemKind.choices
 
 
 class HealingItem(models.Model):
-    """A body that this node should keep and lacks, or that may be damaged.
+    """An item of `replication.bodies.body_queue`.
 
-    `live_copies` is the number of nodes that had it when this was noted; those with the fewest come
-    first.
+    Attributes:
+        is_requested: Whether an error or a job has asked for it; else it follows from the count.
+        disk: The disk whose worker carries it out; "" for a transfer.
+        job: The `HealingJob` that shows and pauses it; 0 for none.
+        live_copies: Those with the fewest come first. It is 0 for known damage.
     """
 
     sha256 = models.CharField("SHA-256", max_length=64, unique=True)
     size_bytes = models.BigIntegerField()
-    kind = models.CharField(max_length=5, choices=ItemKind.choices)
+    kind = models.CharField(max_length=6, choices=item_kinds)
+    is_requested = models.BooleanField(default=True, db_default=True)
+    disk = models.CharField(max_length=16, blank=True, default="", db_default="")
+    job = models.BigIntegerField(default=0, db_default=0)
     live_copies = models.PositiveSmallIntegerField(default=0)
     attempts = models.PositiveIntegerField(default=0)
     next_attempt_at = models.DateTimeField()
@@ -30,8 +47,11 @@ class HealingItem(models.Model):
         ordering = ["live_copies", "id"]
         indexes = [
             models.Index(
-                fields=["kind", "attempts", "live_copies", "id"], name="replication_healing_due"
+                fields=["kind", "disk", "job", "live_copies", "next_attempt_at"],
+                name="replication_due_items",
             ),
+            models.Index(fields=["kind", "attempts"], name="replication_lost_items"),
+            models.Index(fields=["job", "attempts"], name="replication_items_of_job"),
         ]
 
     def __str__(self) -> str:

@@ -1,14 +1,14 @@
 """Endpoints where other members read this node's index sums, entries, bodies and keys."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any
 from uuid import UUID
 
 from cluster import selectors as cluster_selectors
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
+from replication.bodies import copy_proofs
 from replication.bodies.body_endpoints import HELD_BODIES, HeldBodies, OfferedBodies
-from replication.bodies.core.body_placement import can_confirm_replica
 from replication.log.core.batch_encoding import decode_batch
 from replication.log.member_endpoints import (
     CLAIM_KEY,
@@ -38,7 +38,6 @@ from replication.log.member_endpoints import (
 from replication.log.receiving import copy_on_join, future_changes
 from replication.log.status import member_progress, selectors
 from replication.log.writes import key_claims, quorum_reads
-from replication.models import DropMark, HealingItem
 from replication.repair import catch_up, index_repair, returned_members
 from replication.repair.anti_entropy import index_queries
 from replication.repair.anti_entropy.index_comparison import DOTS_PER_BATCH
@@ -95,26 +94,17 @@ def blobs_held(_: Caller, request: OfferedBodies) -> HeldBodies:
 def body_inventory(wanted: Mapping[str, int]) -> HeldBodies:
     """Return which of these bodies, given with their sizes, are here and which are held."""
     names = [sha256 for sha256 in wanted if _SHA256.match(sha256)]
-    # The marks must be read before the disk; see `replication.bodies.core.body_placement`.
-    unreliable = _unreliable_bodies(names)
+    # The marks must be read before the disk; see `replication.bodies.core.body_steps`.
+    unreliable = copy_proofs.doubtful_among(names)
     present = [sha256 for sha256 in names if _is_present(sha256, wanted[sha256])]
     held = [
         sha256
         for sha256 in present
-        if can_confirm_replica(
-            is_marked=sha256 in unreliable,
-            is_on_disk=blobs.is_installed(sha256),
-            is_named=unused_bodies.is_referenced(sha256),
-        )
+        if sha256 not in unreliable
+        and blobs.is_installed(sha256)
+        and unused_bodies.is_referenced(sha256)
     ]
     return {"held": held, "present": present}
-
-
-def _unreliable_bodies(names: Sequence[str]) -> set[str]:
-    """Return those bodies that are about to be deleted, are missing, or may be damaged."""
-    marked = DropMark.objects.filter(sha256__in=names).values_list("sha256", flat=True)
-    damaged = HealingItem.objects.filter(sha256__in=names).values_list("sha256", flat=True)
-    return {*marked, *damaged}
 
 
 def _is_present(sha256: str, size_bytes: int) -> bool:

@@ -11,10 +11,9 @@ from django.db.models import Exists, OuterRef
 from cluster import selectors as cluster
 from cluster.core.node import Lifecycle
 from replication.bodies import body_reads
-from replication.models import HealingJob
-from replication.repair.healing import body_checks
 from rs3gw.backup.core.backup_format import Writer
-from rs3gw.storage import commit
+from rs3gw.common import database
+from rs3gw.storage import commit, rows
 from rs3gw.storage.core import body_name_set
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.disks import blind_periods, body_locations, unknown_files, unused_bodies
@@ -27,6 +26,12 @@ GARBAGE = "backup.garbage"
 GARBAGE_FILES_MAX = 1_000_000
 BATCH_ROWS = 500
 TIME_ERROR_SECONDS = 0.002
+
+PAGE_ROWS = 500
+_PAGE = (
+    f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
+    "WHERE id < %s AND state = 'live' ORDER BY id DESC LIMIT %s"
+)
 
 
 def needed_files() -> bytes:
@@ -90,8 +95,8 @@ def recover_from_trash() -> None:
 
 def entries_without_files() -> Iterator[Entry]:
     """Yield the versions that a node alone cannot read; a member has only its share anyway."""
-    rows = cluster.read_fresh_snapshot().rows.values()
-    has_others = any(not row.is_self and row.state != Lifecycle.LEFT for row in rows)
+    nodes = cluster.read_fresh_snapshot().rows.values()
+    has_others = any(not row.is_self and row.state != Lifecycle.LEFT for row in nodes)
     if has_others or settings.RS3GW_BODY_ENDPOINT is not None:
         return
     for page in pages_of_entries():
@@ -102,7 +107,7 @@ def entries_without_files() -> Iterator[Entry]:
 
 
 def pages_of_entries() -> Iterator[list[Entry]]:
-    walk = HealingJob()
-    while page := body_checks.next_page(walk):
+    before = 2**62
+    while page := rows.intact_entries(database.fetch_all(_PAGE, (before, PAGE_ROWS))):
         yield page
-        walk.cursor = str(page[-1].row_id)
+        before = page[-1].row_id or 0

@@ -4,9 +4,8 @@ from collections.abc import Iterable, Iterator
 from contextlib import closing, nullcontext, suppress
 
 from django.conf import settings
+from django.db.models import Sum
 
-from replication.models import JobKind
-from replication.repair.healing import body_checks
 from rs3gw.backup import (
     body_inventory,
     chunk_reader,
@@ -26,6 +25,7 @@ from rs3gw.backup_status.core.backup_plans import Contents, Schedule
 from rs3gw.backup_status.core.backup_states import BackupState, Report
 from rs3gw.common import clock, identity
 from rs3gw.storage.disks import backup_holds, unused_bodies
+from rs3gw.storage.models import ObjectVersion
 
 
 class NodeRun(Run):
@@ -95,7 +95,9 @@ class NodeRun(Run):
             return last_bytes
         nodes = len(node_backups.node_ids())
         copies: int = min(settings.RS3GW_REPLICATION_FACTOR or nodes, nodes)
-        region_bytes = body_checks.estimate_totals(JobKind.AUDIT)["total_bytes"]
+        region_bytes: int = ObjectVersion.objects.aggregate(size=Sum("size_bytes", default=0))[
+            "size"
+        ]
         return max(last_bytes, region_bytes * copies // nodes)
 
     def _record_losses(self, stream: services.BackupStream, earlier: Iterable[str]) -> None:

@@ -28,7 +28,7 @@ _PLAIN_FIELDS = (
     (models.BooleanField, bool),
 )
 
-# People log in again, and the worker recomputes the sums of the index and the disk of each body.
+# People log in again, and the worker recomputes the sums of the index and where each body is.
 _NOT_BACKED_UP = frozenset(
     {
         "sessions.session",
@@ -37,6 +37,8 @@ _NOT_BACKED_UP = frozenset(
         "storage.locationfill",
         "storage.unknownfile",
         *(f"replication.index{name}" for name in ("change", "sum", "sumstate")),
+        *(f"replication.body{name}" for name in ("change", "report", "sweep")),
+        *(f"replication.{name}" for name in ("copygroup", "membertable", "regionbody")),
     }
 )
 # Objects and replication state. A node restored without them is like a new one that has its people,

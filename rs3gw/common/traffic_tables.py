@@ -22,6 +22,7 @@ _MODELS = {
         appliedactor delivery dropmark healingcount healingjob indexchange indexsum indexsumstate
         lane linkcanary linksample memberfrontier nodesample replicationeventrecord sitereport
         toldarrival toldlinks upkeepcount
+        bodychange bodyreport bodysweep copygroup membertable regionbody healingitem
     """,
     "usage": "peercursor usageday",
     "alerts": "reading",

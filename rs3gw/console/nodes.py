@@ -32,10 +32,9 @@ from replication.bodies.core import body_placement
 from replication.bodies.core.body_placement import Load, Plan
 from replication.log.status import failures
 from replication.log.writes import durability_report
-from replication.models import JobKind
 from replication.regions.outages import node_removal
 from replication.regions.outages.core.removal_effects import Step
-from replication.repair.healing import healing_jobs
+from replication.repair.healing import audits
 from rs3gw.common import clock
 from rs3gw.common.environment import systemd_node
 from rs3gw.common.units import format_bytes, format_duration
@@ -375,9 +374,7 @@ def _run_node_action(request: HttpRequest, node_id: str, step: Step) -> None:
     elif step is Step.RESUME:
         leaving.cancel_leave()
     elif step is Step.REBUILD:
-        healing_jobs.start_body_scan(
-            JobKind.AUDIT, "asked for", body_holders.current_plan(), author=author
-        )
+        audits.start("asked for", author=author)
     else:
         is_forced = "force" in request.POST
         leaving.remove(node_id, is_forced=is_forced, removed_by=author)

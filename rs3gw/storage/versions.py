@@ -113,9 +113,10 @@ def write_entry(
             rows.delete_versions([sibling.row_id])
         elif sibling.is_latest is not False:
             rows.set_latest(sibling.row_id, is_latest=False)
-    entry.row_id = rows.insert_entry(entry, is_latest=True)
     if inline is not None:
+        # First, or a trigger would have the census look for the body.
         rows.upsert_inline(entry.sha256, inline)
+    entry.row_id = rows.insert_entry(entry, is_latest=True)
     return entry
 
 
@@ -147,9 +148,9 @@ def merge_entry(entry: Entry, *, inline: bytes | None) -> MergeResult:
     if _supersedes_all_siblings(complete, siblings):
         if siblings:
             rows.delete_versions([siblings[0].row_id])
-        rows.insert_entry(complete, is_latest=True)
         if inline is not None:
             rows.upsert_inline(entry.sha256, inline)
+        rows.insert_entry(complete, is_latest=True)
         return MergeResult("applied")
     stored, outcome = _join_and_store(complete, siblings, inline)
     if outcome == "superseded":

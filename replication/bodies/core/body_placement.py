@@ -1,11 +1,4 @@
-"""Decides which members keep a body, and when a node may drop its copy.
-
-A body never changes, so only the number of its copies matters. A node that wants to drop a copy
-first *marks* it, and from then on answers that it does not have the body. Then it asks the chosen
-members, and drops its copy only if enough of them have one. If several nodes drop the same body,
-those that answered yes to the last one had not marked theirs and never will, so enough copies stay,
-whatever the nodes believe about the membership.
-"""
+"""Decides which members keep a body."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -174,56 +167,6 @@ def violations(plan: Plan, replication_factor: int) -> tuple[str, ...]:
             "copies share a zone."
         )
     return tuple(problems)
-
-
-class BodyAction(StrEnum):
-    """What to do with a body on this node."""
-
-    KEEP = "keep"
-    FETCH = "fetch"
-    OFFER = "offer"
-    CHECK = "check"
-    IGNORE = "ignore"
-
-
-def decide_body_action(
-    *, own: str, holder_ids: Collection[str], stored_bytes: int | None, size_bytes: int
-) -> BodyAction:
-    """Return what to do with a body that the index names; `stored_bytes` is None if missing."""
-    is_holder = own in holder_ids
-    if stored_bytes is None:
-        return BodyAction.FETCH if is_holder else BodyAction.IGNORE
-    if stored_bytes != size_bytes:
-        return BodyAction.CHECK
-    return BodyAction.KEEP if is_holder else BodyAction.OFFER
-
-
-def can_confirm_replica(*, is_marked: bool, is_on_disk: bool, is_named: bool) -> bool:
-    """Return whether a node answers that it has a body.
-
-    Read the mark before the disk. Otherwise a body could be confirmed that was marked, dropped and
-    unmarked in between.
-
-    Args:
-        is_marked: Whether the node is about to drop its copy.
-        is_on_disk: Whether the copy is in its place, and not in the trash.
-        is_named: Whether the node's index needs the body, so that its copy is not collected.
-    """
-    return not is_marked and is_on_disk and is_named
-
-
-def may_drop_replica(
-    *, own: str, holder_ids: Sequence[str], confirmed: Collection[str], replication_factor: int
-) -> bool:
-    """Return whether a node may drop its copy of a body, which it marked before it asked.
-
-    Args:
-        confirmed: Members that have answered that they have it, since the mark was set.
-        replication_factor: Copies that must remain; 0 for one on every member.
-    """
-    if not replication_factor or own in holder_ids:
-        return False
-    return len(set(confirmed) & set(holder_ids)) >= replication_factor
 
 
 @dataclass(frozen=True, slots=True)

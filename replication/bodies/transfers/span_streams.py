@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 
-from replication.bodies import body_reads
+from replication.bodies import body_queue, body_reads
 from replication.bodies.body_endpoints import SpanResults
 from replication.bodies.core import encrypted_streams
 from replication.bodies.core.body_spans import Span
@@ -39,12 +39,12 @@ def read_locally(span: Span) -> Iterator[bytes]:
         with closing(held):
             if held.size_bytes != span.size_bytes:
                 problem = f"it has {held.size_bytes} bytes instead of {span.size_bytes}"
-                body_reads.report_damage(*span.body, problem)
+                body_queue.report_damage(*span.body, problem)
                 return
             try:
                 yield from held.read(span.start, span.length)
             except OSError as error:
-                body_reads.report_damage(*span.body, f"its file cannot be read: {error.strerror}")
+                body_queue.report_damage(*span.body, f"its file cannot be read: {error.strerror}")
 
 
 def encode(spans: Sequence[Span], read: ReadSpan, coding: StreamEncoding | None) -> Iterator[bytes]:

@@ -7,10 +7,10 @@ changes by hand, and what a process writes that an upgrade has not restarted yet
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from django.db import connection, transaction
+from django.db import connection
 
 from replication.models import IndexChange, IndexSumState
-from rs3gw.common.database import fetch_all
+from rs3gw.common import triggers
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,44 +37,21 @@ SOURCES = (
     Source("storage_versionattribute", ("name", "set_actor", "set_seq"), has_bucket=False),
 )
 _INSERT = "INSERT INTO replication_indexchange (sign, bucket_id, actor, seq, text) VALUES "
-_EXISTING = {
-    "sqlite": "SELECT name FROM sqlite_master WHERE type = 'trigger'",
-    "postgresql": "SELECT tgname FROM pg_trigger WHERE pg_table_is_visible(tgrelid)",
-}
-_CREATE = {
-    "sqlite": "CREATE TRIGGER IF NOT EXISTS {name} AFTER {event} BEGIN {insert}; END",
-    "postgresql": (
-        "CREATE OR REPLACE FUNCTION {name}() RETURNS trigger LANGUAGE plpgsql "
-        "AS $$ BEGIN {insert}; RETURN NULL; END $$; "
-        "CREATE TRIGGER {name} AFTER {event} FOR EACH ROW EXECUTE FUNCTION {name}()"
-    ),
-}
 
 
 def install(**_: object) -> None:
     """Create missing triggers, and have the sums recomputed if any was missing.
 
-    SQLite drops the triggers of a table that a migration rebuilds. So this runs after `migrate`,
-    and before each comparison.
+    It runs after `migrate`, and before each comparison.
     """
-    if IndexChange._meta.db_table not in connection.introspection.table_names():
-        return
-    existing = {name for (name,) in fetch_all(_EXISTING[connection.vendor], ())}
-    for name, statement in _definitions():
-        if name not in existing:
-            with transaction.atomic(), connection.cursor() as cursor:
-                cursor.execute(statement)
-                IndexSumState.objects.all().delete()
+    if IndexChange._meta.db_table in connection.introspection.table_names():
+        triggers.install(_definitions(), IndexSumState.objects.all().delete)
 
 
-def _definitions() -> Iterator[tuple[str, str]]:
+def _definitions() -> Iterator[triggers.Trigger]:
     for source in SOURCES:
         new, old = f"(1, {source.values('NEW')})", f"(-1, {source.values('OLD')})"
         columns = ", ".join(["actor", "seq", *source.columns, *["bucket_id"] * source.has_bucket])
         events = {"insert": new, "delete": old, f"update of {columns}": f"{old}, {new}"}
         for event, rows in events.items():
-            name = f"{source.table}_sum_{event.split()[0]}"
-            statement = _CREATE[connection.vendor].format(
-                name=name, event=f"{event} ON {source.table}", insert=_INSERT + rows
-            )
-            yield name, statement
+            yield triggers.Trigger(source.table, "sum", event, _INSERT + rows)

@@ -9,13 +9,12 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from replication.bodies.body_holders import current_plan
 from replication.bodies.core.body_placement import Load
 from replication.jobs.api import JobViewSet
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.models import DamagedBody, HealingJob, JobKind
 from replication.repair import index_repair
-from replication.repair.healing import body_health, healing_jobs
+from replication.repair.healing import audits, body_health, scrub_jobs
 from replication.repair.placement import move_previews
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, ModelSerializer, Serializer, operation
@@ -165,10 +164,8 @@ class HealingJobViewSet(JobViewSet):
         """Start a check of placement (`audit`) or of checksums (`scrub`) for all bodies."""
         author = request.user.get_username()
         if data["kind"] == JobKind.SCRUB:
-            return healing_jobs.start_scrub("asked for", author=author)
-        return healing_jobs.start_body_scan(
-            JobKind.AUDIT, "asked for", current_plan(), author=author
-        )
+            return scrub_jobs.start_scrub("asked for", author=author)
+        return audits.start("asked for", author=author)
 
 
 class DamagedViewSet(ReadOnlyViewSet):

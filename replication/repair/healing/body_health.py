@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from django.db.models import Count, QuerySet, Sum
 
+from replication.bodies import body_queue
 from replication.bodies.body_holders import current_plan, current_violations
 from replication.bodies.core.body_placement import Load
 from replication.models import (
@@ -16,7 +17,7 @@ from replication.models import (
     JobKind,
     JobState,
 )
-from replication.repair.healing import disk_reports, fetch_and_rebalance
+from replication.repair.healing import disk_reports
 from rs3gw.common.commit_detection import cached_while_quiet
 
 COUNTS = ("fetched", "sent", "dropped", "scrubbed", "damaged")
@@ -57,7 +58,7 @@ def summary() -> Summary:
         withheld=plan.withheld,
         given_up=plan.given_up,
         missing=Load(missing["count"], int(missing["size"] or 0)),
-        lost=fetch_and_rebalance.lost_body_count(),
+        lost=body_queue.lost_items().count(),
         suspects=HealingItem.objects.filter(kind=ItemKind.CHECK).count(),
         damaged=damaged.filter(entry_row__isnull=True).count(),
         damaged_entries=damaged.filter(entry_row__isnull=False).count(),
@@ -75,7 +76,7 @@ def has_objects_at_risk() -> bool:
 
 @cached_while_quiet
 def _has_unreadable() -> bool:
-    return _unrepaired().exists() or fetch_and_rebalance.lost_body_count() > 0
+    return _unrepaired().exists() or body_queue.lost_items().count() > 0
 
 
 def healing_counts() -> dict[str, Load]:

@@ -12,19 +12,16 @@ from contextlib import suppress
 from datetime import timedelta
 from functools import partial
 
-from replication.bodies import body_reads, body_requests, outside_copies
+from replication.bodies import body_queue, body_requests
 from replication.bodies.errors import TransferInterrupted
-from replication.bodies.tiered_bodies import find_tiered_version
 from replication.bodies.transfers.rate_limiter import RateLimiter
 from replication.jobs.turns import POLL_SECONDS, Turn
-from replication.models import HealingJob, ItemKind, JobKind, StorageClass
+from replication.models import HealingJob, JobKind
 from replication.models.jobs import RUNNABLE_STATES
-from replication.repair.healing import fetch_and_rebalance
 from rs3gw.common import clock
-from rs3gw.storage import rows
 from rs3gw.storage.core.disk_choice import bytes_to_move
-from rs3gw.storage.core.disk_states import Disk, DiskUse
-from rs3gw.storage.disks import blobs, body_locations, disk_list, s3_bodies, unused_bodies
+from rs3gw.storage.core.disk_states import DiskUse
+from rs3gw.storage.disks import blobs, body_locations, disk_list, unused_bodies
 from rs3gw.storage.disks.body_folders import (
     DATA_DIRECTORY_ID,
     BodyFile,
@@ -69,64 +66,12 @@ def _failed_disks() -> set[str]:
 
 
 def refill(turn: Turn[HealingJob]) -> None:
-    """Put the bodies of a failed disk on the others: from members, that disk or paired regions."""
-    job = turn.job
-    while turn.should_continue():
-        disk = disk_list.find(job.disk)
-        if disk is not None and disk.is_working:
-            turn.finish("The disk works again.")
-            return
-        asks_regions = disk is not None and _should_ask_regions(job, disk)
-        count = REGION_BATCH_BODIES if asks_regions else BATCH_BODIES
-        batch = body_locations.bodies_on(job.disk, job.cursor, count)
-        if disk is None or not batch:
-            _end_pass(turn, "Files that no reachable node has, or that no disk has room for")
-            return
-        unused = {name for name, _ in batch if not unused_bodies.is_referenced(name)}
-        if disk.is_readable and not job.phase:
-            # Unknown files get one attempt: no other node is likely to have them.
-            unused = {name for name in unused if not unused_bodies.must_stay(name)}
-        body_locations.forget(job.disk, sorted(unused))
-        needed = [body for body in batch if body[0] not in unused]
-        _fetch_from_others(turn, needed, asks_regions=asks_regions)
-        left = _still_on(job.disk, batch)
-        _count_done(turn, set(batch).difference(left))
-        if disk.is_readable:
-            _move_all(turn, [(disk_folder(disk), body) for body in left])
-        if turn.should_continue():
-            job.cursor = batch[-1][0]
-
-
-def _should_ask_regions(job: HealingJob, disk: Disk) -> bool:
-    """A disk that can still be read is tried first, and without room nothing crosses the line."""
-    is_last_resort = job.phase > 0 or not disk.is_readable
-    return is_last_resort and outside_copies.may_exist() and bool(folders_for_writing())
-
-
-def _fetch_from_others(
-    turn: Turn[HealingJob], needed: Sequence[Body], *, asks_regions: bool
-) -> None:
-    answers = body_requests.fetch_inventories(body_requests.reachable_peers(), needed).values()
-    counted = [(*body, sum(body[0] in answer.present for answer in answers)) for body in needed]
-    # Searching a storage class costs requests, so later passes ask only for what was moved there.
-    searches_all = turn.job.phase == 0 and StorageClass.objects.exists()
-    found = {body[0] for body in counted if body[2] or searches_all or find_tiered_version(body[0])}
-    if asks_regions:
-        found.update(outside_copies.find([body for body in needed if body[0] not in found]))
-    body_reads.queue_for_healing(ItemKind.FETCH, [body for body in counted if body[0] in found])
-    job = turn.job
-    before = job.done_bodies, job.done_bytes
-    fetch_and_rebalance.fetch_missing(turn)
-    # That has shown each arrival at once. The caller counts those that were on this disk.
-    job.done_bodies, job.done_bytes = before
-
-
-def _still_on(disk_id: str, batch: Sequence[Body]) -> list[Body]:
-    """Return the bodies that are still recorded for a disk, and forget those at the S3 endpoint."""
-    left = [body for body in batch if body_locations.locate(body[0]).id == disk_id]
-    elsewhere = [name for name, _ in left if rows.read_inline(name) or s3_bodies.size_of(name)]
-    body_locations.forget(disk_id, elsewhere)
-    return [body for body in left if body[0] not in elsewhere]
+    """End the job of a failed disk when the queue has left no body on it."""
+    disk = disk_list.find(turn.job.disk)
+    if disk is not None and disk.is_working:
+        turn.finish("The disk works again.")
+    elif not body_locations.bodies_on(turn.job.disk, limit=1):
+        turn.finish("")
 
 
 def unload(turn: Turn[HealingJob]) -> None:
@@ -297,7 +242,7 @@ def _record_failed_copy(
         raise error
     if isinstance(error, OSError) and not isinstance(error, DiskTimeout) and source.is_working:
         source.report_read_error(body[0], error)
-        body_reads.report_damage(*body, f"its file cannot be read: {error.strerror}")
+        body_queue.report_damage(*body, f"its file cannot be read: {error.strerror}")
     _set_error(turn, body, error)
     return False
 

@@ -1,59 +1,41 @@
-"""Starts and runs healing jobs and scrubs, one round at a time."""
+"""The rounds of healing: one counts copies and keeps the jobs, one fetches and sends bodies."""
 
 import contextlib
-import math
-from typing import Any
+from functools import partial
 
 from celery import current_app
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
-from replication.bodies.body_holders import current_plan
-from replication.bodies.core.body_placement import Plan
-from replication.jobs.controls import start_local
-from replication.jobs.turns import run_jobs
+from replication.bodies import body_queue, copy_counts
+from replication.bodies.census import body_states, member_tables, rounds, sweeps
+from replication.bodies.census.body_states import View
+from replication.bodies.core.body_placement import Load
+from replication.bodies.steps import batch_pacing, failed_disk_files, fetches, sends
 from replication.log.sending.worker_wakeup import TASK_HEAL
-from replication.models import OPEN_STATES, HealingItem, HealingJob, ItemKind, JobKind, JobState
+from replication.models import HealingItem, HealingJob, ItemKind, JobKind, JobState
 from replication.repair import index_repair
-from replication.repair.core.healing_schedule import REGULAR_SCAN, LastScan, next_scan
-from replication.repair.healing import body_checks, fetch_and_rebalance, lost_body_search, scrub
-from rs3gw.common import check_hours, clock, process_state
+from replication.repair.healing import audits, lost_body_search, queue_jobs
+from rs3gw.common import clock, stopping
 from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
+from rs3gw.common.prepared_query import prepared_exists
 
-CHECK_SECONDS_MAX = 10.0
-WALK_KINDS = (JobKind.AUDIT, JobKind.REBUILD)
-REGULAR_SCRUB = "regular scrub"
-REGULAR_TRANSITIONS = "lifecycle rules"
-# The placement at the last round. A walk begins when it is stable, so several new nodes cause one.
-_last_plan = [""]
-
-
-@process_state.on_reset
-def _reset_last_plan() -> None:
-    _last_plan[0] = ""
-
-
-def _open_jobs(*kinds: str) -> Any:
-    return HealingJob.objects.filter(kind__in=kinds, state__in=OPEN_STATES).order_by("id")
-
-
-def start_body_scan(kind: JobKind, reason: str, plan: Plan, *, author: str = "") -> HealingJob:
-    """Start to check all bodies; raise `ControlError` if a job of that kind is open."""
-    fields = {
-        "plan_key": plan.key(),
-        "given_up": list(plan.given_up),
-        **body_checks.estimate_totals(kind),
-    }
-    return start_local(kind, reason, author=author, fields=fields)
-
-
-def start_scrub(reason: str, *, author: str = "") -> HealingJob:
-    """Start to read all bodies; raise `ControlError` if a scrub is open."""
-    return start_local(JobKind.SCRUB, reason, author=author, fields=scrub.count_totals())
+COUNT_SECONDS_MAX = 20.0
+HEAL_SECONDS_MAX = 120.0
+_STEPS = {
+    ItemKind.FETCH: fetches.run,
+    ItemKind.SEND: sends.run,
+    ItemKind.FORGET: failed_disk_files.forget,
+}
+_has_transfers = prepared_exists(
+    HealingItem.objects.filter(
+        kind__in=list(_STEPS), job=body_queue.NO_JOB, attempts__lt=body_queue.ATTEMPTS_MAX
+    )
+)
 
 
 def request_round() -> None:
@@ -68,115 +50,120 @@ def request_round() -> None:
         )
 
 
-def heal_round() -> bool:
-    """Check suspect bodies, start due jobs, run open ones; return whether to repeat at once."""
-    lifecycle = cluster_selectors.read_fresh_snapshot().own.lifecycle
-    if lifecycle not in {Lifecycle.ACTIVE, Lifecycle.LEAVING}:
-        return False
-    *_, should_repeat = run_steps(
-        lambda: scrub.check_suspect_bodies(clock.monotonic() + CHECK_SECONDS_MAX),
+def _is_member() -> bool:
+    return cluster_selectors.self_info().lifecycle in {Lifecycle.ACTIVE, Lifecycle.LEAVING}
+
+
+def count_round(seconds_max: float = COUNT_SECONDS_MAX) -> None:
+    """Run the census until it has caught up, and start and finish the jobs of the queue."""
+    ends_at, finished = clock.monotonic() + seconds_max, set[str]()
+    with rounds.try_lock() as is_ours:
+        has_more = is_ours and _is_member()
+        while has_more:
+            view = body_states.current_view()
+            _start_sweeps(view)
+            has_more = rounds.take_changes(view, finished) | sweeps.advance(view)
+            has_more = has_more or _has_new_tables(view)
+            if not has_more or clock.monotonic() >= ends_at or stopping.is_stopping():
+                _update_jobs(view)
+                return
+
+
+def _has_new_tables(view: View) -> bool:
+    unknown = {name for name, member in view.region.members.items() if not member.is_known}
+    now = body_states.current_view().region.members if unknown else {}
+    return any(now[name].is_known for name in unknown.intersection(now))
+
+
+def _start_sweeps(view: View) -> None:
+    audits.start_due(view)
+    sweeps.start_for_map(view, partial(_job_for_map, view))
+    if sweeps.start_due(view):
+        queue_jobs.retry_given_up()
+
+
+def _job_for_map(view: View, share: float, given_up: list[str]) -> int:
+    total = copy_counts.total()
+    load = Load(round(share * total.bodies), round(share * total.size_bytes))
+    kind, reason = JobKind.AUDIT, "the nodes that store objects have changed"
+    if given_up:
+        kind, reason = JobKind.REBUILD, f"{', '.join(given_up)} failed and did not come back"
+    return queue_jobs.start_or_extend(kind, reason, load, {"given_up": list(view.plan.given_up)})
+
+
+def _update_jobs(view: View) -> None:
+    for job in (job for job in queue_jobs.open_jobs() if job.state == JobState.RUNNING):
+        queue_jobs.record_time(job)
+        if job.kind == JobKind.DRAIN:
+            _update_drain(job, view)
+        elif not audits.is_starting(job):
+            # The damage that its last items have found must be seen.
+            is_done = not queue_jobs.has_work(job)
+            job.refresh_from_db()
+            if not audits.widen_if_files_are_missing(job) and is_done:
+                queue_jobs.finish(job, _what_is_left(job))
+
+
+def _update_drain(job: HealingJob, view: View) -> None:
+    if cluster_selectors.read_fresh_snapshot().own.lifecycle != Lifecycle.LEAVING:
+        queue_jobs.finish(job, "The node is no longer leaving.")
+    elif not view.region.members[view.region.own].is_leaving:
+        return
+    elif (sweeps.LEAVE, job.pk) not in [(row[0], row[3]) for row in member_tables.all_sweeps()]:
+        sweeps.start(sweeps.LEAVE, job.pk)
+    elif not queue_jobs.has_work(job):
+        queue_jobs.finish(job)
+
+
+def _what_is_left(job: HealingJob) -> str:
+    if count := body_queue.lost_items().count():
+        return f"Objects without a copy on any reachable node: {count}."
+    return job.last_error if HealingItem.objects.filter(job=job.pk).exists() else ""
+
+
+def next_count() -> NextRun:
+    """Return when `count_round` next has work, unless a commit or a disk brings some."""
+    has_work = (
+        # A node is given up without a commit.
+        any(not node.is_routable for node in cluster_selectors.members())
+        or len(body_queue.running_jobs()) > 1
+        or not member_tables.own_status()["is_whole"]
+        or _has_transfers()
+        or rounds.has_changes()
+    )
+    return AGAIN if has_work else next_run.for_check(audits.seconds_until_regular())
+
+
+def has_due_transfers() -> bool:
+    return bool(body_queue.due(list(_STEPS), limit=1))
+
+
+def heal_round() -> None:
+    if not _is_member():
+        return
+    run_steps(
         lambda: index_repair.repair_rows(*index_repair.unrepaired_row_ids()),
         lost_body_search.queue_found,
-        lambda: _run_jobs(lifecycle),
+        transfer_round,
     )
-    return bool(should_repeat)
 
 
-def _run_jobs(lifecycle: Lifecycle) -> bool:
-    plan = current_plan()
-    is_steady = _last_plan[0] == plan.key()
-    _last_plan[0] = plan.key()
-    if lifecycle == Lifecycle.ACTIVE and is_steady:
-        _start_scan_if_due(plan)
-        _start_repair()
-    return run_jobs(_open_jobs(JobKind.DRAIN, JobKind.REPAIR, *WALK_KINDS)) or not is_steady
-
-
-def _start_scan_if_due(plan: Plan) -> None:
-    due = next_scan(
-        _last_scan(), plan, now=clock.now(), interval_seconds=settings.RS3GW_AUDIT_INTERVAL_SECONDS
-    )
-    if due is None:
-        return
-    kind, reason = due
-    if reason == REGULAR_SCAN and not check_hours.is_now():
-        return
-    HealingJob.objects.filter(kind__in=WALK_KINDS, state=JobState.RUNNING).update(
-        state=JobState.DONE,
-        finished_at=clock.utcnow(),
-        last_error="Replaced by a new job, because nodes have joined or left.",
-    )
-    start_body_scan(JobKind(kind), reason, plan)
+def transfer_round(seconds_max: float = HEAL_SECONDS_MAX) -> None:
+    """Fetch and send what is due, the least protected first."""
+    ends_at = clock.monotonic() + seconds_max
+    with rounds.try_lock("transfers") as is_ours:
+        while is_ours and clock.monotonic() < ends_at and not stopping.is_stopping():
+            items = body_queue.due(list(_STEPS), limit=batch_pacing.ITEMS_MAX)
+            if not items:
+                return
+            if items[0].kind == ItemKind.FETCH and items[0].job == body_queue.NO_JOB:
+                queue_jobs.start_repair()
+            else:
+                _STEPS[ItemKind(items[0].kind)](items)
 
 
 def next_healing() -> NextRun:
-    """Return when `heal_round` next has work: at once while a job is open or a node is down."""
-    has_work = (
-        any(not node.is_routable for node in cluster_selectors.members())
-        or _open_jobs(JobKind.DRAIN, JobKind.REPAIR, *WALK_KINDS)
-        .exclude(state=JobState.PAUSED)
-        .exists()
-        or HealingItem.objects.filter(kind=ItemKind.CHECK).exists()
-        or index_repair.unrepaired_row_ids()
-    )
-    if has_work:
+    """Return when `heal_round` next has work; the census asks for it when a transfer is due."""
+    if index_repair.unrepaired_row_ids():
         return AGAIN
-    if lost_body_search.is_needed():
-        return NextRun(lost_body_search.INTERVAL_SECONDS)
-    ended_at = _last_scan().ended_at
-    if ended_at is None:
-        return IDLE
-    return next_run.for_check(ended_at + settings.RS3GW_AUDIT_INTERVAL_SECONDS - clock.now())
-
-
-def _last_scan() -> LastScan:
-    last = HealingJob.objects.filter(kind__in=WALK_KINDS).order_by("-id").first()
-    if last is None:
-        return LastScan()
-    return LastScan(
-        plan_key=last.plan_key,
-        given_up=tuple(last.given_up),
-        ended_at=None if last.finished_at is None else last.finished_at.timestamp(),
-        is_paused=last.state == JobState.PAUSED,
-    )
-
-
-def _start_repair() -> None:
-    """Start to fetch the bodies that were recorded as missing, unless an open job does so."""
-    count = fetch_and_rebalance.pending_fetches().count()
-    # A refill that is paused must not hold up the repair of the other disks.
-    refills = _open_jobs(JobKind.REFILL).exclude(state=JobState.PAUSED)
-    if count and not _open_jobs(JobKind.REPAIR, *WALK_KINDS).exists() and not refills.exists():
-        reason = f"objects that are missing or damaged here: {count}"
-        start_local(JobKind.REPAIR, reason, fields={"total_bodies": count})
-
-
-def scrub_round() -> None:
-    """Start a scrub if one is due, and work on it and on the job of storage classes."""
-    if check_hours.is_now() and _seconds_until_scrub() <= 0:
-        start_scrub(REGULAR_SCRUB)
-    run_jobs(_scrub_jobs_to_run())
-
-
-def next_scrub() -> NextRun:
-    """Return when `scrub_round` next has work."""
-    if _scrub_jobs_to_run().exclude(state=JobState.PAUSED).exists():
-        return AGAIN
-    jobs = _open_jobs(JobKind.SCRUB, JobKind.TIERS).exclude(state=JobState.PAUSED)
-    seconds = 0.0 if jobs.exists() else _seconds_until_scrub()
-    return IDLE if seconds == math.inf else next_run.for_check(seconds)
-
-
-def _scrub_jobs_to_run() -> Any:
-    """Return the open jobs; outside the check hours, only those that an operator has started."""
-    jobs = _open_jobs(JobKind.SCRUB, JobKind.TIERS)
-    regular = (REGULAR_SCRUB, REGULAR_TRANSITIONS)
-    return jobs if check_hours.is_now() else jobs.exclude(reason__in=regular)
-
-
-def _seconds_until_scrub() -> float:
-    last = HealingJob.objects.filter(kind=JobKind.SCRUB).order_by("-id").first()
-    if last is None:
-        return 0.0
-    age_seconds = (clock.utcnow() - last.started_at).total_seconds()
-    return math.inf if last.is_open else settings.RS3GW_SCRUB_INTERVAL_SECONDS - age_seconds
+    return NextRun(lost_body_search.INTERVAL_SECONDS) if lost_body_search.is_needed() else IDLE

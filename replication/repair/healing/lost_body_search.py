@@ -1,19 +1,15 @@
-"""Asks backups and paired regions again for bodies that were given up: they may have been away."""
+"""Asks paired regions again for bodies that were given up: they may have been away."""
 
 import math
 from dataclasses import dataclass
-from datetime import timedelta
 
-from replication.bodies import backup_bodies, body_reads, outside_copies, region_bodies
+from replication.bodies import body_queue, region_bodies
 from replication.models import ItemKind
-from replication.repair.healing import fetch_and_rebalance
 from rs3gw.common import clock, process_state
 
 INTERVAL_SECONDS = 30.0
 PAGE_ITEMS = 500
 PAGES_MAX = 20
-# A backup lists a body even while it cannot be read, or this node has no room.
-BACKUP_PAUSE = timedelta(hours=1)
 
 
 @dataclass(slots=True)
@@ -29,7 +25,7 @@ _search = process_state.resettable(_Search())
 
 
 def is_needed() -> bool:
-    return outside_copies.may_exist() and fetch_and_rebalance.lost_items().exists()
+    return bool(region_bodies.partners()) and body_queue.lost_items().exists()
 
 
 def queue_found() -> None:
@@ -37,12 +33,11 @@ def queue_found() -> None:
     if clock.monotonic() - _search.ended_at < INTERVAL_SECONDS or not is_needed():
         return
     for _ in range(PAGES_MAX):
-        following = fetch_and_rebalance.lost_items().filter(pk__gt=_search.after)
+        following = body_queue.lost_items().filter(pk__gt=_search.after)
         page = list(following.order_by("pk")[:PAGE_ITEMS])
         sizes = {item.sha256: item.size_bytes for item in page}
-        rested = [i.sha256 for i in page if clock.utcnow() - i.next_attempt_at > BACKUP_PAUSE]
-        found = backup_bodies.find(rested).union(region_bodies.holders(list(sizes.items())))
-        body_reads.queue_for_healing(ItemKind.FETCH, [(name, sizes[name], 0) for name in found])
+        found = region_bodies.holders(list(sizes.items()))
+        body_queue.request(ItemKind.FETCH, [(name, sizes[name]) for name in found])
         _search.after = page[-1].pk if len(page) == PAGE_ITEMS else 0
         if not (found and _search.after):
             break

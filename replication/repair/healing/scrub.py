@@ -14,14 +14,12 @@ from django.conf import settings
 from django.db.models import Count, Sum
 from django.db.models.functions import Length
 
-from replication.bodies import body_requests, outside_copies
-from replication.bodies.body_reads import queue_for_healing
+from replication.bodies import body_queue, body_requests, outside_copies
 from replication.jobs.turns import POLL_SECONDS, Turn
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
 from replication.repair import index_repair
 from replication.repair.anti_entropy import index_sums
 from replication.repair.core.healing_schedule import pause_seconds
-from replication.repair.healing import fetch_and_rebalance
 from rs3gw.common import clock
 from rs3gw.common.slots import Slot
 from rs3gw.storage import commit, row_checks, rows
@@ -64,9 +62,7 @@ def run_scrub(turn: Turn[HealingJob], *, tranquility: float | None = None) -> No
     try:
         is_done = _run_local_phases(turn, pause)
     finally:
-        fetch_and_rebalance.add_to_counter(
-            "scrubbed", job.done_bodies - bodies, job.done_bytes - size_bytes
-        )
+        body_queue.add_to_counter("scrubbed", job.done_bodies - bodies, job.done_bytes - size_bytes)
     if is_done and check_moved(turn):
         _purge_quarantine()
         turn.finish()
@@ -211,10 +207,10 @@ def quarantine(sha256: str, reading: CheckResult) -> bool:
         row.save()
 
     commit.run(write)
-    fetch_and_rebalance.add_to_counter("damaged", 1, reading.size_bytes)
+    body_queue.add_to_counter("damaged", 1, reading.size_bytes)
     if is_needed:
-        queue_for_healing(
-            ItemKind.FETCH, [(sha256, _expected_size(sha256, reading), 0)], why=reading.problem
+        body_queue.request(
+            ItemKind.FETCH, [(sha256, _expected_size(sha256, reading))], why=reading.problem
         )
     return True
 
@@ -271,7 +267,7 @@ def _check_suspect(item: HealingItem) -> int:
         return 1
     # The body is intact after all, or gone.
     if reading is None and unused_bodies.is_referenced(item.sha256):
-        queue_for_healing(ItemKind.FETCH, [(item.sha256, item.size_bytes, 0)])
+        body_queue.request(ItemKind.FETCH, [(item.sha256, item.size_bytes)])
     else:
         HealingItem.objects.filter(pk=item.pk, kind=ItemKind.CHECK).delete()
     return 0

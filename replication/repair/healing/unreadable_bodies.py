@@ -5,7 +5,7 @@ from collections.abc import Collection, Sequence
 
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, call_many, json_of
-from replication.bodies import body_reads, body_requests
+from replication.bodies import body_queue, body_reads, body_requests
 from replication.models import HealingItem, ItemKind
 from rs3gw.common import traffic_tables
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -34,8 +34,8 @@ def find_and_queue(entries: Sequence[Entry]) -> list[Entry]:
     stored = [one for one in entries if not (one.headers.tier or is_removed(one.placing))]
     lost = _on_no_member({body for one in stored for body in one.bodies() if not _is_here(body)})
     for kind, has_file in ((ItemKind.FETCH, False), (ItemKind.CHECK, True)):
-        found = [(*body, 0) for body in lost if blobs.has_file(body[0]) is has_file]
-        body_reads.queue_for_healing(kind, found, why="a comparison found no complete copy")
+        found = [body for body in lost if blobs.has_file(body[0]) is has_file]
+        body_queue.request(kind, found, why="a comparison found no complete copy")
     return [one for one in stored if not lost.isdisjoint(one.bodies())]
 
 

@@ -6,7 +6,7 @@ from django.conf import settings
 from django.http import HttpResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
-from replication.bodies import body_reads
+from replication.bodies import body_queue, body_reads
 from replication.regions.importing import fetch_on_read
 from replication.regions.read_through import remote_reads
 from replication.regions.sync_status import version_status
@@ -136,7 +136,7 @@ def _body_response(
     response = S3Response()
     part = slice_of(file, *span)
     if file.folder.disk is None:
-        part.on_damage = partial(body_reads.report_damage, entry.sha256, entry.size_bytes)
+        part.on_damage = partial(body_queue.report_damage, entry.sha256, entry.size_bytes)
     else:
         part.read_other_copy = partial(body_reads.read_body_range, entry.sha256, entry.size_bytes)
     response.file_to_stream = part  # type: ignore[attr-defined]

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from replication.bodies import body_reads, tiered_bodies
+from replication.bodies import body_queue, body_reads, tiered_bodies
 from replication.bodies.body_holders import holder_ids
 from replication.jobs.turns import Turn
-from replication.models import HealingItem, HealingJob, ItemKind, StorageClass
+from replication.models import HealingJob, ItemKind, StorageClass
 from replication.repair.healing.scrub import MOVED
 from rs3gw.common import identity
 from rs3gw.s3.tiers import moved_versions
@@ -52,8 +52,8 @@ def read_moved_body(sha256: str, size_bytes: int, start: int, length: int) -> It
     if failure is not None:
         raise failure
     if damage:
-        if not HealingItem.objects.filter(sha256=sha256).exists():
-            body_reads.report_damage(sha256, size_bytes, damage)
+        if not body_queue.suspects().filter(sha256=sha256).exists():
+            body_queue.report_damage(sha256, size_bytes, damage)
         raise BodyLost("The bytes of this object are missing or damaged in its storage class.")
 
 
@@ -78,13 +78,11 @@ def scrub(turn: Turn[HealingJob]) -> bool:
                 is_ours = holder_ids(copy.sha256)[:1] == [this_node]
                 is_gone = is_ours and not open_store(tiers[mark.uid]).has(copy, size_bytes)
                 turn.job.damaged_bodies += is_gone
-                if is_gone or HealingItem.objects.filter(sha256=copy.sha256).exists():
+                if is_gone or body_queue.suspects().filter(sha256=copy.sha256).exists():
                     # Healing looks for another copy, and reports the object if there is none.
                     why = f"{entry.key} is missing in {mark.name}"
                     logger.error("the body %s needs repair: %s", copy.sha256, why)
-                    body_reads.queue_for_healing(
-                        ItemKind.FETCH, [(copy.sha256, size_bytes, 0)], why=why
-                    )
+                    body_queue.request(ItemKind.FETCH, [(copy.sha256, size_bytes)], why=why)
         except EndpointFailed as error:
             turn.set_error(f"{tiers.pop(mark.uid)} was not checked: {error.reason}")
         turn.job.cursor = f"{MOVED}{position}"

@@ -14,16 +14,14 @@ from typing import Any
 
 from django.conf import settings
 
-from replication.bodies import body_reads, body_requests, tiered_bodies
-from replication.bodies.core.body_placement import BodyAction
+from replication.bodies import body_queue, body_reads, body_requests, tiered_bodies
 from replication.jobs.controls import prune_finished_jobs, start_local
 from replication.jobs.turns import Turn
 from replication.log.status import member_progress
 from replication.models import OPEN_STATES, HealingJob, JobKind, StorageClass, UnusedCopy
 from replication.regions.agreed import mirror_terms
 from replication.regions.importing.import_jobs import is_exact_import_open
-from replication.repair.healing import body_checks, fetch_and_rebalance
-from replication.repair.healing.healing_jobs import REGULAR_TRANSITIONS
+from replication.repair.healing.scrub_jobs import REGULAR_TRANSITIONS
 from rs3gw.common import clock
 from rs3gw.s3.lifecycle.core.expiry_decisions import rules_transitioning_to
 from rs3gw.s3.lifecycle.expiry_run import is_lifecycle_leader
@@ -43,6 +41,7 @@ from rs3gw.storage.core.attribute_merging import TierMark
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.disks import blobs, body_upkeep, unused_bodies
 from rs3gw.storage.errors import StorageError
+from rs3gw.storage.selectors import total_usage
 
 RESTORED_MESSAGE = (
     "This node was restored from a backup, so it only reads from the endpoint. Confirm the restore "
@@ -58,7 +57,9 @@ def start() -> HealingJob | None:
     # These jobs are frequent, and would push all others out of the history.
     prune_finished_jobs(jobs, 2)
     return jobs.filter(state__in=OPEN_STATES).first() or start_local(
-        JobKind.TIERS, REGULAR_TRANSITIONS, fields=body_checks.estimate_totals(JobKind.TIERS)
+        JobKind.TIERS,
+        REGULAR_TRANSITIONS,
+        fields=dict(zip(("total_bodies", "total_bytes"), total_usage(), strict=True)),
     )
 
 
@@ -183,12 +184,7 @@ class _JobRun:
                 and self.is_acting
                 and moved_versions.write_mark(entry, TierMark(mark.move + 1))
             ):
-                lacking = [
-                    one
-                    for one in entry.bodies()
-                    if body_checks.required_action(*one) == BodyAction.FETCH
-                ]
-                fetch_and_rebalance.queue_missing(lacking, is_urgent=False)
+                body_queue.note_changes(name for name, _ in entry.bodies())
             self.set_position(position)
             if not self.turn.should_continue():
                 return False

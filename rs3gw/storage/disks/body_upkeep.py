@@ -12,7 +12,6 @@ from pathlib import Path
 
 from django.conf import settings
 
-from rs3gw.common import database
 from rs3gw.common.private_file import sync_directory
 from rs3gw.storage import rows
 from rs3gw.storage.disks import blobs, body_locations, file_sums, s3_bodies, unused_bodies
@@ -22,7 +21,6 @@ from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.models import InlineBody
 
 AT_ENDPOINT = -1
-_IN_UPLOAD = "SELECT 1 FROM storage_uploadpart WHERE sha256 = %s LIMIT 1"
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,11 +41,6 @@ class CheckResult:
     is_certain: bool = True
 
 
-def is_used_by_upload(sha256: str) -> bool:
-    """Return whether an unfinished upload needs a body; only this node has such a body."""
-    return database.fetch_one(_IN_UPLOAD, (sha256,)) is not None
-
-
 def drop(sha256: str, *, older_than: float) -> bool:
     """Delete this node's copy of a body; return whether it is gone.
 
@@ -56,7 +49,7 @@ def drop(sha256: str, *, older_than: float) -> bool:
     is_gone = _drop_file(sha256, older_than=older_than)
     if settings.RS3GW_BODY_ENDPOINT is None:
         return is_gone
-    if blobs.file_status(sha256) or is_used_by_upload(sha256):
+    if blobs.file_status(sha256):
         return False
     if is_gone := s3_bodies.drop(sha256, older_than=older_than):
         body_locations.forget(body_locations.ENDPOINT_ID, [sha256])
@@ -73,7 +66,7 @@ def _drop_file(sha256: str, *, older_than: float) -> bool:
         trashed = unused_bodies.move_to_trash(folder, sha256) if folder.is_working else None
         if trashed is None:
             return False
-        if trashed.st_mtime >= older_than or is_used_by_upload(sha256):
+        if trashed.st_mtime >= older_than:
             body_locations.restore_from_trash(folder, sha256)
             return False
         # The collector may have put it back in between: then it is simply still there.

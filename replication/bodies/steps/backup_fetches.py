@@ -8,38 +8,35 @@ from contextlib import suppress
 
 from django.db import connections
 
-from replication.bodies import backup_bodies, body_requests
+from replication.bodies import backup_bodies
 from replication.bodies.core.body_spans import Span
 from replication.bodies.errors import TransferInterrupted
+from replication.bodies.steps.batch_pacing import Batch
 from replication.bodies.transfers import span_streams
-from replication.jobs.turns import Turn
-from replication.models import HealingJob
 from rs3gw.storage.disks.body_locations import Body
-from rs3gw.storage.errors import BodyMismatch, StorageError, StorageFull
+from rs3gw.storage.errors import BodyMismatch, StorageError
 
 READERS = 4
 POLL_SECONDS = 0.5
 
 
-def fetch(turn: Turn[HealingJob], wanted: Sequence[Body]) -> dict[str, StorageError | None]:
-    """Return the error of each body that was tried, by its hash; None if it is stored."""
+def fetch(batch: Batch, wanted: Sequence[Body]) -> dict[str, str]:
+    """Return the error of each body that was tried, by its hash; "" if it is stored."""
     found = backup_bodies.find([name for name, _ in wanted])
     waiting = deque(body for body in wanted if body[0] in found)
-    pace, is_halted = body_requests.pace_of(turn.job), threading.Event()
-    errors: dict[str, StorageError | None] = {}
+    pace, is_halted = batch.pace, threading.Event()
+    errors: dict[str, str] = {}
 
     def store(name: str, size_bytes: int) -> None:
         chunks = backup_bodies.read(Span(name, size_bytes, 0, size_bytes))
         try:
             paced = pace.paced(chunks, is_halted.is_set)
             span_streams.store_whole(name, paced, expected_bytes=size_bytes)
-            errors[name] = None
+            errors[name] = ""
         except BodyMismatch:
-            errors[name] = BodyMismatch("its backup cannot be read")
+            errors[name] = "its backup cannot be read"
         except StorageError as error:
-            # Its frames would keep a chunk in memory.
-            kind = StorageFull if isinstance(error, StorageFull) else StorageError
-            errors[name] = kind(error.message)
+            errors[name] = error.message
 
     def work() -> None:
         try:
@@ -52,7 +49,7 @@ def fetch(turn: Turn[HealingJob], wanted: Sequence[Body]) -> dict[str, StorageEr
     with ThreadPoolExecutor(READERS, "backup-fetch") as readers:
         running = [readers.submit(work) for _ in range(min(READERS, len(waiting)))]
         try:
-            while wait(running, POLL_SECONDS).not_done and not turn.is_halted():
+            while wait(running, POLL_SECONDS).not_done and not batch.is_halted():
                 pass
         finally:
             is_halted.set()

@@ -1,0 +1,210 @@
+"""The queue of this node's work on bodies: at most one item for each, the least protected first.
+
+The census adds, changes and removes items as `body_steps.decide` says. Errors and jobs `request`
+them. Whoever carries an item out calls `finish` or `postpone`.
+"""
+
+import logging
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from datetime import UTC, datetime, timedelta
+from functools import partial
+
+from django.db import DatabaseError
+from django.db.models import F, QuerySet
+
+from replication.models import HealingCount, HealingItem, HealingJob, ItemKind
+from replication.models.jobs import RUNNABLE_STATES
+from rs3gw.common import clock, database
+from rs3gw.storage import commit
+from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
+from rs3gw.storage.disks.body_locations import Body
+from rs3gw.storage.errors import StorageError
+
+logger = logging.getLogger(__name__)
+
+# These are for the worker of the file's disk. The others have no `disk`.
+DISK_KINDS: tuple[str, ...] = (
+    ItemKind.CHECK,
+    ItemKind.DROP,
+    ItemKind.DELETE,
+    ItemKind.MOVE,
+    ItemKind.STAT,
+)
+NO_JOB = 0
+# Bodies with more copies are no less urgent.
+COPIES_MAX = 3
+# Then a missing body counts as lost, and no job waits for it.
+ATTEMPTS_MAX = 10
+RETRY_SECONDS_MAX = 60.0
+NEVER = datetime(9000, 1, 1, tzinfo=UTC)
+BATCH_ROWS = 400
+
+_COLUMNS = "id, sha256, size_bytes, live_copies, attempts"
+_DUE = (
+    f"SELECT {_COLUMNS} FROM replication_healingitem "  # noqa: S608  (our own text)
+    f"WHERE kind = %s AND disk = %s AND job = %s AND live_copies IN {tuple(range(COPIES_MAX + 1))} "
+    "AND next_attempt_at <= %s ORDER BY live_copies, next_attempt_at LIMIT %s"
+)
+_DISKS = "SELECT sha256, disk FROM storage_bodylocation WHERE sha256 IN"
+_NOTE = "INSERT INTO replication_bodychange (sha256) VALUES (%s)"
+_ITEM = "replication_healingitem WHERE id = %s AND kind = %s"
+_NOTE_WITH_JOB = f"INSERT INTO replication_bodychange (sha256, job) SELECT sha256, job FROM {_ITEM}"  # noqa: S608
+_POSTPONE = (
+    "UPDATE replication_healingitem SET next_attempt_at = %s, attempts = %s, last_error = %s "
+    "WHERE id = %s AND kind = %s"
+)
+_JOB_FIELDS = {"fetched": "moved", "sent": "moved", "dropped": "dropped"}
+
+
+def note_changes(names: Iterable[str]) -> None:
+    """Have the census look at these bodies."""
+    if rows := [(name,) for name in names]:
+        commit.run(partial(database.execute_many, _NOTE, rows))
+
+
+def request(kind: ItemKind, bodies: Iterable[Body], *, why: str = "", job: int = NO_JOB) -> None:
+    """Queue a step for these bodies, before all other work and in place of the step they had."""
+    sizes, now = dict(bodies), clock.utcnow()
+    fields = {"kind": kind, "job": job, "is_requested": True, "next_attempt_at": now}
+
+    def write(names: Sequence[str]) -> None:
+        disks = {row[0]: row[1] for row in database.fetch_where_in(_DISKS, (), names)}
+        items = [
+            HealingItem(
+                sha256=name,
+                size_bytes=sizes[name],
+                disk=disks.get(name, DATA_DIRECTORY_ID) if kind in DISK_KINDS else "",
+                last_error=why,
+                created_at=now,
+                **fields,
+            )
+            for name in names
+        ]
+        HealingItem.objects.bulk_create(
+            items,
+            update_conflicts=True,
+            unique_fields=["sha256"],
+            update_fields=[*fields, "size_bytes", "disk", "live_copies", "attempts", "last_error"],
+        )
+        note_changes(names)
+
+    for names in batches(list(sizes)):
+        commit.run(partial(write, names))
+
+
+def batches(names: Sequence[str]) -> list[Sequence[str]]:
+    return [names[first : first + BATCH_ROWS] for first in range(0, len(names), BATCH_ROWS)]
+
+
+def report_damage(sha256: str, size_bytes: int, why: str) -> None:
+    """Record that a body is damaged on this node; never raises.
+
+    The caller goes on with another copy, so it must not fail because the database does.
+    """
+    logger.error("the body %s is damaged here: %s", sha256, why)
+    try:
+        if not suspects().filter(sha256=sha256, attempts=0, is_requested=True).exists():
+            request(ItemKind.CHECK, [(sha256, size_bytes)], why=why)
+    except (DatabaseError, OSError, StorageError):
+        logger.exception("the damage to %s could not be recorded", sha256)
+
+
+def suspects() -> QuerySet[HealingItem]:
+    """Return the bodies that are missing here, or may be damaged."""
+    return HealingItem.objects.filter(kind__in=(ItemKind.FETCH, ItemKind.CHECK))
+
+
+def lost_items() -> QuerySet[HealingItem]:
+    """Return the bodies that no source had in `ATTEMPTS_MAX` attempts."""
+    return HealingItem.objects.filter(kind=ItemKind.FETCH, attempts__gte=ATTEMPTS_MAX)
+
+
+def running_jobs() -> list[int]:
+    """Return the jobs whose items may be carried out, `NO_JOB` first."""
+    query = "SELECT id FROM replication_healingjob WHERE state IN"
+    found = database.fetch_where_in(query, (), [state.value for state in RUNNABLE_STATES])
+    return [NO_JOB, *sorted(row[0] for row in found)]
+
+
+def due(kinds: Sequence[ItemKind], disk: str = "", limit: int = BATCH_ROWS) -> list[HealingItem]:
+    """Return the most urgent items of a disk that are due; all have one kind and one job."""
+    now, jobs = clock.utcnow(), running_jobs()
+
+    def read(kind: ItemKind, job: int, count: int) -> list[HealingItem]:
+        rows = database.fetch_all(_DUE, (kind.value, disk, job, now, count))
+        fields = (dict(zip(_COLUMNS.split(", "), row, strict=True)) for row in rows)
+        return [HealingItem(kind=kind, disk=disk, job=job, **one) for one in fields]
+
+    heads = [item for kind in kinds for job in jobs for item in read(kind, job, 1)]
+    if not heads:
+        return []
+    first = min(heads, key=lambda item: item.live_copies)
+    return [first] if limit == 1 else read(ItemKind(first.kind), first.job, limit)
+
+
+def finish(items: Collection[HealingItem], counter: str = "") -> None:
+    """Remove items that were carried out; the census then looks at their bodies again."""
+    keys = [(item.pk, str(item.kind)) for item in items]
+
+    def write() -> None:
+        database.execute_many(_NOTE_WITH_JOB, keys)
+        database.execute_many(f"DELETE FROM {_ITEM}", keys)  # noqa: S608
+        if counter:
+            count_work(counter, items)
+
+    if items:
+        commit.run(write)
+
+
+def count_work(counter: str, items: Collection[HealingItem]) -> None:
+    """Add items of one job to that job's figures, and to a counter."""
+    size_bytes, field = sum(item.size_bytes for item in items), _JOB_FIELDS[counter]
+    add_to_counter(counter, len(items), size_bytes)
+    add_to_job(next(iter(items)).job, field, len(items), size_bytes, last_error="")
+
+
+def add_to_counter(name: str, bodies: int, size_bytes: int) -> None:
+    """Add to a counter of this node, which outlives its jobs."""
+    HealingCount.objects.get_or_create(name=name)
+    HealingCount.objects.filter(name=name).update(
+        bodies=F("bodies") + bodies, size_bytes=F("size_bytes") + size_bytes
+    )
+
+
+def add_to_job(job: int, figure: str, bodies: int, size_bytes: int, **fields: str) -> None:
+    """Add to the `total`, `done`, `moved` or `dropped` of a job."""
+    amounts = {f"{figure}_bodies": bodies, f"{figure}_bytes": size_bytes}
+    if job != NO_JOB:
+        sums = {name: F(name) + amount for name, amount in amounts.items()}
+        HealingJob.objects.filter(pk=job).update(**sums, **fields)
+
+
+def postpone(items: Iterable[HealingItem], seconds: float, problem: str = "") -> None:
+    """Try items again later, without counting an attempt."""
+    moment = clock.utcnow() + timedelta(seconds=seconds)
+    _reschedule([(item, moment, item.attempts, problem) for item in items])
+
+
+def record_failures(problems: Mapping[HealingItem, str]) -> None:
+    """Count an attempt of each item, and try it again after 1, 2, 4 ... seconds.
+
+    After `ATTEMPTS_MAX`, it waits for a new copy, a change of the members, or the next audit.
+    """
+    now, rows = clock.utcnow(), []
+    for item, problem in problems.items():
+        attempts = min(ATTEMPTS_MAX, item.attempts + 1)
+        delay = timedelta(seconds=min(RETRY_SECONDS_MAX, 2**item.attempts))
+        rows.append((item, NEVER if attempts == ATTEMPTS_MAX else now + delay, attempts, problem))
+    _reschedule(rows)
+
+
+def _reschedule(rows: Sequence[tuple[HealingItem, datetime, int, str]]) -> None:
+    errors = {item.job: f"{item.sha256[:16]}…: {text}" for item, _, _, text in rows if text}
+
+    def write() -> None:
+        database.execute_many(_POSTPONE, [(*rest, item.pk, str(item.kind)) for item, *rest in rows])
+        for job, text in errors.items():
+            HealingJob.objects.filter(pk=job).update(last_error=text)
+
+    if rows:
+        commit.run(write)

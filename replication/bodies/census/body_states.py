@@ -1,0 +1,185 @@
+"""Reads all that `body_steps.decide` needs to know, for many bodies at once."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, NamedTuple
+
+from django.conf import settings
+
+from cluster import selectors as cluster_selectors
+from cluster.core.node import Lifecycle
+from replication.bodies import body_holders, body_queue, indexed_sizes, member_room, tiered_bodies
+from replication.bodies.census import member_tables
+from replication.bodies.core import body_steps
+from replication.bodies.core.body_placement import Plan
+from replication.bodies.core.body_spans import is_hash
+from replication.bodies.core.body_steps import BodyState, MemberState, Place, RegionState, Step, Use
+from replication.models import OPEN_STATES, HealingItem, HealingJob, JobKind
+from rs3gw.common import database
+from rs3gw.common.prepared_query import prepared
+from rs3gw.storage.core.disk_states import DiskUse
+from rs3gw.storage.disks import body_locations, disk_list
+from rs3gw.storage.disks.blobs import EMPTY_SHA256
+from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
+
+# The size of a body at each member that has reported on it, 0 if it is gone; by the body's hash.
+Reported = Mapping[str, Mapping[str, int]]
+STALE_SECONDS = 5.0
+
+# SQLite uses the partial index on sha256 only if a query repeats its condition word for word.
+_FACTS = (
+    "SELECT column1, "
+    "EXISTS (SELECT 1 FROM storage_objectversion WHERE sha256 = column1 AND NOT (sha256 = '')) "
+    "OR EXISTS (SELECT 1 FROM storage_partreference WHERE sha256 = column1) "
+    "OR EXISTS (SELECT 1 FROM storage_uploadpart WHERE sha256 = column1), "
+    "EXISTS (SELECT 1 FROM storage_keptbody WHERE sha256 = column1), "
+    "EXISTS (SELECT 1 FROM replication_dropmark WHERE sha256 = column1), "
+    "EXISTS (SELECT 1 FROM replication_storageclass), "
+    "(SELECT length(data) FROM storage_inlinebody WHERE sha256 = column1), l.disk, l.size_bytes, "
+    "r.size_bytes, r.nodes, r.is_needed, r.is_settled, r.was_protected, r.since_ms, "
+    "i.id, i.kind, i.is_requested, i.disk, i.job, i.live_copies, i.size_bytes "
+    "FROM {keys} wanted "
+    "LEFT JOIN storage_bodylocation l ON l.sha256 = column1 "
+    "LEFT JOIN replication_regionbody r ON r.sha256 = column1 "
+    "LEFT JOIN replication_healingitem i ON i.sha256 = column1"
+)
+_disk_jobs = prepared(
+    HealingJob.objects.filter(
+        state__in=OPEN_STATES, kind__in=(JobKind.REFILL, JobKind.UNLOAD, JobKind.DRAIN)
+    ).values_list("kind", "disk", "pk")
+)
+
+
+class Count(NamedTuple):
+    """A row of `RegionBody`."""
+
+    size_bytes: int
+    nodes: str
+    is_needed: bool
+    is_settled: bool
+    was_protected: bool
+    since_ms: int
+
+
+class Item(NamedTuple):
+    """A row of `HealingItem`."""
+
+    id: int
+    kind: str
+    is_requested: bool
+    disk: str
+    job: int
+    live_copies: int
+    size_bytes: int
+
+
+@dataclass(slots=True)
+class Known:
+    """A body as it is now, and its rows as they are stored."""
+
+    sha256: str
+    state: BodyState
+    disk: str
+    is_marked: bool
+    count: Count | None
+    item: Item | None
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """What is the same for all bodies; `jobs` has the open ones by their kind and disk."""
+
+    plan: Plan
+    region: RegionState
+    places: Mapping[str, Place]
+    jobs: Mapping[tuple[str, str], int]
+
+
+def current_view() -> View:
+    jobs = {(kind, disk): job for kind, disk, job in _disk_jobs()}
+    places = dict.fromkeys((DATA_DIRECTORY_ID, body_locations.ENDPOINT_ID), Place.DISK)
+    for disk in disk_list.all_disks():
+        failed = Place.REPLACED_DISK if disk.use == DiskUse.REPLACED else Place.FAILED_DISK
+        places[disk.id] = Place.DISK if disk.is_working else failed
+    for kind, disk_id in jobs:
+        if kind == JobKind.UNLOAD and places.get(disk_id) is Place.DISK:
+            places[disk_id] = Place.DRAINING_DISK
+    plan = body_holders.current_plan()
+    return View(plan, _region_state(plan), places, jobs)
+
+
+def _region_state(plan: Plan) -> RegionState:
+    snapshot = cluster_selectors.snapshot()
+    own, nodes = snapshot.own.node_id, {n.node_id: n for n in (*snapshot.members, snapshot.own)}
+    tables = {table.node_id: table for table in member_tables.all_tables()}
+    up = {own, *(node.node_id for node in snapshot.routable)}
+    known = {own} if body_locations.is_whole() else set()
+    # Nobody stands in for a member under maintenance, or counts on it for a drop.
+    for name in (tables.keys() & nodes).difference(plan.maintained):
+        if tables[name].is_whole and member_tables.is_trusted(tables[name], nodes[name]):
+            known.add(name)
+    zones = {own: ""} | {member.node_id: member.zone for member in plan.members}
+    members = {
+        name: MemberState(
+            zone=zone or f"\0{name}",
+            room=member_room.room_of(name),
+            is_up=name in up,
+            is_known=name in known,
+            is_leaving=name in nodes and nodes[name].lifecycle == Lifecycle.LEAVING,
+        )
+        for name, zone in zones.items()
+    }
+    return RegionState(own=own, members=members, factor=settings.RS3GW_REPLICATION_FACTOR)
+
+
+def read(names: Sequence[str], view: View, reported: Reported | None = None) -> list[Known]:
+    # A damaged row of the index may name anything.
+    batches = body_queue.batches([name for name in names if is_hash(name) and name != EMPTY_SHA256])
+    rows = {row[0]: row for some in batches for row in database.fetch_for_each(_FACTS, some, ())}
+    found = [_known(row, view, (reported or {}).get(name, {})) for name, row in rows.items()]
+    unsized = [one for one in found if one.state.use is not Use.UNUSED and not one.state.size_bytes]
+    sizes = indexed_sizes.read([one.sha256 for one in unsized])
+    for one in unsized:
+        size_bytes = sizes.get(one.sha256, 0)
+        is_small = 0 < size_bytes <= settings.RS3GW_INLINE_BODY_MAX_BYTES
+        one.state = replace(one.state, size_bytes=size_bytes, is_small=is_small)
+    return found
+
+
+def _known(row: Sequence[Any], view: View, reported: Mapping[str, int]) -> Known:
+    sha256, is_named, is_kept, is_marked, has_classes, inline_bytes, disk, file_bytes = row[:8]
+    count = None if row[8] is None else Count(*row[8:14])
+    item = None if row[14] is None else Item(*row[14:])
+    place = Place.NOWHERE if inline_bytes is None else Place.DATABASE
+    if disk is not None:
+        place = view.places.get(disk, Place.REPLACED_DISK)
+    has_copy = dict.fromkeys(count.nodes.split() if count else (), 1) | dict(reported)
+    has_copy[view.region.own] = place in body_steps.COUNTED_PLACES
+    use = Use.NEEDED if is_named else Use.KEPT if is_kept else Use.UNUSED
+    if is_named and has_classes and not tiered_bodies.is_needed_on_disk(sha256):
+        use = Use.KEPT
+    # A damaged file is more likely too short than too long.
+    size_bytes = max(
+        filter(None, (inline_bytes, file_bytes, row[8], *reported.values())), default=0
+    )
+    state = BodyState(
+        size_bytes=size_bytes,
+        use=use,
+        place=place,
+        nodes=frozenset(node for node, has in has_copy.items() if has),
+        order=view.plan.holders(sha256, 0),
+        was_protected=bool(count and count.was_protected),
+        requested=Step(item.kind) if item and item.is_requested else None,
+    )
+    return Known(sha256, state, disk or DATA_DIRECTORY_ID, bool(is_marked), count, item)
+
+
+def still_wanted(items: Sequence[HealingItem], view: View) -> dict[HealingItem, BodyState]:
+    """Return the items whose step is right even now, and leave the others to the census."""
+    states = {one.sha256: one.state for one in read([item.sha256 for item in items], view)}
+    body_queue.finish([item for item in items if item.sha256 not in states])
+    found = {item: states[item.sha256] for item in items if item.sha256 in states}
+    stale = {i for i, state in found.items() if body_steps.decide(state, view.region) != i.kind}
+    body_queue.postpone(stale, STALE_SECONDS)
+    body_queue.note_changes(item.sha256 for item in stale)
+    return {item: state for item, state in found.items() if item not in stale}

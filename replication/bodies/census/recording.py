@@ -1,0 +1,216 @@
+"""Stores what the census has found out about bodies: their count, and their next step."""
+
+import secrets
+from collections import defaultdict
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import timedelta
+from typing import Any
+
+from django.conf import settings
+
+from replication.bodies import body_queue
+from replication.bodies.body_queue import NO_JOB
+from replication.bodies.census import body_states, member_tables
+from replication.bodies.census.body_states import Count, Known, Reported, View
+from replication.bodies.core import body_steps
+from replication.bodies.core.body_placement import Load
+from replication.bodies.core.body_steps import COUNTED_PLACES, Place, Step, Use
+from replication.models import BodyReport, JobKind
+from rs3gw.common import clock, database
+from rs3gw.storage import commit
+
+# A member that is further behind reads the whole table.
+REPORTED_CHANGES_MAX = 250_000
+# The write itself is probably still bringing a new body, its entry, or the report of its copies.
+HEAD_START_SECONDS = 10.0
+
+_SAVE_COUNT = (
+    f"INSERT INTO replication_regionbody (sha256, {', '.join(Count._fields)}) "  # noqa: S608
+    "VALUES (%s, %s, %s, %s, %s, %s, %s) ON CONFLICT (sha256) DO UPDATE SET "
+    + ", ".join(f"{name} = excluded.{name}" for name in Count._fields)
+)
+_DELETE_COUNT = "DELETE FROM replication_regionbody WHERE sha256 = %s"
+_ADD_TO_GROUP = (
+    "INSERT INTO replication_copygroup AS g (nodes, bodies, size_bytes) VALUES (%s, %s, %s) "
+    "ON CONFLICT (nodes) DO UPDATE "
+    "SET bodies = g.bodies + excluded.bodies, size_bytes = g.size_bytes + excluded.size_bytes"
+)
+_DELETE_GROUP = "DELETE FROM replication_copygroup WHERE nodes = %s AND bodies = 0"
+_TRIM_REPORTS = "DELETE FROM replication_bodyreport WHERE position < %s"
+# An error may request another step meanwhile. That one wins.
+_UNCHANGED = "WHERE id = %s AND kind = %s AND is_requested = %s"
+_DELETE_ITEM = f"DELETE FROM replication_healingitem {_UNCHANGED}"  # noqa: S608
+_UPDATE_ITEM = (
+    "UPDATE replication_healingitem "  # noqa: S608
+    f"SET disk = %s, job = %s, live_copies = %s {_UNCHANGED}"
+)
+_RETRY_ITEM = (
+    "UPDATE replication_healingitem SET next_attempt_at = %s WHERE id = %s AND attempts > 0"
+)
+_INSERT_ITEM = (
+    "INSERT INTO replication_healingitem (sha256, size_bytes, kind, is_requested, disk, job, "
+    "live_copies, next_attempt_at, created_at, attempts, last_error) "
+    "VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, 0, '') ON CONFLICT (sha256) DO NOTHING"
+)
+_UNMARK = "DELETE FROM replication_dropmark WHERE sha256 = %s"
+_OPEN_DAMAGE = "WHERE sha256 = %s AND repaired_at IS NULL"
+_REPAIRED = f"UPDATE replication_damagedbody SET repaired_at = %s {_OPEN_DAMAGE}"  # noqa: S608
+_NOT_NEEDED = f"UPDATE replication_damagedbody SET is_needed = FALSE {_OPEN_DAMAGE}"  # noqa: S608
+
+
+def look_at(
+    jobs: Mapping[str, int],
+    view: View,
+    *,
+    reported: Reported | None = None,
+    requested: Step | None = None,
+) -> None:
+    """Count some bodies, and queue their steps. Only the holder of the census's lock may call it.
+
+    Args:
+        jobs: The job for which each body is looked at, by its hash.
+        requested: What that job asks for.
+    """
+    for names in body_queue.batches(list(jobs)):
+        changes = _Changes(view)
+        for body in body_states.read(names, view, reported):
+            if requested is Step.SEND or (requested and not body.state.requested):
+                body.state = replace(body.state, requested=requested)
+            changes.count(body)
+            changes.queue(body, jobs[body.sha256])
+        changes.save()
+
+
+class _Changes:
+    """What one transaction writes."""
+
+    def __init__(self, view: View) -> None:
+        self._view, self._region = view, view.region
+        self._now, self._now_ms = clock.utcnow(), clock.now_ms()
+        # An item is deleted before its successor is inserted.
+        self._rows: dict[str, list[tuple[Any, ...]]] = defaultdict(list, {_DELETE_ITEM: []})
+        self._groups: dict[str, Load] = defaultdict(Load)
+        self._done: dict[int, Load] = defaultdict(Load)
+        self._report: dict[str, int] = {}
+
+    def count(self, body: Known) -> None:
+        if not body.state.was_protected and body_steps.is_protected(body.state, self._region):
+            body.state = replace(body.state, was_protected=True)
+        old, new = body.count, self._new_count(body)
+        if new == old:
+            return
+        if new is None:
+            self._rows[_DELETE_COUNT].append((body.sha256,))
+        else:
+            self._rows[_SAVE_COUNT].append((body.sha256, *new))
+        for count, sign in ((old, -1), (new, 1)):
+            if count and count.is_needed:
+                change = Load(sign, sign * count.size_bytes)
+                self._groups[count.nodes] = self._groups[count.nodes].plus(change)
+        had, has = (bool(one and self._region.own in one.nodes.split()) for one in (old, new))
+        if had != has:
+            self._report[body.sha256] = max(1, body.state.size_bytes) if has else 0
+            if has and (JobKind.DRAIN, "") in self._view.jobs:
+                # The sweep of the leave may have passed it already.
+                body.state = replace(body.state, requested=Step.SEND)
+
+    def _new_count(self, body: Known) -> Count | None:
+        state, old = body.state, body.count
+        is_needed = state.use is Use.NEEDED
+        is_inline = state.is_small or state.place is Place.DATABASE
+        if (is_inline and state.nodes <= {self._region.own}) or not (is_needed or state.nodes):
+            return None
+        nodes, since_ms = " ".join(sorted(state.nodes)), self._now_ms
+        wanted = body_steps.wanted_copies(state, self._region)
+        if old and old.is_needed == is_needed:
+            is_same_story = nodes == old.nodes or len(old.nodes.split()) < wanted
+            since_ms = old.since_ms if is_same_story else since_ms
+        is_settled = body_steps.is_settled(state, self._region)
+        return Count(state.size_bytes, nodes, is_needed, is_settled, state.was_protected, since_ms)
+
+    def queue(self, body: Known, for_job: int) -> None:
+        step, item = self._step(body), body.item
+        job = self._job(body, step, for_job)
+        is_queued = step not in (Step.KEEP, Step.WATCH) and (step is not Step.WAIT or job != NO_JOB)
+        for ended in {for_job, item.job if item else NO_JOB} - {NO_JOB, job if is_queued else 0}:
+            self._done[ended] = self._done[ended].plus(Load(1, body.state.size_bytes))
+        disk = body.disk if step.value in body_queue.DISK_KINDS else ""
+        is_requested = step is body.state.requested
+        copies = min(body_queue.COPIES_MAX, body_steps.live_copies(body.state, self._region))
+        if is_requested and step in (Step.FETCH, Step.CHECK):
+            # Known damage comes before everything else.
+            copies = 0
+        if item and is_queued and item.kind == step:
+            self._update_item(body, (disk, job, copies))
+            return
+        if item:
+            self._delete_item(body, step)
+        if is_queued:
+            due_at = self._now + timedelta(seconds=self._delay_seconds(body, step, job))
+            what = body.sha256, body.state.size_bytes, step.value, is_requested
+            self._rows[_INSERT_ITEM].append((*what, disk, job, copies, due_at, self._now))
+
+    def _step(self, body: Known) -> Step:
+        step = body_steps.decide(body.state, self._region)
+        if body.is_marked and body.state.place not in COUNTED_PLACES:
+            self._rows[_UNMARK].append((body.sha256,))
+        elif body.is_marked and step not in (Step.CHECK, Step.SEND):
+            # A drop is under way, or has crashed. Only that step may remove its mark.
+            return Step.DROP
+        return step
+
+    def _job(self, body: Known, step: Step, for_job: int) -> int:
+        before = body.item.job if body.item else NO_JOB
+        if step in (Step.DELETE, Step.CHECK):
+            return before if body.item and body.item.kind == step else NO_JOB
+        if step is body.state.requested is Step.FETCH and body.state.place is Place.NOWHERE:
+            return before
+        if step is Step.SEND:
+            return self._view.jobs.get((JobKind.DRAIN, ""), before)
+        kind = JobKind.UNLOAD if step is Step.MOVE else JobKind.REFILL
+        return self._view.jobs.get((kind, body.disk)) or for_job or before
+
+    def _update_item(self, body: Known, fields: tuple[str, int, int]) -> None:
+        item = body.item
+        assert item is not None
+        if fields != (item.disk, item.job, item.live_copies):
+            self._rows[_UPDATE_ITEM].append((*fields, *item[:3]))
+        if body.count and not body.state.nodes.issubset(body.count.nodes.split()):
+            self._rows[_RETRY_ITEM].append((self._now, item.id))
+
+    def _delete_item(self, body: Known, step: Step) -> None:
+        assert body.item is not None
+        self._rows[_DELETE_ITEM].append(body.item[:3])
+        if body.item.kind == Step.FETCH and body.state.place in COUNTED_PLACES:
+            self._rows[_REPAIRED].append((self._now, body.sha256))
+        elif body.item.kind == Step.FETCH and step is not Step.CHECK:
+            self._rows[_NOT_NEEDED].append((body.sha256,))
+
+    def _delay_seconds(self, body: Known, step: Step, job: int) -> float:
+        if step is Step.DELETE:
+            return min(HEAD_START_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
+        is_new = not body.state.was_protected and body.state.place is Place.NOWHERE
+        if step is Step.FETCH and is_new and job == NO_JOB:
+            return min(HEAD_START_SECONDS, settings.RS3GW_HEAL_INTERVAL_SECONDS)
+        return 0.0
+
+    def save(self) -> None:
+        for nodes, load in self._groups.items():
+            self._rows[_ADD_TO_GROUP].append((nodes, load.bodies, load.size_bytes))
+            self._rows[_DELETE_GROUP].append((nodes,))
+        if self._done or any(self._rows.values()):
+            commit.run(self._write)
+
+    def _write(self) -> None:
+        for statement, rows in self._rows.items():
+            database.execute_many(statement, rows)
+        for job, load in self._done.items():
+            body_queue.add_to_job(job, "done", load.bodies, load.size_bytes)
+        if self._report:
+            position = member_tables.newest_report()[0] + len(self._report)
+            token = secrets.token_hex(8)
+            BodyReport.objects.create(position=position, token=token, sizes=self._report)
+            has_readers = len(self._region.members) > 1 or self._view.plan.given_up
+            kept = REPORTED_CHANGES_MAX if has_readers else 0
+            database.execute(_TRIM_REPORTS, (position - kept,))

@@ -1,0 +1,152 @@
+"""Finds the bodies that a change of the map, of a member or of a disk concerns. No file is read."""
+
+import itertools
+import zlib
+from collections.abc import Callable
+
+from cluster.core.placement import SHARDS, shard_of
+from replication.bodies import body_queue
+from replication.bodies.body_queue import NO_JOB
+from replication.bodies.census import member_tables, recording
+from replication.bodies.census.body_states import View
+from replication.bodies.census.member_tables import DISK_PREFIX, FAILED, INDEX
+from replication.bodies.core.body_steps import MemberState, Place, Step
+from replication.models import BodySweep, HealingItem, RegionBody
+from rs3gw.common import database
+from rs3gw.storage.disks import body_locations
+from rs3gw.storage.models import BodyLocation
+
+# The shards whose holders have changed.
+MAP = "map"
+# The bodies that are not exactly on their holders.
+UNSETTLED = "unsettled"
+# All bodies, like `INDEX`; each disk is asked for its files.
+AUDIT = "audit"
+# This node's files, which are sent to the nodes that stay.
+LEAVE = "leave"
+
+PAGE_ROWS = 2000
+# Any body fits into this much room.
+ROOM_BITS_MAX = 36
+_REQUESTS = {AUDIT: Step.STAT, LEAVE: Step.SEND}
+_TABLES = (
+    *(f"storage_{name}" for name in ("objectversion", "partreference", "uploadpart")),
+    *("storage_inlinebody", "storage_bodylocation", "replication_regionbody"),
+)
+_NAMES = (
+    "SELECT DISTINCT sha256 FROM {table} WHERE sha256 > %s AND NOT (sha256 = '') "
+    "ORDER BY sha256 LIMIT %s"
+)
+_IN_SHARD = (
+    "SELECT sha256 FROM replication_regionbody WHERE sha256 > %s AND sha256 <= %s "
+    "ORDER BY sha256 LIMIT %s"
+)
+
+
+def start(name: str, job: int = NO_JOB, **fields: object) -> None:
+    """Start a sweep from its beginning; hold the census's lock."""
+    fields = {"is_open": True, "cursor": "", "job": job, **fields}
+    BodySweep.objects.update_or_create(name=name, defaults=fields)
+
+
+def start_for_map(view: View, job_for: Callable[[float, list[str]], int]) -> None:
+    """Sweep the shards with new holders.
+
+    Args:
+        job_for: Gets their share of all shards, and the members that were given up just now.
+    """
+    basis = f"{view.region.factor} {view.plan.key()}"
+    if any(row[:2] == (MAP, basis) for row in member_tables.all_sweeps()):
+        return
+    holders = (view.plan.holders(f"{shard:03x}", view.region.factor) for shard in range(SHARDS))
+    sums = [zlib.crc32(" ".join(sorted(nodes)).encode()) for nodes in holders]
+    last = BodySweep.objects.filter(name=MAP).first() or BodySweep(shards={"sums": sums})
+    changed = {shard for shard in range(SHARDS) if sums[shard] != last.shards["sums"][shard]}
+    left = sorted(changed.union(last.shards.get("left", ())))
+    given_up = sorted(set(view.plan.given_up).difference(last.shards.get("given_up", ())))
+    job = job_for(len(changed) / SHARDS, given_up) if changed else last.job
+    start(
+        MAP, job, basis=basis, shards={"sums": sums, "left": left, "given_up": view.plan.given_up}
+    )
+
+
+def start_due(view: View) -> bool:
+    """Start the sweeps for changed disks and members; return whether the members have changed."""
+    rows = {name: (basis, is_open, job) for name, basis, is_open, job in member_tables.all_sweeps()}
+    for disk, place in view.places.items():
+        basis = {Place.DISK: "", Place.DRAINING_DISK: "draining"}.get(place, FAILED)
+        job = max((pk for (_, of), pk in view.jobs.items() if of == disk), default=NO_JOB)
+        last_basis, _, last_job = rows.get(DISK_PREFIX + disk, ("", False, NO_JOB))
+        if basis != last_basis or (basis and job not in (NO_JOB, last_job)):
+            start(DISK_PREFIX + disk, job if basis else NO_JOB, basis=basis)
+    members = repr(sorted((name, _summary(one)) for name, one in view.region.members.items()))
+    last_basis, is_open, _ = rows.get(UNSETTLED, ("", False, NO_JOB))
+    # A running sweep ends first: on nearly full disks, the room changes all the time.
+    if has_changed := members != last_basis and not is_open:
+        start(UNSETTLED, basis=members)
+    return has_changed
+
+
+def _summary(member: MemberState) -> tuple[int, ...]:
+    rooms = member.room.free_bytes, member.room.rebuild_bytes
+    sizes = (min(ROOM_BITS_MAX, size.bit_length()) for size in rooms)
+    return member.is_up, member.is_known, member.is_leaving, *sizes
+
+
+def advance(view: View) -> bool:
+    """Look at the next bodies of each open sweep; return whether there was any to advance.
+
+    Those that keep the count right go on while their job is paused.
+    """
+    has_advanced = False
+    for name, _, is_open, job in member_tables.all_sweeps():
+        if is_open and not _must_wait(name, job):
+            sweep = BodySweep.objects.get(name=name)
+            names = _next_names(sweep)
+            recording.look_at(dict.fromkeys(names, job), view, requested=_REQUESTS.get(name))
+            sweep.is_open, sweep.cursor = len(names) >= PAGE_ROWS, names[-1] if names else ""
+            sweep.save()
+            has_advanced = True
+    return has_advanced
+
+
+def _must_wait(name: str, job: int) -> bool:
+    if name in (INDEX, *_REQUESTS) and not body_locations.is_whole():
+        return True
+    if name not in _REQUESTS:
+        return False
+    queued = HealingItem.objects.filter(job=job, attempts=0).order_by()
+    return job not in body_queue.running_jobs() or queued[10 * PAGE_ROWS :].exists()
+
+
+def _next_names(sweep: BodySweep) -> list[str]:
+    if sweep.name == MAP:
+        return _next_in_shards(sweep)
+    if sweep.name in (INDEX, AUDIT):
+        return names_after(sweep.cursor, PAGE_ROWS)
+    rows = {
+        UNSETTLED: RegionBody.objects.filter(is_settled=False),
+        LEAVE: BodyLocation.objects.all(),
+    }.get(sweep.name, BodyLocation.objects.filter(disk=sweep.name.removeprefix(DISK_PREFIX)))
+    following = rows.filter(sha256__gt=sweep.cursor).order_by("sha256")
+    return list(following.values_list("sha256", flat=True)[:PAGE_ROWS])
+
+
+def names_after(name: str, limit: int) -> list[str]:
+    """Return the next hashes that the index, this node's table or the census has."""
+    pages = (database.fetch_all(_NAMES.format(table=table), (name, limit)) for table in _TABLES)
+    found = {row[0] for row in itertools.chain(*pages)}
+    return sorted(one for one in found if isinstance(one, str) and one.isascii())[:limit]
+
+
+def _next_in_shards(sweep: BodySweep) -> list[str]:
+    names: list[str] = []
+    for shard in sweep.shards["left"]:
+        prefix = f"{shard:03x}"
+        bounds = max(prefix, sweep.cursor), prefix.ljust(64, "f"), PAGE_ROWS - len(names)
+        names += [row[0] for row in database.fetch_all(_IN_SHARD, bounds)]
+        if len(names) == PAGE_ROWS:
+            break
+    first = shard_of(names[-1]) if len(names) == PAGE_ROWS else SHARDS
+    sweep.shards["left"] = [shard for shard in sweep.shards["left"] if shard >= first]
+    return names

@@ -1,0 +1,102 @@
+"""Members read their copies of bodies before another node lets its own go."""
+
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from typing import TypedDict
+
+from cluster import selectors as cluster_selectors
+from cluster.core.node import Lifecycle, NodeInfo
+from cluster.errors import PeerError
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import Endpoint, call, json_of
+from replication.bodies import body_queue, body_requests
+from replication.bodies.body_endpoints import OfferedBodies
+from replication.bodies.body_requests import EMPTY_INVENTORY, BodyInventory
+from replication.bodies.core.body_spans import is_hash
+from replication.models import DropMark, HealingItem, ItemKind
+from rs3gw.common.releases import Level, fallback_for
+from rs3gw.storage import rows
+from rs3gw.storage.disks import blobs, body_locations, body_upkeep, unused_bodies
+from rs3gw.storage.disks.body_folders import BYTES_PER_SECOND_MIN, Wait
+from rs3gw.storage.disks.body_locations import Body
+from rs3gw.storage.errors import StorageError
+
+BODIES_MAX = 200
+# A busy hard disk opens a file within this time.
+SECONDS_PER_BODY = 0.2
+
+
+class ProvenBodies(TypedDict):
+    intact: list[str]
+    needed: list[str]
+
+
+#: Reads up to 200 bodies from this node's disks. Answers those that are `intact` and not about to
+#: be dropped, and which of them are `needed` by its index. A leaving node answers none.
+PROVE_BODIES = Endpoint(
+    "POST",
+    "/_cluster/blobs/prove",
+    request=json_of(OfferedBodies),
+    answer=json_of(ProvenBodies),
+    timeout_seconds=10.0,
+)
+
+
+def ask_targets(targets: Mapping[Body, Collection[str]]) -> dict[str, BodyInventory]:
+    """Ask some members for each body; one that does not answer is left out."""
+    answers = {}
+    for node in body_requests.reachable_peers():
+        if bodies := [body for body, names in targets.items() if node.node_id in names]:
+            ask = _ask if node.level >= Level.V0_4_0 else _ask_for_sizes
+            with suppress(PeerError):
+                answers[node.node_id] = ask(node, bodies)
+    return {name: answer for name, answer in answers.items() if answer is not EMPTY_INVENTORY}
+
+
+def _ask(node: NodeInfo, bodies: Sequence[Body]) -> BodyInventory:
+    reading_seconds = sum(SECONDS_PER_BODY + size / BYTES_PER_SECOND_MIN for _, size in bodies)
+    seconds = PROVE_BODIES.timeout_seconds + reading_seconds
+    answer = call(node, PROVE_BODIES, OfferedBodies(bodies=list(bodies)), timeout_seconds=seconds)
+    return BodyInventory(held=frozenset(answer["needed"]), present=frozenset(answer["intact"]))
+
+
+@fallback_for(Level.V0_3_0)
+def _ask_for_sizes(node: NodeInfo, bodies: Sequence[Body]) -> BodyInventory:
+    """Only a leaving node asks such a member: without its table, nothing is dropped."""
+    return body_requests.fetch_inventory(node, bodies)
+
+
+@serve(PROVE_BODIES)
+def handle_proof_request(_: Caller, request: OfferedBodies) -> ProvenBodies:
+    is_leaving = cluster_selectors.read_fresh_snapshot().own.lifecycle == Lifecycle.LEAVING
+    sizes = dict(body for body in request["bodies"][:BODIES_MAX] if is_hash(body[0]))
+    # Before the disk, or a copy could count that was marked, dropped and unmarked in between.
+    doubtful = sizes.keys() if is_leaving else doubtful_among(list(sizes))
+    intact = [name for name in sizes if name not in doubtful and _is_intact(name, sizes[name])]
+    return ProvenBodies(intact=intact, needed=list(filter(unused_bodies.is_referenced, intact)))
+
+
+def doubtful_among(names: Sequence[str]) -> set[str]:
+    """Return those bodies that are about to be dropped here, or may be damaged."""
+    marked = DropMark.objects.filter(sha256__in=names)
+    suspects = HealingItem.objects.filter(sha256__in=names, kind=ItemKind.CHECK)
+    return {name for some in (marked, suspects) for name in some.values_list("sha256", flat=True)}
+
+
+def _is_intact(sha256: str, size_bytes: int) -> bool:
+    with suppress(OSError, StorageError):
+        if body_locations.confirm(sha256, searches=False) is None:
+            return rows.read_inline(sha256) is not None
+        file, problem = blobs.open_checked(
+            sha256, size_bytes, verify_bytes=size_bytes, wait=Wait.BRIEFLY
+        )
+        if file is not None:
+            file.close()
+            return file.folder.is_working
+        if not problem and (at_endpoint := body_upkeep.verify_file(sha256)):
+            if not at_endpoint.problem:
+                return True
+            problem = at_endpoint.problem
+        if problem:
+            body_queue.report_damage(sha256, size_bytes, problem)
+    return False

@@ -1,0 +1,83 @@
+"""Keeps a batch of items within its job's bandwidth limit, and ends it when the job is paused."""
+
+import math
+from bisect import bisect
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from itertools import accumulate
+
+from cluster.errors import PeerError
+from replication.bodies import body_queue, body_requests
+from replication.bodies.errors import TransferInterrupted
+from replication.bodies.transfers import transfer_runs
+from replication.bodies.transfers.body_transfers import Transfer
+from replication.models import HealingItem, HealingJob, ItemKind
+from rs3gw.common import clock, stopping
+from rs3gw.storage.disks.body_locations import Body
+from rs3gw.storage.errors import StorageError
+
+# A batch has fewer items if they are large, or if the limit allows little.
+ITEMS_MIN, ITEMS_MAX = 8, 2000
+BYTES_MAX = 2**30
+SECONDS_MAX = 10
+POLL_SECONDS = 0.5
+
+
+class Batch:
+    """The first of some items; only the thread that made it may call its methods."""
+
+    def __init__(self, items: Sequence[HealingItem]) -> None:
+        job = HealingJob.objects.filter(pk=items[0].job).first()
+        self.pace = body_requests.pace if job is None else body_requests.pace_of(job)
+        totals = list(accumulate(item.size_bytes for item in items))
+        count = bisect(totals, min(BYTES_MAX, self.pace.bytes_per_second() * SECONDS_MAX))
+        self.items = items[: max(ITEMS_MIN, count)]
+        self._began_at = self._asked_at = clock.monotonic()
+        self._is_halted = False
+
+    def is_halted(self) -> bool:
+        """Return whether its job has stopped, or it takes long while a more urgent item waits."""
+        now, first = clock.monotonic(), self.items[0]
+        if not self._is_halted and now - self._asked_at >= POLL_SECONDS:
+            self._asked_at = now
+            self._is_halted = first.job not in body_queue.running_jobs()
+            if now - self._began_at > 2 * SECONDS_MAX and not first.disk:
+                waiting = body_queue.due([ItemKind.FETCH], limit=1)
+                self._is_halted |= any(one.live_copies < first.live_copies for one in waiting)
+        return self._is_halted or stopping.is_stopping()
+
+    def transfer(
+        self,
+        transfers: Sequence[Transfer],
+        record: Callable[[Sequence[Body]], None],
+        peer_bytes_per_second: float = math.inf,
+    ) -> None:
+        """Run transfers, and `record` now and then what has arrived: each commit takes a sync."""
+        recorded_at = clock.monotonic()
+
+        def record_stored() -> None:
+            if stored := [body for transfer in transfers for body in transfer.take_stored()]:
+                record(stored)
+
+        def must_end() -> bool:
+            nonlocal recorded_at
+            if clock.monotonic() - recorded_at >= POLL_SECONDS:
+                record_stored()
+                recorded_at = clock.monotonic()
+            return self.is_halted()
+
+        def lowest_limit() -> float:
+            return min(self.pace.bytes_per_second(), peer_bytes_per_second)
+
+        pacing = replace(self.pace.pacing(must_end), bytes_per_second=lowest_limit)
+        transfer_runs.run(transfers, pacing)
+        record_stored()
+
+
+def error_text(transfer: Transfer) -> str:
+    """Return what has ended a transfer; raise an error that nobody expects."""
+    if isinstance(transfer.error, PeerError | StorageError):
+        return transfer.error.message
+    if transfer.error is None or isinstance(transfer.error, TransferInterrupted):
+        return ""
+    raise transfer.error

@@ -1,0 +1,65 @@
+"""Hands the bodies of a leaving node over to the nodes that stay."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from replication.bodies import body_queue, body_requests, copy_proofs, indexed_sizes
+from replication.bodies.census import body_states
+from replication.bodies.core import body_steps
+from replication.bodies.core.body_steps import BodyState, RegionState
+from replication.bodies.steps.batch_pacing import Batch, error_text
+from replication.models import HealingItem
+from rs3gw.storage.disks.body_locations import Body
+
+RETRY_SECONDS = 2.0
+
+
+def run(items: Sequence[HealingItem]) -> None:
+    """An item is finished when all of its targets have read their copies."""
+    batch, view = Batch(items[: copy_proofs.BODIES_MAX]), body_states.current_view()
+    states = body_states.still_wanted(batch.items, view)
+    indexed_sizes.correct(states)
+    by_body = {(item.sha256, item.size_bytes): item for item in states}
+    targets = _targets({body: states[item] for body, item in by_body.items()}, view.region)
+    lacking, answering = _unproven(targets)
+    pushes = [
+        body_requests.push_to(node, [body for body in lacking if node.node_id in lacking[body]])
+        for node in body_requests.reachable_peers()
+        if node.node_id in answering
+    ]
+    batch.transfer(pushes, lambda sent: body_queue.count_work("sent", [by_body[b] for b in sent]))
+    lacking, _ = _unproven(lacking)
+    refusals = [f" {push.client.name}: {why}" for push in pushes if (why := error_text(push))]
+    left, problem = set(), ""
+    for body, item in by_body.items():
+        copies = len(targets[body]) - len(lacking[body])
+        if copies < (wanted := body_steps.wanted_copies(states[item], view.region)):
+            left.add(item)
+            problem = (
+                f"it is on {copies} of the {wanted} nodes that it must be on; "
+                f"{len(targets[body])} can be reached and have room.{''.join(refusals)}"
+            )
+    body_queue.finish(states.keys() - left)
+    body_queue.postpone(left, RETRY_SECONDS, "" if batch.is_halted() else problem)
+
+
+def _targets(states: Mapping[Body, BodyState], region: RegionState) -> dict[Body, list[str]]:
+    """Choose the nodes for each body; those before it have taken their room."""
+    members, chosen = dict(region.members), {}
+    for body, state in states.items():
+        chosen[body] = body_steps.targets(state, replace(region, members=members), only_up=True)
+        for node in set(chosen[body]) - state.nodes:
+            room = members[node].room
+            left = replace(room, free_bytes=room.free_bytes - body[1])
+            members[node] = replace(members[node], room=left)
+    return chosen
+
+
+def _unproven(targets: Mapping[Body, Sequence[str]]) -> tuple[dict[Body, list[str]], set[str]]:
+    """Return the targets that have not read a copy of each body, and the nodes that answered."""
+    answers = copy_proofs.ask_targets(targets)
+    lacking = {
+        body: [n for n in nodes if n not in answers or body[0] not in answers[n].present]
+        for body, nodes in targets.items()
+    }
+    return lacking, set(answers)

@@ -1,0 +1,120 @@
+"""The jobs that stand for work in the queue: a reason, a progress bar, and a switch to pause it."""
+
+from collections.abc import Mapping
+from functools import partial
+
+from django.db.models import F, QuerySet
+
+from replication.bodies import body_queue
+from replication.bodies.body_queue import ATTEMPTS_MAX, NO_JOB
+from replication.bodies.census import member_tables
+from replication.bodies.core.body_placement import Load
+from replication.jobs.controls import start_local
+from replication.models import (
+    OPEN_STATES,
+    BodyChange,
+    HealingItem,
+    HealingJob,
+    ItemKind,
+    JobKind,
+    JobState,
+)
+from rs3gw.common import clock
+from rs3gw.common.prepared_query import prepared
+from rs3gw.storage import commit
+from rs3gw.storage.short_transactions import update_in_batches
+
+KINDS = (JobKind.AUDIT, JobKind.REBUILD, JobKind.REPAIR, JobKind.DRAIN)
+# A longer time between two rounds was no work: the job was paused, or the node was down.
+ROUND_SECONDS_MAX = 60.0
+ADOPTED_ROWS = 2000
+
+open_jobs = prepared(HealingJob.objects.filter(kind__in=KINDS, state__in=OPEN_STATES))
+
+
+def start_or_extend(
+    kind: JobKind, reason: str, load: Load, fields: Mapping[str, object] | None = None
+) -> int:
+    """Return the open job of a kind, or a new one, with so much more to do."""
+    job = next((job for job in open_jobs() if job.kind == kind), None) or start_local(kind, reason)
+    HealingJob.objects.filter(pk=job.pk).update(reason=reason[:255], **fields or {})
+    body_queue.add_to_job(job.pk, "total", load.bodies, load.size_bytes)
+    return job.pk
+
+
+def adopt(items: QuerySet[HealingItem], job: int) -> int:
+    """Give the first of some items to a job; return how many."""
+    sizes = dict(items.order_by().values_list("pk", "size_bytes")[:ADOPTED_ROWS])
+
+    def write() -> None:
+        HealingItem.objects.filter(pk__in=sizes).update(job=job)
+        body_queue.add_to_job(job, "total", len(sizes), sum(sizes.values()))
+
+    if sizes:
+        commit.run(write)
+    return len(sizes)
+
+
+def start_repair() -> None:
+    """Show the fetches that are due, and belong to no job, as a repair."""
+    due = HealingItem.objects.filter(
+        kind=ItemKind.FETCH, disk="", job=NO_JOB, next_attempt_at__lte=clock.utcnow()
+    )
+
+    def adopt_next() -> int:
+        job = start_or_extend(JobKind.REPAIR, "objects are missing or damaged here", Load())
+        return adopt(due, job)
+
+    while commit.run(adopt_next) == ADOPTED_ROWS:
+        pass
+
+
+def has_work(job: HealingJob) -> bool:
+    """Return whether a sweep, an item or a look at a body is left; hold the census's lock."""
+    items = HealingItem.objects.filter(job=job.pk)
+    # In this order: a finished item becomes a change.
+    return (
+        any(is_open and of == job.pk for _, _, is_open, of in member_tables.all_sweeps())
+        or items.filter(attempts__lt=ATTEMPTS_MAX).exists()
+        or items.filter(next_attempt_at__lt=body_queue.NEVER).exists()
+        or BodyChange.objects.filter(job=job.pk).exists()
+    )
+
+
+def record_time(job: HealingJob) -> None:
+    now = clock.utcnow()
+    seconds = (now - (job.worked_at or job.started_at)).total_seconds()
+    worked = F("worked_seconds") + (seconds if 0 < seconds < ROUND_SECONDS_MAX else 0.0)
+    rows = HealingJob.objects.filter(pk=job.pk)
+    commit.run(partial(rows.update, worked_at=now, worked_seconds=worked))
+
+
+def finish(job: HealingJob, problem: str = "") -> None:
+    """End a running job. Items that it has given up wait for a new copy or the next audit."""
+    has_ended = HealingJob.objects.filter(pk=job.pk, state=JobState.RUNNING).update(
+        state=JobState.DONE,
+        finished_at=clock.utcnow(),
+        last_error=problem,
+        total_bodies=F("done_bodies"),
+        total_bytes=F("done_bytes"),
+    )
+    # Afterwards, so that an item which it got just now is not stranded.
+    while has_ended and adopt(HealingItem.objects.filter(job=job.pk), NO_JOB):
+        pass
+
+
+def retry_given_up() -> None:
+    """Give each item that has used up its attempts one more."""
+    given_up = HealingItem.objects.filter(
+        kind__in=ItemKind.values, attempts=ATTEMPTS_MAX, next_attempt_at__gte=body_queue.NEVER
+    )
+    update_in_batches(given_up, next_attempt_at=clock.utcnow())
+
+
+def adopt_cancelled(job: int) -> None:
+    """Give a job the items of all jobs that have ended."""
+    owners, last = HealingItem.objects.order_by("job").values_list("job", flat=True), NO_JOB
+    while last := owners.filter(job__gt=last).first() or NO_JOB:
+        if not HealingJob.objects.filter(pk=last, state__in=OPEN_STATES).exists():
+            while adopt(HealingItem.objects.filter(job=last), job):
+                pass

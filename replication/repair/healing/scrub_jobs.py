@@ -1,0 +1,57 @@
+"""Starts and runs scrubs, and runs the job of storage classes."""
+
+import math
+from typing import Any
+
+from django.conf import settings
+
+from replication.jobs.controls import start_local
+from replication.jobs.turns import run_jobs
+from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
+from replication.repair.healing import scrub
+from rs3gw.common import check_hours, clock
+from rs3gw.common.background_tasks import next_run
+from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
+
+REGULAR_SCRUB = "regular scrub"
+REGULAR_TRANSITIONS = "lifecycle rules"
+
+
+def _open_jobs(*kinds: str) -> Any:
+    return HealingJob.objects.filter(kind__in=kinds, state__in=OPEN_STATES).order_by("id")
+
+
+def start_scrub(reason: str, *, author: str = "") -> HealingJob:
+    """Start to read all bodies; raise `ControlError` if a scrub is open."""
+    return start_local(JobKind.SCRUB, reason, author=author, fields=scrub.count_totals())
+
+
+def scrub_round() -> None:
+    """Start a scrub if one is due, and work on it and on the job of storage classes."""
+    if check_hours.is_now() and _seconds_until_scrub() <= 0:
+        start_scrub(REGULAR_SCRUB)
+    run_jobs(_scrub_jobs_to_run())
+
+
+def next_scrub() -> NextRun:
+    """Return when `scrub_round` next has work."""
+    if _scrub_jobs_to_run().exclude(state=JobState.PAUSED).exists():
+        return AGAIN
+    jobs = _open_jobs(JobKind.SCRUB, JobKind.TIERS).exclude(state=JobState.PAUSED)
+    seconds = 0.0 if jobs.exists() else _seconds_until_scrub()
+    return IDLE if seconds == math.inf else next_run.for_check(seconds)
+
+
+def _scrub_jobs_to_run() -> Any:
+    """Return the open jobs; outside the check hours, only those that an operator has started."""
+    jobs = _open_jobs(JobKind.SCRUB, JobKind.TIERS)
+    regular = (REGULAR_SCRUB, REGULAR_TRANSITIONS)
+    return jobs if check_hours.is_now() else jobs.exclude(reason__in=regular)
+
+
+def _seconds_until_scrub() -> float:
+    last = HealingJob.objects.filter(kind=JobKind.SCRUB).order_by("-id").first()
+    if last is None:
+        return 0.0
+    age_seconds = (clock.utcnow() - last.started_at).total_seconds()
+    return math.inf if last.is_open else settings.RS3GW_SCRUB_INTERVAL_SECONDS - age_seconds
