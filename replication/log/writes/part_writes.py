@@ -5,16 +5,17 @@ from collections.abc import Mapping, Sequence
 from cluster import selectors as cluster_selectors
 from cluster.rpc import call_many
 from replication.bodies import body_reads
-from replication.bodies.body_endpoints import HELD_BODIES, HeldBodies, OfferedBodies
+from replication.bodies.body_endpoints import HELD_BODIES, WANTED_BODIES, HeldBodies, OfferedBodies
 from replication.log.core.durability import copy_rule
 from replication.log.errors import WriteIndeterminate
 from replication.log.writes import (
     bucket_consistency,
+    new_bodies,
     upload_ends,
     upload_sharing,
     write_modes,
 )
-from rs3gw.common import identity
+from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import commit, multipart_parts
 from rs3gw.storage.core.objects import PartInfo
 from rs3gw.storage.disks import body_locations
@@ -26,6 +27,7 @@ from rs3gw.storage.errors import (
     DiskUnavailable,
     InvalidPart,
     NodesUnreachable,
+    StorageFull,
 )
 from rs3gw.storage.models import Bucket, MultipartUpload, UploadOutcome
 from rs3gw.storage.multipart_parts import NewUpload, PartRecord
@@ -56,12 +58,15 @@ def put_part(upload: MultipartUpload, number: int, body: StagedBody) -> PartReco
 
     Raises:
         NoSuchUpload: The upload was completed or aborted meanwhile.
+        StorageFull, WriteRefused: Too few members have room for it, or can be reached.
         WriteIndeterminate: Too few members confirmed it in time.
     """
-    keepers = {identity.load().node_id}
-    copies = len(keepers)
+    # Without the record, a member deletes its copy after a while.
+    keepers = new_bodies.place(upload.bucket, body) - upload_sharing.members_without_records()
+    if not keepers and body.inline is None:
+        raise StorageFull
     part = PartRecord.of(
-        multipart_parts.put_part(upload=upload, number=number, body=body, copies=copies)
+        multipart_parts.put_part(upload=upload, number=number, body=body, copies=len(keepers))
     )
     if later := upload_sharing.send_and_wait(upload, [part], keepers):
         # This node has missed an earlier part, which was dated by a clock that is ahead.
@@ -91,7 +96,9 @@ def require_bodies(upload: MultipartUpload, parts: Sequence[PartInfo]) -> None:
     numbers = {multipart_parts.stored_body(upload, part): part.number for part in parts}
     elsewhere = [body for body in numbers if not _is_here(body)]
     for first in range(0, len(elsewhere), ASKED_MAX):
-        missing, _ = _missing_at_members(elsewhere[first : first + ASKED_MAX])
+        asked = elsewhere[first : first + ASKED_MAX]
+        _renew_at_older_members(asked)
+        missing, _ = _missing_at_members(asked)
         # A body may have moved between two answers.
         missing, is_certain = _missing_at_members([one for one in missing if not _is_here(one)])
         if missing and not is_certain:
@@ -101,6 +108,13 @@ def require_bodies(upload: MultipartUpload, parts: Sequence[PartInfo]) -> None:
             raise DiskUnavailable
         if missing:
             raise InvalidPart(f"No node has part {numbers[missing[0]]} any more. Upload it again.")
+
+
+@fallback_for(Level.V0_3_0)
+def _renew_at_older_members(bodies: list[Body]) -> None:
+    """Such a member may delete an old part as soon as its upload ends; an offer renews its age."""
+    if older := [one for one in cluster_selectors.registered_peers() if one.level < Level.V0_4_0]:
+        call_many(upload_ends.answering(older), WANTED_BODIES, OfferedBodies(bodies=bodies))
 
 
 def _is_here(body: Body) -> bool:

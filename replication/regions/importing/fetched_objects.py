@@ -26,7 +26,6 @@ from rs3gw.common.slots import Slot
 from rs3gw.storage import key_heads, multipart_parts, selectors
 from rs3gw.storage.core.checksums import multipart_etag
 from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders
-from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import InvalidPart
 from rs3gw.storage.models import Bucket, MultipartUpload, UploadPart
 from rs3gw.storage.multipart_parts import upload_headers
@@ -198,7 +197,8 @@ def _import_in_parts(
 
     def fetch(number: int) -> None:
         chunks = transfer.read(source.read(listed, starts[number - 1], lengths[number]))
-        part_writes.put_part(upload, number, blobs.stage(chunks, key=key))
+        body = new_bodies.receive(chunks, key=key, expected_bytes=lengths[number])
+        part_writes.put_part(upload, number, body)
 
     missing = [number for number, length in lengths.items() if sizes.get(number) != length]
     downloads = ParallelTransfers(source.window, transfer.bytes_per_second())

@@ -7,7 +7,13 @@ from typing import Any
 from django.http import HttpResponse
 
 from replication.bodies import body_reads
-from replication.log.writes import bucket_consistency, multipart_uploads, part_writes, write_modes
+from replication.log.writes import (
+    bucket_consistency,
+    multipart_uploads,
+    new_bodies,
+    part_writes,
+    write_modes,
+)
 from rs3gw.common.units import parse_count
 from rs3gw.s3 import encryption, quota_checks
 from rs3gw.s3.core import xml
@@ -31,7 +37,6 @@ from rs3gw.s3.response import S3Response, iso_date, owner_xml, xml_response
 from rs3gw.storage import multipart_parts
 from rs3gw.storage.core import key_order
 from rs3gw.storage.core.objects import PartInfo
-from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import NoSuchUpload
 from rs3gw.storage.models import Bucket, MultipartUpload
 from rs3gw.storage.multipart_parts import PART_NUMBER_MAX
@@ -140,7 +145,7 @@ def copy_part(request: S3Request) -> HttpResponse:
     sealed = upload.headers.get("encryption", {})
     key = encryption.part_key(sealed, request.headers)
     chunks = body_reads.open_body(source, start, length, key=source_key)
-    body = blobs.stage(chunks, algorithms=algorithms, key=key)
+    body = new_bodies.receive(chunks, algorithms=algorithms, key=key, expected_bytes=length)
     part = part_writes.put_part(upload, part_number, body)
     request.stored_bytes = length
     result = xml.tags(LastModified=iso_date(part.uploaded_at), ETag=f'"{part.info.etag}"')

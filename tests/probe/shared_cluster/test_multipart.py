@@ -156,24 +156,19 @@ def _with_part(s3, upload, body):
     return upload | {"MultipartUpload": {"Parts": [{"PartNumber": 1, "ETag": tag}]}}
 
 
-def test_uploads_that_need_a_failed_node_get_503_and_the_others_complete(cluster, east, bucket):
+def test_uploads_go_on_without_the_node_that_took_their_requests(cluster, east, bucket):
     failing, other, _ = (cluster.s3(node) for node in east)
     _wait_for_bucket(cluster, east, bucket)
     body = body_of(bucket, 100_000)
-    unheard_of = _begin(failing, bucket, "unheard of") | {"PartNumber": 1, "Body": b"x"}
-    lacks_part = _with_part(failing, _begin(other, bucket, "lacks part"), body)
-    # The copy of the record that the part brings to the other node is enough.
-    has_all = _with_part(other, _begin(failing, bucket, "has all"), b"first")
+    only_begun = _begin(failing, bucket, "only begun") | {"PartNumber": 1, "Body": b"x"}
+    has_all = _with_part(failing, _begin(failing, bucket, "has all"), body)
 
     cluster.kill(east[0]["node_id"])
-    assert _code(other.upload_part, **unheard_of) == "ServiceUnavailable"
-    assert _code(other.complete_multipart_upload, **lacks_part) == "ServiceUnavailable"
-    done = wait_until(lambda: other.complete_multipart_upload(**has_all), SECONDS, "it completes")
+    other.upload_part(**only_begun)
+    done = other.complete_multipart_upload(**has_all)
+    assert read(other, bucket, "has all") == body
 
     cluster.restart(east[0]["node_id"])
-    wait_until(lambda: other.upload_part(**unheard_of), SECONDS, "the part is taken")
-    wait_until(lambda: other.complete_multipart_upload(**lacks_part), SECONDS, "the part is back")
-    assert read(other, bucket, "lacks part") == body
     wait_until(
         lambda: "Uploads" not in failing.list_multipart_uploads(Bucket=bucket, Prefix="has all"),
         SECONDS,
