@@ -33,6 +33,7 @@ from replication.bodies import (
 )
 from replication.bodies.census import table_reports
 from replication.bodies.core.body_spans import Span
+from replication.bodies.steps import deletes
 from replication.bodies.transfers import stream_encoding
 from replication.clocks import clock_recovery, stored_timestamps
 from replication.core.rules import Rule
@@ -139,7 +140,7 @@ from rs3gw.shared_people import (
 )
 from rs3gw.storage import quota_usage
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.disks import backup_holds, disk_reserve
+from rs3gw.storage.disks import backup_holds, disk_reserve, waiting_deletes
 from rs3gw.storage.models import Bucket
 from rs3gw.teams import invitations
 from rs3gw.usage import team_usage
@@ -274,6 +275,7 @@ def _connect_log() -> None:
 
 
 def _connect_backups() -> None:
+    waiting_deletes.wake.connect(deletes.wake)
     backup_holds.is_region_backup_running.connect(node_backups.is_region_backup_running)
     backup_bodies.exist.connect(node_backups.has_sources)
     backup_bodies.find.connect(_find_in_backups)

@@ -8,6 +8,7 @@ from django.conf import settings
 
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
 from cluster.services import disk_space
+from replication.bodies import body_queue
 from replication.log.errors import ControlError
 from replication.log.member_endpoints import CANARY, CANARY_PROBE_BYTES
 from replication.log.peer_views import UnknownBucket
@@ -132,6 +133,7 @@ def canary(_: Caller, data: bytes) -> str:
     small = data[: settings.RS3GW_INLINE_BODY_MAX_BYTES]
     name = hashlib.sha256(small).hexdigest()
     commit.run(lambda: rows.upsert_inline(name, small))
+    body_queue.note_changes([name])
     body = open_local(staged.sha256_hex)
     if rows.read_inline(name) != small or body is None:
         raise CanaryLost

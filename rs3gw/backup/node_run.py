@@ -24,7 +24,7 @@ from rs3gw.backup_status.core import retention
 from rs3gw.backup_status.core.backup_plans import Contents, Schedule
 from rs3gw.backup_status.core.backup_states import BackupState, Report
 from rs3gw.common import clock, identity
-from rs3gw.storage.disks import backup_holds, unused_bodies
+from rs3gw.storage.disks import backup_holds, collector_lock
 from rs3gw.storage.models import ObjectVersion
 
 
@@ -55,7 +55,7 @@ class NodeRun(Run):
             has_bodies=contents is Contents.EVERYTHING,
             has_index=contents is Contents.INDEX,
         )
-        with unused_bodies.pause_collection() if contents is Contents.INDEX else nullcontext():
+        with collector_lock.pause_collection() if contents is Contents.INDEX else nullcontext():
             self._write_and_check(destination, stream)
             if contents is Contents.INDEX:
                 backup_holds.hold(self.schedule.id, stream.needed_files)

@@ -45,7 +45,15 @@ from rs3gw.s3.tiers import reading
 from rs3gw.s3.tiers.errors import EndpointFailed
 from rs3gw.storage import clock_shards, rows
 from rs3gw.storage.core import body_name_set
-from rs3gw.storage.disks import blobs, body_locations, disk_list, s3_bodies, unused_bodies
+from rs3gw.storage.disks import (
+    blobs,
+    body_locations,
+    collector_lock,
+    disk_list,
+    location_fill,
+    s3_bodies,
+    unused_bodies,
+)
 from rs3gw.storage.disks.body_folders import PREFIXES, Wait, data_folder
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable
 from rs3gw.storage.models import ClockShard
@@ -121,7 +129,7 @@ class BackupStream:
         writer, manifest = self._writer, self.summary.manifest
         yield writer.manifest(with_secrets(manifest))
         # Bodies that are deleted meanwhile stay until they are written.
-        with unused_bodies.pause_collection():
+        with collector_lock.pause_collection():
             began = clock.now()
             with tables.snapshot():
                 yield from tables.dump(writer, has_index=manifest["has_index"])
@@ -193,7 +201,7 @@ def _tiered_body_records(writer: Writer) -> Iterator[bytes]:
 
 def _body_names() -> Iterator[str]:
     """Yield the name of each file once, also if it moves to another disk meanwhile."""
-    body_locations.index_new_disks()
+    location_fill.finish()
     folder = data_folder()
     for prefix in PREFIXES:
         here = folder.list_names(f"blobs/{prefix}")
@@ -389,9 +397,8 @@ def restore_from(reader: Reader, *, is_replacing: bool) -> Summary:
     disk_restore.rewrite_markers(node_id)
     body_inventory.recover_from_trash()
     unknown_report.record_start()
-    body_locations.index_new_disks()
     clock_shards.shard_count.cache_clear()
-    unused_bodies.search_unknown_files()
+    location_fill.finish()
     body_inventory.forget_garbage(consumer.garbage)
     return summary
 

@@ -16,7 +16,7 @@ from rs3gw.common import identity, node_confirmation
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.units import format_bytes
 from rs3gw.people import current_login
-from rs3gw.storage.disks import blind_periods, blobs, disk_list, unknown_files
+from rs3gw.storage.disks import blind_periods, blobs, disk_list, location_fill, unknown_files
 from rs3gw.storage.disks.blind_periods import BODY_STORE, class_place
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
 from rs3gw.storage.disks.unknown_files import FOLDERS
@@ -57,7 +57,7 @@ def record_start() -> None:
     rows = cluster.read_fresh_snapshot().rows.values()
     has_others = any(not row.is_self and row.state != Lifecycle.LEFT for row in rows)
     is_covered = has_others and node_confirmation.is_confirmed()
-    blind_periods.record_start(
+    location_fill.record_start(
         () if is_covered else StorageClass.objects.values_list("uid", flat=True)
     )
 

@@ -31,7 +31,13 @@ from rs3gw.server import (
     unconfirmed_start,
 )
 from rs3gw.storage import clock_shards
-from rs3gw.storage.disks import disk_probes, s3_bodies, unknown_files, unused_bodies
+from rs3gw.storage.disks import (
+    abandoned_files,
+    disk_probes,
+    location_fill,
+    s3_bodies,
+    unused_bodies,
+)
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
 
 logger = logging.getLogger(__name__)
@@ -251,6 +257,7 @@ def check(*, has_tables: bool = False) -> None:
     unconfirmed_start.prepare()
     _check_body_endpoint()
     disk_probes.check_all()
+    abandoned_files.delete_at_start()
     unused_bodies.create_lock_file()
 
 
@@ -261,7 +268,7 @@ def _check_body_endpoint() -> None:
         return
     try:
         s3_bodies.endpoint()
-        unknown_files.skip_empty_body_store()
+        location_fill.skip_empty_endpoint()
     except BodyStoreRefused as error:
         raise SettingError("RS3GW_BODY_STORE_URL", f"s3://{config.bucket}", error.reason) from None
     except BodyStoreDown:

@@ -93,7 +93,9 @@ class StorageFull(StorageError):
 
     @classmethod
     def because(cls, problem: str, error: OSError) -> "StorageFull":
-        advice = " Delete objects and their older versions: the space is free within 3 minutes."
+        advice = (
+            " Add a disk or free some space. That of deleted versions is free within 3 minutes."
+        )
         return cls(f"{problem}: {error.strerror}.{advice if error.errno == errno.ENOSPC else ''}")
 
 

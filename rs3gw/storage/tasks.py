@@ -8,7 +8,16 @@ from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.storage import commit, conflicts, keyring_check, usage, versions, write_health
-from rs3gw.storage.disks import disk_probes, move_bodies, unused_bodies
+from rs3gw.storage.disks import (
+    body_locations,
+    disk_list,
+    disk_probes,
+    disk_totals,
+    leftovers,
+    location_fill,
+    move_bodies,
+    waiting_deletes,
+)
 
 MOVE_SECONDS = 60.0
 
@@ -19,10 +28,15 @@ MOVE_SECONDS = 60.0
     hangs_after_seconds=3600,
 )
 def collect_unused_blobs(**_: object) -> NextRun:
-    """Delete data that no object uses, then move data that is in the wrong store."""
+    """Delete what interrupted transfers have left, then move data that is in the wrong store."""
     grace_seconds = settings.RS3GW_BLOB_GRACE_SECONDS
     run_steps(
-        lambda: unused_bodies.collect(now=clock.now(), grace_seconds=grace_seconds),
+        lambda: leftovers.tidy(now=clock.now(), grace_seconds=grace_seconds),
+        # The grace period may have been shortened.
+        lambda: waiting_deletes.wake(
+            body_locations.working_ids(), grace_seconds, waiting_deletes.GRACE_SECONDS_MAX
+        ),
+        disk_totals.merge_writers,
         lambda: move_bodies.move_with_time_limit(MOVE_SECONDS),
     )
     if settings.RS3GW_BODY_ENDPOINT is not None:
@@ -37,6 +51,13 @@ def collect_unused_blobs(**_: object) -> NextRun:
 def check_disks(**_: object) -> NextRun:
     """Check that each disk is mounted, answers and has room."""
     return AGAIN if disk_probes.check_all() else IDLE
+
+
+@background_task("rs3gw.storage.tasks.record_files", Every(2.0, "record-files"))
+def record_files(**_: object) -> NextRun:
+    """Fill the table of this node's files after an upgrade, a crash or a change of disks."""
+    # No commit announces that a disk is back.
+    return AGAIN if location_fill.take_turn() or disk_list.all_disks() else IDLE
 
 
 @background_task("rs3gw.storage.tasks.tend_conflicts", Every(10.0, "tend-conflicts"))
@@ -66,7 +87,7 @@ def measure_buckets(**_: object) -> NextRun:
 )
 def free_disk_space(**_: object) -> NextRun:
     """Free the space of deleted objects early if the disk is nearly full."""
-    unused_bodies.collect_if_disk_full(now=clock.now())
+    leftovers.make_room(now=clock.now())
     return AGAIN
 
 

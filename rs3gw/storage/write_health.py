@@ -16,7 +16,7 @@ from django.db import Error as DatabaseError
 
 from rs3gw.common import clock, disk_check, live_columns, write_failures
 from rs3gw.storage import commit, rows
-from rs3gw.storage.disks import blobs, disk_reserve, incoming_files, unused_bodies
+from rs3gw.storage.disks import blobs, collector_lock, disk_reserve, incoming_files
 from rs3gw.storage.errors import BodyStoreDown, NotSynced, RegionFull, StorageFull
 
 REASON_CHARS_MAX = 200
@@ -51,7 +51,7 @@ def problem() -> Problem | None:
 
 def require_writable_data_directory() -> None:
     disk_check.require_writable(settings.RS3GW_DATA_DIR)
-    disk_check.require_not_halted(unused_bodies.lock_path())
+    disk_check.require_not_halted(collector_lock.lock_path())
 
 
 def try_write_if_suspected() -> None:
@@ -69,7 +69,7 @@ def _last_test() -> tuple[float, Problem | None]:
 
 
 def _try_write() -> Problem | None:
-    """Write a row and a file. Nothing refers to the row, so the collector removes it."""
+    """Write a row and a file. The row is always the same, and nothing refers to it."""
     try:
         commit.run(lambda: rows.upsert_inline(hashlib.sha256(_TEST_BYTES).hexdigest(), _TEST_BYTES))
     except (DatabaseError, OSError, NotSynced) as error:

@@ -13,10 +13,10 @@ from tests.servers import free_port, python_path, write_empty_database
 
 ROOT = Path(__file__).resolve().parents[2]
 COLLECT = (
-    "import time, django; django.setup(); from rs3gw.storage.disks.unused_bodies import collect; "
+    "import time, django; django.setup(); from tests.collector import collect, compare_all; "
     # The files of interrupted writes wait for a person.
-    "from rs3gw.storage import unknown_files, unused_bodies; "
-    "unused_bodies.search_unknown_files(); unknown_files.release_all(); "
+    "from rs3gw.storage.disks import location_fill, unknown_files; "
+    "location_fill.finish(); compare_all(); unknown_files.release_all(); "
     "now = time.time() + 3600; collect(now=now, grace_seconds=0); "
     "print(collect(now=now, grace_seconds=0))"
 )

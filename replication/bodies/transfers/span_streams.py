@@ -129,6 +129,8 @@ def _save_inline(inline: dict[str, bytes]) -> None:
     def save() -> None:
         for sha256, data in inline.items():
             rows.upsert_inline(sha256, data)
+        # Their events may never come.
+        body_queue.note_changes(inline)
 
     if inline:
         commit.run(save)

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from django.conf import settings
 from django.db import OperationalError, transaction
 
-from replication.bodies import body_reads
+from replication.bodies import body_queue, body_reads
 from replication.core.events import (
     MIRRORED,
     PLACED,
@@ -519,14 +519,16 @@ def _apply_object(event: ReplicationEvent, state: _BatchState) -> str:
     place = state.places.find(event)
     if place is None:
         return "stale_bucket"
-    for sha256, _ in entry_conversion.event_bodies(event):
-        inline = state.batch.inline_bodies.get(sha256)
-        if inline is not None:
-            rows.upsert_inline(sha256, inline)
+    small = state.batch.inline_bodies.keys() & dict(entry_conversion.event_bodies(event))
+    for sha256 in sorted(small):
+        rows.upsert_inline(sha256, state.batch.inline_bodies[sha256])
     entry = entry_conversion.entry_from_event(event, place.bucket)
     if entry.is_stand_in:
         place.purge_tombstones()
     merged = versions.merge_replica(entry, may_be_elsewhere=state.has_savepoints)
+    if merged.outcome != "applied":
+        # No row may refer to them.
+        body_queue.note_changes(small)
     if "changes" in event.payload:
         for attribute in entry_conversion.changed_attributes(event):
             version_attributes.write(VersionDot(event.actor, event.seq), attribute)

@@ -18,7 +18,7 @@ from typing import Any
 import zstandard
 from django.conf import settings
 
-from replication.bodies import body_reads
+from replication.bodies import body_queue, body_reads
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ObjectProperties
 from replication.core.rules import Rule, object_properties
@@ -160,6 +160,7 @@ def _with_new_body(event: ReplicationEvent, steps: tuple[Step, ...]) -> Replicat
     small = staged.inline
     if small is not None:
         commit.run(lambda: rows.upsert_inline(staged.sha256_hex, small))
+        body_queue.note_changes([staged.sha256_hex])
     headers = {**event.payload.get("headers", {}), "source": _source_headers(entry, steps)}
     payload: dict[str, Any] = {
         **event.payload,

@@ -89,7 +89,6 @@ def _mark_draining(disk_id: str) -> None:
 
 def disk_round() -> None:
     """Start the jobs that are due, and give each a turn."""
-    body_locations.index_new_disks()
     _start_refills()
     _update_uses()
     _retry_events_without_body()

@@ -21,7 +21,7 @@ from replication.models.jobs import RUNNABLE_STATES
 from rs3gw.common import clock
 from rs3gw.storage.core.disk_choice import bytes_to_move
 from rs3gw.storage.core.disk_states import DiskUse
-from rs3gw.storage.disks import blobs, body_locations, disk_list, unused_bodies
+from rs3gw.storage.disks import blobs, body_locations, disk_list, location_fill
 from rs3gw.storage.disks.body_folders import (
     DATA_DIRECTORY_ID,
     BodyFile,
@@ -78,7 +78,7 @@ def unload(turn: Turn[HealingJob]) -> None:
     """Move all bodies from a disk, or from the data directory, to the other disks."""
     job, failed = turn.job, _failed_disks()
     # A moved file is new, and would no longer be recognized as unknown.
-    unused_bodies.search_unknown_files()
+    location_fill.finish()
     while turn.should_continue() and _failed_disks() <= failed:
         disk = disk_list.find(job.disk)
         if job.disk != DATA_DIRECTORY_ID and (disk is None or disk.use == DiskUse.REPLACED):
@@ -122,7 +122,7 @@ def _end_pass(turn: Turn[HealingJob], label: str) -> bool:
 def spread(turn: Turn[HealingJob]) -> None:
     """Move bodies from the other disks to a new one, until all are equally full."""
     job = turn.job
-    unused_bodies.search_unknown_files()
+    location_fill.finish()
     disks = [d for d in disk_list.all_disks() if d.is_working and d.use == DiskUse.IN_USE]
     target = next((disk for disk in disks if disk.id == job.disk and disk.takes_writes), None)
     if target is None:

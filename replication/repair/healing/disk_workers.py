@@ -5,7 +5,7 @@ from contextlib import suppress
 
 from replication.bodies import body_queue, indexed_sizes
 from replication.bodies.census.rounds import try_lock
-from replication.bodies.steps import drops
+from replication.bodies.steps import deletes, drops
 from replication.models import HealingItem, ItemKind
 from rs3gw.storage.disks import body_locations
 from rs3gw.storage.disks.body_folders import working_folders
@@ -21,7 +21,7 @@ def _stat(items: Sequence[HealingItem]) -> None:
     body_queue.finish(items)
 
 
-STEPS = {ItemKind.DROP: drops.run, ItemKind.STAT: _stat}
+STEPS = {ItemKind.DELETE: deletes.run, ItemKind.DROP: drops.run, ItemKind.STAT: _stat}
 
 
 def work_on_all() -> None:

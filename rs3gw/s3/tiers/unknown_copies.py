@@ -14,7 +14,7 @@ from rs3gw.storage.models import UnknownFile
 def search(tier: StorageClass, listing: Iterable[unknown_files.Found]) -> None:
     """Update the list of a class; `listing` is read only if a search is due."""
     place = class_place(tier.uid)
-    unknown_files.search(place, place, (one for one in listing if not _is_known(one[0])))
+    unknown_files.search(place, (one for one in listing if not _is_known(one[0])))
     unknown_files.forget_known(place, _is_known)
 
 

@@ -14,6 +14,7 @@ from django.conf import settings
 
 from rs3gw.common.slots import Slot
 from rs3gw.storage.core import body_name_set
+from rs3gw.storage.disks import body_locations, waiting_deletes
 
 # Such a backup may ask any member for a body that was deleted since it began.
 is_region_backup_running: Slot[[], bool] = Slot()
@@ -28,12 +29,23 @@ def hold(holder: str, packed_names: bytes) -> None:
         file.flush()
         os.fsync(file.fileno())
     temporary.replace(_folder() / holder)
+    _wake_deletes()
 
 
 def release_except(holders: Collection[str]) -> None:
     for path in _files():
         if path.stem not in holders:
             path.unlink(missing_ok=True)
+            _wake_deletes()
+
+
+def _wake_deletes() -> None:
+    with body_locations.if_possible():
+        waiting_deletes.wake(
+            body_locations.working_ids(),
+            min(settings.RS3GW_BLOB_GRACE_SECONDS, waiting_deletes.GRACE_SECONDS_MAX),
+            waiting_deletes.HELD_SECONDS,
+        )
 
 
 def is_held(sha256: str) -> bool:

@@ -2,14 +2,14 @@
 
 An index knows nothing between its newest change and the node's start. That is a moment after a
 restart, longer for an old copy of the database, and all of the past for a new or restored one. Each
-place keeps its period until `unknown_files` has searched it.
+place keeps its period until it was searched for `unknown_files`.
 
 The periods are in a file, so that they outlast a database that is replaced again.
 """
 
 import json
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
@@ -20,7 +20,7 @@ from django.db.models import Max
 from rs3gw.common import clock, hlc, node_confirmation
 from rs3gw.common.node_confirmation import Cause
 from rs3gw.common.private_file import locked_directory, write_durably
-from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks import disk_list, disk_totals
 from rs3gw.storage.disks.body_folders import PREFIXES, Folder, Wait, data_folder, disk_folder
 from rs3gw.storage.models import ClockShard, EndedUpload
 
@@ -62,17 +62,17 @@ def class_place(uid: str) -> str:
     return f"{CLASS_PREFIX}{uid}"
 
 
-def record_start(class_uids: Iterable[str] = ()) -> None:
-    """Note what the index may have missed; call it before the node changes anything."""
+def record_start(class_uids: Iterable[str] = ()) -> dict[str, Sequence[str]]:
+    """Note what the index may have missed, and return the directories of each such place."""
     mark = node_confirmation.unconfirmed_mark()
     token = mark.token if mark and mark.cause == Cause.RESTORED else ""
     is_restored = token not in ("", _read().restore)
     period = Period(0.0 if is_restored else _newest_change(), clock.now())
     folders = [data_folder(), *(disk_folder(d) for d in disk_list.all_disks() if d.has_marker)]
-    places = [folder.id for folder in folders if _has_changed(folder, period.since)]
-    places += map(class_place, class_uids)
+    places = {one.id: found for one in folders if (found := changed_prefixes(one, period.since))}
+    places |= dict.fromkeys(map(class_place, class_uids), PREFIXES)
     if settings.RS3GW_BODY_ENDPOINT is not None or not period.since:
-        places.append(BODY_STORE)
+        places[BODY_STORE] = PREFIXES
 
     def add(state: _State) -> None:
         state.restore = token or state.restore
@@ -81,6 +81,7 @@ def record_start(class_uids: Iterable[str] = ()) -> None:
 
     if places:
         _update(add, is_required=not period.since)
+    return places
 
 
 def record_used_disk(disk_id: str) -> None:
@@ -105,23 +106,28 @@ def _newest_change() -> float:
     stamp = ClockShard.objects.aggregate(newest=Max("hlc"))["newest"] or 0
     # An aborted upload leaves files, and no change in the log.
     ended_at = EndedUpload.objects.aggregate(newest=Max("ended_at"))["newest"]
-    return max(hlc.physical_ms(stamp) / 1000, float(ended_at.timestamp()) if ended_at else 0.0)
+    return max(
+        hlc.physical_ms(stamp) / 1000,
+        float(ended_at.timestamp()) if ended_at else 0.0,
+        disk_totals.newest_change(),
+    )
 
 
-def _has_changed(folder: Folder, since: float) -> bool:
-    """Return whether a folder may have got a file; True if its disk does not say."""
+def changed_prefixes(folder: Folder, since: float) -> Sequence[str]:
+    """Return the directories that have got or lost a file; all if the disk does not say."""
 
-    def check() -> bool:
+    def check() -> Sequence[str]:
+        changed = []
         for prefix in PREFIXES:
             with suppress(FileNotFoundError):
                 if Path(folder.root, "blobs", prefix).stat().st_mtime >= since:
-                    return True
-        return not Path(folder.root).is_dir()
+                    changed.append(prefix)
+        return changed if Path(folder.root).is_dir() else PREFIXES
 
-    try:
-        return not folder.is_working or folder.run(check, size_bytes=2**26, wait=Wait.BRIEFLY)
-    except OSError:
-        return True
+    with suppress(OSError):
+        if folder.is_working:
+            return folder.run(check, size_bytes=2**26, wait=Wait.BRIEFLY)
+    return PREFIXES
 
 
 def _path() -> Path:

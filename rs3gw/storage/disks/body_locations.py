@@ -7,7 +7,6 @@ is deleted only while the row names another disk.
 
 import contextlib
 import errno
-import hashlib
 from collections.abc import Collection, Sequence
 from functools import partial
 
@@ -15,13 +14,13 @@ from django.conf import settings
 from django.db import DatabaseError
 
 from rs3gw.common import database, node_confirmation
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.named_locks import NamedLock
 from rs3gw.storage import commit
 from rs3gw.storage.core.disk_states import Disk, DiskState
 from rs3gw.storage.disks import disk_list, disk_totals, s3_bodies
 from rs3gw.storage.disks.body_folders import (
     DATA_DIRECTORY_ID,
-    PREFIXES,
     Folder,
     Wait,
     data_folder,
@@ -44,6 +43,11 @@ _UPSERT = (
 )
 _INSERT_IF_NEW = f"{_UPSERT} WHERE l.disk = excluded.disk AND l.size_bytes <> excluded.size_bytes"
 _DELETE = "DELETE FROM storage_bodylocation WHERE sha256 = %s AND disk = %s"
+_IN_RANGE = (
+    "SELECT sha256, size_bytes FROM storage_bodylocation "
+    "WHERE disk = %s AND sha256 BETWEEN %s AND %s"
+)
+_DISKS = "SELECT sha256, disk FROM storage_bodylocation WHERE sha256 IN"
 _UNFILLED = "SELECT disk, prefixes FROM storage_locationfill WHERE prefixes <> ''"
 # The hash of a body and its size in bytes.
 Body = tuple[str, int]
@@ -68,14 +72,20 @@ def folder_of(disk_id: str) -> Folder | None:
     return None if disk is None else disk_folder(disk)
 
 
-def is_whole() -> bool:
-    """Return whether the table knows the files of all disks that work."""
-    return _unfilled_ids().isdisjoint(working_ids())
+def is_whole(disk_id: str = "") -> bool:
+    """Return whether the table knows all files of this disk, or else of all disks that work."""
+    unfilled = _unfilled_ids()
+    return not unfilled or unfilled.isdisjoint([disk_id] if disk_id else working_ids())
 
 
 def _unfilled_ids(prefix: str = "") -> set[str]:
-    ids = {disk_id for disk_id, left in database.fetch_all(_UNFILLED, ()) if prefix in left}
+    ids = {disk_id for disk_id, left in _unfilled_prefixes() if prefix in left}
     return ids.union(disk.id for disk in disk_list.all_disks() if not disk.is_indexed)
+
+
+@cached_while_quiet
+def _unfilled_prefixes() -> list[database.Row]:
+    return database.fetch_all(_UNFILLED, ())
 
 
 def recorded_size(sha256: str) -> int | None:
@@ -86,7 +96,7 @@ def recorded_size(sha256: str) -> int | None:
     disk_id, size_bytes = row_of(sha256)
     if disk_id == DATA_DIRECTORY_ID or (disk_id and disk_id in working_ids()):
         return size_bytes
-    if _unfilled_ids(sha256[:2]):
+    if (unfilled := _unfilled_ids(sha256[:2])) and not unfilled.isdisjoint(working_ids()):
         with contextlib.suppress(OSError):
             return confirm(sha256, searches=False)
     return None
@@ -176,7 +186,7 @@ def restore_from_trash(folder: Folder, sha256: str) -> None:
         with contextlib.suppress(FileNotFoundError):
             if path.exists():
                 trashed.unlink()
-            else:
+            elif trashed.exists():
                 folder.create_in(str(path.parent), partial(trashed.replace, path))
 
     folder.run(restore)
@@ -290,8 +300,8 @@ def delete_spare_copy(folder: Folder, sha256: str) -> None:
     folder.run_later(delete)
 
 
-def forget_if_gone(folder: Folder, *names: str) -> None:
-    """Delete the rows of those bodies whose files are no longer in this folder."""
+def forget_if_gone(folder: Folder, *names: str) -> int:
+    """Delete the rows of those bodies whose files are no longer in this folder; return how many."""
     # In this order, a file that returns from the trash just now is seen.
     paths = folder.trash_name, folder.file_name
     gone = [name for name in names if not any(folder.stat(path(name)) for path in paths)]
@@ -299,6 +309,7 @@ def forget_if_gone(folder: Folder, *names: str) -> None:
     # A write that came in between has found the old row, and added none.
     back = [(name, s.st_size) for name in gone if (s := folder.stat(folder.file_name(name)))]
     record_found(folder.id, back)
+    return len(gone) - len(back)
 
 
 def forget(disk_id: str, names: Sequence[str]) -> None:
@@ -311,9 +322,14 @@ def bodies_on(disk_id: str, after: str = "", limit: int = BATCH_ROWS) -> list[Bo
     return list(rows.values_list("sha256", "size_bytes")[:limit])
 
 
-def names_with_prefix(disk_id: str, prefix: str) -> set[str]:
-    rows = BodyLocation.objects.filter(disk=disk_id, sha256__range=(prefix, prefix.ljust(64, "f")))
-    return set(rows.values_list("sha256", flat=True))
+def sizes_with_prefix(disk_id: str, prefix: str) -> dict[str, int]:
+    span = prefix.ljust(64, "0"), prefix.ljust(64, "f")
+    return {row[0]: row[1] for row in database.fetch_all(_IN_RANGE, (disk_id, *span))}
+
+
+def disks_of(names: Sequence[str]) -> dict[str, str]:
+    """Return the recorded disks of up to a few hundred bodies."""
+    return {row[0]: row[1] for row in database.fetch_where_in(_DISKS, (), names)}
 
 
 def all_with_prefix(prefix: str) -> list[tuple[str, Disk]]:
@@ -327,30 +343,3 @@ def all_with_prefix(prefix: str) -> list[tuple[str, Disk]]:
 def contents_of(disk_id: str) -> DiskContents:
     """Return the totals of a disk, which are kept; too low while the table is being filled."""
     return disk_totals.read(disk_id)
-
-
-def index_new_disks() -> None:
-    """Record the files of the disks that came with bodies on them."""
-    for disk in disk_list.all_disks():
-        if disk.is_working and not disk.is_indexed:
-            with contextlib.suppress(OSError):
-                for prefix in PREFIXES:
-                    _index_prefix(disk_folder(disk), prefix)
-                disk_list.update_disk(disk.id, is_indexed=True)
-
-
-def _index_prefix(folder: Folder, prefix: str) -> None:
-    known = names_with_prefix(folder.id, prefix)
-    names = [name for name in folder.list_names(f"blobs/{prefix}") if name not in known]
-    for start in range(0, len(names), BATCH_ROWS):
-        with contextlib.ExitStack() as locks:
-            rows = []
-            for name in filter(_is_hash, names[start : start + BATCH_ROWS]):
-                locks.enter_context(BodyLock(folder, name))
-                if status := folder.stat(folder.file_path(name)):
-                    rows.append((name, folder.id, status.st_size))
-            commit.run(partial(database.execute_many, _INSERT_IF_NEW, rows))
-
-
-def _is_hash(name: str) -> bool:
-    return len(name) == len(hashlib.sha256().hexdigest())

@@ -19,3 +19,10 @@ def is_referenced(sha256: str) -> bool:
     # A loss of power must not bring back an object whose body was deleted meanwhile.
     database.wait_for_sync()
     return False
+
+
+def with_prefix(prefix: str) -> set[str]:
+    """Return the hashes that begin so, and that something refers to."""
+    span = prefix.ljust(64, "0"), prefix.ljust(64, "f")
+    rows = database.fetch_all(REFERENCES.format(test="BETWEEN %s AND %s"), span * 4)
+    return {row[0] for row in rows}

@@ -3,17 +3,20 @@
 On PostgreSQL each connection adds to rows of its own, so that no writer waits for another.
 """
 
+import threading
 from dataclasses import dataclass
 from functools import partial
 
-from django.db import connection, transaction
+from django.db import connection
 from django.db.models import Max
 
-from rs3gw.common import clock, database
+from rs3gw.common import clock, database, process_state, triggers
 from rs3gw.storage import commit
 from rs3gw.storage.models import DiskTotal, LocationFill
 
 DIGITS = "0123456789abcdef"
+# A command that runs before the node starts must not make an old database look new.
+has_noted_start = process_state.resettable(threading.Event())
 _WRITER = {"sqlite": "0", "postgresql": "pg_backend_pid()"}
 _ADD = (
     "INSERT INTO storage_disktotal (writer, disk, digit, bodies, size_bytes, changed_ms) "
@@ -33,18 +36,6 @@ _DIFFERENCE = (
     "(SELECT COUNT(*) AS n, COALESCE(SUM(size_bytes), 0) AS size FROM storage_bodylocation "
     f"WHERE disk = %s AND sha256 BETWEEN %s AND %s) counted, ({_KEPT} AND digit = %s) kept"
 )
-_EXISTING = {
-    "sqlite": "SELECT name FROM sqlite_master WHERE type = 'trigger'",
-    "postgresql": "SELECT tgname FROM pg_trigger WHERE pg_table_is_visible(tgrelid)",
-}
-_CREATE = {
-    "sqlite": "CREATE TRIGGER {name} AFTER {event} ON storage_bodylocation BEGIN {body}; END",
-    "postgresql": (
-        "CREATE OR REPLACE FUNCTION {name}() RETURNS trigger LANGUAGE plpgsql "
-        "AS $$ BEGIN {body}; RETURN NULL; END $$; CREATE TRIGGER {name} AFTER {event} "
-        "ON storage_bodylocation FOR EACH ROW EXECUTE FUNCTION {name}()"
-    ),
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +49,10 @@ def read(disk_id: str) -> DiskContents:
     return DiskContents(max(0, int(bodies)), max(0, int(size_bytes)))
 
 
+def has_rows(disk_id: str) -> bool:
+    return DiskTotal.objects.filter(disk=disk_id).exists()
+
+
 def recount(disk_id: str, digit: str) -> None:
     """Add the rows that are older than the triggers. Only one thread may do so for a disk."""
     span = digit.ljust(64, "0"), digit.ljust(64, "f")
@@ -69,12 +64,14 @@ def recount(disk_id: str, digit: str) -> None:
 
 def note_change(disk_id: str) -> None:
     """Record the time of a change that has no event in the log, in the caller's transaction."""
-    database.execute(_add(_VALUES), (disk_id, DIGITS[0], 0, 0, clock.now_ms()))
+    if has_noted_start.is_set():
+        database.execute(_add(_VALUES), (disk_id, DIGITS[0], 0, 0, clock.now_ms()))
 
 
 def newest_change() -> float:
     """Return the time of the last `note_change`, in Unix seconds."""
-    return int(DiskTotal.objects.aggregate(newest=Max("changed_ms"))["newest"] or 0) / 1000
+    past = DiskTotal.objects.filter(changed_ms__lte=clock.now_ms())
+    return int(past.aggregate(newest=Max("changed_ms"))["newest"] or 0) / 1000
 
 
 def merge_writers() -> None:
@@ -95,15 +92,11 @@ def install_triggers(**_: object) -> None:
     """Create missing triggers after `migrate`; the next start then counts the rows again."""
     if DiskTotal._meta.db_table not in connection.introspection.table_names():
         return
-    existing = {name for (name,) in database.fetch_all(_EXISTING[connection.vendor], ())}
     new = _add("NEW.disk, substr(NEW.sha256, 1, 1), 1, NEW.size_bytes, 0")
     old = _add("OLD.disk, substr(OLD.sha256, 1, 1), -1, -OLD.size_bytes, 0")
-    for event, body in {"insert": new, "delete": old, "update": f"{old}; {new}"}.items():
-        name = f"storage_bodylocation_total_{event}"
-        if name not in existing:
-            with transaction.atomic(), connection.cursor() as cursor:
-                cursor.execute(_CREATE[connection.vendor].format(name=name, event=event, body=body))
-                LocationFill.objects.all().delete()
+    actions = {"insert": new, "delete": old, "update": f"{old}; {new}"}
+    wanted = (triggers.Trigger("storage_bodylocation", "total", *one) for one in actions.items())
+    triggers.install(wanted, LocationFill.objects.all().delete)
 
 
 def _add(values: str) -> str:

@@ -12,7 +12,7 @@ from rs3gw.common import crowd
 from rs3gw.storage.core.block_sums import BlockHasher, BlockSums
 from rs3gw.storage.core.disk_choice import order_for_writing
 from rs3gw.storage.core.disk_states import DiskState
-from rs3gw.storage.disks import disk_list, disk_reserve, file_sums, writeback
+from rs3gw.storage.disks import abandoned_files, disk_list, disk_reserve, file_sums, writeback
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait, data_folder, disk_folder
 from rs3gw.storage.disks.disk_threads import DiskTimeout, threads_of
 
@@ -163,7 +163,7 @@ def _create(
     if expected_bytes and sums is None:
         disk_reserve.require_space(folder.root, expected_bytes)
     directory = f"{folder.root}/incoming"
-    name = f"{directory}/new-{secrets.token_hex(8)}"
+    name = f"{directory}/{abandoned_files.new_name()}"
     descriptor = folder.create_in(directory, partial(os.open, name, _NEW_FILE, 0o600))
     file = BodyFile(folder, descriptor, "wb")
     file.name = name

@@ -7,12 +7,14 @@ import logging
 import random
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import takewhile
 
 from django.conf import settings
 
-from rs3gw.common import clock
+from rs3gw.common import clock, stopping
 from rs3gw.storage import commit, rows
 from rs3gw.storage.disks import blobs, body_locations, body_upkeep, s3_bodies, unused_bodies
+from rs3gw.storage.disks.body_locations import ENDPOINT_ID
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import BodyStoreDown
 
@@ -30,18 +32,18 @@ def move_all() -> Iterator[int]:
     if settings.RS3GW_BODY_ENDPOINT is None:
         return
     is_to_endpoint = settings.RS3GW_BODY_STORE == "s3"
-    names, move = (
-        (body_upkeep.file_names_after, _move_to_endpoint)
-        if is_to_endpoint
-        else (s3_bodies.iter_body_names, _copy_to_disk)
-    )
+    move = _move_to_endpoint if is_to_endpoint else _copy_to_disk
     middle = f"{random.randrange(256):02x}"
-    for sha256 in names(middle):
-        yield move(sha256)
-    for sha256 in names(""):
-        if sha256 > middle:
-            return
-        yield move(sha256)
+    for disk_id in body_locations.working_ids():
+        if (disk_id != ENDPOINT_ID) == is_to_endpoint:
+            yield from map(move, _names(disk_id, middle))
+            yield from map(move, takewhile(lambda name: name < middle, _names(disk_id, "")))
+
+
+def _names(disk_id: str, after: str) -> Iterator[str]:
+    while batch := body_locations.bodies_on(disk_id, after):
+        yield from (name for name, _ in batch)
+        after = batch[-1][0]
 
 
 def move_with_time_limit(seconds_max: float) -> None:
@@ -49,7 +51,7 @@ def move_with_time_limit(seconds_max: float) -> None:
     ends_at = clock.monotonic() + seconds_max
     with suppress(BodyStoreDown):
         for _ in move_all():
-            if clock.monotonic() > ends_at:
+            if clock.monotonic() > ends_at or stopping.is_stopping():
                 return
 
 
@@ -62,7 +64,7 @@ def _move_to_endpoint(sha256: str) -> int:
     try:
         if not s3_bodies.upload(sha256, folder, path):
             return 0
-        body_locations.record(body_locations.ENDPOINT_ID, sha256, status.st_size)
+        body_locations.record(ENDPOINT_ID, sha256, status.st_size)
         body_locations.delete_spare_copy(folder, sha256)
     except (FileNotFoundError, DiskTimeout):
         return 0
@@ -77,7 +79,7 @@ def _move_to_endpoint(sha256: str) -> int:
 
 def _copy_to_disk(sha256: str) -> int:
     """Copy a body to the disk; the collector deletes the other copy after the grace period."""
-    if unused_bodies.is_stored_locally(sha256) or not unused_bodies.is_referenced(sha256):
+    if not unused_bodies.is_referenced(sha256):
         return 0
     chunks = s3_bodies.read_whole(sha256)
     if chunks is None:
@@ -90,5 +92,7 @@ def _copy_to_disk(sha256: str) -> int:
     small = staged.inline
     if small is not None:
         commit.run(lambda: rows.upsert_inline(sha256, small))
+        s3_bodies.mark_unused(sha256)
+        body_locations.forget(ENDPOINT_ID, [sha256])
     staged.install()
     return staged.size_bytes

@@ -32,7 +32,6 @@ if TYPE_CHECKING:
     from rs3gw.storage.disks.s3_body_client import S3Endpoint
 
 logger = logging.getLogger(__name__)
-# An endpoint is listed more rarely than a disk: each thousand bodies are a request.
 SWEEPS_IN_GRACE = 4
 
 
@@ -142,10 +141,24 @@ def reset_age(sha256: str) -> None:
             os.utime(_unused_marker(sha256))
 
 
+def is_being_deleted(sha256: str) -> bool:
+    return _deleting_marker(sha256).exists()
+
+
 def mark_unused(sha256: str) -> None:
     """Let the collector look at a body after the grace period, unless it is marked already."""
     if not _unused_marker(sha256).exists():
         _touch(_unused_marker(sha256))
+
+
+def mark_used(sha256: str) -> None:
+    _unused_marker(sha256).unlink(missing_ok=True)
+
+
+def unused_since(sha256: str) -> float | None:
+    with contextlib.suppress(FileNotFoundError):
+        return _unused_marker(sha256).stat().st_mtime
+    return None
 
 
 def drop(sha256: str, *, older_than: float) -> bool:
@@ -190,29 +203,29 @@ def _delete(store: "S3Endpoint", sha256: str) -> None:
     _unused_marker(sha256).unlink(missing_ok=True)
 
 
-def sweep(*, now: float, grace_seconds: float, is_needed: Callable[[str], bool]) -> int:
-    """Delete the bodies that were unused for the grace period; return how many."""
+def delete_unused(sha256: str, cutoff: float, is_needed: Callable[[str], bool]) -> bool:
+    """Delete a body that has been marked as unused since before `cutoff`; return if it is gone."""
     store = endpoint()
-    swept = Path(settings.RS3GW_DATA_DIR) / "s3-unneeded" / "swept"
-    if store is None or not _is_marker_older(
-        swept, now - grace_seconds / SWEEPS_IN_GRACE, or_absent=True
-    ):
-        return 0
-    deleted, cutoff = 0, now - grace_seconds
-    for sha256 in store.names():
-        if is_needed(sha256):
-            _unused_marker(sha256).unlink(missing_ok=True)
-        elif not _unused_marker(sha256).exists():
-            _touch(_unused_marker(sha256))
-        elif _mark_for_deletion(sha256, cutoff, is_needed):
-            _delete(store, sha256)
-            deleted += 1
-    for mark in _deleting_marker("").glob("*"):
-        if _is_marker_older(mark, cutoff):
-            mark.unlink(missing_ok=True)
-    _touch(swept)
-    store.abort_old_uploads(clock.utcnow())
-    return deleted
+    if store is None or not _mark_for_deletion(sha256, cutoff, is_needed):
+        return False
+    # If the delete fails, this marker has it tried again.
+    _touch(_unused_marker(sha256))
+    _delete(store, sha256)
+    return True
+
+
+def tidy(*, now: float, grace_seconds: float) -> list[str]:
+    """Remove old markers and uploads if that is due, and return the bodies marked as unused."""
+    store, swept = endpoint(), _unused_marker("swept")
+    if store is None:
+        return []
+    if _is_marker_older(swept, now - grace_seconds / SWEEPS_IN_GRACE, or_absent=True):
+        for mark in _deleting_marker("").glob("*"):
+            if _is_marker_older(mark, now - grace_seconds):
+                mark.unlink(missing_ok=True)
+        _touch(swept)
+        store.abort_old_uploads(clock.utcnow())
+    return [mark.name for mark in swept.parent.iterdir() if mark != swept]
 
 
 def _mark_for_deletion(sha256: str, cutoff: float, is_needed: Callable[[str], bool]) -> bool:

@@ -309,10 +309,10 @@ class S3Endpoint:
             for page in pages:
                 yield from (item["Key"].rpartition("/")[2] for item in page.get("Contents", []))
 
-    def listing(self) -> Iterator[tuple[str, int, float]]:
-        """Yield name, size and time of writing of all bodies."""
+    def listing(self, prefix: str) -> Iterator[tuple[str, int, float]]:
+        """Yield name, size and time of writing of the bodies whose hashes begin with two digits."""
         pages = self._client.get_paginator("list_objects_v2").paginate(
-            Bucket=self._config.bucket, Prefix=f"{self._root}bodies/"
+            Bucket=self._config.bucket, Prefix=f"{self._root}bodies/{prefix}/"
         )
         with self._translated_errors():
             for page in pages:

@@ -1,26 +1,28 @@
 """Finds the files that the index has never known, and keeps them until a person releases them.
 
-They may be the only copies of objects whose entries were lost. The collector searches a place for
-them before it deletes anything there.
+They may be the only copies of objects whose entries were lost. A place is searched for them
+before anything is deleted there.
 """
 
 import itertools
-from collections.abc import Callable, Iterable, Iterator
+import math
+from collections.abc import Callable, Iterable
 from functools import partial
 
 from django.db.models import QuerySet
 
 from rs3gw.common import clock, database
 from rs3gw.storage import commit, short_transactions
-from rs3gw.storage.disks import blind_periods, body_locations, s3_bodies
+from rs3gw.storage.disks import blind_periods, body_locations, waiting_deletes
 from rs3gw.storage.disks.blind_periods import BODY_STORE, CLASS_PREFIX, Period
-from rs3gw.storage.disks.body_folders import Folder
+from rs3gw.storage.disks.body_references import is_referenced
 from rs3gw.storage.models import UnknownFile
 
 # The store of the files in all folders: they may move from one disk to another.
 FOLDERS = "folders"
 BATCH_ROWS = 200
-HASH_CHARS = 64
+# The time of a file that cannot be read. Every period covers it.
+UNDATED = math.inf
 NAME_CHARS_MAX = 128
 # A crash leaves the files of the writes that it interrupts, shortly after the last change.
 INTERRUPTED_SECONDS = 10.0
@@ -40,43 +42,19 @@ def waiting() -> QuerySet[UnknownFile]:
     return UnknownFile.objects.filter(is_released=False)
 
 
-def search_folder(folder: Folder, is_known: IsKnown) -> None:
-    """Search a folder if that is due; raises `OSError` if its disk fails."""
-
-    def unused() -> Iterator[Found]:
-        for name in folder.body_names():
-            if not is_known(name) and (status := folder.stat(folder.file_path(name))):
-                _record_location(folder, name, status.st_size)
-                yield name, status.st_size, status.st_mtime
-
-    search(folder.id, FOLDERS, unused())
+def search(place: str, unused: Iterable[Found]) -> None:
+    """Like `note`, for all unused files of a place; that ends its blind period."""
+    if period := blind_periods.open_periods().get(place):
+        note(place, unused)
+        blind_periods.close(place, period)
 
 
-def _record_location(folder: Folder, name: str, size_bytes: int) -> None:
-    """An older index lacks the row, and a drain of the disk would leave the file behind."""
-    if folder.disk is not None and len(name) == HASH_CHARS:
-        with body_locations.BodyLock(folder, name):
-            if body_locations.locate(name).disk is None:
-                body_locations.record(folder.id, name, size_bytes)
-
-
-def search_body_store(is_known: IsKnown) -> None:
-    """Search the S3 body store if that is due; raises `BodyStoreDown`."""
-    if store := s3_bodies.endpoint():
-        search(BODY_STORE, BODY_STORE, (one for one in store.listing() if not is_known(one[0])))
-
-
-def skip_empty_body_store() -> None:
-    """An empty store needs no search, which could take a new node's first files for unknown."""
-    if next(s3_bodies.iter_body_names(), None) is None:
-        search(BODY_STORE, BODY_STORE, ())
-
-
-def search(place: str, store: str, unused: Iterable[Found]) -> None:
+def note(place: str, unused: Iterable[Found]) -> None:
     """Keep the unused files from a place's blind period; without one, `unused` is not read."""
     period = blind_periods.open_periods().get(place)
     if period is None:
         return
+    store = place if place == BODY_STORE or place.startswith(CLASS_PREFIX) else FOLDERS
     error_seconds = 0.0 if store == FOLDERS else ENDPOINT_ERROR_SECONDS
     rows = (
         _row(store, found, period)
@@ -86,7 +64,6 @@ def search(place: str, store: str, unused: Iterable[Found]) -> None:
     while batch := list(itertools.islice(rows, BATCH_ROWS)):
         commit.run(partial(UnknownFile.objects.bulk_create, batch, ignore_conflicts=True))
     database.wait_for_sync()
-    blind_periods.close(place, period)
 
 
 def _row(store: str, found: Found, period: Period) -> UnknownFile:
@@ -95,7 +72,9 @@ def _row(store: str, found: Found, period: Period) -> UnknownFile:
         store=store,
         name=name,
         size_bytes=size_bytes,
-        written_at=clock.from_ms(int(written_at * 1000)),
+        written_at=clock.from_ms(
+            int((period.until if written_at == UNDATED else written_at) * 1000)
+        ),
         may_be_interrupted=written_at < period.since + INTERRUPTED_SECONDS,
     )
 
@@ -109,9 +88,15 @@ def forget_known(store: str, is_known: IsKnown) -> None:
         after = names[-1]
 
 
+def forget_referenced() -> None:
+    for store in (FOLDERS, BODY_STORE):
+        forget_known(store, is_referenced)
+
+
 def release_all() -> None:
     """Let the collector delete the listed files."""
     # A storage class keeps the copies of unseen versions, unless a row says that they may go.
     in_classes = waiting().filter(store__startswith=CLASS_PREFIX)
     short_transactions.update_in_batches(in_classes, is_released=True)
     short_transactions.delete_in_batches(waiting())
+    waiting_deletes.wake(body_locations.working_ids(), 0.0, waiting_deletes.UNKNOWN_SECONDS)

@@ -1,83 +1,213 @@
-"""Deletes bodies that nothing refers to.
+"""Deletes bodies that nothing refers to, when the queue names them.
 
-Versions, their parts, parts of uploads and `KeptBody` rows refer to bodies. The collector moves an
-unused body to the trash once it is older than the grace period. One grace period later it deletes
-the body, or restores it if it is in use again. The grace period covers the time between a body's
-arrival and the commit of its row. It never deletes `unknown_files`.
+An unused file goes to the trash once it is older than the grace period, which covers the time
+between a body's arrival and the commit of its row. One grace period later it is deleted, or
+restored if it is in use again. So whoever has seen a file in its place has that long to refer to
+it. `unknown_files` are never deleted.
 """
 
-import fcntl
+import logging
+import math
 import os
-from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
-from datetime import timedelta
+from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
-from pathlib import Path
 
 from django.conf import settings
 
-from rs3gw.common import clock, database
-from rs3gw.storage import rows
+from rs3gw.common import clock, database, process_state, stopping
+from rs3gw.storage import commit, rows
 from rs3gw.storage.core.disk_states import DiskState
 from rs3gw.storage.disks import (
     backup_holds,
+    blind_periods,
     blobs,
     body_locations,
     disk_reserve,
+    disk_totals,
     s3_bodies,
     unknown_files,
 )
-from rs3gw.storage.disks.blind_periods import BODY_STORE
-from rs3gw.storage.disks.body_folders import PREFIXES, Folder, Wait, data_folder, working_folders
-from rs3gw.storage.disks.body_locations import names_with_prefix, restore_from_trash
-from rs3gw.storage.disks.body_references import is_referenced as is_referenced
+from rs3gw.storage.disks.body_folders import Folder, data_folder
+from rs3gw.storage.disks.body_locations import ENDPOINT_ID, restore_from_trash
+from rs3gw.storage.disks.body_references import REFERENCES, is_referenced
+from rs3gw.storage.disks.collector_lock import lock_path, try_collector_lock
+from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.disks.unknown_files import FOLDERS
-from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable
-from rs3gw.storage.models import InlineBody
+from rs3gw.storage.disks.waiting_deletes import GRACE_SECONDS_MAX, HELD_SECONDS, UNKNOWN_SECONDS
+from rs3gw.storage.errors import BodyStoreDown
 
-BATCH_ROWS = 500
+__all__ = ["is_referenced", "try_collector_lock"]
+logger = logging.getLogger(__name__)
 # As long as a write waits for its commit. On a full disk, a body is deleted after twice this time.
 FULL_DISK_GRACE_SECONDS = 60.0
 FULL_DISK_RESERVES = 4
-LOCK_NAME = "collector.lock"
-_DELETE_INLINE = (
-    "DELETE FROM storage_inlinebody WHERE sha256 = %s AND touched_at < %s "
-    "AND NOT EXISTS (SELECT 1 FROM storage_objectversion v "
-    "WHERE v.sha256 = %s AND NOT (v.sha256 = '')) "
-    "AND NOT EXISTS (SELECT 1 FROM storage_partreference p WHERE p.sha256 = %s) "
-    "AND NOT EXISTS (SELECT 1 FROM storage_uploadpart u WHERE u.sha256 = %s) "
-    "AND NOT EXISTS (SELECT 1 FROM storage_keptbody k WHERE k.sha256 = %s)"
+# A disk keeps the short grace period for so long, or only the first deletes would make room soon.
+FULL_DISK_MEMORY_SECONDS = 300.0
+RETRY_SECONDS = 60.0
+TURN_SECONDS = 2.0
+# The seconds until a body is looked at again; None if it is gone, or in use again.
+Delay = float | None
+_SMALL = "SELECT sha256, touched_at FROM storage_inlinebody WHERE sha256 IN"
+_DELETE_SMALL = (
+    "DELETE FROM storage_inlinebody WHERE sha256 = %s AND touched_at <= %s "  # noqa: S608
+    f"AND NOT EXISTS ({REFERENCES.format(test='= %s')})"
 )
+_full_at: dict[str, float] = process_state.resettable({})
 
 
-def collect(*, now: float, grace_seconds: float) -> int:
-    """Run one sweep and return the number of deleted bodies; 0 during `pause_collection`."""
-    with try_collector_lock() as has_lock:
-        if not has_lock:
-            return 0
-        cutoff = now - grace_seconds
-        deleted = 0
-        for store in (FOLDERS, BODY_STORE):
-            unknown_files.forget_known(store, is_referenced)
-        for folder in working_folders():
-            with _skip_if_disk_fails(folder):
-                deleted += _collect_files(folder, cutoff)
-                _delete_abandoned_uploads(folder, cutoff)
-        deleted += _collect_inline(now=now, grace_seconds=grace_seconds)
-        # If the endpoint is down, that is logged, and the next sweep tries again.
-        with suppress(BodyStoreDown):
-            unknown_files.search_body_store(is_referenced)
-            deleted += s3_bodies.sweep(
-                now=now, grace_seconds=grace_seconds, is_needed=_is_needed_at_endpoint
-            )
-        return deleted
+def delete_due(
+    disk_id: str, names: Sequence[str], *, now: float, grace_seconds: float
+) -> dict[str, Delay]:
+    """Take up to a few hundred unused bodies of a disk a step further.
+
+    Small bodies belong to the data directory. The result lacks those for which time ran out.
+    """
+    folder = body_locations.folder_of(disk_id)
+    has_room = folder is None or not is_nearly_full(folder)
+    grace_seconds = grace_seconds if folder is None else grace_on(folder, grace_seconds)
+    cutoff, retry_seconds = now - grace_seconds, min(RETRY_SECONDS, max(1.0, grace_seconds))
+    with try_collector_lock(heeds_region=has_room) as may_delete:
+        if not may_delete:
+            # A backup may take days, while deletes pile up.
+            is_long = has_room and backup_holds.is_region_backup_running()
+            return dict.fromkeys(names, max(retry_seconds, is_long * min(grace_seconds, 3600.0)))
+        disks = body_locations.disks_of(names)
+        small = [name for name in names if name not in disks]
+        delays = _delete_small(small, cutoff, HELD_SECONDS if has_room else retry_seconds)
+        delays |= {name: None for name, other_id in disks.items() if other_id != disk_id}
+        here = [name for name in names if name not in delays]
+        delays |= _delete_large(disk_id, here, cutoff, has_room=has_room)
+    # The time of a file may be in the future.
+    longest = min(max(1.0, grace_seconds), GRACE_SECONDS_MAX)
+    return {
+        name: delay
+        if delay is None or delay in {HELD_SECONDS, UNKNOWN_SECONDS}
+        else min(delay, longest)
+        for name, delay in delays.items()
+    }
 
 
-def search_unknown_files() -> None:
-    """Search the folders now, instead of at the next sweep."""
-    for folder in working_folders():
-        with _skip_if_disk_fails(folder):
-            unknown_files.search_folder(folder, is_referenced)
+def _wait_for_age(written_at: float, cutoff: float) -> float:
+    """Return how long a write may still come to use a body that arrived at this time."""
+    return max(0.0, written_at - cutoff)
+
+
+def _delete_small(names: Sequence[str], cutoff: float, held_seconds: float) -> dict[str, Delay]:
+    delays: dict[str, Delay] = dict.fromkeys(names)
+    due = []
+    for name, touched_at in database.fetch_where_in(_SMALL, (), names):
+        if seconds := _wait_for_age(database.to_datetime(touched_at).timestamp(), cutoff):
+            delays[name] = seconds
+        elif backup_holds.is_held(name):
+            delays[name] = held_seconds
+        else:
+            due.append((name, touched_at, *(name,) * 4))
+    if due:
+        commit.run(partial(database.execute_many, _DELETE_SMALL, due))
+    return delays
+
+
+def _delete_large(
+    disk_id: str, names: Sequence[str], cutoff: float, *, has_room: bool
+) -> dict[str, Delay]:
+    folder, ends_at = body_locations.folder_of(disk_id), clock.monotonic() + TURN_SECONDS
+    if not names or disk_id not in body_locations.working_ids():
+        return dict.fromkeys(names, GRACE_SECONDS_MAX)
+    delays: dict[str, Delay] = {}
+    try:
+        for name in names:
+            if unknown_files.is_kept(ENDPOINT_ID if folder is None else FOLDERS, name):
+                delays[name] = UNKNOWN_SECONDS
+            elif has_room and backup_holds.is_held(name):
+                delays[name] = HELD_SECONDS
+            elif folder is None:
+                delays[name] = delete_at_endpoint(name, cutoff)
+            else:
+                delays[name] = _try_to_delete_file(folder, name, cutoff)
+            if clock.monotonic() > ends_at or stopping.is_stopping():
+                break
+        done = [name for name, delay in delays.items() if delay is None]
+        if folder is not None and not body_locations.forget_if_gone(folder, *done):
+            # Otherwise the next start would compare the directories that have lost a file.
+            commit.run(partial(disk_totals.note_change, disk_id))
+    except (OSError, BodyStoreDown):
+        return dict.fromkeys(names, RETRY_SECONDS)
+    return delays
+
+
+def _try_to_delete_file(folder: Folder, sha256: str, cutoff: float) -> Delay:
+    """One file that cannot be deleted must not keep the others."""
+    try:
+        return _delete_file(folder, sha256, cutoff)
+    except DiskTimeout:
+        raise
+    except OSError as error:
+        logger.warning(
+            "the unused file %s cannot be deleted: %s", folder.file_name(sha256), error.strerror
+        )
+        return GRACE_SECONDS_MAX
+
+
+def _delete_file(folder: Folder, sha256: str, cutoff: float) -> Delay:
+    if is_referenced(sha256):
+        restore_from_trash(folder, sha256)
+        return None
+    if status := folder.stat(folder.file_name(sha256)):
+        return _wait_for_age(status.st_mtime, cutoff) or _trash(folder, sha256, status, cutoff)
+    trashed = folder.stat(folder.trash_name(sha256))
+    if trashed and trashed.st_ctime > cutoff:
+        return trashed.st_ctime - cutoff
+    if trashed and not is_referenced(sha256):
+        folder.run(
+            partial(folder.trash_path(sha256).unlink, missing_ok=True), size_bytes=trashed.st_size
+        )
+    return None
+
+
+def _trash(folder: Folder, sha256: str, status: os.stat_result, cutoff: float) -> Delay:
+    # The fill may have yet to hear of a blind period.
+    unknown_files.note(folder.id, [(sha256, status.st_size, status.st_mtime)])
+    if unknown_files.is_kept(FOLDERS, sha256):
+        return UNKNOWN_SECONDS
+    trashed = move_to_trash(folder, sha256)
+    if trashed is None:
+        return None
+    # The same bytes may have arrived again between the check and the move.
+    if trashed.st_mtime > cutoff or is_referenced(sha256):
+        restore_from_trash(folder, sha256)
+    return max(0.0, trashed.st_ctime - cutoff)
+
+
+def delete_at_endpoint(sha256: str, cutoff: float) -> Delay:
+    """Delete a body at the endpoint if it has not been needed there since `cutoff`."""
+    if ENDPOINT_ID in blind_periods.open_periods():
+        return RETRY_SECONDS
+    if _is_needed_at_endpoint(sha256):
+        s3_bodies.mark_used(sha256)
+        return None
+    is_first_look = s3_bodies.unused_since(sha256) is None
+    s3_bodies.mark_unused(sha256)
+    seconds = _wait_for_age(s3_bodies.unused_since(sha256) or math.inf, cutoff)
+    if (
+        is_first_look
+        or seconds
+        or not s3_bodies.delete_unused(sha256, cutoff, _is_needed_at_endpoint)
+    ):
+        return seconds
+    body_locations.forget(ENDPOINT_ID, [sha256])
+    return None
+
+
+def _is_needed_at_endpoint(sha256: str) -> bool:
+    """Return whether a body must stay at the endpoint: not when it has moved back to this node."""
+    if unknown_files.is_kept(ENDPOINT_ID, sha256):
+        return True
+    if not is_referenced(sha256) and not backup_holds.is_held(sha256):
+        return False
+    if settings.RS3GW_BODY_STORE != "file":
+        return True
+    return rows.read_inline(sha256) is None and blobs.file_status(sha256) is None
 
 
 def must_stay(sha256: str, *, heeds_backups: bool = True) -> bool:
@@ -87,23 +217,15 @@ def must_stay(sha256: str, *, heeds_backups: bool = True) -> bool:
     return heeds_backups and backup_holds.is_held(sha256)
 
 
-def collect_if_disk_full(*, now: float) -> int:
-    """Sweep the files of nearly full disks with a short grace period."""
-    folders = [folder for folder in working_folders() if _is_nearly_full(folder)]
-    if not folders:
-        return 0
-    grace_seconds = min(FULL_DISK_GRACE_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
-    with try_collector_lock(heeds_region=False) as has_lock:
-        deleted = 0
-        for folder in folders if has_lock else ():
-            with _skip_if_disk_fails(folder):
-                deleted += _collect_files(folder, now - grace_seconds)
-            if folder.disk is None:
-                deleted += _collect_inline(now=now, grace_seconds=2 * grace_seconds)
-        return deleted
+def grace_on(folder: Folder, grace_seconds: float) -> float:
+    """Return the grace period on a disk, which is short if it is nearly full."""
+    if is_nearly_full(folder):
+        _full_at[folder.id] = clock.monotonic()
+    was_full = clock.monotonic() - _full_at.get(folder.id, -math.inf) < FULL_DISK_MEMORY_SECONDS
+    return min(FULL_DISK_GRACE_SECONDS, grace_seconds) if was_full else grace_seconds
 
 
-def _is_nearly_full(folder: Folder) -> bool:
+def is_nearly_full(folder: Folder) -> bool:
     if folder.disk is None:
         has_inodes = disk_reserve.has_free_inodes(settings.RS3GW_DATA_DIR, FULL_DISK_RESERVES)
         return not (has_inodes and disk_reserve.has_free_space(FULL_DISK_RESERVES))
@@ -112,110 +234,12 @@ def _is_nearly_full(folder: Folder) -> bool:
     return is_full or folder.disk.free_bytes < FULL_DISK_RESERVES * reserve_bytes
 
 
-def _skip_if_disk_fails(folder: Folder) -> AbstractContextManager[None]:
-    """One failing disk must not keep the others from being swept; its probe reports it."""
-    return nullcontext() if folder.disk is None else suppress(OSError)
-
-
 def create_lock_file() -> None:
-    """Create it at the start, so that the first sweep of an idle node writes nothing."""
-    with suppress(OSError), try_collector_lock(heeds_region=False):
+    """Create it at the start, so that the first run of an idle node writes nothing."""
+    with suppress(OSError):
+        lock_path().open("a").close()
         # Without a free inode, no trash could be made, and so no file deleted.
         data_folder().make_directory(data_folder().trash_path(""))
-
-
-def lock_path() -> Path:
-    return Path(settings.RS3GW_DATA_DIR) / LOCK_NAME
-
-
-def pause_collection() -> AbstractContextManager[bool]:
-    """Keep the collector from deleting any body while the context is open."""
-    return _collector_flock(fcntl.LOCK_SH)
-
-
-def try_collector_lock(*, heeds_region: bool = True) -> AbstractContextManager[bool]:
-    """Take the lock for deleting bodies without waiting; its value is whether that worked."""
-    if heeds_region and backup_holds.is_region_backup_running():
-        return nullcontext(enter_result=False)
-    return _collector_flock(fcntl.LOCK_EX | fcntl.LOCK_NB)
-
-
-@contextmanager
-def _collector_flock(flags: int) -> Iterator[bool]:
-    """Take the lock that keeps sweeps and users of `pause_collection` apart."""
-    # NFS gives a shared lock only to a reader, and an exclusive one only to a writer.
-    with lock_path().open("a+") as file:
-        try:
-            fcntl.flock(file, flags)
-        except BlockingIOError:
-            yield False
-        else:
-            yield True
-
-
-def _collect_files(folder: Folder, cutoff: float) -> int:
-    deleted = _empty_trash(folder, cutoff)
-    unknown_files.search_folder(folder, is_referenced)
-    has_room = not _is_nearly_full(folder)
-    for prefix in PREFIXES:
-        recorded = names_with_prefix(folder.id, prefix)
-        names = folder.list_names(f"blobs/{prefix}")
-        for name in names:
-            if not must_stay(name, heeds_backups=has_room):
-                _trash_if_old(folder, name, cutoff)
-            elif name not in recorded:
-                _keep_one_copy(folder, name)
-        for name in recorded.difference(names):
-            body_locations.forget_if_gone(folder, name)
-    return deleted
-
-
-def _keep_one_copy(folder: Folder, sha256: str) -> None:
-    """Delete a file that another disk has too, or else record that this folder has it."""
-    if body_locations.locate(sha256).id != folder.id and _is_recorded_copy_intact(sha256):
-        body_locations.delete_spare_copy(folder, sha256)
-    else:
-        body_locations.record_if_present(folder, sha256)
-
-
-def _is_recorded_copy_intact(sha256: str) -> bool:
-    status = blobs.file_status(sha256)
-    with suppress(DiskUnavailable):
-        if status is not None and status.st_size:
-            file, _ = blobs.open_checked(sha256, None, verify_bytes=status.st_size, wait=Wait.FULLY)
-            if file is not None:
-                file.close()
-                return True
-    return False
-
-
-def _delete_abandoned_uploads(folder: Folder, cutoff: float) -> None:
-    for name in folder.list_names("incoming"):
-        status = folder.stat(folder.incoming / name)
-        if status is not None and status.st_mtime < cutoff:
-            folder.run(partial((folder.incoming / name).unlink, missing_ok=True))
-
-
-def _is_needed_at_endpoint(sha256: str) -> bool:
-    """Return whether a body must stay at the endpoint: not when it has moved back to this node."""
-    has_moved = settings.RS3GW_BODY_STORE == "file" and is_stored_locally(sha256)
-    is_needed = not has_moved and (is_referenced(sha256) or backup_holds.is_held(sha256))
-    return is_needed or unknown_files.is_kept(BODY_STORE, sha256)
-
-
-def is_stored_locally(sha256: str) -> bool:
-    """Return whether a body is on the disk or in the database, not only at the endpoint."""
-    return blobs.file_status(sha256) is not None or rows.read_inline(sha256) is not None
-
-
-def _trash_if_old(folder: Folder, sha256: str, cutoff: float) -> None:
-    status = folder.stat(folder.file_path(sha256))
-    if status is None or status.st_mtime >= cutoff:
-        return
-    trashed = move_to_trash(folder, sha256)
-    # The same bytes may have arrived again between the check and the move.
-    if trashed is not None and (trashed.st_mtime >= cutoff or is_referenced(sha256)):
-        restore_from_trash(folder, sha256)
 
 
 def move_to_trash(folder: Folder, sha256: str) -> os.stat_result | None:
@@ -235,32 +259,3 @@ def move_to_trash(folder: Folder, sha256: str) -> os.stat_result | None:
 def delete_from_trash(folder: Folder, sha256: str) -> None:
     folder.run(partial(folder.trash_path(sha256).unlink, missing_ok=True))
     body_locations.forget_if_gone(folder, sha256)
-
-
-def _empty_trash(folder: Folder, cutoff: float) -> int:
-    deleted = 0
-    for name in folder.list_names("trash"):
-        if is_referenced(name):
-            restore_from_trash(folder, name)
-        elif (status := folder.stat(folder.trash_path(name))) and status.st_ctime < cutoff:
-            delete_from_trash(folder, name)
-            deleted += 1
-    return deleted
-
-
-def _collect_inline(*, now: float, grace_seconds: float) -> int:
-    cutoff = clock.from_ms(int(now * 1000)) - timedelta(seconds=grace_seconds)
-    deleted, last = 0, ""
-    while True:
-        batch = list(
-            InlineBody.objects.filter(sha256__gt=last, touched_at__lt=cutoff)
-            .order_by("sha256")
-            .values_list("sha256", flat=True)[:BATCH_ROWS]
-        )
-        for sha256 in batch:
-            if not is_referenced(sha256) and not backup_holds.is_held(sha256):
-                database.execute(_DELETE_INLINE, (sha256, cutoff, *(sha256,) * 4))
-                deleted += 1
-        if len(batch) < BATCH_ROWS:
-            return deleted
-        last = batch[-1]

@@ -11,7 +11,7 @@ from rs3gw.backup_status import node_backups
 from rs3gw.common import clock
 from rs3gw.console.machine_findings import machine_findings
 from rs3gw.storage import selectors
-from rs3gw.storage.disks import unused_bodies
+from tests import collector
 from tests.integration.storage.disks.disk_helpers import put
 from tests.servers import wait_until
 
@@ -61,7 +61,7 @@ def delete(key):
 
 def collect(sweeps=2):
     for _ in range(sweeps):
-        unused_bodies.collect(now=clock.now() + 5, grace_seconds=0)
+        collector.collect(now=clock.now() + 5, grace_seconds=0)
 
 
 def put_some(**sizes):

@@ -10,10 +10,11 @@ from rs3gw.common import clock
 from rs3gw.storage import rows
 from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.checksums import ALGORITHMS, checksum_of
-from rs3gw.storage.disks import blobs, file_sums, unused_bodies, writeback
+from rs3gw.storage.disks import blobs, file_sums, writeback
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import EntityTooLarge
 from rs3gw.storage.models import InlineBody, ObjectVersion
+from tests import collector
 
 LARGE = os.urandom(300_000)
 LARGE_SHA256 = hashlib.sha256(LARGE).hexdigest()
@@ -79,29 +80,29 @@ def test_body_over_the_limit_is_refused(settings):
 def test_referenced_body_is_never_collected(put):
     put("kept", LARGE)
     for _ in range(3):
-        unused_bodies.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
+        collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
     assert blobs.file_path(LARGE_SHA256).exists()
 
 
 def test_unreferenced_body_is_collected_after_grace_period(put):
     put("gone", LARGE)
     ObjectVersion.objects.all().delete()
-    assert unused_bodies.collect(now=clock.now(), grace_seconds=HOUR_SECONDS) == 0
+    assert collector.collect(now=clock.now(), grace_seconds=HOUR_SECONDS) == 0
     assert blobs.file_path(LARGE_SHA256).exists()
-    unused_bodies.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
+    collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
     with blobs.open_checked(LARGE_SHA256, None)[0] as file:
         assert file.read() == LARGE, "the trash still serves it"
-    assert unused_bodies.collect(now=clock.now() + 2 * HOUR_SECONDS, grace_seconds=1) == 1
+    assert collector.collect(now=clock.now() + 2 * HOUR_SECONDS, grace_seconds=1) == 1
     assert blobs.open_checked(LARGE_SHA256, None)[0] is None
 
 
 def test_body_referenced_again_is_restored_from_trash(put):
     put("gone", LARGE)
     ObjectVersion.objects.all().delete()
-    unused_bodies.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
+    collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
     assert data_folder().trash_path(LARGE_SHA256).exists()
     put("back", LARGE)
-    unused_bodies.collect(now=clock.now() + 2 * HOUR_SECONDS, grace_seconds=1)
+    collector.collect(now=clock.now() + 2 * HOUR_SECONDS, grace_seconds=1)
     assert blobs.file_path(LARGE_SHA256).read_bytes() == LARGE
 
 
@@ -109,7 +110,7 @@ def test_unreferenced_inline_bodies_are_collected(put):
     put("kept", b"kept")
     put("gone", b"gone")
     ObjectVersion.objects.filter(key="gone").delete()
-    unused_bodies.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
+    collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
     assert rows.read_inline(hashlib.sha256(b"kept").hexdigest()) == b"kept"
     assert InlineBody.objects.count() == 1
 

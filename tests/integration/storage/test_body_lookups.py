@@ -9,7 +9,7 @@ from replication.repair.healing import scrub
 from replication.repair.placement import move_previews
 from rs3gw.common import clock
 from rs3gw.storage import rows
-from rs3gw.storage.disks import unused_bodies
+from tests import collector
 
 
 def test_lookups_by_hash_use_the_index(db, settings, tmp_path):
@@ -17,12 +17,12 @@ def test_lookups_by_hash_use_the_index(db, settings, tmp_path):
     sha256, statements = "a" * 64, []
     rows.upsert_inline(sha256, b"unused")
 
-    def record(execute, sql, params, *rest):
-        statements.append((sql, params))
-        return execute(sql, params, *rest)
+    def record(execute, sql, params, many, context):
+        statements.append((sql, params[0] if many else params))
+        return execute(sql, params, many, context)
 
     with connection.execute_wrapper(record):
-        assert unused_bodies.collect(now=clock.now() + 60, grace_seconds=1) == 1
+        assert collector.collect(now=clock.now() + 60, grace_seconds=1) == 1
         assert not tiered_bodies.is_needed_on_disk(sha256)
         assert scrub.indexed_size(sha256) is None
         assert move_previews.shard_loads() == {}

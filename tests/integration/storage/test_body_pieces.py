@@ -5,9 +5,10 @@ import os
 
 import pytest
 
-from rs3gw.storage.disks import blobs, body_pieces, file_sums, unused_bodies
+from rs3gw.storage.disks import blobs, body_pieces, file_sums
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyBusy, BodyMismatch
+from tests import collector
 
 pytestmark = pytest.mark.usefixtures("db")
 DATA = bytes(range(250)) * 400
@@ -71,7 +72,7 @@ def test_offered_body_is_not_collected():
     blobs.stage_raw([DATA]).install()
     os.utime(path := blobs.file_path(BODY[0]), (0, 0))
     blobs.reset_age(BODY[0])
-    unused_bodies.collect(now=path.stat().st_mtime + 10, grace_seconds=50)
+    collector.collect(now=path.stat().st_mtime + 10, grace_seconds=50)
     assert path.exists()
 
 
@@ -79,6 +80,6 @@ def test_abandoned_pieces_are_collected():
     write(0, 10)
     now = next(data_folder().incoming.iterdir()).stat().st_mtime + 100
 
-    unused_bodies.collect(now=now, grace_seconds=50)
+    collector.collect(now=now, grace_seconds=50)
 
     assert body_pieces.missing_ranges([BODY]) == {}

@@ -37,6 +37,7 @@ from rs3gw.storage.models import (
     KeptBody,
     ObjectVersion,
 )
+from tests import collector
 
 BASE_MS = clock.now_ms() - 60_000
 FIRST, MERGE, LARGEST = (
@@ -202,7 +203,7 @@ def test_losing_value_survives_overwrite_and_garbage_collection(bucket, put, set
     assert (record.is_standing, record.state) == (False, ConflictState.AUTO)
     far = clock.now() + 10**6
     for _ in range(2):
-        unused_bodies.collect(now=far, grace_seconds=0)
+        collector.collect(now=far, grace_seconds=0)
     assert unused_bodies.is_referenced(mine.sha256)
     kept = {value.actor: conflicts.read_entry(value) for value in record.values.all()}
     assert (kept[mine.actor].sha256, kept[mine.actor].etag) == (mine.sha256, mine.etag)

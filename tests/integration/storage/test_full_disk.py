@@ -9,9 +9,10 @@ import pytest
 from django.db import connection
 
 from rs3gw.common import clock
-from rs3gw.storage.disks import blobs, disk_reserve, unused_bodies
+from rs3gw.storage.disks import blobs, disk_reserve
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import StorageFull
+from tests import collector
 
 
 @pytest.mark.parametrize(
@@ -25,7 +26,7 @@ def test_unreferenced_body_is_collected_early_only_on_full_disk(
     disk = SimpleNamespace(free=free_bytes, total=2**40)
     monkeypatch.setattr(shutil, "disk_usage", lambda _: disk)
     for _ in range(2):
-        unused_bodies.collect_if_disk_full(now=clock.now() + age_seconds)
+        collector.collect(now=clock.now() + age_seconds, grace_seconds=3600)
     assert blobs.has_file(body.sha256_hex) == stays
 
 

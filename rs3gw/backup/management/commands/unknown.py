@@ -11,7 +11,7 @@ from django.core.management.base import CommandError
 from rs3gw.backup import unknown_report
 from rs3gw.common.management_command import ReportCommand, add_json_option, confirm
 from rs3gw.common.units import format_bytes
-from rs3gw.storage.disks import unused_bodies
+from rs3gw.storage.disks import location_fill
 
 
 class Command(ReportCommand):
@@ -25,7 +25,7 @@ class Command(ReportCommand):
         add_json_option(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        unused_bodies.search_unknown_files()
+        location_fill.finish()
         if options["paths"]:
             paths = list(unknown_report.paths())
             self.keep_long_lines()

@@ -9,7 +9,7 @@ from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.management_command import ReportCommand
 from rs3gw.common.units import format_bytes
-from rs3gw.storage.disks import move_bodies
+from rs3gw.storage.disks import location_fill, move_bodies, s3_bodies
 
 PROGRESS_SECONDS = 2.0
 
@@ -25,6 +25,8 @@ class Command(ReportCommand):
         bodies = size_bytes = 0
         shown_at = clock.monotonic()
         try:
+            location_fill.finish(with_endpoint=True)
+            s3_bodies.endpoint()
             for moved_bytes in move_bodies.move_all():
                 bodies += moved_bytes > 0
                 size_bytes += moved_bytes

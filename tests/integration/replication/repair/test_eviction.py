@@ -34,6 +34,7 @@ from rs3gw.common import clock
 from rs3gw.storage import selectors as storage_selectors
 from rs3gw.storage.disks import unused_bodies
 from rs3gw.storage.models import ClockShard, KeptBody, ObjectVersion
+from tests import collector
 
 PEER = 7 << 8
 THIRD = 9 << 8
@@ -365,10 +366,10 @@ def test_quarantined_body_is_kept_until_discarded(three, bucket, member):
     entry = three.put(bucket, "k", "text")
     reviewed(three)
     later = clock.now() + 10
-    assert unused_bodies.collect(now=later, grace_seconds=0) == 0
+    assert collector.collect(now=later, grace_seconds=0) == 0
     assert unused_bodies.is_referenced(entry.sha256)
     eviction.discard_quarantined(QuarantinedVersion.objects.get(), author="olga")
-    assert unused_bodies.collect(now=later, grace_seconds=0) == 1
+    assert collector.collect(now=later, grace_seconds=0) == 1
 
 
 def test_member_reports_what_it_knows_of_evicted_nodes_versions(three, bucket):

@@ -21,9 +21,10 @@ from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.common import clock, identity
 from rs3gw.storage import selectors
-from rs3gw.storage.disks import blobs, body_pieces, disk_probes, unused_bodies
+from rs3gw.storage.disks import blobs, body_pieces, disk_probes
 from rs3gw.storage.disks.incoming_files import folders_for_writing
 from rs3gw.storage.models import BodyLocation, ObjectVersion
+from tests import collector
 from tests.integration.storage.disks.disk_helpers import (
     checked,
     entry,
@@ -45,8 +46,9 @@ def count_files(mounts):
 
 
 def collect():
+    collector.compare_all()
     for _ in range(2):
-        unused_bodies.collect(now=clock.now() + 5, grace_seconds=0)
+        collector.collect(now=clock.now() + 5, grace_seconds=0)
 
 
 def test_bodies_are_spread_and_leave_data_directory_alone(mounts, settings):
@@ -91,7 +93,7 @@ def test_deleted_object_leaves_no_file_and_no_location(mounts):
     assert (count_files(mounts), BodyLocation.objects.count(), read("kept")) == (1, 1, kept)
 
 
-def test_collector_records_file_whose_location_was_lost(mounts):
+def test_comparison_records_file_whose_location_was_lost(mounts):
     data = put("k")
     BodyLocation.objects.all().delete()
     collect()
@@ -99,7 +101,7 @@ def test_collector_records_file_whose_location_was_lost(mounts):
 
 
 @pytest.mark.parametrize("size_bytes", [0, 20_000])
-def test_collector_keeps_spare_copy_if_recorded_one_is_damaged(mounts, size_bytes):
+def test_comparison_keeps_spare_copy_if_recorded_one_is_damaged(mounts, size_bytes):
     data, name = put("k"), entry("k").sha256
     recorded = blobs.file_path(name)
     [root] = next(mount for mount in mounts if not files_on(mount)).glob("disk-*")
@@ -137,7 +139,7 @@ def test_backup_is_restored_onto(mounts, settings, tmp_path, target):
     backup.restore(io.BytesIO(file.getvalue()), KEY, is_replacing=True)
     assert read_all(written) == written
     assert count_files(mounts or [settings.RS3GW_DATA_DIR]) == 12
-    assert BodyLocation.objects.count() == (12 if mounts else 0)
+    assert BodyLocation.objects.count() == 12
 
 
 @pytest.fixture

@@ -18,8 +18,14 @@ from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.common import clock
 from rs3gw.server import unconfirmed_start
 from rs3gw.storage import selectors
-from rs3gw.storage.disks import blobs, disk_changes, disk_probes, disk_reserve, unused_bodies
+from rs3gw.storage.disks import (
+    blobs,
+    disk_changes,
+    disk_probes,
+    disk_reserve,
+)
 from rs3gw.storage.models import BodyLocation, ClockShard, ObjectVersion
+from tests import collector
 from tests.integration.storage.disks.disk_helpers import entry, files_on, put, put_many, run_jobs
 from tests.servers import free_port
 
@@ -37,7 +43,7 @@ def stored(request, settings):
 
 def collect():
     for _ in range(2):
-        unused_bodies.collect(now=clock.now() + 5, grace_seconds=0)
+        collector.collect(now=clock.now() + 5, grace_seconds=0)
 
 
 def delete(key):
@@ -95,7 +101,7 @@ def test_full_disk_does_not_delete_what_a_new_index_does_not_know(node, settings
     lose_entries()
     unconfirmed_start.detect_restore_or_copy()
     monkeypatch.setattr(disk_reserve, "has_free_space", lambda *_: False)
-    unused_bodies.collect_if_disk_full(now=clock.now() + 3600)
+    collector.collect(now=clock.now() + 3600, grace_seconds=3600)
     assert len(files_on(settings.RS3GW_DATA_DIR)) == 2
 
 

@@ -12,10 +12,9 @@ from django.core.management import CommandError, call_command
 
 from cluster.rpc import recent_failures
 from replication.bodies import body_reads
-from replication.bodies.core.body_placement import BodyAction
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import DamagedBody, HealingItem
-from replication.repair.healing import body_checks, scrub
+from replication.repair.healing import scrub
 from rs3gw.backup import services as backup
 from rs3gw.backup import tables, unknown_report
 from rs3gw.backup.backup_encryption import BackupKey
@@ -33,12 +32,12 @@ from rs3gw.storage.disks import (
     s3_bodies,
     s3_body_client,
     unknown_files,
-    unused_bodies,
 )
 from rs3gw.storage.disks.blobs import open_local
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyMissing, BodyStoreDown, BodyStoreRefused
 from rs3gw.storage.models import ClockShard, ObjectVersion
+from tests import collector
 from tests.answers import watch_s3
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.crash.node import CrashNode
@@ -101,7 +100,7 @@ def read(entry, start=0, length=None):
 
 
 def sweep(hours):
-    return unused_bodies.collect(now=clock.now() + hours * HOUR_SECONDS, grace_seconds=HOUR_SECONDS)
+    return collector.collect(now=clock.now() + hours * HOUR_SECONDS, grace_seconds=HOUR_SECONDS)
 
 
 def incoming_files():
@@ -182,7 +181,7 @@ def test_backup_has_all_bodies(store, put, monkeypatch):
 def test_new_index_keeps_the_bodies_at_the_endpoint_until_they_are_released(at_endpoint, put):
     def names_after_sweeps():
         for _ in range(3):
-            unused_bodies.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=0)
+            collector.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=0)
         return list(s3_bodies.iter_body_names())
 
     put()
@@ -223,7 +222,6 @@ def test_small_objects_cause_no_endpoint_requests(at_endpoint, put, monkeypatch)
 
     watch_s3(monkeypatch, before=ask)
     assert body_reads.has_body(small.sha256)
-    assert body_checks.required_action(small.sha256, 5) == BodyAction.KEEP
     assert b"".join(open_local(small.sha256).read(1, 3)) == b"mal"
     assert read(small) == b"small"
 

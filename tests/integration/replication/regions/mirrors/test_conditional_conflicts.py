@@ -9,7 +9,9 @@ from replication.bodies import body_reads
 from replication.regions.tasks import fetch_conflict_bodies
 from rs3gw.alerts import tasks as alert_tasks
 from rs3gw.alerts.models import AlertStanding
+from rs3gw.common import clock
 from rs3gw.storage import tasks as storage_tasks
+from tests import collector
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     VERSIONING,
     findings,
@@ -80,7 +82,7 @@ def test_both_bodies_outlast_an_overwrite_and_the_retention(both, write, strateg
     for region in both:
         with region.entered():
             storage_tasks.update_conflicts()
-            storage_tasks.collect_unused_blobs()
+            collector.collect(now=clock.now() + 5, grace_seconds=0)
         assert kept_texts(region) == {us.region, eu.region}
         assert "1 conflict" in findings(region)
     closed = us.api("POST", f"conflicts/{waiting(us)[0]['identity']}/dismiss/")

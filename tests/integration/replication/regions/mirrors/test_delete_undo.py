@@ -24,8 +24,8 @@ from replication.regions.mirrors import missed_deletions
 from rs3gw.common import clock
 from rs3gw.people import services as people
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
-from rs3gw.storage.disks import unused_bodies
 from rs3gw.storage.models import InlineBody, ObjectVersion
+from tests import collector
 from tests.integration.replication.regions.mirrors.contents import ALICE, HOLD, TAGS, contents
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
@@ -97,7 +97,7 @@ def answer(region, action, *others, **value):
 def collect(region):
     with region.entered():
         for hours in (1, 2):
-            unused_bodies.collect(now=clock.now() + hours * 3600, grace_seconds=1)
+            collector.collect(now=clock.now() + hours * 3600, grace_seconds=1)
         return InlineBody.objects.count()
 
 

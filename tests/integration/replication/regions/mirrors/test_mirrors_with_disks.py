@@ -10,7 +10,8 @@ from replication.regions.sync_status import region_watch
 from replication.repair.healing import disk_jobs
 from rs3gw.common import clock
 from rs3gw.common.background_tasks import status_socket
-from rs3gw.storage.disks import disk_probes, unused_bodies
+from rs3gw.storage.disks import disk_probes
+from tests import collector
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, mirror, work
 from tests.integration.replication.regions.mirrors.regions_with_disks import (
     add_disk,
@@ -91,7 +92,7 @@ def test_drain_moves_old_versions_in_both_regions(mirrored, earlier):
             disk_jobs.drain(str(region.directory / "a"))
             run_jobs()
             for _ in range(2):
-                unused_bodies.collect(now=clock.now() + 5, grace_seconds=0)
+                collector.collect(now=clock.now() + 5, grace_seconds=0)
         unmount(region.directory / "a")
         check_disks(region)
         assert (read_versions(region), lost_keys(region)) == (WRITTEN, [])

@@ -22,8 +22,8 @@ from rs3gw.storage.disks import (
     blobs,
     body_upkeep,
     file_sums,
+    location_fill,
     unknown_files,
-    unused_bodies,
 )
 from rs3gw.storage.errors import BodyLost, BodyMissing
 from rs3gw.storage.models import ClockShard, InlineBody, ObjectVersion
@@ -178,7 +178,7 @@ def test_damaged_unknown_file_stays_in_quarantine_until_it_is_released(region, p
     ObjectVersion.objects.all().delete()
     ClockShard.objects.update(hlc=0)
     blind_periods.record_start()
-    unused_bodies.search_unknown_files()
+    location_fill.finish()
     run_scrub()
     run_scrub()
     assert list(body_upkeep.quarantine_directory().glob(f"{sha256}*"))

@@ -1,0 +1,63 @@
+"""Deletes the bodies that nothing refers to; `unused_bodies` says when and how."""
+
+import math
+from collections import defaultdict
+from collections.abc import Sequence
+from datetime import timedelta
+from functools import partial
+
+from django.conf import settings
+
+from replication.bodies import body_queue
+from replication.models import HealingItem, ItemKind
+from rs3gw.common import clock, database
+from rs3gw.storage import commit
+from rs3gw.storage.disks import unused_bodies
+
+_WAITING = (
+    "SELECT id FROM replication_healingitem WHERE kind = %s AND disk = %s AND job = %s "  # noqa: S608
+    f"AND live_copies IN {tuple(range(body_queue.COPIES_MAX + 1))} "
+    f"AND next_attempt_at > %s AND next_attempt_at <= %s LIMIT {body_queue.BATCH_ROWS}"
+)
+_WAKE = "UPDATE replication_healingitem SET next_attempt_at = %s WHERE id = %s"
+# Delays are rounded up.
+ROUNDING_SECONDS = 1.0
+# The worker may postpone woken deletes again meanwhile.
+WAKE_SECONDS_MAX = 20.0
+
+
+def run(items: Sequence[HealingItem]) -> None:
+    """Carry out items of one disk. Those for which time runs out stay due."""
+    by_hash = {item.sha256: item for item in items}
+    delays = unused_bodies.delete_due(
+        items[0].disk,
+        list(by_hash),
+        now=clock.now(),
+        grace_seconds=settings.RS3GW_BLOB_GRACE_SECONDS,
+    )
+    later = defaultdict(list)
+    for name, seconds in delays.items():
+        if seconds is not None:
+            later[math.ceil(seconds)].append(by_hash[name])
+
+    def save() -> None:
+        body_queue.finish([by_hash[name] for name, seconds in delays.items() if seconds is None])
+        for seconds, some in later.items():
+            body_queue.postpone(some, seconds)
+
+    commit.run(save)
+
+
+def wake(disk_ids: Sequence[str], from_seconds: float, to_seconds: float) -> None:
+    """Make the deletes due that have to wait for a time in this range."""
+    now = clock.utcnow()
+    span = (
+        now + timedelta(seconds=from_seconds + ROUNDING_SECONDS),
+        now + timedelta(seconds=to_seconds),
+    )
+    for disk_id in disk_ids:
+        wanted, has_more = (ItemKind.DELETE.value, disk_id, body_queue.NO_JOB, *span), True
+        ends_at = clock.monotonic() + WAKE_SECONDS_MAX
+        while has_more and (rows := database.fetch_all(_WAITING, wanted)):
+            commit.run(partial(database.execute_many, _WAKE, [(now, row[0]) for row in rows]))
+            has_more = len(rows) == body_queue.BATCH_ROWS and clock.monotonic() < ends_at

@@ -1,0 +1,61 @@
+"""Deletes the temporary files of transfers that will never end.
+
+A file has the token of its process in its name, and each process holds a lock on its token. So the
+files of a crashed process are known at once, also beside other processes and containers.
+"""
+
+import atexit
+import os
+import secrets
+from contextlib import suppress
+from functools import cache, partial
+
+from django.conf import settings
+
+from rs3gw.common import node_confirmation
+from rs3gw.common.named_locks import NamedLock
+from rs3gw.storage.disks.body_folders import Folder, Wait, working_folders
+from rs3gw.storage.disks.body_locations import LOCK_NAME
+
+# Any process may go on with these, also after a restart.
+_RESUMABLE = "pieces-"
+
+
+def new_name() -> str:
+    """Return a name for a temporary file of this process."""
+    return f"new-{_own_token(os.getpid(), settings.RS3GW_DATA_DIR)}-{secrets.token_hex(8)}"
+
+
+@cache
+def _own_token(*_: object) -> str:
+    token = secrets.token_hex(8)
+    lock = NamedLock(LOCK_NAME, f"new-{token}")
+    with suppress(OSError):
+        lock.acquire()
+    atexit.register(lock.release)
+    return token
+
+
+def _has_live_writer(name: str) -> bool:
+    lock = NamedLock(LOCK_NAME, name.rpartition("-")[0])
+    is_free = lock.acquire()
+    lock.release()
+    return not is_free
+
+
+def delete_at_start() -> None:
+    # The original of a restored or copied node may use the same disks.
+    for folder in working_folders() if node_confirmation.is_confirmed() else ():
+        with suppress(OSError):
+            delete(folder, pieces_before=0.0, others_before=0.0)
+
+
+def delete(folder: Folder, *, pieces_before: float, others_before: float) -> None:
+    """Delete the files of dead processes, and those last written before these Unix times."""
+    for name in folder.list_names("incoming"):
+        path, is_resumable = folder.incoming / name, name.startswith(_RESUMABLE)
+        if is_resumable or _has_live_writer(name):
+            status = folder.stat(path, Wait.BRIEFLY)
+            if not status or status.st_mtime >= (pieces_before if is_resumable else others_before):
+                continue
+        folder.run(partial(path.unlink, missing_ok=True))

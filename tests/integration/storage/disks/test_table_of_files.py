@@ -1,0 +1,184 @@
+"""The table has a row for each file, is filled in the background, and yields to the disk."""
+
+import os
+
+import pytest
+
+from replication.log.writes import object_writes
+from rs3gw.common import clock, process_state, stopping
+from rs3gw.storage import commit, selectors
+from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import (
+    blobs,
+    body_locations,
+    disk_comparison,
+    disk_totals,
+    location_fill,
+    unused_bodies,
+)
+from rs3gw.storage.errors import NoSuchBucket
+from rs3gw.storage.models import BodyLocation, DiskTotal, LocationFill
+from tests.integration.storage.disks.disk_helpers import (
+    SIZE_BYTES,
+    checked,
+    entry,
+    keys_on,
+    put,
+    put_many,
+    read_all,
+    remount,
+    unmount,
+)
+
+
+@pytest.fixture(params=["node", "mounts"])
+def any_layout(node, request):
+    request.getfixturevalue(request.param)
+
+
+@pytest.fixture
+def compared(monkeypatch):
+    prefixes, compare = [], disk_comparison.compare_prefix
+
+    def record(disk_id, prefix, *rest):
+        prefixes.append(prefix)
+        return compare(disk_id, prefix, *rest)
+
+    monkeypatch.setattr(disk_comparison, "compare_prefix", record)
+    return prefixes
+
+
+def counted():
+    totals = list(map(body_locations.contents_of, body_locations.working_ids()))
+    bodies = sum(one.bodies for one in totals)
+    assert sum(one.size_bytes for one in totals) == bodies * SIZE_BYTES
+    return bodies
+
+
+def start_after_upgrade():
+    BodyLocation.objects.filter(disk="data").delete()
+    DiskTotal.objects.all().delete()
+    LocationFill.objects.all().delete()
+    location_fill.record_start()
+
+
+def test_new_node_is_whole_at_once_and_counts_each_body_once(any_layout):
+    location_fill.record_start()
+    assert body_locations.is_whole()
+    put("again", put_many(3)["k0"])
+    disk_totals.merge_writers()
+    assert counted() == 3
+
+
+def test_row_costs_a_write_no_commit(any_layout, monkeypatch):
+    commits, run = [], commit.run
+    monkeypatch.setattr(commit, "run", lambda *a, **k: commits.append(a) or run(*a, **k))
+    put("a")
+    assert (len(commits), counted()) == (1, 1)
+
+
+def test_file_of_a_refused_write_gets_a_row(any_layout):
+    def refuse(_):
+        raise NoSuchBucket
+
+    bucket, body = selectors.find_bucket("photos"), blobs.stage([os.urandom(SIZE_BYTES)])
+    with pytest.raises(NoSuchBucket):
+        object_writes.put_object(
+            bucket=bucket, key="a", body=body, headers=ObjectHeaders(), condition=refuse
+        )
+    assert body_locations.recorded_size(body.sha256_hex) == SIZE_BYTES
+
+
+def test_confirm_corrects_the_table_both_ways(any_layout):
+    put("a")
+    name = entry("a").sha256
+    BodyLocation.objects.all().delete()
+    assert body_locations.recorded_size(name) is None
+    assert body_locations.confirm(name) == body_locations.recorded_size(name) == SIZE_BYTES
+    unused_bodies.move_to_trash(body_locations.locate(name), name)
+    assert body_locations.confirm(name) == SIZE_BYTES
+    blobs.file_path(name).unlink()
+    assert body_locations.confirm(name) is None
+    assert counted() == 0
+
+
+def test_read_forgets_the_row_of_a_missing_file(any_layout):
+    put("a")
+    blobs.file_path(entry("a").sha256).unlink()
+    assert blobs.open_local(entry("a").sha256) is None
+    assert counted() == 0
+
+
+def test_file_without_a_row_is_read(any_layout):
+    objects = put_many(3)
+    BodyLocation.objects.all().delete()
+    assert read_all(objects) == objects
+
+
+def test_unmounted_disk_keeps_its_rows(mounts):
+    name = entry(keys_on(mounts[0], put_many(40))[0]).sha256
+    unmount(mounts[0])
+    with pytest.raises(OSError, match="not mounted"):
+        body_locations.confirm(name)
+    assert body_locations.confirm(name) is body_locations.recorded_size(name) is None
+    assert BodyLocation.objects.count() == 40
+
+
+def test_upgraded_node_serves_and_deletes_nothing_until_the_table_is_whole(any_layout):
+    objects = put_many(6)
+    start_after_upgrade()
+    with unused_bodies.try_collector_lock() as may_delete:
+        assert not may_delete
+    assert body_locations.recorded_size(entry("k0").sha256) == SIZE_BYTES
+    assert read_all(objects) == objects
+    put("meanwhile")
+    while location_fill.take_turn():
+        pass
+    assert body_locations.is_whole()
+    assert counted() == 7
+
+
+def test_fill_goes_on_where_a_stop_has_left_it(node, compared, monkeypatch):
+    put_many(12)
+    start_after_upgrade()
+    with monkeypatch.context() as patch:
+        patch.setattr(stopping, "is_stopping", lambda: counted() >= 6)
+        location_fill.take_turn()
+    assert not body_locations.is_whole()
+    process_state.reset()
+    location_fill.record_start()
+    location_fill.finish()
+    assert counted() == 12
+    assert len(compared) <= len(set(compared)) + 1
+
+
+def test_missing_disk_is_counted_at_once_and_compared_when_it_is_back(mounts):
+    on_disk = keys_on(mounts[0], put_many(40))
+    unmount(mounts[0])
+    disk = checked(mounts[0])
+    start_after_upgrade()
+    location_fill.finish()
+    assert body_locations.is_whole()
+    assert body_locations.contents_of(disk.id).bodies == len(on_disk)
+    remount(mounts[0])
+    checked(mounts[0])
+    assert not body_locations.is_whole()
+    location_fill.finish()
+    assert body_locations.is_whole()
+
+
+def test_start_after_a_crash_compares_only_the_directory_of_the_last_write(any_layout, compared):
+    location_fill.record_start()
+    put_many(5)
+    for _ in range(5):
+        # Like repairs, these leave no event.
+        blobs.stage([os.urandom(SIZE_BYTES)]).install()
+    # File systems round times down.
+    clock.sleep(0.02)
+    (interrupted := blobs.stage([os.urandom(SIZE_BYTES)])).install(records_later=True)
+    location_fill.record_start()
+    location_fill.finish()
+    assert interrupted.sha256_hex[:2] in compared
+    # The last repair may fall into the millisecond of its row.
+    assert len(compared) <= 2
+    assert counted() == 11
