@@ -1,20 +1,44 @@
 """What the census has counted. The cost of these answers does not grow with the bodies."""
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from django.conf import settings
 
 from cluster import selectors as cluster_selectors
+from replication.bodies.body_holders import current_plan
 from replication.bodies.body_queue import batches
 from replication.bodies.census import member_tables
+from replication.bodies.core import copy_tally
 from replication.bodies.core.body_placement import Load
+from replication.bodies.core.copy_tally import Tally
 from replication.models import CopyGroup
-from rs3gw.common import database
+from rs3gw.common import clock, database, node_confirmation
+from rs3gw.common.prepared_query import prepared
+
+# By then, a new body has got its copies, and their reports have been read.
+UNDER_WAY_SECONDS = 30
+UNDER_WAY_ROWS_MAX = 20_000
+CHANGES_READ_MAX = 4000
 
 _NODES = "SELECT sha256, nodes FROM replication_regionbody WHERE sha256 IN"
+# The changes that wait for the census, and the errors among them about copies that it still counts.
 _BACKLOG = (
     "SELECT (SELECT MAX(id) FROM replication_bodychange) "
-    "- (SELECT MIN(id) FROM replication_bodychange) + 1"
+    "- (SELECT MIN(id) FROM replication_bodychange) + 1, COUNT(DISTINCT c.sha256) "
+    "FROM (SELECT sha256 FROM replication_bodychange ORDER BY id DESC LIMIT %s) c "
+    "WHERE (SELECT is_requested AND kind IN ('check', 'fetch') FROM replication_healingitem "
+    "WHERE sha256 = c.sha256) AND (SELECT is_needed AND ' ' || nodes || ' ' LIKE %s "
+    "FROM replication_regionbody WHERE sha256 = c.sha256)"
 )
+# One statement, because the census may move thousands of bodies between two.
+_GROUP_AND_NEW = (
+    "SELECT (SELECT bodies FROM replication_copygroup WHERE nodes = %s), "
+    "(SELECT size_bytes FROM replication_copygroup WHERE nodes = %s), COUNT(*), SUM(size_bytes) "
+    "FROM (SELECT size_bytes, was_protected FROM replication_regionbody "
+    "WHERE is_needed AND nodes = %s AND since_ms > %s LIMIT %s) recent WHERE NOT was_protected"
+)
+_groups = prepared(CopyGroup.objects.values_list("nodes", "bodies", "size_bytes"))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -24,26 +48,24 @@ class Coverage:
     Attributes:
         trusted: The members whose copies count while they are up.
         incomplete: Those whose tables are still being filled or read, or whose release has none.
-        unreported: Copies on failed disks that `groups` may still count.
+        doubtful: How many lost or damaged copies of each member `groups` may still count.
         unread: Other changes that were announced or noted, and are not counted yet.
     """
 
     trusted: frozenset[str]
     incomplete: tuple[str, ...]
-    unreported: int
+    doubtful: Mapping[str, int]
     unread: int
 
 
 def groups() -> dict[frozenset[str], Load]:
     """Return the needed bodies by the set of nodes that have them, whether up or not."""
-    rows = CopyGroup.objects.values_list("nodes", "bodies", "size_bytes")
-    return {frozenset(nodes.split()): Load(bodies, size) for nodes, bodies, size in rows}
+    return {frozenset(nodes.split()): Load(bodies, size) for nodes, bodies, size in _groups()}
 
 
 def total() -> Load:
     """Return the needed bodies of the region, each counted once."""
-    loads = groups().values()
-    return Load(sum(load.bodies for load in loads), sum(load.size_bytes for load in loads))
+    return copy_tally.total_of(groups().values())
 
 
 def nodes_with(names: Sequence[str]) -> dict[str, frozenset[str]]:
@@ -54,21 +76,62 @@ def nodes_with(names: Sequence[str]) -> dict[str, frozenset[str]]:
 
 def coverage() -> Coverage:
     own, status = cluster_selectors.self_info().node_id, member_tables.own_status()
-    tables = {table.node_id: table for table in member_tables.all_tables()}
+    peers = cluster_selectors.registered_peers()
+    tables = {table.node_id: table for table in member_tables.all_tables()} if peers else {}
     trusted, incomplete = {own}, [] if status["is_whole"] else [own]
-    unreported, unread = status["unreported"], database.fetch_all(_BACKLOG, ())[0][0] or 0
-    for node in cluster_selectors.registered_peers():
+    backlog, errors = database.fetch_all(_BACKLOG, (CHANGES_READ_MAX, f"% {own} %"))[0]
+    doubtful, unread = {own: status["unreported"] + errors}, backlog or 0
+    for node in peers:
         table = tables.get(node.node_id)
         if table is not None and member_tables.is_trusted(table, node):
             trusted.add(node.node_id)
             if node.is_routable:
-                unreported += table.announced.get("unreported", 0)
-                unread += abs(table.announced.get("position", 0) - table.position)
+                told = table.announced
+                unread_losses = max(0, told.get("loss_position", 0) - table.position)
+                doubtful[node.node_id] = told.get("unreported", 0) + unread_losses
+                unread += abs(told.get("position", 0) - table.position)
         if table is None or node.node_id not in trusted or not table.is_whole:
             incomplete.append(node.node_id)
     return Coverage(
         trusted=frozenset(trusted),
         incomplete=tuple(sorted(incomplete)),
-        unreported=unreported,
+        doubtful={name: count for name, count in doubtful.items() if count},
         unread=unread,
     )
+
+
+def tally() -> Tally:
+    """Return the copies that the region's bodies have now."""
+    # Before the groups: a loss that the census records in between is then counted twice, not never.
+    snapshot, known = cluster_selectors.snapshot(), coverage()
+    own = snapshot.own.node_id
+    up = frozenset({own, *(node.node_id for node in snapshot.routable)})
+    is_counting = node_confirmation.is_confirmed() and (
+        snapshot.own.is_routable or not snapshot.peers
+    )
+    found = Tally(
+        own=own,
+        wanted_copies=copy_tally.wanted_copies(current_plan(), settings.RS3GW_REPLICATION_FACTOR),
+        groups=groups(),
+        live=up & known.trusted,
+        unknown=up.intersection(known.incomplete).union(() if is_counting else [own]),
+        doubtful=known.doubtful,
+    )
+    return found if own in found.unknown else _with_new_bodies_apart(found)
+
+
+def under_way_after_ms() -> int:
+    return clock.now_ms() - 1000 * UNDER_WAY_SECONDS
+
+
+def _with_new_bodies_apart(found: Tally) -> Tally:
+    """A new body is not under way if one of its nodes is down, or no further one is up."""
+    counted, new = dict(found.groups), {}
+    for nodes in found.below(found.wanted_copies):
+        if nodes < found.live:
+            text = " ".join(sorted(nodes))
+            asked = text, text, text, under_way_after_ms(), UNDER_WAY_ROWS_MAX
+            row = [int(value or 0) for value in database.fetch_all(_GROUP_AND_NEW, asked)[0]]
+            counted[nodes], new[nodes] = Load(*row[:2]), Load(*row[2:])
+    under_way = {nodes: load for nodes, load in new.items() if load.bodies}
+    return replace(found, groups=copy_tally.minus(counted, new), under_way=under_way)

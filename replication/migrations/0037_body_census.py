@@ -28,6 +28,7 @@ class Migration(migrations.Migration):
                 ('position', models.BigIntegerField(primary_key=True, serialize=False)),
                 ('token', models.CharField(max_length=16)),
                 ('sizes', models.JSONField()),
+                ('loss_position', models.BigIntegerField(default=0)),
             ],
             options={
                 'default_permissions': (),

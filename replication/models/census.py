@@ -71,12 +71,14 @@ class BodyReport(models.Model):
     """Changes of this node's table, for the other members: the size of each body, 0 if it is gone.
 
     `position` counts all changes up to its last. `token` is random, so a reader notices if an older
-    copy of the database has used the position again.
+    copy of the database has used the position again. `loss_position` is that of the last report
+    after which a body lacked copies.
     """
 
     position = models.BigIntegerField(primary_key=True)
     token = models.CharField(max_length=16)
     sizes = models.JSONField()
+    loss_position = models.BigIntegerField(default=0)
 
     class Meta:
         default_permissions = ()

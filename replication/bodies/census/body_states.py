@@ -154,7 +154,8 @@ def _known(row: Sequence[Any], view: View, reported: Mapping[str, int]) -> Known
     if disk is not None:
         place = view.places.get(disk, Place.REPLACED_DISK)
     has_copy = dict.fromkeys(count.nodes.split() if count else (), 1) | dict(reported)
-    has_copy[view.region.own] = place in body_steps.COUNTED_PLACES
+    is_suspect = item is not None and item.kind == Step.CHECK
+    has_copy[view.region.own] = place in body_steps.COUNTED_PLACES and not is_suspect
     use = Use.NEEDED if is_named else Use.KEPT if is_kept else Use.UNUSED
     if is_named and has_classes and not tiered_bodies.is_needed_on_disk(sha256):
         use = Use.KEPT

@@ -20,26 +20,30 @@ class TableStatus(TypedDict):
     token: str
     is_whole: bool
     unreported: int
+    loss_position: int
 
 
 all_tables = prepared(MemberTable.objects.order_by("node_id"))
 all_sweeps = prepared(
     BodySweep.objects.order_by("name").values_list("name", "basis", "is_open", "job")
 )
-_newest = prepared(BodyReport.objects.order_by("-position").values_list("position", "token")[:1])
+_newest = prepared(
+    BodyReport.objects.order_by("-position").values_list("position", "token", "loss_position")[:1]
+)
 
 
-def newest_report() -> tuple[int, str]:
-    return next(iter(_newest()), (0, ""))
+def newest_report() -> tuple[int, str, int]:
+    return next(iter(_newest()), (0, "", 0))
 
 
 def own_status() -> TableStatus:
-    position, token = newest_report()
+    position, token, loss_position = newest_report()
     swept = {name: basis for name, basis, is_open, _ in all_sweeps() if not is_open}
     unswept = [disk for disk in failed_disks() if swept.get(DISK_PREFIX + disk) != FAILED]
     return TableStatus(
         position=position,
         token=token,
+        loss_position=loss_position,
         is_whole=INDEX in swept and body_locations.is_whole(),
         unreported=sum(body_locations.contents_of(disk).bodies for disk in unswept),
     )

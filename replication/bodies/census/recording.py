@@ -93,6 +93,7 @@ class _Changes:
         self._groups: dict[str, Load] = defaultdict(Load)
         self._done: dict[int, Load] = defaultdict(Load)
         self._report: dict[str, int] = {}
+        self._reports_loss = False
 
     def count(self, body: Known) -> None:
         if not body.state.was_protected and body_steps.is_protected(body.state, self._region):
@@ -111,6 +112,8 @@ class _Changes:
         had, has = (bool(one and self._region.own in one.nodes.split()) for one in (old, new))
         if had != has:
             self._report[body.sha256] = max(1, body.state.size_bytes) if has else 0
+            if had and body.state.use is Use.NEEDED:
+                self._reports_loss |= not body_steps.is_protected(body.state, self._region)
             if has and (JobKind.DRAIN, "") in self._view.jobs:
                 # The sweep of the leave may have passed it already.
                 body.state = replace(body.state, requested=Step.SEND)
@@ -208,9 +211,14 @@ class _Changes:
         for job, load in self._done.items():
             body_queue.add_to_job(job, "done", load.bodies, load.size_bytes)
         if self._report:
-            position = member_tables.newest_report()[0] + len(self._report)
-            token = secrets.token_hex(8)
-            BodyReport.objects.create(position=position, token=token, sizes=self._report)
+            position, _, loss_position = member_tables.newest_report()
+            position += len(self._report)
+            BodyReport.objects.create(
+                position=position,
+                token=secrets.token_hex(8),
+                sizes=self._report,
+                loss_position=position if self._reports_loss else loss_position,
+            )
             has_readers = len(self._region.members) > 1 or self._view.plan.given_up
             kept = REPORTED_CHANGES_MAX if has_readers else 0
             database.execute(_TRIM_REPORTS, (position - kept,))

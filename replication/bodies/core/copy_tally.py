@@ -1,0 +1,89 @@
+"""Turns the totals of the census into the bodies that lack copies. In doubt, a copy is missing."""
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from functools import reduce
+
+from replication.bodies.core.body_placement import Load, Plan
+
+Nodes = frozenset[str]
+Groups = Mapping[Nodes, Load]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Tally:
+    """The region's bodies as the node `own` has counted them.
+
+    Attributes:
+        groups: By the nodes that have reported them; without those `under_way`.
+        live: The members whose copies count: they are up, and `groups` has their present table.
+        unknown: Members that are up, and may have copies that `groups` lacks. If `own` is one,
+            whole bodies may be missing there.
+        doubtful: How many copies each member may have lost that `groups` still has.
+        under_way: Bodies of the last moments, whose copies or reports have not all arrived.
+    """
+
+    own: str
+    wanted_copies: int
+    groups: Groups
+    live: Nodes
+    unknown: Nodes = frozenset()
+    doubtful: Mapping[str, int] = field(default_factory=dict)
+    under_way: Groups = field(default_factory=dict)
+
+    @property
+    def short(self) -> Load:
+        """At most these bodies have fewer copies than wanted, if `is_counted`."""
+        return self.at_most_below(self.wanted_copies)
+
+    @property
+    def unreadable(self) -> Load:
+        """At most these have none."""
+        return self.at_most_below(1)
+
+    @property
+    def is_counted(self) -> bool:
+        """Whether no unread table can change that. One of a new member, say, only adds copies."""
+        return not self.unknown or (self.own not in self.unknown and not self.short.bodies)
+
+    def without(self, nodes: Collection[str]) -> "Tally":
+        return replace(self, live=self.live.difference(nodes))
+
+    def below(self, copies: int) -> dict[Nodes, Load]:
+        """Return the groups that have fewer live copies than this."""
+        return {n: load for n, load in self.groups.items() if len(n & self.live) < copies}
+
+    def perhaps_below(self, copies: int) -> Load:
+        """Return how many other bodies have fewer, if the `doubtful` copies are the worst ones."""
+        doubtful = {name: count for name, count in self.doubtful.items() if name in self.live}
+        found = Load()
+        for nodes, load in self.groups.items() if doubtful else ():
+            losses_needed = len(nodes & self.live) - copies + 1
+            counts = list(filter(None, map(doubtful.get, nodes)))
+            if 0 < losses_needed <= len(counts):
+                found = found.plus(_at_most(sum(counts) // losses_needed, load))
+        return _at_most(sum(doubtful.values()), found)
+
+    def at_most_below(self, copies: int) -> Load:
+        return total_of(self.below(copies).values()).plus(self.perhaps_below(copies))
+
+
+def wanted_copies(plan: Plan, replication_factor: int) -> int:
+    """Return the copies that each body should have. A node that is down does not lower them."""
+    takers = sum(member.weight > 0 for member in plan.members)
+    return max(1, min(replication_factor or takers, takers + len(plan.given_up)))
+
+
+def total_of(loads: Iterable[Load]) -> Load:
+    return reduce(Load.plus, loads, Load())
+
+
+def minus(groups: Groups, others: Groups) -> dict[Nodes, Load]:
+    left = dict(groups)
+    for nodes, load in others.items():
+        left[nodes] = left.get(nodes, Load()).plus(Load(-load.bodies, -load.size_bytes))
+    return {nodes: load for nodes, load in left.items() if load.bodies > 0}
+
+
+def _at_most(bodies: int, load: Load) -> Load:
+    return load if load.bodies <= bodies else Load(bodies, load.size_bytes * bodies // load.bodies)
