@@ -18,7 +18,7 @@ from replication.regions.rules.api import preview_view, rule_views
 from replication.regions.standby import api as held_changes
 from replication.regions.sync_status import api as sync_status
 from replication.regions.tracing import api as trace
-from replication.repair.api import comparisons, disks, evictions, healing
+from replication.repair.api import comparisons, disks, evictions, healing, placement
 from rs3gw.common.rest.api_paths import api_path
 
 router = SimpleRouter()
@@ -45,7 +45,14 @@ urlpatterns = [
         outages.EffectsView.as_view(),
         name="node-effects",
     ),
-    api_path("cluster/placement", healing.PlacementView.as_view(), name="placement"),
+    api_path("cluster/placement", placement.PlacementView.as_view(), name="placement"),
+    api_path("cluster/placement/map", placement.PlacementMapView.as_view(), name="placement-map"),
+    api_path("cluster/maintenance", placement.MaintenanceListView.as_view(), name="maintenance"),
+    api_path(
+        "cluster/nodes/<str:node_id>/maintenance",
+        placement.MaintenanceView.as_view(),
+        name="node-maintenance",
+    ),
     api_path("cluster/links", links.LinksView.as_view(), name="cluster-links"),
     api_path("bandwidth", bandwidth_views.BandwidthView.as_view(), name="bandwidth"),
     api_path("bandwidth/lift", bandwidth_views.LiftView.as_view(), name="bandwidth-lift"),

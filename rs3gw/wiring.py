@@ -96,7 +96,7 @@ from replication.regions.tracing import member_trace
 from replication.repair import eviction, index_repair, returned_members, writer_ids
 from replication.repair.anti_entropy import comparison_jobs, missing_events
 from replication.repair.healing import disk_moves, disk_reports, leave_handover, scrub
-from replication.repair.placement import map_versions, node_maintenance
+from replication.repair.placement import map_versions, node_maintenance, room_checks
 from rs3gw.alerts import alert_registers, measuring
 from rs3gw.backup_status import backup_registers, node_backups
 from rs3gw.common.background_tasks import clock_jumps
@@ -175,6 +175,8 @@ def _connect_membership() -> None:
     hooks.review_old_data.connect(returned_members.review_old_data)
     hooks.is_old_copy.connect(writer_ids.is_local_data_rolled_back)
     hooks.renew_writer_id.connect(member_changes.renew_writer_id)
+    hooks.require_room_to_leave.connect(room_checks.require_room_to_leave)
+    hooks.describe_room_without.connect(lambda name: room_checks.room_without([name]).sentence)
     hooks.may_shrink.connect(missing_events.is_handed_over)
     hooks.node_state_changed.connect(member_changes.on_state_changed)
     hooks.on_leaving.extend(

@@ -20,7 +20,7 @@ from cluster.api.serializers import (
 )
 from cluster.core.node import NodeInfo
 from cluster.models import LeaveRun
-from cluster.services import leaving, reachability
+from cluster.services import hooks, leaving, reachability
 from cluster.services.errors import ClusterConflict
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import operation
@@ -78,9 +78,10 @@ class NodeLeaveView(APIView):
             run = leaving.request_leave(author)
             return Response(LeaveRunSerializer(run).data, status.HTTP_202_ACCEPTED)
         is_forced = form.validated_data["is_forced"]
+        room = hooks.describe_room_without(node_id)
         leaving.remove(node_id, is_forced=is_forced, removed_by=author)
         names = [peer.node_id for peer in selectors.routable() if not peer.is_self]
-        return Response(LeftSerializer({"node_id": node_id, "told": names}).data)
+        return Response(LeftSerializer({"node_id": node_id, "told": names, "room": room}).data)
 
     @operation("cluster_nodes_leave_cancel", answer=LeaveRunSerializer)
     def delete(self, request: Request, node_id: str) -> object:

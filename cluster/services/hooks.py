@@ -32,6 +32,12 @@ review_old_data: Slot[[NodeInfo], object] = Slot()
 # May the remaining members form majorities without those that left or were removed?
 may_shrink: Slot[[Electorate], bool] = Slot()
 
+# Raises `ClusterConflict` if the other nodes lack room for the bodies of this one.
+require_room_to_leave: Slot[[str], None] = Slot()
+
+# Says whether the copies that are missing without this node will fit; "" if none is missing.
+describe_room_without: Slot[[str], str] = Slot()
+
 # Called after the commit, by the process that made the change, with the node's id and its new
 # state: a `NodeState` value or "left".
 node_state_changed: Slot[[str, str], None] = Slot()

@@ -23,9 +23,11 @@ LAST_STEP = "informing the other nodes"
 
 
 def request_leave(requested_by: str = "") -> LeaveRun:
-    """Let the worker take this node out of the cluster."""
+    """Let the worker take this node out of the cluster, if the others have room."""
     if not _may_leave():
         raise ClusterConflict("This node has left already.")
+    if leave_progress.unfinished_run() is None:
+        hooks.require_room_to_leave(selectors.self_info().node_id)
     return leave_progress.get_or_create_run(requested_by)
 
 
@@ -47,7 +49,7 @@ def leave(requested_by: str = "") -> list[str]:
     """
     if not _may_leave():
         return []
-    progress = leave_progress.claim_run(leave_progress.get_or_create_run(requested_by))
+    progress = leave_progress.claim_run(request_leave(requested_by))
     if progress is None:
         raise ClusterConflict(
             "The worker is already removing this node from the cluster. `rs3gw leave` shows the "

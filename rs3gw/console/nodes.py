@@ -1,9 +1,8 @@
 """The page "Nodes": their state, approval of new ones, and draining or removing them."""
 
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import lru_cache
 
 from django.conf import settings
 from django.contrib import messages
@@ -15,7 +14,6 @@ from django.views.decorators.http import require_POST
 
 from cluster import conf, selectors
 from cluster.core.node import Lifecycle, Liveness, NodeInfo
-from cluster.core.placement import SHARDS
 from cluster.core.voting_sets import majority
 from cluster.models import PeerView
 from cluster.services import (
@@ -28,13 +26,13 @@ from cluster.services import (
     secret_rotation,
 )
 from replication.bodies import body_holders
-from replication.bodies.core import body_placement
-from replication.bodies.core.body_placement import Load, Plan
+from replication.bodies.core.body_placement import Plan
 from replication.log.status import failures
 from replication.log.writes import durability_report
 from replication.regions.outages import node_removal
 from replication.regions.outages.core.removal_effects import Step
 from replication.repair.healing import audits
+from replication.repair.placement import move_previews, node_maintenance
 from rs3gw.common import clock
 from rs3gw.common.environment import systemd_node
 from rs3gw.common.units import format_bytes, format_duration
@@ -47,8 +45,6 @@ from rs3gw.monitoring.core.state_facts import NodeFacts
 from rs3gw.monitoring.link_and_node_states import node_facts
 from rs3gw.storage.selectors import total_usage
 
-# Shares are shown in whole percent; one shard of eight is enough for that.
-SHARD_SAMPLE_STEP = 8
 PERMISSIONS = dict.fromkeys(Step, "cluster.change_node") | {
     Step.REBUILD: "replication.change_healingjob"
 }
@@ -72,6 +68,7 @@ SUCCESS_MESSAGES = {
 }
 MORE_PAGES = (
     Button("Replace a disk, back up, upgrade", "admin:maintenance"),
+    Button("Placement", "admin:placement"),
     Button("What if a node fails?", "admin:outage"),
     changelist_button("Node details and cluster secret", "cluster_node"),
     changelist_button("Join tokens", "cluster_jointoken"),
@@ -181,9 +178,7 @@ def _node_rows() -> list[NodeRow]:
     members = selectors.members()
     names, views = reachability.reachability_matrix()
     by_name = {node.node_id: node for node in members}
-    shares = _object_fraction_by_node(
-        body_holders.current_plan(), settings.RS3GW_REPLICATION_FACTOR
-    )
+    shares = move_previews.shares_of(body_holders.current_plan(), settings.RS3GW_REPLICATION_FACTOR)
     _, total_bytes = total_usage()
     db_rows, failed_disks = selectors.snapshot().rows, failed_disk_counts()
     rows = []
@@ -205,14 +200,6 @@ def _node_rows() -> list[NodeRow]:
         )
         rows.append(row)
     return rows
-
-
-@lru_cache(maxsize=4)
-def _object_fraction_by_node(plan: Plan, factor: int) -> Mapping[str, float]:
-    """Return each member's share of all objects: hashes are spread evenly over the shards."""
-    sample = dict.fromkeys(range(0, SHARDS, SHARD_SAMPLE_STEP), Load(1, 0))
-    loads = body_placement.load_by_member(sample, plan, factor)
-    return {name: load.bodies / len(sample) for name, load in loads.items()}
 
 
 def node_disk_space(node: NodeInfo) -> Disk | None:
@@ -255,6 +242,9 @@ def _activity_note(node: NodeInfo) -> str:
         return "" if run is None else f"{run.step}: {run.done:,} of {run.total:,}"
     if node.waits_because:
         return node.waits_because
+    if maintenance := node_maintenance.current().get(node.node_id):
+        left = format_duration((maintenance.ends_at - clock.utcnow()).total_seconds())
+        return f"Under maintenance for another {left}: its copies are not rebuilt."
     row, plan = selectors.snapshot().rows.get(node.node_id), body_holders.current_plan()
     if node.liveness != Liveness.FAILED or row is None or not node.is_member:
         return ""
@@ -281,6 +271,15 @@ def _node_buttons(node: NodeInfo) -> list[Button]:
         )
         for step in node_removal.available_steps(node)
     ]
+    if selectors.peers():
+        buttons.append(
+            Button(
+                "Maintenance",
+                "admin:node-maintenance",
+                args=(node.node_id,),
+                permission="cluster.change_node",
+            )
+        )
     is_up = not node.is_self and node.liveness != Liveness.FAILED
     if is_up or node.is_self:
         buttons += disks_button(node, "Disks")
@@ -361,6 +360,7 @@ def _confirmation_page(request: HttpRequest, node_id: str, step: Step) -> HttpRe
         "prospect": prospect,
         "label": f"{LABELS[step]} {node_id}",
         "is_harmful": any(effect.tone == "bad" for effect in prospect.effects),
+        "is_refused": step is Step.LEAVE and not prospect.room.fits,
         "must_force": step is Step.REMOVE and not prospect.has_majority,
     }
     return respond(request, "console/node_step.html", context)

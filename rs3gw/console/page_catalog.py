@@ -235,7 +235,13 @@ CHAPTERS = {
             "Nodes",
             "admin:nodes",
             "Add, drain and remove nodes.",
-            keywords="servers cluster pools decommission rebalance",
+            keywords="servers cluster pools decommission maintenance",
+        ),
+        Page(
+            "Placement",
+            "admin:placement",
+            "The share of the objects that each node keeps.",
+            keywords="map weight rebalance",
         ),
         Page(
             "Disks",

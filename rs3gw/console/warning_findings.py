@@ -38,6 +38,7 @@ from rs3gw.console.copy_findings import unreturned_write_findings
 from rs3gw.console.core.headline_and_findings import abbreviated_list, format_change_count
 from rs3gw.console.disk_findings import other_regions_text, unknown_file_findings
 from rs3gw.console.mirror_findings import incomplete_mirror_findings
+from rs3gw.console.placement_findings import placement_findings
 from rs3gw.console.running_work import JobSummary
 from rs3gw.monitoring.core.state_facts import LinkFacts
 from rs3gw.notifications import status as notification_status
@@ -66,6 +67,7 @@ def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> lis
         *_held_change_findings(),
         *unknown_file_findings(),
         *_redundancy_findings(),
+        *placement_findings(),
         *_quota_findings(),
         *_set_aside_findings(),
         *_readings(),

@@ -39,6 +39,7 @@ PAGE: Mapping[str, Mapping[str, str]] = {
         "nodes": "The nodes of the region",
         "join-token": "Invite and approve new nodes",
         "join": "Join a region, or rejoin it after leaving",
+        "maintenance": "Let a node be down for a time without a rebuild",
         "leave": "Take the node out of its region",
         "disks": "Add, drain, replace and remove disks",
         "rebalance": "Move large objects to the nodes where they belong",

@@ -68,6 +68,7 @@ _PAUSE = {
     "resume": "Resume, and send the changes that waited.",
 }
 _GRANT = "/api/grants/{region}/{account}/"
+_MAINTENANCE = "/api/cluster/nodes/{node_id}/maintenance"
 _MIRROR = "/api/mirrors/{region}"
 _JOIN_TOKENS, _ROTATION = "/api/cluster/join-tokens", "/api/cluster/secret"
 _ENCRYPTION_KEYS = "/api/encryption-keys/"
@@ -87,6 +88,16 @@ OPERATIONS: Sequence[Operation] = (
         columns="node_id state liveness version address last_seen",
         rows="nodes",
     ),
+    Operation(
+        "maintenance list", "GET", "/api/cluster/maintenance", "List the nodes under maintenance.",
+        columns="node_id ends_at reason author",
+        rows="nodes",
+    ),
+    Operation(
+        "maintenance start", "POST", _MAINTENANCE, "Rebuild nothing for a node, by default for 4h.",
+        takes="for=lasts_seconds reason",
+    ),
+    Operation("maintenance end", "DELETE", _MAINTENANCE, "End the maintenance of a node now."),
     Operation(
         "join-token list", "GET", _JOIN_TOKENS, "List the tokens and the nodes that wait.",
         columns="token_id state node_id address fingerprint expires_at",

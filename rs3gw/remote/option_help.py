@@ -31,6 +31,8 @@ _TEXTS = {
     "iam_export": "The ZIP of `mc admin cluster iam export`.",
     "include": "Only these buckets, such as 'prod-*,app'.",
     "loses_objects": "Go on although the key protects objects.",
+    "maintenance reason": "Why; the overview shows it.",
+    "node_id": "A node of the region.",
     "offer_id": "Accept only this offer.",
     "other_region": "Required if fail-over is agreed with several regions.",
     "overlap": "How long the old key still works; default 7d.",

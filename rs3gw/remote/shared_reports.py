@@ -144,6 +144,23 @@ def placement(preview: Report) -> Iterator[str]:
     total_bytes = sum(move["load"]["size_bytes"] for move in preview["moves"])
     yield f"{format_bytes(total_bytes)} to move in total."
     yield from preview["violations"]
+    if room := preview.get("room"):
+        sentence = room["sentence"] or "The other nodes need no room for new copies."
+        yield sentence if room["fits"] else f"{sentence} The node cannot leave."
+    if offer := preview.get("offer"):
+        yield f"{offer['sentence']} To do that, run `rs3gw rebalance --by-size`."
+
+
+def placement_map(status: Report) -> Iterator[str]:
+    for node in status["nodes"]:
+        then = f"; afterwards {node['offered_percent']:.0f} %" if status["offer"] else ""
+        yield f"{node['node_id']}: {node['share_percent']:.0f} % of the objects{then}"
+    if status["is_by_size"]:
+        yield "Objects are placed by the size of the nodes."
+    if status["offer"]:
+        yield status["offer"]["sentence"]
+    if status["obstacle"]:
+        yield status["obstacle"]
 
 
 def _load(load: Report) -> str:

@@ -5,6 +5,14 @@ from collections.abc import Mapping
 
 from cluster.core.placement import SHARDS
 from replication.bodies.core.body_placement import Plan
+from replication.bodies.core.body_steps import (
+    BodyState,
+    MemberState,
+    Place,
+    RegionState,
+    Use,
+    targets,
+)
 from replication.bodies.core.node_room import UNLIMITED, Room
 
 _SAMPLE = [f"{shard:03x}" for shard in range(0, SHARDS, 4)]
@@ -33,9 +41,20 @@ def writable_bytes(
     orders = Counter(tuple(plan.holders(shard, 0)) for shard in sample)
     written = 0.0
     while len(with_room := {n for n in takers if free.get(pool_of[n], 0) >= 1}) >= max(1, copies):
+        states = {
+            member.node_id: MemberState(
+                zone=member.failure_domain,
+                room=UNLIMITED if member.node_id in with_room else Room(0, 0),
+            )
+            for member in plan.members
+        }
+        region = RegionState(own="", members=states, factor=copies)
         rates: Counter[str] = Counter()
         for order, shards in orders.items():
-            for name in [name for name in order if name in with_room][:copies]:
+            body = BodyState(
+                size_bytes=1, use=Use.NEEDED, place=Place.NOWHERE, nodes=frozenset(), order=order
+            )
+            for name in targets(body, region):
                 rates[pool_of[name]] += shards
         step, filled = min((free[pool] / rate, pool) for pool, rate in rates.items())
         if free[filled] > UNLIMITED.free_bytes / 2:

@@ -10,6 +10,7 @@ from replication.regions.outages.core.outage_effects import Outage
 from replication.regions.outages.core.removal_effects import Step
 from replication.regions.outages.simulator import SimulationResult
 from replication.repair.api.healing import LoadSerializer
+from replication.repair.api.placement import RoomCheckSerializer
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 
@@ -36,6 +37,7 @@ class ProspectSerializer(Serializer):
         child=serializers.CharField(), help_text="Buckets that refuse writes afterwards."
     )
     has_majority = serializers.BooleanField(help_text="Whether a majority answers now.")
+    room = RoomCheckSerializer()
 
 
 class EffectsView(APIView):

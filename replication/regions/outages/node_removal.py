@@ -16,8 +16,9 @@ from replication.models import DestinationKind, Lane
 from replication.regions.outages import simulator
 from replication.regions.outages.core.outage_effects import predict_node_outage
 from replication.regions.outages.core.removal_effects import Effect, Facts, Step, predict_effects
+from replication.repair.core.room_for_copies import RoomCheck
 from replication.repair.healing import body_health
-from replication.repair.placement import move_previews
+from replication.repair.placement import move_previews, room_checks
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,6 +36,7 @@ class StepPrediction:
     seconds: float | None
     refusing: tuple[str, ...]
     has_majority: bool
+    room: RoomCheck
 
 
 def available_steps(node: NodeInfo) -> tuple[Step, ...]:
@@ -65,13 +67,19 @@ def predict_step(node_id: str, step: Step) -> StepPrediction:
     facts = _facts_without_node(node_id, step) if is_departure else Facts(node_id=node_id)
     if step is Step.REBUILD:
         held = move_previews.preview().before.get(node_id, Load())
-        facts = replace(facts, held=held, missing=body_health.summary().missing)
+        facts = replace(
+            facts,
+            held=held,
+            missing=body_health.summary().missing,
+            room=room_checks.room_for_rebuild(),
+        )
     return StepPrediction(
         effects=predict_effects(step, facts),
         moved=facts.moved,
         seconds=facts.seconds,
         refusing=facts.outage.refusing,
         has_majority=cluster_selectors.is_quorum_available(),
+        room=facts.room,
     )
 
 
@@ -120,11 +128,7 @@ def _facts_without_node(node_id: str, step: Step) -> Facts:
         outage=predict_node_outage([node_id], remaining),
         moves=moves,
         seconds=size_bytes / rate if rate else None,
-        free={
-            node.node_id: node.disk_free_bytes
-            for node in cluster_selectors.members()
-            if node.disk_free_bytes is not None
-        },
+        room=room_checks.room_without([node_id], is_leave=step is Step.LEAVE),
     )
 
 

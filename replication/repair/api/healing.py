@@ -1,4 +1,4 @@
-"""REST API of healing: status, jobs, damaged copies and placement."""
+"""REST API of healing: status, jobs and damaged copies."""
 
 from dataclasses import asdict
 from typing import Any
@@ -9,13 +9,11 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from replication.bodies.core.body_placement import Load
 from replication.jobs.api import JobViewSet
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.models import DamagedBody, HealingJob, JobKind
 from replication.repair import index_repair
 from replication.repair.healing import audits, body_health, scrub_jobs
-from replication.repair.placement import move_previews
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, ModelSerializer, Serializer, operation
 from rs3gw.people.core.roles import ADMIN_ONLY
@@ -110,46 +108,6 @@ class HealingSerializer(Serializer):
     counts = serializers.DictField(child=LoadSerializer())
 
 
-class PlanQuerySerializer(Serializer):
-    """A membership change to preview; without one, the current placement."""
-
-    node = serializers.CharField(required=False, help_text="Name of a member.")
-    leaving = serializers.BooleanField(default=False, help_text="Preview as if the node had left.")
-    weight = serializers.FloatField(
-        required=False,
-        min_value=0,
-        max_value=999,
-        help_text="Preview as if the node had this weight.",
-    )
-
-    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
-        """Refuse a change without a node, and a node without a change."""
-        is_changed = attrs["leaving"] or "weight" in attrs
-        if bool(attrs.get("node")) != is_changed:
-            raise serializers.ValidationError(
-                "Give a node with leaving=true or weight=..., or nothing for the present placement."
-            )
-        return attrs
-
-
-class MoveSerializer(Serializer):
-    """What would be copied from one member to another."""
-
-    giver = serializers.CharField()
-    taker = serializers.CharField()
-    load = LoadSerializer()
-
-
-class PlacementSerializer(Serializer):
-    """What each member holds, would hold, and what would move."""
-
-    before = serializers.DictField(child=LoadSerializer())
-    after = serializers.DictField(child=LoadSerializer())
-    moves = MoveSerializer(many=True)
-    moved = LoadSerializer()
-    violations = serializers.ListField(child=serializers.CharField())
-
-
 class HealingJobViewSet(JobViewSet):
     """Healing jobs of this node, the newest first."""
 
@@ -199,23 +157,3 @@ class HealingView(APIView):
         """Return what is missing, damaged or cannot be placed as it should."""
         counts = {name: asdict(load) for name, load in body_health.healing_counts().items()}
         return Response({**asdict(body_health.summary()), "counts": counts})
-
-
-class PlacementView(APIView):
-    """What a change of the members would move, before it is made."""
-
-    access = Access(read=ANY_LOGIN)
-
-    @operation("cluster_placement", query=PlanQuerySerializer, answer=PlacementSerializer)
-    def get(self, request: Request, data: Data) -> Response:
-        """Return the placement of bodies now, and after `node` left or had another weight."""
-        plan = None
-        if data.get("node"):
-            plan = move_previews.plan_with_weight(
-                data["node"], weight=0.0 if data["leaving"] else data["weight"]
-            )
-        preview = move_previews.preview(plan)
-        moved = Load()
-        for move in preview.moves:
-            moved = moved.plus(move.load)
-        return Response({**asdict(preview), "moved": asdict(moved)})

@@ -46,14 +46,14 @@ def current() -> dict[str, Maintenance]:
     }
 
 
-def start(node_id: str, seconds: float, *, reason: str = "", author: str = "") -> Maintenance:
+def start(node_id: str, lasts_seconds: float, *, reason: str = "", author: str = "") -> Maintenance:
     """Put a member under maintenance from now on, or give its maintenance another end."""
     _require_member(node_id)
-    if not 1 <= seconds <= SECONDS_MAX:
+    if not 1 <= lasts_seconds <= SECONDS_MAX:
         raise ControlError("Maintenance lasts between 1 second and 30 days.")
     if old := cluster.nodes_below(Level.V0_4_0):
         raise ControlError(f"Upgrade {', '.join(old)} first: older releases ignore maintenance.")
-    until_ms = clock.now_ms() + round(1000 * seconds)
+    until_ms = clock.now_ms() + round(1000 * lasts_seconds)
     value = MaintenanceValue(until_ms=until_ms, reason=reason, author=author)
     write_register(PERIODS, node_id, value, author=author)
     return _maintenance(node_id, value)

@@ -86,6 +86,15 @@ RELEASE_TOO_OLD = Condition(
     stops_sync=True,
     alerts=[Alert("Rs3gwReleaseTooOld", "A node must be upgraded", _CRITICAL, for_seconds=_MINUTE)],
 )
+REBUILD_LACKS_ROOM = Condition(
+    id="rebuild_lacks_room",
+    tone="warn",
+    sentence="The nodes lack room to rebuild all copies",
+    advice="The rebuild leaves some room to clients. It goes on when you add a disk or a node, or "
+    "delete objects.",
+    is_of_region=True,
+    alerts=[Alert("Rs3gwRebuildLacksRoom", "Missing copies do not fit")],
+)
 NODE_UNREACHABLE = Condition(
     id="node_unreachable",
     tone="warn",
@@ -385,6 +394,22 @@ FIRST_COPY_RUNNING = Condition(
     sentence="Buckets whose existing objects are still being copied: {value}",
     advice="Until then, their copies are incomplete.",
     unit=Unit.COUNT,
+    is_of_region=True,
+)
+NODE_MAINTENANCE = Condition(
+    id="node_maintenance",
+    tone="info",
+    sentence="{about} is under maintenance",
+    advice="Until then, its copies are not rebuilt if it is down.",
+    subject=Subject.NODE,
+    is_of_region=True,
+    changes_with_time=True,
+)
+PLACEMENT_BY_RANK = Condition(
+    id="placement_by_rank",
+    tone="info",
+    sentence="The region would hold more if objects were placed by the size of the nodes",
+    advice="Nothing moves until you agree.",
     is_of_region=True,
 )
 CLOCK_BEHIND = Condition(

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from typing import Any
 from urllib.parse import quote
 
@@ -52,6 +53,8 @@ def leave(*, no_wait: bool, cancel: bool) -> None:
     api = invocation.api()
     node_id = api.send("GET", "/api/cluster/status")["node_id"]
     path = f"/api/cluster/nodes/{quote(node_id, safe='')}/leave"
+    if not cancel and invocation.reader() is Reader.PERSON:
+        invocation.tell(_room_lines(node_id, "leave"), is_warning=True)
     run = api.send("DELETE" if cancel else "POST", path, body={})
     if cancel:
         outcome = "stays in its region"
@@ -67,6 +70,15 @@ def leave(*, no_wait: bool, cancel: bool) -> None:
         on_node = f"{node_id} has left. Informed nodes: {told}."
     is_on_node = invocation.reader() is Reader.SCRIPT_ON_NODE
     invocation.show(run, lambda _: [on_node if is_on_node else f"{node_id} {outcome}."])
+
+
+def _room_lines(node_id: str, step: str) -> Iterator[str]:
+    # If the step is not possible, its own request says why.
+    with suppress(RemoteError):
+        path = f"/api/cluster/nodes/{quote(node_id, safe='')}/effects"
+        room = invocation.api().send("GET", path, query={"step": step}).get("room")
+        if room and room["sentence"] and (room["fits"] or step == "remove"):
+            yield room["sentence"]
 
 
 def _wait_for_leave(path: str) -> Any:
@@ -95,11 +107,12 @@ def remove_node(name: str, *, force: bool, yes: bool) -> None:
     # The same request would make the answering node leave.
     if name == api.send("GET", "/api/cluster/status")["node_id"]:
         raise RemoteError(f"{name} is the node that answers. Take it out with `rs3gw leave`.")
+    path = f"/api/cluster/nodes/{quote(name, safe='')}"
     if not yes:
+        invocation.tell(_room_lines(name, "remove"), is_warning=True)
         invocation.ask(f"Writes that only {name} has will be lost. Remove it?")
-    path = f"/api/cluster/nodes/{quote(name, safe='')}/leave"
-    removed = api.send("POST", path, body={"is_forced": force})
-    invocation.show(removed, lambda _: [f"{name} is removed."])
+    removed = api.send("POST", f"{path}/leave", body={"is_forced": force})
+    invocation.show(removed, lambda _: filter(None, [f"{name} is removed.", removed.get("room")]))
 
 
 @procedure(

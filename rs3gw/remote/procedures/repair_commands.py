@@ -111,10 +111,17 @@ def scrub(*, now: bool, give_up_entries: bool) -> None:
     flag("--dry-run", "Only show what each node holds and what would move."),
     option("--leaving", "Preview as if this node had left.", metavar="NODE"),
     option("--weight", "Preview as if a node had this weight.", metavar="NODE=WEIGHT"),
+    flag("--by-size", "Place objects by the present sizes of the nodes, as new regions do."),
 )
-def rebalance(leaving: str, weight: str, *, dry_run: bool) -> None:
+def rebalance(leaving: str, weight: str, *, dry_run: bool, by_size: bool) -> None:
     """Start a job that moves large objects to the nodes where they belong."""
     invocation.refuse_both("leaving", "weight")
+    if by_size:
+        invocation.refuse_both("by_size", "leaving" if leaving else "weight")
+        api, path = invocation.api(), "/api/cluster/placement/map"
+        status = api.send("GET", path) if dry_run else api.send("POST", path, body={})
+        invocation.show(status, shared_reports.placement_map)
+        return
     if (leaving or weight) and not dry_run:
         raise RemoteError("--leaving and --weight are for --dry-run: nothing is changed here.")
     node, _, number = (f"{leaving}=0" if leaving else weight).partition("=")

@@ -1,12 +1,13 @@
 """Describes the effects of a node's leave, return, repair or removal, in sentences."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 
 from cluster.core.voting_sets import majority
 from replication.bodies.core.body_placement import Load, Move
 from replication.regions.outages.core.outage_effects import Outage
+from replication.repair.core.room_for_copies import RoomCheck
 from rs3gw.common.units import format_bytes, format_duration
 
 NAMED_MAX = 3
@@ -39,7 +40,7 @@ class Facts:
         awaited_by: Nodes with a new disk that cannot be members before they have copied from it.
         outage: What stops, has a single copy or cannot be read without the node.
         seconds: How long that takes; None when no speed is known.
-        free: Free bytes on the disks of the others, if they have reported them.
+        room: Whether the new copies fit.
         missing: Bodies that the node itself lacks.
         held: Bodies that it looks at when it fetches what is missing.
     """
@@ -56,7 +57,7 @@ class Facts:
     )
     moves: Sequence[Move] = ()
     seconds: float | None = None
-    free: Mapping[str, int] = field(default_factory=dict)
+    room: RoomCheck = RoomCheck()
     missing: Load = Load()
     held: Load = Load()
 
@@ -81,7 +82,7 @@ def _leave_effects(facts: Facts) -> Iterator[Effect]:
     yield from _copy_count_effects(facts)
     yield from _quorum_effects(facts)
     yield _data_move_effect(facts, "to the others first")
-    yield from _disk_space_effects(facts)
+    yield from _room_effects(facts, "The node cannot leave")
     yield Effect(
         "ok",
         (
@@ -111,7 +112,7 @@ def _remove_effects(facts: Facts) -> Iterator[Effect]:
     yield from _copy_count_effects(facts)
     yield from _quorum_effects(facts)
     yield _data_move_effect(facts, "between the others, to replace its copies")
-    yield from _disk_space_effects(facts)
+    yield from _room_effects(facts, "The rest stays missing")
     yield Effect("info", f"If {facts.node_id} comes back, it is refused until it joins again.")
 
 
@@ -129,6 +130,7 @@ def _rebuild_effects(facts: Facts) -> Iterator[Effect]:
         f", {_format_load(facts.missing)} as far as is known now" if facts.missing.bodies else ""
     )
     yield Effect("info", f"Missing objects are fetched from the other nodes{known}.")
+    yield from _room_effects(facts, "The rest stays missing")
     yield Effect("ok", "Reads and writes continue. You can pause the job.")
 
 
@@ -177,18 +179,11 @@ def _data_move_effect(facts: Facts, where: str) -> Effect:
     return Effect("info", f"{size} move {where}{time}.")
 
 
-def _disk_space_effects(facts: Facts) -> Iterator[Effect]:
-    gets: dict[str, int] = {}
-    for move in facts.moves:
-        gets[move.taker] = gets.get(move.taker, 0) + move.load.size_bytes
-    for node_id, size_bytes in sorted(gets.items()):
-        free = facts.free.get(node_id)
-        if free is not None and free < size_bytes:
-            yield Effect(
-                "bad",
-                f"{node_id} has {format_bytes(free)} free and would get "
-                f"{format_bytes(size_bytes)}: free some space there first.",
-            )
+def _room_effects(facts: Facts, otherwise: str) -> Iterator[Effect]:
+    if not facts.room.fits:
+        yield Effect("bad", f"{facts.room.sentence} {otherwise} until you add a disk or a node.")
+    elif facts.room.sentence:
+        yield Effect("ok", facts.room.sentence)
 
 
 def _format_load(load: Load) -> str:

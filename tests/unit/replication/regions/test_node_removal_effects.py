@@ -3,6 +3,7 @@
 from replication.bodies.core.body_placement import Load, Move
 from replication.regions.outages.core.outage_effects import Outage
 from replication.regions.outages.core.removal_effects import Facts, Step, predict_effects
+from replication.repair.core.room_for_copies import RoomCheck
 
 GIB = 2**30
 
@@ -24,11 +25,11 @@ def test_leave_preview_reports_lost_redundancy_worst_first():
         outage=outage,
         moves=moves,
         seconds=240,
-        free={"b": 3 * GIB, "c": 9 * GIB},
+        room=RoomCheck(12 * GIB, 7 * GIB, False, "Too little fits."),
     )
     assert preview_lines(Step.LEAVE, facts) == [
         ("bad", "photos refuses writes."),
-        ("bad", "b has 3.0 GiB free and would get 8.0 GiB: free some space there first."),
+        ("bad", "Too little fits. The node cannot leave until you add a disk or a node."),
         ("warn", "3 buckets drop from 2 copies of each object to a single copy."),
         ("warn", "A majority is then 2 of 2: no other node may fail."),
         ("info", "12.0 GiB move to the others first, about 4 min."),

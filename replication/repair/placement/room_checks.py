@@ -1,0 +1,65 @@
+"""Looks at the room before a node leaves, is removed or is rebuilt."""
+
+from collections.abc import Collection, Mapping
+
+from django.conf import settings
+
+from cluster.services.errors import ClusterConflict
+from replication.bodies import copy_counts
+from replication.bodies.body_holders import current_plan
+from replication.bodies.core.body_placement import Load
+from replication.bodies.member_room import room_of
+from replication.repair.core.room_for_copies import RoomCheck, check_room
+from replication.repair.placement import move_previews
+
+
+def room_without(node_ids: Collection[str], *, is_leave: bool = False) -> RoomCheck:
+    """Return whether the others can restore all copies; the sentence is "" if none is needed.
+
+    Args:
+        is_leave: Whether the nodes hand their bodies over. Otherwise what only they have is lost.
+    """
+    groups = _estimated_groups() if copy_counts.coverage().incomplete else copy_counts.groups()
+    theirs = {nodes: load for nodes, load in groups.items() if not nodes.isdisjoint(node_ids)}
+    if is_leave and not _check(theirs, node_ids, is_leave=True).needed_bytes:
+        return RoomCheck()
+    # Copies that are missing already compete for the same room.
+    return _check(groups, node_ids, is_leave=is_leave)
+
+
+def room_for_rebuild() -> RoomCheck:
+    """Return whether the copies that are missing now will fit."""
+    members = {member.node_id for member in current_plan().members}
+    if len(members) < 2:
+        return RoomCheck()
+    check = _check(copy_counts.groups(), (), is_leave=False)
+    is_known = check.fits or members.isdisjoint(copy_counts.coverage().incomplete)
+    return check if is_known else RoomCheck()
+
+
+def require_room_to_leave(node_id: str) -> None:
+    check = room_without([node_id], is_leave=True)
+    if not check.fits:
+        raise ClusterConflict(
+            f"{node_id} cannot leave. {check.sentence} Add a disk or a node, or delete objects, "
+            "and try again."
+        )
+
+
+def _check(
+    groups: Mapping[frozenset[str], Load], gone: Collection[str], *, is_leave: bool
+) -> RoomCheck:
+    members = current_plan().members
+    sources = {m.node_id for m in members if is_leave or m.node_id not in gone}
+    rooms = {m.node_id: room_of(m.node_id) for m in members if m.weight and m.node_id not in gone}
+    readable = {nodes: load for nodes, load in groups.items() if nodes & sources}
+    return check_room(readable, rooms, settings.RS3GW_REPLICATION_FACTOR)
+
+
+def _estimated_groups() -> dict[frozenset[str], Load]:
+    """While some member's table is unknown, assume that each body is on its holders."""
+    plan, groups = current_plan(), dict[frozenset[str], Load]()
+    for shard, load in move_previews.shard_loads().items():
+        nodes = frozenset(plan.holders(f"{shard:03x}", settings.RS3GW_REPLICATION_FACTOR))
+        groups[nodes] = groups.get(nodes, Load()).plus(load)
+    return groups
