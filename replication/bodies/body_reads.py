@@ -24,7 +24,7 @@ from rs3gw.common.crypto import named_keys
 from rs3gw.storage import commit, rows
 from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.disks import blobs, file_sums, s3_bodies
+from rs3gw.storage.disks import blobs, body_locations, file_sums, s3_bodies
 from rs3gw.storage.disks.body_folders import BodyFile, Wait
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import (
@@ -53,12 +53,11 @@ def is_inline(size_bytes: int) -> bool:
 
 
 def has_body(sha256: str) -> bool:
-    """Return whether this node has a body: as a file, in the database, or at its S3 endpoint."""
+    """Return whether this node has a body by its tables; `blobs.is_on_disk` asks the disk."""
     return (
         sha256 == blobs.EMPTY_SHA256
-        or blobs.has_file(sha256)
         or rows.read_inline(sha256) is not None
-        or s3_bodies.size_of(sha256) is not None
+        or body_locations.recorded_size(sha256) is not None
     )
 
 

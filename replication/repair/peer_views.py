@@ -42,9 +42,8 @@ from replication.repair import catch_up, index_repair, returned_members
 from replication.repair.anti_entropy import index_queries
 from replication.repair.anti_entropy.index_comparison import DOTS_PER_BATCH
 from rs3gw.common import database
-from rs3gw.storage import rows
 from rs3gw.storage import selectors as storage_selectors
-from rs3gw.storage.disks import blobs, unused_bodies
+from rs3gw.storage.disks import blobs, body_locations, unused_bodies
 
 BODIES_PER_REQUEST_MAX = 500
 _SHA256 = re.compile(r"^[0-9a-f]{64}$")
@@ -101,17 +100,14 @@ def body_inventory(wanted: Mapping[str, int]) -> HeldBodies:
         sha256
         for sha256 in present
         if sha256 not in unreliable
-        and blobs.is_installed(sha256)
+        and body_locations.recorded_size(sha256) is not None
         and unused_bodies.is_referenced(sha256)
     ]
     return {"held": held, "present": present}
 
 
 def _is_present(sha256: str, size_bytes: int) -> bool:
-    stored_bytes = blobs.stored_bytes(sha256)
-    if stored_bytes is None:
-        inline = rows.read_inline(sha256)
-        stored_bytes = None if inline is None else len(inline)
+    stored_bytes = blobs.confirmed_size(sha256)
     return stored_bytes == size_bytes
 
 

@@ -33,7 +33,7 @@ from rs3gw.common.logs.audit_trail import Change
 from rs3gw.storage import selectors
 from rs3gw.storage.core.conflict_ids import entry_from_json
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks import blobs, disk_list
 from rs3gw.storage.errors import NoSuchKey
 from rs3gw.storage.models import Bucket
 
@@ -166,7 +166,7 @@ def _find_current(version: Version) -> tuple[Bucket, Entry] | None:
 
 
 def _absent_bodies(entries: Sequence[Entry], peers: Sequence[NodeInfo]) -> set[tuple[str, int]]:
-    absent = [body for one in entries for body in one.bodies() if not body_reads.has_body(body[0])]
+    absent = [body for one in entries for body in one.bodies() if not _is_here(body[0])]
     for node in peers:
         absent = list(lost_bodies.absent_at(node, absent))
     return set(absent)
@@ -197,7 +197,7 @@ def _replace(bucket: Bucket, lost: Entry, earlier: Entry) -> None:
             raise NoSuchKey("A client or another member has changed it.")
 
     for name, size in earlier.bodies():
-        if not body_reads.has_body(name):
+        if not _is_here(name):
             chunks = body_reads.read_body_range(name, size, 0, size, asks_regions=False)
             span_streams.store_whole(name, chunks, expected_bytes=size)
     headers = replace(earlier.headers, tier="", kept={}, original={})
@@ -209,3 +209,8 @@ def _replace(bucket: Bucket, lost: Entry, earlier: Entry) -> None:
     audit.record(
         audit.Action(who="the restore", via="command", action="backup restore", changes=[change])
     )
+
+
+def _is_here(sha256: str) -> bool:
+    """Once the disk has corrected the table, a row without a file in place means the trash."""
+    return blobs.is_on_disk(sha256) or body_reads.has_body(sha256)

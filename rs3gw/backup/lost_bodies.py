@@ -6,12 +6,13 @@ from cluster import selectors as cluster
 from cluster.core.node import NodeInfo
 from cluster.errors import PeerError
 from cluster.rpc import call
-from replication.bodies import body_reads, body_requests
+from replication.bodies import body_requests
 from replication.bodies.body_endpoints import HELD_BODIES, OfferedBodies
 from replication.bodies.body_holders import holder_ids
 from rs3gw.backup import body_inventory
 from rs3gw.common import identity
 from rs3gw.storage.core import body_name_set
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.disks.body_locations import Body
 
 
@@ -28,7 +29,7 @@ def find(needed_files: bytes) -> Iterator[str]:
             for entry in page
             if not entry.headers.tier
             for name, size_bytes in entry.bodies()
-            if body_name_set.contains(needed_files, name) and not body_reads.has_body(name)
+            if body_name_set.contains(needed_files, name) and not blobs.is_on_disk(name)
         ]
         for peer in list(peers):
             try:
@@ -38,7 +39,7 @@ def find(needed_files: bytes) -> Iterator[str]:
         have_all_answered = others <= {peer.node_id for peer in peers}
         for name, _ in absent:
             # It may have moved here meanwhile.
-            if (have_all_answered or own in holder_ids(name)) and not body_reads.has_body(name):
+            if (have_all_answered or own in holder_ids(name)) and not blobs.is_on_disk(name):
                 yield name
 
 

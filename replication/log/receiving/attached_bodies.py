@@ -9,7 +9,7 @@ from cluster.rpc import peer_threads
 from replication.bodies import write_room
 from replication.bodies.transfers import span_streams
 from replication.log.member_endpoints import EVENTS
-from replication.log.receiving import early_bodies, wanted_bodies
+from replication.log.receiving import early_bodies
 from rs3gw.common import database
 from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import StorageError
@@ -39,7 +39,7 @@ class Arrivals:
     def store(self, sha256: str, data: bytes) -> bool:
         """Return False if the bytes have another hash; raise `StorageError` if the disk fails."""
         blobs.reset_age(sha256)
-        if wanted_bodies.is_on_disk(sha256):
+        if blobs.is_on_disk(sha256):
             return True
         write_room.require_room(len(data))
         return self._write(sha256, data)

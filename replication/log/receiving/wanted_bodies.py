@@ -16,8 +16,8 @@ from replication.bodies.core import body_spans
 from replication.models import DropMark
 from rs3gw.common import identity
 from rs3gw.common.releases import Level
-from rs3gw.storage import rows
-from rs3gw.storage.disks import blobs, body_locations, incoming_files
+from rs3gw.storage.disks import blobs, incoming_files
+from rs3gw.storage.disks.blobs import is_on_disk
 
 _OFFER = json_of(OfferedBodies)
 
@@ -35,14 +35,6 @@ def is_wanted(sha256: str, size_bytes: int, *, from_member: bool) -> bool:
         and not is_on_disk(sha256)
         and incoming_files.has_room(size_bytes)
     )
-
-
-def is_on_disk(sha256: str) -> bool:
-    """Ask the disk, because a sender that is told so keeps the bytes to itself."""
-    with suppress(OSError):
-        if body_locations.confirm(sha256, searches=False) is not None:
-            return True
-    return sha256 == blobs.EMPTY_SHA256 or rows.read_inline(sha256) is not None
 
 
 def lasting_copies(names: Collection[str]) -> set[str]:

@@ -117,7 +117,7 @@ def fetch_tiered_bodies(entry: Entry) -> None:
         body_reads.fetch_tiered_bodies(entry)
     except StorageFull:
         for sha256, size_bytes in entry.bodies():
-            if not body_reads.is_inline(size_bytes) and not body_reads.has_body(sha256):
+            if not body_reads.is_inline(size_bytes) and not blobs.is_on_disk(sha256):
                 chunks = body_reads.read_body_range(sha256, size_bytes, 0, size_bytes)
                 keep_anywhere(receive(chunks, expected_bytes=size_bytes))
 

@@ -24,7 +24,7 @@ from replication.log.sending import throttling
 from replication.regions.agreed import pairing_keys
 from replication.regions.lost_bodies.shared_bodies import SharedBodies
 from replication.regions.read_through.region_requests import serve_encrypted
-from rs3gw.storage.disks import body_locations
+from rs3gw.storage.disks import blobs, body_locations
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import BodyMissing, BodyStoreDown
 
@@ -73,7 +73,7 @@ def handle_search(region: str, question: OfferedBodies) -> PresentBodies:
 
 
 def _is_readable_here(sha256: str) -> bool:
-    if body_reads.has_body(sha256) or tiered_bodies.find_tiered_version(sha256):
+    if blobs.is_on_disk(sha256) or tiered_bodies.find_tiered_version(sha256):
         return True
     folder = body_locations.locate(sha256)
     return folder.is_readable and not folder.is_working

@@ -278,7 +278,7 @@ def _purge_quarantine() -> None:
     cutoff = clock.from_ms(clock.now_ms() - QUARANTINE_RETENTION_SECONDS * 1000)
     for row in DamagedBody.objects.filter(found_at__lt=cutoff):
         # An object may have come to need it since, or the index may not know its object.
-        is_last_copy = unused_bodies.must_stay(row.sha256) and not blobs.is_installed(row.sha256)
+        is_last_copy = unused_bodies.must_stay(row.sha256) and not blobs.is_on_disk(row.sha256)
         if row.repaired_at is not None or not (row.is_needed or is_last_copy):
             body_upkeep.delete_from_quarantine(Path(row.path).name)
             row.delete()

@@ -34,7 +34,7 @@ def find_and_queue(entries: Sequence[Entry]) -> list[Entry]:
     stored = [one for one in entries if not (one.headers.tier or is_removed(one.placing))]
     lost = _on_no_member({body for one in stored for body in one.bodies() if not _is_here(body)})
     for kind, has_file in ((ItemKind.FETCH, False), (ItemKind.CHECK, True)):
-        found = [body for body in lost if blobs.has_file(body[0]) is has_file]
+        found = [body for body in lost if (blobs.file_status(body[0]) is not None) is has_file]
         body_queue.request(kind, found, why="a comparison found no complete copy")
     return [one for one in stored if not lost.isdisjoint(one.bodies())]
 
@@ -103,7 +103,7 @@ def _buckets_of(names: frozenset[str]) -> dict[int, list[str]]:
 
 
 def _is_here(body: Body) -> bool:
-    size_bytes = blobs.stored_bytes(body[0])
+    size_bytes = blobs.confirmed_size(body[0])
     return body_reads.has_body(body[0]) if size_bytes is None else size_bytes == body[1]
 
 

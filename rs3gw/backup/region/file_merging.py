@@ -19,7 +19,7 @@ from rs3gw.backup.region.finding import Found, Location
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.errors import SealError
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.disks import unused_bodies
+from rs3gw.storage.disks import blobs, unused_bodies
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
@@ -32,7 +32,7 @@ class _BodyReader(Consumer):
         self._is_needed = is_needed
 
     def on_body(self, sha256: str, chunks: Iterator[bytes]) -> None:
-        if self._is_needed(sha256) and not body_reads.has_body(sha256):
+        if self._is_needed(sha256) and not blobs.is_on_disk(sha256):
             span_streams.store_whole(sha256, chunks)
         deque(chunks, maxlen=0)
 

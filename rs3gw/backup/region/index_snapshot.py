@@ -12,7 +12,6 @@ from django.conf import settings
 from rs3gw.backup import tables
 from rs3gw.backup.core.backup_format import Totals
 from rs3gw.backup.core.region_format import VERSIONS, bodies_of, compress
-from rs3gw.storage import rows
 from rs3gw.storage.disks import blobs
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.models import Bucket, KeptBody
@@ -60,7 +59,7 @@ class IndexSnapshot:
             self._bucket_names = dict(Bucket.objects.values_list("pk", "name"))
             # Their rows have no size, so only those that are here can be read.
             for name in KeptBody.objects.values_list("sha256", flat=True).iterator():
-                if size_bytes := len(rows.read_inline(name) or b"") or blobs.stored_bytes(name):
+                if size_bytes := blobs.confirmed_size(name):
                     self._add_bodies([(name, size_bytes, 0, name)])
 
     def blocks(self) -> Iterator[tuple[str, str, bytes]]:

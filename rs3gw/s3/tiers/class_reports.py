@@ -15,7 +15,6 @@ from rs3gw.common import database, identity
 from rs3gw.s3.tiers import moved_versions, unknown_copies
 from rs3gw.s3.tiers.core import copies
 from rs3gw.s3.tiers.core.copies import Copy, CopyUsage
-from rs3gw.storage import rows
 from rs3gw.storage.disks import blobs
 
 TIMEOUT_SECONDS = 15.0
@@ -98,7 +97,7 @@ def _local_copy_state(tier: StorageClass, copy: Copy) -> CopyUsage:
             return CopyUsage.NEEDED
     if not tiered_bodies.is_needed_on_disk(copy.sha256):
         return CopyUsage.UNUSED
-    if blobs.is_installed(copy.sha256) or rows.read_inline(copy.sha256) is not None:
+    if blobs.is_on_disk(copy.sha256):
         return CopyUsage.ON_MY_DISK
     is_holder = identity.load().node_id in holder_ids(copy.sha256)
     return CopyUsage.NEEDED if is_holder else CopyUsage.ON_OTHER_DISKS

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from replication.bodies import body_queue, body_reads, tiered_bodies
+from replication.bodies import body_queue, tiered_bodies
 from replication.bodies.body_holders import holder_ids
 from replication.jobs.turns import Turn
 from replication.models import HealingJob, ItemKind, StorageClass
@@ -16,6 +16,7 @@ from rs3gw.s3.tiers.classes import open_store
 from rs3gw.s3.tiers.core.blocks import DamagedCopy
 from rs3gw.s3.tiers.core.copies import Copy
 from rs3gw.s3.tiers.errors import EndpointFailed
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import BodyLost
 
 if TYPE_CHECKING:
@@ -97,7 +98,7 @@ def bodies_for_backup() -> Iterator[tuple[str, Iterator[bytes]]]:
             if (
                 sha256 not in seen
                 and node_id in holder_ids(sha256)
-                and not body_reads.has_body(sha256)
+                and not blobs.is_on_disk(sha256)
             ):
                 seen.add(sha256)
                 yield sha256, _read_unless_lost(sha256, size_bytes)

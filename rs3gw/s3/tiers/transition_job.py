@@ -39,7 +39,7 @@ from rs3gw.s3.tiers.errors import EndpointFailed
 from rs3gw.storage import selectors
 from rs3gw.storage.core.attribute_merging import TierMark
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.disks import blobs, body_upkeep, unused_bodies
+from rs3gw.storage.disks import blobs, body_locations, body_upkeep, unused_bodies
 from rs3gw.storage.errors import StorageError
 from rs3gw.storage.selectors import total_usage
 
@@ -197,7 +197,7 @@ class _JobRun:
             if (
                 tier.uid in self.failed
                 or body_reads.is_inline(size)
-                or not blobs.is_installed(sha256)
+                or body_locations.recorded_size(sha256) is None
             ):
                 continue
             if status := blobs.file_status(sha256):

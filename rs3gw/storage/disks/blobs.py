@@ -471,14 +471,12 @@ def _open_file(folder: Folder, sha256: str, wait: Wait) -> BodyFile | None:
     return None
 
 
-def file_status(sha256: str, *, or_in_trash: bool = False) -> os.stat_result | None:
+def file_status(sha256: str) -> os.stat_result | None:
     """Return the status of a body's file; None without one, or if its disk has failed."""
     folder, tried = body_locations.locate(sha256), ""
     while folder.id != tried and folder.is_working:
         try:
             status = folder.stat(folder.file_name(sha256), Wait.IF_FEW)
-            if status is None and or_in_trash:
-                status = folder.stat(folder.trash_name(sha256), Wait.IF_FEW)
         except OSError:
             if folder.disk is None:
                 raise
@@ -489,19 +487,19 @@ def file_status(sha256: str, *, or_in_trash: bool = False) -> os.stat_result | N
     return None
 
 
-def stored_bytes(sha256: str) -> int | None:
-    """Return the size of a body as a file or at the endpoint, None when this node has neither."""
-    status = file_status(sha256, or_in_trash=True)
-    return s3_bodies.size_of(sha256) if status is None else status.st_size
+def confirmed_size(sha256: str) -> int | None:
+    """Like `body_locations.confirm`, also for small bodies; None if the disk does not answer."""
+    if sha256 == EMPTY_SHA256:
+        return 0
+    if (inline := rows.read_inline(sha256)) is not None:
+        return len(inline)
+    with contextlib.suppress(OSError):
+        return body_locations.confirm(sha256, searches=False)
+    return None
 
 
-def has_file(sha256: str) -> bool:
-    return file_status(sha256, or_in_trash=True) is not None
-
-
-def is_installed(sha256: str) -> bool:
-    """Return whether this node has a body, and is not about to delete it."""
-    return file_status(sha256) is not None or s3_bodies.size_of(sha256) is not None
+def is_on_disk(sha256: str) -> bool:
+    return confirmed_size(sha256) is not None
 
 
 def reset_age(sha256: str) -> None:

@@ -133,7 +133,7 @@ def _locked_file(body: Body, kind: int, seconds_max: float) -> Iterator[BodyFile
 
 
 def _is_installed(sha256: str, size_bytes: int) -> bool:
-    return blobs.is_installed(sha256) and blobs.stored_bytes(sha256) == size_bytes
+    return blobs.confirmed_size(sha256) == size_bytes
 
 
 def _wait_for_lock(body: Body, kind: int, seconds_max: float) -> BodyFile | None:

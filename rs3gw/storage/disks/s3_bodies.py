@@ -169,6 +169,17 @@ def drop(sha256: str, *, older_than: float) -> bool:
         return True
     if clock.now() - body.age_seconds >= older_than:
         return False
+    # From now on, a new copy stays a local file. Check whether one arrived before.
+    was_marked, is_old = is_being_deleted(sha256), False
+    _touch(_deleting_marker(sha256))
+    try:
+        body = store.find(sha256)
+        is_old = body is None or clock.now() - body.age_seconds < older_than
+    finally:
+        if not is_old and not was_marked:
+            _deleting_marker(sha256).unlink(missing_ok=True)
+    if not is_old:
+        return False
     _delete(store, sha256)
     return True
 

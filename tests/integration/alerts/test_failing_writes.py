@@ -12,7 +12,7 @@ from django.db import DatabaseError, OperationalError, connection, transaction
 from rs3gw.alerts import services, tasks
 from rs3gw.common import cache, clock, write_failures
 from rs3gw.storage import write_health
-from rs3gw.storage.disks import blobs
+from rs3gw.storage.disks import blobs, body_locations
 from rs3gw.storage.errors import StorageFull
 from rs3gw.storage.tasks import check_data_directory
 from tests import collector
@@ -42,7 +42,7 @@ def test_node_without_inodes_stays_ready_and_frees_deleted_files_early(console, 
             blobs.stage([bytes(100_000)])
         for _ in range(2):
             collector.collect(now=clock.now() + 130, grace_seconds=3600)
-        assert not blobs.has_file(body.sha256_hex)
+        assert not body_locations.confirm(body.sha256_hex)
     assert state(console) == HEALTHY
 
 

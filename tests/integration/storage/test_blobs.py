@@ -10,7 +10,7 @@ from rs3gw.common import clock
 from rs3gw.storage import rows
 from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.checksums import ALGORITHMS, checksum_of
-from rs3gw.storage.disks import blobs, file_sums, writeback
+from rs3gw.storage.disks import blobs, body_locations, file_sums, writeback
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import EntityTooLarge
 from rs3gw.storage.models import InlineBody, ObjectVersion
@@ -40,7 +40,7 @@ def test_small_body_stays_in_memory():
 def test_large_body_is_a_file_named_by_its_hash(db):
     body = blobs.stage(chunks(LARGE))
     assert body.inline is None
-    assert not blobs.has_file(LARGE_SHA256)
+    assert not body_locations.confirm(LARGE_SHA256)
     body.install()
     assert blobs.file_path(LARGE_SHA256).read_bytes() == LARGE
     found = file_sums.read_range(blobs.open_checked(LARGE_SHA256, None)[0], LARGE_SHA256, 10, 20)

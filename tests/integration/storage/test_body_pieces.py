@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from rs3gw.storage.disks import blobs, body_pieces, file_sums
+from rs3gw.storage.disks import blobs, body_locations, body_pieces, file_sums
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyBusy, BodyMismatch
 from tests import collector
@@ -25,7 +25,7 @@ def test_pieces_may_overlap_and_come_in_any_order():
     write(10_000, 30_000)
     write(20_000, 40_000)
     assert body_pieces.missing_ranges([BODY]) == {NAME: [(0, 10_000), (40_000, 70_000)]}
-    assert not body_pieces.finish(BODY) and not blobs.has_file(NAME)
+    assert not body_pieces.finish(BODY) and not body_locations.confirm(NAME)
 
     write(0, 70_000)
 
@@ -43,7 +43,7 @@ def test_bytes_that_a_power_loss_has_taken_are_asked_for_again():
     with pytest.raises(BodyMismatch):
         body_pieces.finish(BODY)
 
-    assert not blobs.has_file(NAME) and body_pieces.missing_ranges([BODY]) == {}
+    assert not body_locations.confirm(NAME) and body_pieces.missing_ranges([BODY]) == {}
 
 
 def test_body_is_not_installed_while_somebody_can_write_to_it():
@@ -55,7 +55,7 @@ def test_body_is_not_installed_while_somebody_can_write_to_it():
 
     body_pieces.write_piece(BODY, 0, late_chunks())
 
-    assert not blobs.has_file(NAME) and body_pieces.finish(BODY)
+    assert not body_locations.confirm(NAME) and body_pieces.finish(BODY)
 
 
 def test_finished_body_has_the_block_checksums_of_an_uploaded_one():

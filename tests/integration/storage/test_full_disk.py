@@ -9,7 +9,7 @@ import pytest
 from django.db import connection
 
 from rs3gw.common import clock
-from rs3gw.storage.disks import blobs, disk_reserve
+from rs3gw.storage.disks import blobs, body_locations, disk_reserve
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import StorageFull
 from tests import collector
@@ -27,7 +27,7 @@ def test_unreferenced_body_is_collected_early_only_on_full_disk(
     monkeypatch.setattr(shutil, "disk_usage", lambda _: disk)
     for _ in range(2):
         collector.collect(now=clock.now() + age_seconds, grace_seconds=3600)
-    assert blobs.has_file(body.sha256_hex) == stays
+    assert bool(body_locations.recorded_size(body.sha256_hex)) == stays
 
 
 @pytest.mark.parametrize("size_bytes", [1, 100_000])

@@ -39,7 +39,7 @@ from rs3gw.s3.tiers.core.copies import Copy
 from rs3gw.storage import clock_shards, commit, rows, selectors, versions
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.disks import blobs
+from rs3gw.storage.disks import blobs, body_locations
 from rs3gw.storage.errors import BodyLost
 from tests import webhooks
 from tests.crash.client import SECRET_KEY
@@ -131,12 +131,12 @@ def test_shared_body_stays_on_disk_until_all_its_objects_are_transitioned(tier):
     put("old/b")
     put("new")
     run()
-    assert blobs.has_file(name)
+    assert body_locations.confirm(name)
     delete("new")
     delete("old/a")
     run(2)
     heal()
-    assert not blobs.has_file(name)
+    assert not body_locations.confirm(name)
     assert (len(remote_keys(tier)), read("old/b")) == (1, DATA)
 
 
@@ -171,7 +171,7 @@ def test_transition_job_resumes_from_checkpoint(tier):
     for _ in range(10):
         turns.run_time_slice(started, 0)
     assert (started.state, started.moved_bodies) == ("done", 3)
-    assert not any(map(blobs.has_file, names))
+    assert not any(map(body_locations.confirm, names))
 
 
 def test_concurrent_transitions_of_same_object_are_recorded_once(tier, monkeypatch):
@@ -201,7 +201,7 @@ def test_interrupted_transition_keeps_local_body_and_remote_copy_is_cleaned_up(
     with monkeypatch.context() as killed:
         killed.setattr(moved_versions, "write_mark", lambda *_: False)
         run(3)
-    assert blobs.has_file(name)
+    assert body_locations.confirm(name)
     assert remote_keys(tier)
     if brings_back:
         classes.change(tier, brings_back=True, author="")
@@ -238,7 +238,7 @@ def test_write_that_a_transition_had_not_seen_stays(tier, data):
     commit.run(lambda: versions.merge_replica(unseen))
     run(3)
     assert not selectors.find_entry(photos(), "old/a").headers.tier
-    assert (blobs.has_file(unseen.sha256), read("old/a")) == (True, data)
+    assert (bool(body_locations.confirm(unseen.sha256)), read("old/a")) == (True, data)
 
 
 def withdraw(entry):
@@ -344,7 +344,7 @@ def test_corrupt_remote_tier_copy_is_not_served_and_is_repaired_from_local_file(
     assert HealingItem.objects.get().sha256 == name
     blobs.stage([DATA]).install()
     run()
-    assert (blobs.has_file(name), read("old/a")) == (False, DATA)
+    assert (bool(body_locations.confirm(name)), read("old/a")) == (False, DATA)
 
 
 def test_scrub_detects_body_missing_from_remote_tier(tier, minio):
@@ -629,7 +629,7 @@ def test_object_under_a_disabled_key_moves_as_ciphertext(tier):
     remote = classes.open_store(tier)
     [copy], size_bytes = remote.page()[0], encrypted_size(len(DATA))
     assert DATA[:32] not in b"".join(remote.read(copy, size_bytes, 0, size_bytes))
-    assert not blobs.has_file(name)
+    assert not body_locations.confirm(name)
     with pytest.raises(ClientError, match="DisabledException"):
         s3.get_object(**named)
     keys.change(key, is_enabled=True, author="")

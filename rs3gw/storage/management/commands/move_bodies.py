@@ -9,7 +9,7 @@ from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.management_command import ReportCommand
 from rs3gw.common.units import format_bytes
-from rs3gw.storage.disks import location_fill, move_bodies, s3_bodies
+from rs3gw.storage.disks import body_locations, location_fill, move_bodies, s3_bodies
 
 PROGRESS_SECONDS = 2.0
 
@@ -27,6 +27,8 @@ class Command(ReportCommand):
         try:
             location_fill.finish(with_endpoint=True)
             s3_bodies.endpoint()
+            if not body_locations.is_whole():
+                raise CommandError("A disk or the endpoint cannot be listed. Check it, then retry.")
             for moved_bytes in move_bodies.move_all():
                 bodies += moved_bytes > 0
                 size_bytes += moved_bytes

@@ -27,7 +27,7 @@ from replication.log.writes import body_forwarding, new_bodies
 from rs3gw.common import identity
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.request_body import receive_body
-from rs3gw.storage.disks import blobs
+from rs3gw.storage.disks import blobs, body_locations
 from rs3gw.storage.disks.body_folders import data_folder
 from tests.integration.cluster.peer_caller import PeerCaller
 from tests.integration.replication import span_stand_in
@@ -258,7 +258,7 @@ def test_holder_discards_a_stream_that_is_cut_off(caller):
     data, before = os.urandom(4 * MIB), set(data_folder().incoming.glob("*"))
 
     assert forward(caller, Upload(data, disconnect)).status_code == 400
-    assert not blobs.has_file(name_of(data[: 3 * MIB]))
+    assert not body_locations.confirm(name_of(data[: 3 * MIB]))
     assert set(data_folder().incoming.glob("*")) == before
 
 

@@ -18,7 +18,7 @@ from replication.bodies.transfers.body_transfers import Pull
 from replication.bodies.transfers.stream_encoding import StreamEncoding
 from replication.bodies.transfers.transfer_runs import Pacing
 from replication.regions.connections import region_writes
-from rs3gw.storage.disks import blobs
+from rs3gw.storage.disks import blobs, body_locations
 from rs3gw.storage.errors import BodyMissing
 from tests.integration.cluster.peer_caller import PeerCaller
 
@@ -83,7 +83,9 @@ class Line:
 
     def has_arrived(self, body):
         name = body[0]
-        return blobs.has_file(name) and blobs.file_path(name).read_bytes() == self.held[name]
+        return (
+            body_locations.confirm(name) and blobs.file_path(name).read_bytes() == self.held[name]
+        )
 
 
 @pytest.fixture
@@ -148,7 +150,7 @@ def test_lost_and_damaged_bodies_do_not_hold_up_others(line, size_bytes):
     send_bodies(line, offered, Pacing())
 
     assert line.has_arrived(good)
-    assert not blobs.has_file(lost[0]) and not blobs.has_file(damaged[0])
+    assert not body_locations.confirm(lost[0]) and not body_locations.confirm(damaged[0])
 
 
 def test_body_that_is_under_way_is_not_sent_by_a_second_sender(line):

@@ -12,7 +12,7 @@ from replication.log.sending import lanes
 from replication.models import Lane
 from rs3gw.common import clock, hlc
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage.disks import blobs, disk_reserve
+from rs3gw.storage.disks import body_locations, disk_reserve
 from rs3gw.storage.models import ClockShard
 
 PEER = 512
@@ -50,7 +50,7 @@ def push(bucket, attached):
 
 def test_attached_bodies_are_stored_with_their_events(bucket):
     assert push(bucket, BODIES) == (["applied"] * 3, {PEER: 3})
-    assert all(map(blobs.is_installed, BODIES))
+    assert all(map(body_locations.confirm, BODIES))
 
 
 def test_changed_body_is_not_confirmed(bucket):

@@ -23,7 +23,7 @@ from replication.models import ReplicationRegion
 from replication.regions.agreed import pairing_keys
 from replication.regions.connections import region_writes
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage.disks import blobs
+from rs3gw.storage.disks import blobs, body_locations
 from rs3gw.storage.selectors import get_bucket
 from tests.integration.cluster.peer_caller import PeerCaller
 
@@ -107,7 +107,7 @@ def test_stream_encrypted_with_wrong_key_is_rejected(link, monkeypatch):
     with pytest.raises(cluster_transport.PeerRefused, match="rotated"):
         send_bodies(link, [(body.sha256_hex, len(noise))], Pacing(), coding=strange)
     body.discard()
-    assert not blobs.has_file(body.sha256_hex)
+    assert not body_locations.confirm(body.sha256_hex)
 
 
 def test_stream_is_not_encoded_unless_a_rule_requires_it():
@@ -139,4 +139,4 @@ def test_attached_body_is_stored_only_if_it_is_right_and_admitted(link, origin, 
         )
         [result] = call(link, EVENTS, encode_batch(batch))
 
-    assert (result.code, blobs.has_file(name)) == (code, code == "applied")
+    assert (result.code, bool(body_locations.confirm(name))) == (code, code == "applied")

@@ -21,7 +21,7 @@ from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.common import clock, identity
 from rs3gw.storage import selectors
-from rs3gw.storage.disks import blobs, body_pieces, disk_probes
+from rs3gw.storage.disks import blobs, body_locations, body_pieces, disk_probes
 from rs3gw.storage.disks.incoming_files import folders_for_writing
 from rs3gw.storage.models import BodyLocation, ObjectVersion
 from tests import collector
@@ -121,7 +121,7 @@ def test_scrub_reads_all_disks_and_sets_damage_aside_on_its_disk(mounts, setting
     run_time_slice(job)
     assert (job.state, job.done_bodies, job.damaged_bodies) == ("done", 20, 1)
     assert DamagedBody.objects.get().path.startswith(str(damaged.parents[2]))
-    assert not blobs.has_file(damaged.name)
+    assert not body_locations.confirm(damaged.name)
 
 
 @pytest.mark.parametrize("target", ["same disks", "other disks", "no disks", "new data directory"])

@@ -16,7 +16,7 @@ from replication.repair.healing import disk_jobs, disk_moves, disk_reports, lost
 from rs3gw.common import clock
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.disks import blobs, disk_changes, disk_list
+from rs3gw.storage.disks import blobs, body_locations, disk_changes, disk_list
 from rs3gw.storage.errors import BodyMissing, DiskError, StorageFull
 from rs3gw.storage.models import BodyLocation
 from tests.integration.storage.disks.disk_helpers import (
@@ -140,7 +140,7 @@ def test_drain_moves_everything_and_disk_can_be_removed(mounts, settings):
 def test_drain_does_not_copy_damaged_file(mounts):
     written = put_many(30)
     name = entry(keys_on(mounts[0], written)[0]).sha256
-    blobs.file_path(name).write_bytes(bytes(blobs.stored_bytes(name)))
+    blobs.file_path(name).write_bytes(bytes(body_locations.confirm(name)))
     job = disk_jobs.drain(str(mounts[0]))
     for _ in range(2):
         disk_jobs.disk_round()

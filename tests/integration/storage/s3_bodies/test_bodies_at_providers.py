@@ -11,7 +11,7 @@ from rs3gw.common import process_state
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.storage import checks, endpoint_features
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.disks import blobs, s3_bodies, s3_body_client
+from rs3gw.storage.disks import blobs, body_locations, s3_bodies, s3_body_client
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyStoreRefused
 from tests.integration.replication.regions.s3_endpoints.standins import PROVIDERS, StandIn
@@ -68,7 +68,7 @@ def test_bodies_of_any_size_are_stored_at_every_provider(keep, monkeypatch, name
     assert set(stored_bodies(server)) == {
         entry.sha256 or hashlib.sha256(large).hexdigest() for entry in entries.values()
     }
-    assert not any(blobs.has_file(entry.sha256) for entry in entries.values())
+    assert not any(body_locations.confirm(entry.sha256) for entry in entries.values())
     assert endpoint_features.read(server.url).sha256 == (name != "B2")
     asked = server.asked.count("PutObject")
     put("next", DATA[1:])
@@ -98,5 +98,5 @@ def test_body_corrupted_by_endpoint_stays_local(keep, name):
     server.damage = lambda _, body: bytes([body[0] ^ 1]) + body[1:]
     entry = put("damaged", DATA)
     assert read(entry) == DATA
-    assert blobs.has_file(entry.sha256)
+    assert body_locations.confirm(entry.sha256)
     assert entry.sha256 not in stored_bodies(server)

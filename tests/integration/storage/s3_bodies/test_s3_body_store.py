@@ -27,6 +27,7 @@ from rs3gw.storage import checks
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import (
     blobs,
+    body_locations,
     body_pieces,
     body_upkeep,
     s3_bodies,
@@ -115,10 +116,10 @@ def test_body_is_read_whole_and_in_ranges(store, put):
     assert read(entry) == DATA
     assert read(entry, 10, 20) == DATA[10:30]
     assert read(entry, len(DATA) - 1, 1) == DATA[-1:]
-    assert blobs.stored_bytes(SHA256) == len(DATA)
+    assert body_locations.confirm(SHA256) == len(DATA)
     assert blobs.file_path(SHA256).exists() == (store == "file")
     assert incoming_files() == []
-    assert blobs.stored_bytes("0" * 64) is None
+    assert body_locations.confirm("0" * 64) is None
     assert open_local("0" * 64) is None
 
 
@@ -153,9 +154,9 @@ def test_unreferenced_body_is_swept_after_grace_period(store, put):
 def test_recently_written_body_is_not_deleted(store, put):
     put()
     assert not body_upkeep.drop(SHA256, older_than=clock.now() - HOUR_SECONDS)
-    assert blobs.is_installed(SHA256)
+    assert body_locations.confirm(SHA256)
     assert body_upkeep.drop(SHA256, older_than=clock.now() + HOUR_SECONDS)
-    assert not blobs.is_installed(SHA256)
+    assert not body_locations.confirm(SHA256)
 
 
 def test_body_received_in_chunks_is_assembled(store):
@@ -345,7 +346,9 @@ def test_bodies_move_to_the_endpoint_and_back(node, put, place, settings, capsys
     assert [read(entry)[-1] for entry in entries] == [0, 1, 2, 3, 4]
     call_command("move_bodies", "--json")
     assert '"moved_bodies": 5' in capsys.readouterr().out
-    assert sweep(0) + sweep(2) == 5
+    sweep(0)
+    assert len(list(s3_bodies.iter_body_names())) == 5
+    sweep(2)
     assert list(s3_bodies.iter_body_names()) == []
     settings.RS3GW_BODY_ENDPOINT = None
     assert [read(entry)[-1] for entry in entries] == [0, 1, 2, 3, 4]

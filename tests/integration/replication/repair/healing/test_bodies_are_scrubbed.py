@@ -20,6 +20,7 @@ from rs3gw.storage import rows
 from rs3gw.storage.disks import (
     blind_periods,
     blobs,
+    body_locations,
     body_upkeep,
     file_sums,
     location_fill,
@@ -133,7 +134,7 @@ def test_standalone_node_raises_and_reports_lost_body(region, put):
     sha256, _, entry = put("a")
     corrupt_file(sha256, flip)
     run_scrub()
-    assert not blobs.has_file(sha256)
+    assert not body_locations.confirm(sha256)
     with pytest.raises(BodyLost):
         list(body_reads.open_body(entry))
     heal()

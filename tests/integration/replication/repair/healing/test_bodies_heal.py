@@ -19,7 +19,7 @@ from replication.repair.healing import (
 from rs3gw.common import clock, identity
 from rs3gw.storage import multipart_parts, rows
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.disks import blobs
+from rs3gw.storage.disks import blobs, body_locations
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyLost, BodyMissing
 from rs3gw.storage.models import InlineBody, MultipartUpload
@@ -85,7 +85,7 @@ def test_body_with_wrong_hash_is_never_installed(region, put, monkeypatch):
     liar.take((sha256, bytes(len(data))))
     lose(sha256)
     run()
-    assert not blobs.has_file(sha256)
+    assert not body_locations.confirm(sha256)
     item = HealingItem.objects.get()
     assert "do not match the hash" in item.last_error
     honest.take((sha256, data))
@@ -116,7 +116,7 @@ def test_misplaced_replica_is_transferred_and_dropped(region, put, monkeypatch):
     three.take((sha256, data))
     job = run()
     assert two.bodies[sha256] == data
-    assert not blobs.has_file(sha256)
+    assert not body_locations.confirm(sha256)
     assert (job.moved_bodies, job.dropped_bodies) == (1, 1)
     assert not DropMark.objects.exists()
 
@@ -158,7 +158,7 @@ def test_replica_is_kept_until_a_holder_has_an_intact_copy(region, put, monkeypa
     assert blobs.file_path(sha256).read_bytes() == data
     three.take((sha256, data))
     run()
-    assert not blobs.has_file(sha256)
+    assert not body_locations.confirm(sha256)
 
 
 def test_replica_rewritten_during_drop_is_kept(region, put, monkeypatch, settings):
@@ -346,7 +346,7 @@ def test_transfer_results_are_committed_in_batches(region, put, monkeypatch):
     assert run().moved_bodies == 20
     # One notes what is missing, and one what came of it.
     assert len(commits) == 2
-    assert all(blobs.has_file(sha256) for sha256, _ in written)
+    assert all(body_locations.confirm(sha256) for sha256, _ in written)
 
 
 def test_joining_triggers_healing_task(region, monkeypatch):
