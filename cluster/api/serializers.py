@@ -102,7 +102,7 @@ class LeftSerializer(serializers.Serializer[object]):
     told = serializers.ListField(
         child=serializers.CharField(), help_text="Nodes that were informed."
     )
-    room = serializers.CharField(help_text="Whether the copies to rebuild fit; empty for none.")
+    room = serializers.CharField(required=False, help_text="Whether the copies to rebuild fit.")
 
 
 class LeaveRunSerializer(serializers.ModelSerializer[LeaveRun]):

@@ -81,7 +81,8 @@ class NodeLeaveView(APIView):
         room = hooks.describe_room_without(node_id)
         leaving.remove(node_id, is_forced=is_forced, removed_by=author)
         names = [peer.node_id for peer in selectors.routable() if not peer.is_self]
-        return Response(LeftSerializer({"node_id": node_id, "told": names, "room": room}).data)
+        notes = {"room": room} if room else {}
+        return Response(LeftSerializer({"node_id": node_id, "told": names, **notes}).data)
 
     @operation("cluster_nodes_leave_cancel", answer=LeaveRunSerializer)
     def delete(self, request: Request, node_id: str) -> object:

@@ -11,6 +11,8 @@ from replication.bodies import copy_counts
 from replication.bodies.body_holders import current_inputs, current_plan
 from replication.bodies.core import body_placement as core
 from replication.bodies.core.body_placement import Load, Move, Plan, Weighing
+from replication.bodies.core.node_room import UNLIMITED
+from replication.bodies.member_room import room_of
 from replication.log.errors import ControlError
 from replication.models import RegionBody
 from rs3gw.common import identity
@@ -71,7 +73,7 @@ def shard_loads() -> dict[int, Load]:
     total = copy_counts.total()
     if identity.load().node_id in copy_counts.coverage().incomplete:
         # The census has not seen everything yet, as after an upgrade.
-        usage = Load(*total_usage())
+        usage = _total_by_usage()
         if usage.size_bytes > total.size_bytes:
             return _spread_evenly(usage)
     if total.bodies > EXACT_BODIES_MAX:
@@ -82,6 +84,16 @@ def shard_loads() -> dict[int, Load]:
         shard = shard_of(sha256)
         loads[shard] = loads.get(shard, Load()).plus(Load(1, size_bytes))
     return loads
+
+
+def _total_by_usage() -> Load:
+    """Buckets also count equal objects and those in storage classes, so the disks set a limit."""
+    versions, size_bytes = total_usage()
+    rooms = [room_of(member.node_id) for member in current_plan().members]
+    if rooms and UNLIMITED not in rooms:
+        copies = min(settings.RS3GW_REPLICATION_FACTOR or len(rooms), len(rooms))
+        size_bytes = min(size_bytes, sum(r.total_bytes - r.free_bytes for r in rooms) // copies)
+    return Load(versions, size_bytes)
 
 
 def _spread_evenly(total: Load) -> dict[int, Load]:

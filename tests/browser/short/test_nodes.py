@@ -6,6 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from cluster import selectors as cluster
+from cluster.core.node import LABEL_BEFORE_MAP, LABEL_SIZE
 from cluster.models import JoinToken, LeaveRun, Node
 from cluster.services import join_tokens
 from rs3gw.common import clock
@@ -89,3 +90,19 @@ def test_search_also_works_as_full_page(fleet, open_page):
     page.locator(".found a.hit", has_text="photos/2026/<b>").wait_for()
     shoot(page, "search-390")
     assert overflow(page) <= 0
+
+
+def test_node_is_put_under_maintenance_and_objects_are_placed_by_size(fleet, open_page):
+    for number in (1, 2, 3):
+        labels = {"rs3gw.level": "6", LABEL_SIZE: str(number * 300 * GIB), LABEL_BEFORE_MAP: "yes"}
+        Node.objects.filter(node_id=f"node-{number}").update(metadata=labels)
+    cluster.invalidate_cache()
+    page = open_page("/admin/nodes/")
+    page.locator("#node-3").get_by_role("link", name="Maintenance").click()
+    page.get_by_role("button", name="Start maintenance").click()
+    page.locator("#node-3").get_by_text("Under maintenance").wait_for()
+    page.get_by_role("link", name="Placement").click()
+    page.set_viewport_size({"width": 390, "height": 844})
+    assert overflow(page) <= 0
+    page.get_by_role("button", name="Place by size").click()
+    page.get_by_text("Objects are now placed by size.").wait_for()

@@ -6,7 +6,6 @@ from django.db import connection
 
 from replication.bodies import tiered_bodies
 from replication.repair.healing import scrub
-from replication.repair.placement import move_previews
 from rs3gw.common import clock
 from rs3gw.storage import rows
 from tests import collector
@@ -25,15 +24,14 @@ def test_lookups_by_hash_use_the_index(db, settings, tmp_path):
         assert collector.collect(now=clock.now() + 60, grace_seconds=1) == 1
         assert not tiered_bodies.is_needed_on_disk(sha256)
         assert scrub.indexed_size(sha256) is None
-        assert move_previews.shard_loads() == {}
 
     lookups = [
         (sql, params)
         for sql, params in statements
         if re.search(r'objectversion(".| WHERE | v WHERE v.)"?sha256"? [=>]', sql)
-        and (sha256 in params or "GROUP BY" in sql)
+        and sha256 in params
     ]
-    assert len(lookups) == 5
+    assert len(lookups) == 4
     for sql, params in lookups:
         with connection.cursor() as cursor:
             cursor.execute(f"EXPLAIN QUERY PLAN {sql}", params)

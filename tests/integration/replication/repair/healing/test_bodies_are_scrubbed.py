@@ -312,6 +312,7 @@ def test_leave_preview_shows_bodies_to_move(region, put, client):
     client.force_login(get_user_model().objects.create_superuser("olga", password="sesame 42"))
     region.add("node-2", "node-3")
     written = [put(f"{number}") for number in range(6)]
+    healing_jobs.count_round()
     asked = "/api/cluster/placement?node=node-1&leaving=true"
     found = client.get(asked).json()
     own = [sha256 for sha256, _, _ in written if "node-1" in body_holders.holder_ids(sha256)]
