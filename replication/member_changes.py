@@ -8,8 +8,6 @@ from replication.log.sending.lane_routes import PUSH_HEAD_START_SECONDS
 from replication.log.status import selectors
 from replication.regions.sync_status import version_status
 from replication.repair import eviction, read_repair, writer_ids
-from replication.repair.healing.healing_jobs import request_round
-from rs3gw.common import identity
 from rs3gw.common.commit_detection import cached_while_quiet
 
 
@@ -24,9 +22,6 @@ def on_state_changed(node_id: str, new: str) -> None:
     if new == NodeState.ACTIVE:
         link_breakers.on_member_recovered(node_id)
         lanes.wake_lanes(node_id)
-        if node_id == identity.load().node_id:
-            # It may have a new disk without any bodies.
-            request_round()
     elif new == NodeState.FAILED:
         link_breakers.on_member_failed(node_id)
 

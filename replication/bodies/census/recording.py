@@ -167,6 +167,9 @@ class _Changes:
         before = body.item.job if body.item else NO_JOB
         if step in (Step.DELETE, Step.CHECK):
             return before if body.item and body.item.kind == step else NO_JOB
+        if step is Step.FETCH and body.item and body.item.kind in (Step.STAT, Step.MOVE):
+            # A read has found the loss, so a job that is paused must not hold up its repair.
+            before = before if before in body_queue.running_jobs() else NO_JOB
         if step is body.state.requested is Step.FETCH and body.state.place is Place.NOWHERE:
             return before
         if step is Step.SEND:

@@ -39,7 +39,8 @@ def run(items: Sequence[HealingItem]) -> None:
     batch, view = Batch(items), body_states.current_view()
     states = body_states.still_wanted(batch.items, view)
     indexed_sizes.correct(states)
-    fetch = _Fetch(batch, _within_room(states, view.region.members[view.region.own].room))
+    fitting = _within_room(states, view.region.members[view.region.own].room)
+    fetch = _Fetch(batch, fitting)
     sources = (
         fetch.from_counted_members,
         fetch.from_own_disks,
@@ -54,18 +55,18 @@ def run(items: Sequence[HealingItem]) -> None:
                 source()
     if not batch.is_halted():
         body_queue.record_failures(fetch.problems)
+    body_queue.postpone(states.keys() - fitting.keys(), NO_ROOM_SECONDS, NO_ROOM)
 
 
 def _within_room(
     states: Mapping[HealingItem, BodyState], room: Room
 ) -> dict[HealingItem, BodyState]:
-    """Return the items that fit together, and postpone the others."""
+    """Return the items that fit together."""
     fitting, taken_bytes = {}, 0
     for item, state in states.items():
         if state.is_small or taken_bytes + item.size_bytes <= body_steps.room_for(state, room):
             fitting[item] = state
             taken_bytes += item.size_bytes
-    body_queue.postpone(states.keys() - fitting.keys(), NO_ROOM_SECONDS, NO_ROOM)
     return fitting
 
 

@@ -101,7 +101,7 @@ def _update_jobs(view: View) -> None:
             is_done = not queue_jobs.has_work(job)
             job.refresh_from_db()
             if not audits.widen_if_files_are_missing(job) and is_done:
-                queue_jobs.finish(job, _what_is_left(job))
+                queue_jobs.finish(job, _what_is_left(job, view))
 
 
 def _update_drain(job: HealingJob, view: View) -> None:
@@ -115,9 +115,12 @@ def _update_drain(job: HealingJob, view: View) -> None:
         queue_jobs.finish(job)
 
 
-def _what_is_left(job: HealingJob) -> str:
+def _what_is_left(job: HealingJob, view: View) -> str:
     if count := body_queue.lost_items().count():
         return f"Objects without a copy on any reachable node: {count}."
+    is_full = not view.region.members[view.region.own].room.rebuild_bytes
+    if job.last_error.endswith(fetches.NO_ROOM) or (is_full and job.kind == JobKind.REBUILD):
+        return "This node has no room for more copies. They are made when a node has room."
     return job.last_error if HealingItem.objects.filter(job=job.pk).exists() else ""
 
 

@@ -5,20 +5,14 @@ import pytest
 from cluster.core.peer_health import PeerHealth, order_for_reading
 from cluster.core.placement import Member
 from replication.bodies.core.body_placement import (
-    BodyAction,
     NodeView,
     Plan,
-    decide_body_action,
     make_plan,
-    may_drop_replica,
     parse_weight,
     violations,
 )
 from replication.repair.core.healing_schedule import (
-    LastScan,
-    next_scan,
     pause_seconds,
-    retry_seconds,
 )
 
 AFTER = 1800.0
@@ -94,57 +88,9 @@ def test_placement_reports_too_few_members_or_zones():
     assert violations(Plan(members=(Member("n1"), Member("n2"))), 2) == ()
 
 
-@pytest.mark.parametrize(
-    ("holders", "stored", "verdict"),
-    [
-        (["me"], None, BodyAction.FETCH),
-        (["other"], None, BodyAction.IGNORE),
-        (["me"], 10, BodyAction.KEEP),
-        (["other"], 10, BodyAction.OFFER),
-        (["me"], 9, BodyAction.CHECK),
-        (["other"], 11, BodyAction.CHECK),
-    ],
-)
-def test_healing_verdict_depends_on_holders_and_stored_size(holders, stored, verdict):
-    found = decide_body_action(own="me", holder_ids=holders, stored_bytes=stored, size_bytes=10)
-    assert found == verdict
-
-
-@pytest.mark.parametrize(
-    ("holders", "confirmed", "factor", "may"),
-    [
-        (["a", "b", "c"], ["a", "b", "c"], 3, True),
-        (["a", "b", "c"], ["a", "b"], 3, False),
-        (["a", "b", "c"], ["a", "b", "x"], 3, False),
-        (["a", "b", "me"], ["a", "b", "c"], 2, False),
-        (["a", "b"], ["a", "b"], 3, False),
-        (["a"], ["a"], 0, False),
-    ],
-)
-def test_copy_is_dropped_only_after_enough_holders_confirm(holders, confirmed, factor, may):
-    found = may_drop_replica(
-        own="me", holder_ids=holders, confirmed=confirmed, replication_factor=factor
-    )
-    assert found is may
-
-
-def test_membership_change_starts_healing_walk_unless_paused():
-    plan = plan_of(5, n2=AFTER)
-    old = LastScan(plan_key=plan_of(5).key(), ended_at=NOW)
-    kind, reason = next_scan(old, plan, now=NOW, interval_seconds=60)
-    assert (kind, reason) == ("rebuild", "n2 failed and did not come back")
-    paused = LastScan(plan_key=plan_of(5).key(), is_paused=True)
-    assert next_scan(paused, plan, now=NOW, interval_seconds=60) is None
-    back = LastScan(plan_key=plan.key(), given_up=("n2",), ended_at=NOW)
-    assert next_scan(back, plan_of(5), now=NOW, interval_seconds=60)[0] == "audit"
-    running = LastScan(plan_key=plan.key(), given_up=("n2",))
-    assert next_scan(running, plan, now=NOW + 10**6, interval_seconds=60) is None
-
-
-def test_healing_pause_scales_with_work_and_retries_back_off():
+def test_healing_pause_scales_with_work():
     assert pause_seconds(2.0, 4.0) == 8.0
     assert pause_seconds(2.0, 0.0) == 0.0
-    assert [retry_seconds(n) for n in (0, 1, 2, 3, 7, 50)] == [0, 1, 2, 4, 60, 60]
 
 
 def test_reads_try_holders_first_and_recently_failed_peers_last():

@@ -8,6 +8,9 @@ import pytest
 from django.conf import settings as django_settings
 
 from cluster import transport
+from replication.bodies import member_room
+from replication.bodies.core.body_placement import Plan
+from replication.bodies.core.node_room import UNLIMITED
 from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes, object_writes
 from rs3gw.common import identity, process_state
@@ -65,3 +68,25 @@ def put(bucket):
         return entry.sha256, data, entry
 
     return write
+
+
+@pytest.fixture
+def place(monkeypatch):
+    """Give every body these nodes, by their numbers: the holders, then the stand-ins."""
+
+    def set_order(*numbers):
+        def holders(plan, _, factor):
+            takers = {member.node_id for member in plan.members if member.weight}
+            return [f"node-{n}" for n in numbers if f"node-{n}" in takers][: factor or None]
+
+        monkeypatch.setattr(Plan, "holders", holders)
+
+    return set_order
+
+
+@pytest.fixture
+def rooms(monkeypatch):
+    """Hold the room of members by their names; the others have no limit."""
+    known = {}
+    monkeypatch.setattr(member_room, "room_of", lambda name: known.get(name, UNLIMITED))
+    return known

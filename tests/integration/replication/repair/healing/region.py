@@ -1,13 +1,20 @@
 """A region of one real node and pretended members that hold bodies."""
 
 import contextlib
+import hashlib
 import http.client
 import json
+import zlib
 
 from cluster import selectors
+from cluster.core import announced_levels
 from cluster.models import Node
 from cluster.transport import PeerRefused, PeerResponse, PeerUnreachable
+from replication.bodies.census import table_reports
+from replication.bodies.copy_proofs import PROVE_BODIES
 from rs3gw.common import clock
+from rs3gw.storage.disks import blobs
+from tests.integration import healing_rounds
 from tests.integration.replication import span_stand_in
 
 REGION = "us-east-1"
@@ -25,6 +32,28 @@ class Member:
         self.holds_for_good = True
         self.asked = []
         self.on_ask = None
+        # Sizes by hash, if its table says something else than its disk.
+        self.wrong_table = None
+
+    def table(self):
+        sizes = {name: len(data) for name, data in self.bodies.items()}
+        return sizes if self.wrong_table is None else self.wrong_table
+
+    def status(self):
+        token = f"{zlib.crc32(repr(self.table()).encode()):x}"
+        return {"position": 1, "token": token, "is_whole": True, "unreported": 0}
+
+    def read_table(self, query):
+        """Keep no reports, so that the whole table is read after each change."""
+        status, (after, end) = self.status(), query["range"] or ("", "")
+        return {
+            "status": status,
+            "position": 1,
+            "token": status["token"],
+            "changes": {} if query["token"] == status["token"] else None,
+            "page": {name: size for name, size in self.table().items() if after < name <= end},
+            "page_end": end,
+        }
 
     def take(self, *datas):
         for name, data in datas:
@@ -48,6 +77,14 @@ class Region:
         Node.objects.filter(node_id=node_id).update(**fields)
         selectors.invalidate_cache()
 
+    def gossip(self):
+        for member in self.members.values():
+            table_reports.save_from_gossip(member.node_id, member.status())
+
+    def settle(self):
+        self.gossip()
+        healing_rounds.settle()
+
     def _member(self, client):
         member = self.members[client.address]
         if member.is_down:
@@ -56,14 +93,18 @@ class Region:
 
     def request(self, client, method, path, *, body=b"", **_):
         member = self._member(client)
+        if path == table_reports.READ_TABLE.path:
+            return respond(member.read_table(json.loads(body)))
         member.asked.append(path)
         if member.on_ask is not None:
             member.on_ask()
         wanted = json.loads(body)["bodies"]
         present = [sha for sha, size in wanted if len(member.bodies.get(sha, b"")) == size]
-        held = present if member.holds_for_good else []
-        answer = json.dumps({"present": present, "held": held}).encode()
-        return PeerResponse(200, http.client.HTTPMessage(), answer)
+        names = "present", "held"
+        if path == PROVE_BODIES.path:
+            present = [n for n in present if hashlib.sha256(member.bodies[n]).hexdigest() == n]
+            names = "intact", "needed"
+        return respond({names[0]: present, names[1]: present if member.holds_for_good else []})
 
     def send_stream(self, client, method, path, chunks, size_bytes, **_):
         member = self._member(client)
@@ -89,6 +130,10 @@ class Region:
         yield iter([data[start : None if length is None else start + length]])
 
 
+def respond(answer):
+    return PeerResponse(200, http.client.HTTPMessage(), json.dumps(answer).encode())
+
+
 def create_row(node_id, *, is_self=False):
     now = clock.utcnow()
     return Node.objects.create(
@@ -100,6 +145,11 @@ def create_row(node_id, *, is_self=False):
         is_member=True,
         is_self=is_self,
         actor=1,
+        metadata=announced_levels.own_labels(),
         last_seen=now,
         state_changed_at=now,
     )
+
+
+def lose(sha256):
+    blobs.file_path(sha256).unlink()

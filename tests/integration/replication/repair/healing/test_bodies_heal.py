@@ -1,188 +1,220 @@
-"""Bodies move to their holders; a replica is dropped only when enough others exist."""
+"""A node fetches the bodies that it should have, the least protected first."""
 
 import pytest
 
-from cluster.services.hooks import node_state_changed
-from replication.bodies import body_holders, body_reads
-from replication.bodies.core.body_placement import BodyAction
-from replication.jobs import controls
-from replication.jobs.turns import Turn, run_time_slice
-from replication.log.errors import ControlError
-from replication.log.sending.worker_wakeup import TASK_HEAL
-from replication.models import DropMark, HealingItem, HealingJob, JobKind, JobState
-from replication.repair.healing import (
-    body_checks,
-    fetch_and_rebalance,
-    healing_jobs,
-    leave_handover,
+from replication.bodies import (
+    body_holders,
+    body_queue,
+    body_reads,
+    copy_counts,
+    member_room,
 )
-from rs3gw.common import clock, identity
-from rs3gw.storage import multipart_parts, rows
-from rs3gw.storage.core.objects import ObjectHeaders
+from replication.bodies.census import sweeps
+from replication.bodies.core.body_placement import Load
+from replication.bodies.core.node_room import UNLIMITED, Room
+from replication.bodies.steps import batch_pacing
+from replication.jobs import controls
+from replication.log.errors import ControlError
+from replication.models import (
+    HealingItem,
+    HealingJob,
+    JobKind,
+    JobState,
+)
+from replication.repair.healing import audits, healing_jobs
+from rs3gw.common import clock
+from rs3gw.storage import rows
 from rs3gw.storage.disks import blobs, body_locations
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyLost, BodyMissing
-from rs3gw.storage.models import InlineBody, MultipartUpload
-from tests.integration.replication.repair.healing.region import Member
+from rs3gw.storage.models import BodyLocation, InlineBody
+from tests.integration.healing_rounds import audit, skip_backoff
+from tests.integration.replication.repair.healing.region import lose
 
 
-def place_bodies(monkeypatch, *, others=()):
-    """Let every body belong here, or only to these others."""
-    names = list(others) or ["node-1", "node-2"]
-    for module in (
-        "replication.repair.healing.body_checks",
-        "replication.repair.healing.fetch_and_rebalance",
-        "replication.bodies.body_reads",
-    ):
-        monkeypatch.setattr(f"{module}.holder_ids", lambda _: names)
+def lose_and_notice(sha256):
+    lose(sha256)
+    assert body_locations.confirm(sha256) is None
 
 
-def run(kind=JobKind.AUDIT):
-    job = healing_jobs.start_body_scan(kind, "test", body_holders.current_plan())
-    run_time_slice(job, seconds_max=10)
-    job.refresh_from_db()
-    return job
+def give_up(region, node_id):
+    region.change(node_id, liveness="failed", state_changed_at=clock.from_ms(1000))
 
 
-class Progress:
-    def __init__(self, seen):
-        self.seen = seen
-
-    def report(self, what, done, total):
-        self.seen.append((done, total))
-
-
-def lose(sha256):
-    blobs.file_path(sha256).unlink()
-
-
-def test_missing_body_is_fetched_from_peer(region, put, monkeypatch):
-    place_bodies(monkeypatch)
+def test_audit_fetches_a_file_that_was_deleted_by_hand(region, put, place):
+    place(1, 2, 3)
     _, third = region.add("node-2", "node-3")
     sha256, data, _ = put("a")
     third.take((sha256, data))
+    region.settle()
     lose(sha256)
-    job = run()
+    job = audit()
     assert blobs.file_path(sha256).read_bytes() == data
     assert (job.state, job.moved_bodies, job.moved_bytes) == ("done", 1, len(data))
     assert job.done_bodies == job.total_bodies == 1
     assert not HealingItem.objects.exists()
 
 
-def test_missing_inline_body_is_fetched_from_peer(region, put, monkeypatch):
+def test_missing_inline_body_is_fetched_from_peer(region, put):
     (other,) = region.add("node-2")
     sha256, data, _ = put("a", 100)
     other.take((sha256, data))
+    other.wrong_table = {}
     InlineBody.objects.all().delete()
-    run()
+    audit()
     assert rows.read_inline(sha256) == data
 
 
-def test_body_with_wrong_hash_is_never_installed(region, put, monkeypatch):
-    place_bodies(monkeypatch)
+def test_body_with_wrong_hash_is_never_installed(region, put, place):
+    place(1, 2, 3)
     liar, honest = region.add("node-2", "node-3")
     sha256, data, _ = put("a")
     liar.take((sha256, bytes(len(data))))
-    lose(sha256)
-    run()
-    assert not body_locations.confirm(sha256)
-    item = HealingItem.objects.get()
-    assert "do not match the hash" in item.last_error
+    lose_and_notice(sha256)
+    region.settle()
+    assert not blobs.file_path(sha256).exists()
+    assert "do not match the hash" in HealingItem.objects.get().last_error
     honest.take((sha256, data))
-    HealingItem.objects.update(next_attempt_at=clock.utcnow())
-    run_time_slice(HealingJob.objects.get())
+    region.settle()
     assert blobs.file_path(sha256).read_bytes() == data
     assert list(data_folder().incoming.glob("*")) == []
 
 
-def test_least_replicated_body_is_fetched_first(region, put, monkeypatch):
-    place_bodies(monkeypatch)
-    one, two = region.add("node-2", "node-3")
-    common, rare = put("common"), put("rare")
-    one.take(common[:2], rare[:2])
-    two.take(common[:2])
-    lose(common[0])
-    lose(rare[0])
-    two.asked = one.asked
-    run(JobKind.REBUILD)
-    fetched = [name for path in one.asked for name in (common[0], rare[0]) if name in path]
-    assert fetched == [rare[0], common[0]]
-
-
-def test_misplaced_replica_is_transferred_and_dropped(region, put, monkeypatch):
-    place_bodies(monkeypatch, others=["node-2", "node-3"])
-    two, three = region.add("node-2", "node-3")
+def test_lost_body_is_fetched_when_a_member_reports_it(region, put):
+    (other,) = region.add("node-2")
     sha256, data, _ = put("a")
-    three.take((sha256, data))
-    job = run()
-    assert two.bodies[sha256] == data
-    assert not body_locations.confirm(sha256)
-    assert (job.moved_bodies, job.dropped_bodies) == (1, 1)
-    assert not DropMark.objects.exists()
+    region.settle()
+    lose_and_notice(sha256)
+    for _ in range(body_queue.ATTEMPTS_MAX):
+        skip_backoff()
+        region.settle()
+    repair = HealingJob.objects.get(kind=JobKind.REPAIR)
+    assert (repair.state, body_queue.lost_items().count()) == ("done", 1)
+    assert "without a copy" in repair.last_error
+    other.take((sha256, data))
+    region.settle()
+    assert blobs.file_path(sha256).read_bytes() == data
 
 
-@pytest.mark.parametrize("trouble", ["down", "unsure", "few", "young", "upload"])
-def test_replica_is_kept_until_enough_holders_confirm(
-    region, put, bucket, monkeypatch, settings, trouble
+def test_only_copy_is_found_again_when_the_table_has_lost_its_row(region, put):
+    put("a")
+    region.settle()
+    BodyLocation.objects.all().delete()
+    region.settle()
+    assert copy_counts.groups() == {frozenset({"node-1"}): Load(1, 50_000)}
+
+
+def test_known_damage_comes_first_and_then_the_least_protected(
+    region, put, place, settings, monkeypatch
 ):
-    place_bodies(monkeypatch, others=["node-2", "node-3"])
-    two, three = region.add("node-2", "node-3")
-    sha256, data, _ = put("a")
-    two.take((sha256, data))
-    three.take((sha256, data))
-    if trouble == "down":
-        three.is_down = True
-    elif trouble == "unsure":
-        three.holds_for_good = False
-    elif trouble == "few":
-        settings.RS3GW_REPLICATION_FACTOR = 3
-    elif trouble == "young":
-        settings.RS3GW_BLOB_GRACE_SECONDS = clock.now() + 3600
-    else:
-        new = multipart_parts.NewUpload(key="k", headers=ObjectHeaders())
-        upload = multipart_parts.create_upload(bucket=bucket, new=new)
-        body = blobs.stage([data])
-        multipart_parts.put_part(upload=upload, number=1, body=body)
-    run()
-    assert blobs.file_path(sha256).read_bytes() == data
-    MultipartUpload.objects.all().delete()
+    monkeypatch.setattr(batch_pacing, "ITEMS_MAX", 1)
+    settings.RS3GW_REPLICATION_FACTOR = 3
+    one, two = region.add("node-2", "node-3")
+    common, rare, damaged = put("common"), put("rare"), put("damaged")
+    one.take(common[:2], rare[:2], damaged[:2])
+    two.take(common[:2], damaged[:2])
+    region.settle()
+    lose_and_notice(common[0])
+    lose_and_notice(rare[0])
+    blobs.file_path(damaged[0]).write_bytes(b"cut")
+    body_queue.report_damage(damaged[0], len(damaged[1]), "it is too short")
+    two.asked = one.asked
+    region.settle()
+    wanted = [damaged[0], rare[0], common[0]]
+    assert [name for path in one.asked for name in wanted if name in path] == wanted
 
 
-def test_replica_is_kept_until_a_holder_has_an_intact_copy(region, put, monkeypatch):
-    place_bodies(monkeypatch, others=["node-2", "node-3"])
-    two, three = region.add("node-2", "node-3")
-    sha256, data, _ = put("a")
-    two.take((sha256, bytes(len(data))))
-    three.take((sha256, bytes(len(data))))
-    run()
-    assert blobs.file_path(sha256).read_bytes() == data
-    three.take((sha256, data))
-    run()
-    assert not body_locations.confirm(sha256)
+def test_paused_audit_keeps_its_place_and_does_not_hold_up_a_repair(region, put, monkeypatch):
+    monkeypatch.setattr(sweeps, "PAGE_ROWS", 1)
+    (other,) = region.add("node-2")
+    written = sorted(put(f"{number}")[:2] for number in range(3))
+    other.take(*written)
+    region.settle()
+    job = audits.start("test")
+    healing_jobs.count_round(seconds_max=0)
+    controls.pause(job, author="olga")
+    lose_and_notice(written[0][0])
+    region.settle()
+    assert blobs.file_path(written[0][0]).exists()
+    controls.resume(job, author="olga")
+    assert job.done_bodies == 1
+    region.settle()
+    job.refresh_from_db()
+    assert (job.state, job.done_bodies) == (JobState.DONE, 3)
+    with pytest.raises(ControlError, match="done"):
+        controls.cancel(job, author="olga")
 
 
-def test_replica_rewritten_during_drop_is_kept(region, put, monkeypatch, settings):
-    place_bodies(monkeypatch, others=["node-2", "node-3"])
-    settings.RS3GW_BLOB_GRACE_SECONDS = 60.0
-    two, three = region.add("node-2", "node-3")
-    sha256, data, _ = put("a")
-    two.take((sha256, data))
-    three.take((sha256, data))
-    three.on_ask = blobs.stage([data]).install
-    run()
-    assert blobs.file_path(sha256).read_bytes() == data
+def test_regular_audit_checks_all_files_when_its_sample_lacks_some(region, put, monkeypatch):
+    monkeypatch.setattr(audits, "SAMPLE_BODIES", 2)
+    (other,) = region.add("node-2")
+    written = dict(put(f"{number}")[:2] for number in range(6))
+    other.take(*written.items())
+    region.settle()
+    for sha256 in written:
+        lose(sha256)
+    HealingJob.objects.update(finished_at=clock.from_ms(1000))
+    region.settle()
+    assert {name: blobs.file_path(name).read_bytes() for name in written} == written
 
 
-def test_replica_is_marked_for_removal_before_final_check_with_holders(region, put, monkeypatch):
-    place_bodies(monkeypatch, others=["node-2", "node-3"])
-    two, three = region.add("node-2", "node-3")
-    sha256, data, _ = put("a")
-    two.take((sha256, data))
-    three.take((sha256, data))
-    marks = []
-    three.on_ask = lambda: marks.append(DropMark.objects.filter(sha256=sha256).exists())
-    run()
-    assert marks == [False, True]
+@pytest.fixture
+def elsewhere(region, put, place):
+    """Store ten bodies on node-2 and node-3, for which this node is the stand-in."""
+    place(2, 3, 1)
+    members = region.add("node-2", "node-3")
+    written = dict(put(f"{number}")[:2] for number in range(10))
+    for member in members:
+        member.take(*written.items())
+    region.settle()
+    assert not BodyLocation.objects.exists()
+    return members
+
+
+def test_stand_in_fetches_for_a_full_holder_but_not_for_an_emptied_one(region, elsewhere, rooms):
+    elsewhere[1].bodies.clear()
+    region.settle()
+    assert not BodyLocation.objects.exists()
+    rooms["node-3"] = Room(0, 10**9)
+    region.settle()
+    assert copy_counts.groups() == {frozenset({"node-1", "node-2"}): Load(10, 500_000)}
+
+
+def test_rebuild_stops_before_this_node_is_full(region, elsewhere, monkeypatch):
+    def room_of(_):
+        return Room(700_000 - 50_000 * BodyLocation.objects.count(), 10_000_000)
+
+    monkeypatch.setattr(member_room, "room_of", room_of)
+    give_up(region, "node-3")
+    region.settle()
+    assert BodyLocation.objects.count() == 4
+    rebuild = HealingJob.objects.get(kind=JobKind.REBUILD)
+    assert (rebuild.outcome, "room" in rebuild.last_error) == ("incomplete", True)
+    monkeypatch.setattr(member_room, "room_of", lambda _: UNLIMITED)
+    region.settle()
+    assert BodyLocation.objects.count() == 10
+
+
+def test_cancelled_rebuild_waits_for_the_next_audit(region, elsewhere):
+    give_up(region, "node-3")
+    healing_jobs.count_round()
+    rebuild = HealingJob.objects.get(kind=JobKind.REBUILD)
+    assert (rebuild.total_bodies, rebuild.given_up) == (10, ["node-3"])
+    controls.cancel(rebuild, author="olga")
+    region.settle()
+    assert not BodyLocation.objects.exists()
+    assert audit().moved_bodies == 10
+
+
+def test_jobs_start_by_themselves_at_first_and_when_the_members_change(region, put):
+    put("a")
+    region.settle()
+    region.add("node-2")
+    region.settle()
+    assert list(HealingJob.objects.order_by("id").values_list("reason", "state")) == [
+        (audits.FIRST, "done"),
+        ("the nodes that store objects have changed", "done"),
+    ]
 
 
 def test_placement_excludes_leaving_and_long_failed_members(region, settings):
@@ -200,61 +232,8 @@ def test_placement_excludes_leaving_and_long_failed_members(region, settings):
     assert "possible partition" in body_holders.current_plan().withheld
 
 
-def test_leaving_node_transfers_its_bodies_first(region, put):
-    others = region.add("node-2", "node-3", "node-4")
-    written = [put(f"{number}") for number in range(5)]
-    region.change("node-1", state="leaving")
-    seen = []
-    leave_handover.drain_and_wait(Progress(seen))
-    for sha256, data, _ in written:
-        assert sum(member.bodies.get(sha256) == data for member in others) == 2
-    assert seen[-1] == (5, 5)
-    assert HealingJob.objects.get().state == JobState.DONE
-
-
-def test_leave_is_blocked_while_bodies_have_no_destination(region, put, monkeypatch):
-    monkeypatch.setattr(leave_handover, "STALL_SECONDS_MAX", 0.5)
-    monkeypatch.setattr(leave_handover, "RETRY_SECONDS", 0.05)
-    (other, *_) = region.add("node-2", "node-3")
-    sha256, data, _ = put("a")
-    other.is_down = True
-    region.change("node-1", state="leaving")
-    with pytest.raises(ControlError, match=r"0 of 1 are done.*leave again"):
-        leave_handover.drain_and_wait(Progress([]))
-    other.is_down = False
-    leave_handover.drain_and_wait(Progress([]))
-    assert other.bodies[sha256] == data
-
-
-def test_leave_is_blocked_while_peers_are_unreachable(region, put, monkeypatch):
-    monkeypatch.setattr(leave_handover, "STALL_SECONDS_MAX", 0.2)
-    monkeypatch.setattr(leave_handover, "RETRY_SECONDS", 0.05)
-    region.add("node-2", "node-3")
-    put("a")
-    region.change("node-1", state="leaving")
-    for node_id in ("node-2", "node-3"):
-        region.change(node_id, liveness="suspect")
-    with pytest.raises(ControlError, match=r"on 0 of the 2 nodes"):
-        leave_handover.drain_and_wait(Progress([]))
-
-
-def test_leave_skips_failed_holder_if_others_can_take_replica(region, put):
-    others = region.add("node-2", "node-3", "node-4")
-    sha256, data, _ = put("a")
-    region.change("node-1", state="leaving")
-    first = next(m for m in others if m.node_id == body_holders.holder_ids(sha256)[0])
-    region.change(first.node_id, liveness="suspect")
-    leave_handover.drain_and_wait(Progress([]))
-    assert {m.node_id for m in others if sha256 in m.bodies} == {
-        m.node_id for m in others if m is not first
-    }
-
-
-def test_read_skips_recently_failed_holder(region, put, monkeypatch):
-    place_bodies(monkeypatch, others=["node-2", "node-3"])
-    monkeypatch.setattr(
-        "replication.bodies.body_holders.holder_ids", lambda _: ["node-2", "node-3"]
-    )
+def test_read_skips_recently_failed_holder(region, put, place):
+    place(2, 3, 1)
     two, three = region.add("node-2", "node-3")
     sha256, data, entry = put("a")
     lose(sha256)
@@ -265,7 +244,6 @@ def test_read_skips_recently_failed_holder(region, put, monkeypatch):
     two.take((sha256, data))
     assert b"".join(body_reads.open_body(entry, 10, 20)) == data[10:30]
     assert two.asked == []
-    assert isinstance(two, Member)
 
 
 def test_body_is_lost_only_when_every_member_reports_it_missing(region, put):
@@ -278,85 +256,3 @@ def test_body_is_lost_only_when_every_member_reports_it_missing(region, put):
     with pytest.raises(BodyMissing) as caught:
         list(body_reads.open_body(entry))
     assert not isinstance(caught.value, BodyLost)
-
-
-def test_job_can_be_paused_resumed_from_checkpoint_and_cancelled(region, put):
-    for number in range(3):
-        put(f"{number}")
-    walk_rows, body_checks.PAGE_ROWS = body_checks.PAGE_ROWS, 1
-    try:
-        job = healing_jobs.start_body_scan(JobKind.AUDIT, "test", body_holders.current_plan())
-        turn = Turn.take(job)
-        assert Turn.take(job) is None
-        assert body_checks._check_page(turn, is_urgent=False)
-        controls.pause(job, author="olga")
-        turn.save()
-        assert not turn.should_continue()
-        turn.release()
-        assert Turn.take(job) is None
-        with pytest.raises(ControlError, match="paused"):
-            controls.pause(job, author="olga")
-        controls.resume(job, author="olga")
-        assert job.done_bodies == 1
-        run_time_slice(job)
-        job.refresh_from_db()
-        assert (job.state, job.done_bodies) == (JobState.DONE, 3)
-        with pytest.raises(ControlError, match="done"):
-            controls.cancel(job, author="olga")
-    finally:
-        body_checks.PAGE_ROWS = walk_rows
-
-
-def test_healing_starts_automatically_and_on_membership_change(region, put, settings):
-    for _ in range(2):
-        healing_jobs.heal_round()
-    assert [job.reason for job in HealingJob.objects.all()] == ["first check of all objects"]
-    region.add("node-2")
-    for _ in range(3):
-        healing_jobs.heal_round()
-    reasons = [job.reason for job in HealingJob.objects.order_by("id")]
-    assert reasons[1:] == ["the nodes that store objects have changed"]
-    assert body_checks.required_action(blobs.EMPTY_SHA256, 0) == BodyAction.KEEP
-
-
-def test_heal_round_returns_whether_to_continue_immediately(region, put):
-    put("a")
-    region.add("node-2")
-    healing_jobs.heal_round()
-    assert not healing_jobs.heal_round()
-    region.add("node-3")
-    assert healing_jobs.heal_round()
-    job = healing_jobs.start_body_scan(JobKind.AUDIT, "test", body_holders.current_plan())
-    assert run_time_slice(job, seconds_max=0)
-    assert not run_time_slice(job)
-
-
-def test_transfer_results_are_committed_in_batches(region, put, monkeypatch):
-    place_bodies(monkeypatch)
-    (other,) = region.add("node-2")
-    written = [put(f"{number}")[:2] for number in range(20)]
-    other.take(*written)
-    for sha256, _ in written:
-        lose(sha256)
-    commits, commit = [], fetch_and_rebalance.commit.run
-    monkeypatch.setattr(
-        fetch_and_rebalance.commit, "run", lambda change: commits.append(1) or commit(change)
-    )
-    monkeypatch.setattr(fetch_and_rebalance, "POLL_SECONDS", 60.0)
-    assert run().moved_bodies == 20
-    # One notes what is missing, and one what came of it.
-    assert len(commits) == 2
-    assert all(body_locations.confirm(sha256) for sha256, _ in written)
-
-
-def test_joining_triggers_healing_task(region, monkeypatch):
-    called = []
-    monkeypatch.setattr(
-        healing_jobs.current_app, "send_task", lambda name, **_: called.append(name)
-    )
-    own = identity.load().node_id
-    for node_id, new in (("node-2", "active"), (own, "joining")):
-        node_state_changed(node_id, new)
-    assert TASK_HEAL not in called
-    node_state_changed(own, "active")
-    assert TASK_HEAL in called

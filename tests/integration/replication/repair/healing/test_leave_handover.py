@@ -1,0 +1,94 @@
+"""A leaving node stays until enough others have read their copies of its bodies."""
+
+import pytest
+
+from replication.bodies import (
+    body_holders,
+    copy_proofs,
+)
+from replication.bodies.steps import sends
+from replication.log.errors import ControlError
+from replication.models import (
+    HealingJob,
+    JobKind,
+    JobState,
+)
+from replication.repair.healing import leave_handover
+
+
+class Progress:
+    def __init__(self, seen):
+        self.seen = seen
+
+    def report(self, what, done, total):
+        self.seen.append((done, total))
+
+
+def test_leaving_node_transfers_its_bodies_first(region, put):
+    others = region.add("node-2", "node-3", "node-4")
+    written = [put(f"{number}") for number in range(5)]
+    region.change("node-1", state="leaving")
+    seen = []
+    leave_handover.drain_and_wait(Progress(seen))
+    for sha256, data, _ in written:
+        assert sum(member.bodies.get(sha256) == data for member in others) == 2
+    assert seen[-1] == (5, 5)
+    assert HealingJob.objects.get(kind=JobKind.DRAIN).state == JobState.DONE
+
+
+def test_leave_is_blocked_while_bodies_have_no_destination(region, put, monkeypatch):
+    monkeypatch.setattr(leave_handover, "STALL_SECONDS_MAX", 0.5)
+    monkeypatch.setattr(sends, "RETRY_SECONDS", 0.05)
+    (other, *_) = region.add("node-2", "node-3")
+    sha256, data, _ = put("a")
+    other.is_down = True
+    region.change("node-1", state="leaving")
+    with pytest.raises(ControlError, match=r"0 of 1 are done.*leave again"):
+        leave_handover.drain_and_wait(Progress([]))
+    other.is_down = False
+    leave_handover.drain_and_wait(Progress([]))
+    assert other.bodies[sha256] == data
+
+
+def test_leave_is_blocked_while_peers_are_unreachable(region, put, monkeypatch):
+    monkeypatch.setattr(leave_handover, "STALL_SECONDS_MAX", 0.2)
+    monkeypatch.setattr(sends, "RETRY_SECONDS", 0.05)
+    region.add("node-2", "node-3")
+    put("a")
+    region.change("node-1", state="leaving")
+    for node_id in ("node-2", "node-3"):
+        region.change(node_id, liveness="suspect")
+    with pytest.raises(ControlError, match=r"on 0 of the 2 nodes"):
+        leave_handover.drain_and_wait(Progress([]))
+
+
+def test_leave_skips_failed_holder_if_others_can_take_replica(region, put):
+    others = region.add("node-2", "node-3", "node-4")
+    sha256, data, _ = put("a")
+    region.change("node-1", state="leaving")
+    first = next(m for m in others if m.node_id == body_holders.holder_ids(sha256)[0])
+    region.change(first.node_id, liveness="suspect")
+    leave_handover.drain_and_wait(Progress([]))
+    assert {m.node_id for m in others if sha256 in m.bodies} == {
+        m.node_id for m in others if m is not first
+    }
+
+
+def test_leave_replaces_a_damaged_copy_that_a_table_counts(region, put):
+    two, three = region.add("node-2", "node-3")
+    sha256, data, _ = put("a")
+    two.take((sha256, data))
+    three.take((sha256, bytes(len(data))))
+    region.change("node-1", state="leaving")
+    leave_handover.drain_and_wait(Progress([]))
+    assert three.bodies[sha256] == data
+
+
+def test_leave_hands_over_to_a_member_without_a_table(region, put):
+    (other,) = region.add("node-2")
+    region.change("node-2", metadata={})
+    sha256, data, _ = put("a")
+    region.change("node-1", state="leaving")
+    leave_handover.drain_and_wait(Progress([]))
+    assert other.bodies[sha256] == data
+    assert copy_proofs.PROVE_BODIES.path not in other.asked
