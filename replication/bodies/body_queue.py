@@ -4,6 +4,7 @@ The census adds, changes and removes items as `body_steps.decide` says. Errors a
 them. Whoever carries an item out calls `finish` or `postpone`.
 """
 
+import itertools
 import logging
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
@@ -42,9 +43,10 @@ BATCH_ROWS = 400
 _COLUMNS = "id, sha256, size_bytes, live_copies, attempts"
 _DUE = (
     f"SELECT {_COLUMNS} FROM replication_healingitem "  # noqa: S608  (our own text)
-    f"WHERE kind = %s AND disk = %s AND job = %s AND live_copies IN {tuple(range(COPIES_MAX + 1))} "
-    "AND next_attempt_at <= %s ORDER BY live_copies, next_attempt_at LIMIT %s"
+    "WHERE kind = %s AND disk = %s AND job = %s AND live_copies = %s "
+    "AND next_attempt_at <= %s ORDER BY next_attempt_at LIMIT %s"
 )
+_HAS_ANY = "SELECT 1 FROM replication_healingitem WHERE kind = %s AND disk = %s LIMIT 1"
 _DISKS = "SELECT sha256, disk FROM storage_bodylocation WHERE sha256 IN"
 _NOTE = "INSERT INTO replication_bodychange (sha256) VALUES (%s)"
 _ITEM = "replication_healingitem WHERE id = %s AND kind = %s"
@@ -128,18 +130,13 @@ def running_jobs() -> list[int]:
 
 def due(kinds: Sequence[ItemKind], disk: str = "", limit: int = BATCH_ROWS) -> list[HealingItem]:
     """Return the most urgent items of a disk that are due; all have one kind and one job."""
-    now, jobs = clock.utcnow(), running_jobs()
-
-    def read(kind: ItemKind, job: int, count: int) -> list[HealingItem]:
-        rows = database.fetch_all(_DUE, (kind.value, disk, job, now, count))
-        fields = (dict(zip(_COLUMNS.split(", "), row, strict=True)) for row in rows)
-        return [HealingItem(kind=kind, disk=disk, job=job, **one) for one in fields]
-
-    heads = [item for kind in kinds for job in jobs for item in read(kind, job, 1)]
-    if not heads:
-        return []
-    first = min(heads, key=lambda item: item.live_copies)
-    return [first] if limit == 1 else read(ItemKind(first.kind), first.job, limit)
+    queued = [kind for kind in kinds if database.fetch_one(_HAS_ANY, (kind.value, disk))]
+    now, jobs = clock.utcnow(), running_jobs() if queued else []
+    for copies, kind, job in itertools.product(range(COPIES_MAX + 1), queued, jobs):
+        if rows := database.fetch_all(_DUE, (kind.value, disk, job, copies, now, limit)):
+            fields = (dict(zip(_COLUMNS.split(", "), row, strict=True)) for row in rows)
+            return [HealingItem(kind=kind, disk=disk, job=job, **one) for one in fields]
+    return []
 
 
 def finish(items: Collection[HealingItem], counter: str = "") -> None:
@@ -185,14 +182,15 @@ def postpone(items: Iterable[HealingItem], seconds: float, problem: str = "") ->
     _reschedule([(item, moment, item.attempts, problem) for item in items])
 
 
-def record_failures(problems: Mapping[HealingItem, str]) -> None:
+def record_failures(problems: Mapping[HealingItem, str], *, gives_up: bool = True) -> None:
     """Count an attempt of each item, and try it again after 1, 2, 4 ... seconds.
 
-    After `ATTEMPTS_MAX`, it waits for a new copy, a change of the members, or the next audit.
+    With `gives_up`, it waits after `ATTEMPTS_MAX` for a new copy, a change of the members, or the
+    next audit.
     """
     now, rows = clock.utcnow(), []
     for item, problem in problems.items():
-        attempts = min(ATTEMPTS_MAX, item.attempts + 1)
+        attempts = min(ATTEMPTS_MAX if gives_up else ATTEMPTS_MAX - 1, item.attempts + 1)
         delay = timedelta(seconds=min(RETRY_SECONDS_MAX, 2**item.attempts))
         rows.append((item, NEVER if attempts == ATTEMPTS_MAX else now + delay, attempts, problem))
     _reschedule(rows)

@@ -5,132 +5,156 @@ from django.db import migrations, models
 
 
 class Migration(migrations.Migration):
-
     dependencies = [
-        ('replication', '0036_link_wrong_clock'),
+        ("replication", "0036_link_wrong_clock"),
     ]
 
     operations = [
         migrations.CreateModel(
-            name='BodyChange',
+            name="BodyChange",
             fields=[
-                ('id', models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name='ID')),
-                ('sha256', models.TextField()),
-                ('job', models.BigIntegerField(db_default=0, default=0)),
+                (
+                    "id",
+                    models.BigAutoField(
+                        auto_created=True, primary_key=True, serialize=False, verbose_name="ID"
+                    ),
+                ),
+                ("sha256", models.TextField()),
+                ("job", models.BigIntegerField(db_default=0, default=0)),
             ],
             options={
-                'default_permissions': (),
+                "default_permissions": (),
             },
         ),
         migrations.CreateModel(
-            name='BodyReport',
+            name="BodyReport",
             fields=[
-                ('position', models.BigIntegerField(primary_key=True, serialize=False)),
-                ('token', models.CharField(max_length=16)),
-                ('sizes', models.JSONField()),
-                ('loss_position', models.BigIntegerField(default=0)),
+                ("position", models.BigIntegerField(primary_key=True, serialize=False)),
+                ("token", models.CharField(max_length=16)),
+                ("sizes", models.JSONField()),
+                ("loss_position", models.BigIntegerField(default=0)),
             ],
             options={
-                'default_permissions': (),
+                "default_permissions": (),
             },
         ),
         migrations.CreateModel(
-            name='BodySweep',
+            name="BodySweep",
             fields=[
-                ('name', models.CharField(max_length=32, primary_key=True, serialize=False)),
-                ('basis', models.TextField(default='')),
-                ('is_open', models.BooleanField(default=True)),
-                ('cursor', models.TextField(default='')),
-                ('job', models.BigIntegerField(default=0)),
-                ('shards', models.JSONField(default=dict)),
+                ("name", models.CharField(max_length=32, primary_key=True, serialize=False)),
+                ("basis", models.TextField(default="")),
+                ("is_open", models.BooleanField(default=True)),
+                ("cursor", models.TextField(default="")),
+                ("job", models.BigIntegerField(default=0)),
+                ("shards", models.JSONField(default=dict)),
             ],
             options={
-                'default_permissions': (),
+                "default_permissions": (),
             },
         ),
         migrations.CreateModel(
-            name='CopyGroup',
+            name="CopyGroup",
             fields=[
-                ('nodes', models.TextField(primary_key=True, serialize=False)),
-                ('bodies', models.BigIntegerField()),
-                ('size_bytes', models.BigIntegerField()),
+                ("nodes", models.TextField(primary_key=True, serialize=False)),
+                ("bodies", models.BigIntegerField()),
+                ("size_bytes", models.BigIntegerField()),
             ],
             options={
-                'default_permissions': (),
+                "default_permissions": (),
             },
         ),
         migrations.CreateModel(
-            name='MemberTable',
+            name="MemberTable",
             fields=[
-                ('node_id', models.CharField(max_length=63, primary_key=True, serialize=False)),
-                ('actor', models.BigIntegerField(default=0)),
-                ('position', models.BigIntegerField(default=0)),
-                ('token', models.CharField(default='', max_length=16)),
-                ('read_to', models.TextField(default='', null=True)),
-                ('is_whole', models.BooleanField(default=False)),
-                ('announced', models.JSONField(default=dict)),
+                ("node_id", models.CharField(max_length=63, primary_key=True, serialize=False)),
+                ("actor", models.BigIntegerField(default=0)),
+                ("position", models.BigIntegerField(default=0)),
+                ("token", models.CharField(default="", max_length=16)),
+                ("read_to", models.TextField(default="", null=True)),
+                ("is_whole", models.BooleanField(default=False)),
+                ("announced", models.JSONField(default=dict)),
             ],
             options={
-                'default_permissions': (),
+                "default_permissions": (),
             },
         ),
         migrations.CreateModel(
-            name='RegionBody',
+            name="RegionBody",
             fields=[
-                ('sha256', models.CharField(max_length=64, primary_key=True, serialize=False)),
-                ('size_bytes', models.BigIntegerField()),
-                ('nodes', models.TextField()),
-                ('is_needed', models.BooleanField()),
-                ('is_settled', models.BooleanField()),
-                ('was_protected', models.BooleanField()),
-                ('since_ms', models.BigIntegerField()),
+                ("sha256", models.CharField(max_length=64, primary_key=True, serialize=False)),
+                ("size_bytes", models.BigIntegerField()),
+                ("nodes", models.TextField()),
+                ("is_needed", models.BooleanField()),
+                ("is_settled", models.BooleanField()),
+                ("has_right_count", models.BooleanField(db_default=True)),
+                ("was_protected", models.BooleanField()),
+                ("since_ms", models.BigIntegerField()),
             ],
             options={
-                'default_permissions': (),
+                "default_permissions": (),
             },
         ),
         migrations.RemoveIndex(
-            model_name='healingitem',
-            name='replication_healing_due',
+            model_name="healingitem",
+            name="replication_healing_due",
         ),
         migrations.AddField(
-            model_name='healingitem',
-            name='disk',
-            field=models.CharField(blank=True, db_default='', default='', max_length=16),
+            model_name="healingitem",
+            name="disk",
+            field=models.CharField(blank=True, db_default="", default="", max_length=16),
         ),
         migrations.AddField(
-            model_name='healingitem',
-            name='is_requested',
+            model_name="healingitem",
+            name="is_requested",
             field=models.BooleanField(db_default=True, default=True),
         ),
         migrations.AddField(
-            model_name='healingitem',
-            name='job',
+            model_name="healingitem",
+            name="job",
             field=models.BigIntegerField(db_default=0, default=0),
         ),
         migrations.AlterField(
-            model_name='healingitem',
-            name='kind',
+            model_name="healingitem",
+            name="kind",
             field=models.CharField(choices=replication.models.healing.item_kinds, max_length=6),
         ),
         migrations.AddIndex(
-            model_name='healingitem',
-            index=models.Index(fields=['kind', 'disk', 'job', 'live_copies', 'next_attempt_at'], name='replication_due_items'),
+            model_name="healingitem",
+            index=models.Index(
+                fields=["kind", "disk", "job", "live_copies", "next_attempt_at"],
+                name="replication_due_items",
+            ),
         ),
         migrations.AddIndex(
-            model_name='healingitem',
-            index=models.Index(fields=['kind', 'attempts'], name='replication_lost_items'),
+            model_name="healingitem",
+            index=models.Index(fields=["kind", "attempts"], name="replication_lost_items"),
         ),
         migrations.AddIndex(
-            model_name='healingitem',
-            index=models.Index(fields=['job', 'attempts'], name='replication_items_of_job'),
+            model_name="healingitem",
+            index=models.Index(fields=["job", "attempts"], name="replication_items_of_job"),
         ),
         migrations.AddIndex(
-            model_name='regionbody',
-            index=models.Index(condition=models.Q(('is_needed', True)), fields=['nodes', 'since_ms'], name='replication_bodies_of_nodes'),
+            model_name="regionbody",
+            index=models.Index(
+                condition=models.Q(("is_needed", True)),
+                fields=["nodes", "since_ms"],
+                name="replication_bodies_of_nodes",
+            ),
         ),
         migrations.AddIndex(
-            model_name='regionbody',
-            index=models.Index(condition=models.Q(('is_settled', False)), fields=['sha256'], name='replication_unsettled_bodies'),
+            model_name="regionbody",
+            index=models.Index(
+                condition=models.Q(("is_settled", False)),
+                fields=["sha256"],
+                name="replication_unsettled_bodies",
+            ),
+        ),
+        migrations.AddIndex(
+            model_name="regionbody",
+            index=models.Index(
+                condition=models.Q(("has_right_count", False)),
+                fields=["sha256"],
+                name="replication_short_or_spare",
+            ),
         ),
     ]

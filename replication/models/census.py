@@ -23,6 +23,7 @@ class RegionBody(models.Model):
         nodes: The members that have it, sorted and with spaces between them.
         is_needed: Whether an object or an upload wants copies of it on the nodes.
         is_settled: Whether it is exactly on its holders, or needs no copies.
+        has_right_count: Whether it is settled, or has just enough copies with its stand-ins.
         since_ms: When it was first needed, or last changed its nodes while it had all its copies.
     """
 
@@ -31,6 +32,7 @@ class RegionBody(models.Model):
     nodes = models.TextField()
     is_needed = models.BooleanField()
     is_settled = models.BooleanField()
+    has_right_count = models.BooleanField(db_default=True)
     was_protected = models.BooleanField()
     since_ms = models.BigIntegerField()
 
@@ -46,6 +48,11 @@ class RegionBody(models.Model):
                 fields=["sha256"],
                 condition=models.Q(is_settled=False),
                 name="replication_unsettled_bodies",
+            ),
+            models.Index(
+                fields=["sha256"],
+                condition=models.Q(has_right_count=False),
+                name="replication_short_or_spare",
             ),
         ]
 

@@ -36,8 +36,8 @@ _FACTS = (
     "EXISTS (SELECT 1 FROM replication_dropmark WHERE sha256 = column1), "
     "EXISTS (SELECT 1 FROM replication_storageclass), "
     "(SELECT length(data) FROM storage_inlinebody WHERE sha256 = column1), l.disk, l.size_bytes, "
-    "r.size_bytes, r.nodes, r.is_needed, r.is_settled, r.was_protected, r.since_ms, "
-    "i.id, i.kind, i.is_requested, i.disk, i.job, i.live_copies, i.size_bytes "
+    "r.size_bytes, r.nodes, r.is_needed, r.is_settled, r.has_right_count, r.was_protected, "
+    "r.since_ms, i.id, i.kind, i.is_requested, i.disk, i.job, i.live_copies, i.size_bytes "
     "FROM {keys} wanted "
     "LEFT JOIN storage_bodylocation l ON l.sha256 = column1 "
     "LEFT JOIN replication_regionbody r ON r.sha256 = column1 "
@@ -57,6 +57,7 @@ class Count(NamedTuple):
     nodes: str
     is_needed: bool
     is_settled: bool
+    has_right_count: bool
     was_protected: bool
     since_ms: int
 
@@ -97,7 +98,7 @@ class View:
 
 def current_view() -> View:
     jobs = {(kind, disk): job for kind, disk, job in _disk_jobs()}
-    places = dict.fromkeys((DATA_DIRECTORY_ID, body_locations.ENDPOINT_ID), Place.DISK)
+    places = dict.fromkeys(body_locations.working_ids(), Place.DISK)
     for disk in disk_list.all_disks():
         failed = Place.REPLACED_DISK if disk.use == DiskUse.REPLACED else Place.FAILED_DISK
         places[disk.id] = Place.DISK if disk.is_working else failed
@@ -114,8 +115,7 @@ def _region_state(plan: Plan) -> RegionState:
     tables = {table.node_id: table for table in member_tables.all_tables()}
     up = {own, *(node.node_id for node in snapshot.routable)}
     known = {own} if body_locations.is_whole() else set()
-    # Nobody stands in for a member under maintenance, or counts on it for a drop.
-    for name in (tables.keys() & nodes).difference(plan.maintained):
+    for name in tables.keys() & nodes:
         if tables[name].is_whole and member_tables.is_trusted(tables[name], nodes[name]):
             known.add(name)
     zones = {own: ""} | {member.node_id: member.zone for member in plan.members}
@@ -125,6 +125,7 @@ def _region_state(plan: Plan) -> RegionState:
             room=member_room.room_of(name),
             is_up=name in up,
             is_known=name in known,
+            is_under_maintenance=name in plan.maintained,
             is_leaving=name in nodes and nodes[name].lifecycle == Lifecycle.LEAVING,
         )
         for name, zone in zones.items()
@@ -148,8 +149,8 @@ def read(names: Sequence[str], view: View, reported: Reported | None = None) -> 
 
 def _known(row: Sequence[Any], view: View, reported: Mapping[str, int]) -> Known:
     sha256, is_named, is_kept, is_marked, has_classes, inline_bytes, disk, file_bytes = row[:8]
-    count = None if row[8] is None else Count(*row[8:14])
-    item = None if row[14] is None else Item(*row[14:])
+    count = None if row[8] is None else Count(*row[8:15])
+    item = None if row[15] is None else Item(*row[15:])
     place = Place.NOWHERE if inline_bytes is None else Place.DATABASE
     if disk is not None:
         place = view.places.get(disk, Place.REPLACED_DISK)
@@ -159,10 +160,7 @@ def _known(row: Sequence[Any], view: View, reported: Mapping[str, int]) -> Known
     use = Use.NEEDED if is_named else Use.KEPT if is_kept else Use.UNUSED
     if is_named and has_classes and not tiered_bodies.is_needed_on_disk(sha256):
         use = Use.KEPT
-    # A damaged file is more likely too short than too long.
-    size_bytes = max(
-        filter(None, (inline_bytes, file_bytes, row[8], *reported.values())), default=0
-    )
+    size_bytes = file_bytes or inline_bytes or max(reported.values(), default=0) or row[8] or 0
     state = BodyState(
         size_bytes=size_bytes,
         use=use,

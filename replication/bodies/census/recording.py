@@ -5,6 +5,7 @@ from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import timedelta
+from functools import cached_property
 from typing import Any
 
 from django.conf import settings
@@ -27,7 +28,7 @@ HEAD_START_SECONDS = 10.0
 
 _SAVE_COUNT = (
     f"INSERT INTO replication_regionbody (sha256, {', '.join(Count._fields)}) "  # noqa: S608
-    "VALUES (%s, %s, %s, %s, %s, %s, %s) ON CONFLICT (sha256) DO UPDATE SET "
+    "VALUES (%s, %s, %s, %s, %s, %s, %s, %s) ON CONFLICT (sha256) DO UPDATE SET "
     + ", ".join(f"{name} = excluded.{name}" for name in Count._fields)
 )
 _DELETE_COUNT = "DELETE FROM replication_regionbody WHERE sha256 = %s"
@@ -75,11 +76,21 @@ def look_at(
     for names in body_queue.batches(list(jobs)):
         changes = _Changes(view)
         for body in body_states.read(names, view, reported):
-            if requested is Step.SEND or (requested and not body.state.requested):
-                body.state = replace(body.state, requested=requested)
+            if wanted := _request_for(body, requested):
+                body.state = replace(body.state, requested=wanted)
             changes.count(body)
             changes.queue(body, jobs[body.sha256])
         changes.save()
+
+
+def _request_for(body: Known, by_job: Step | None) -> Step | None:
+    """Return a new request for a body; that of an error is never replaced."""
+    if by_job is Step.SEND and body.state.requested is not Step.CHECK:
+        return by_job
+    if body.item and body.item.kind == Step.DELETE and body.state.use is not Use.UNUSED:
+        # Its file may be in the trash already.
+        return Step.STAT
+    return None if body.state.requested else by_job
 
 
 class _Changes:
@@ -114,9 +125,6 @@ class _Changes:
             self._report[body.sha256] = max(1, body.state.size_bytes) if has else 0
             if had and body.state.use is Use.NEEDED:
                 self._reports_loss |= not body_steps.is_protected(body.state, self._region)
-            if has and (JobKind.DRAIN, "") in self._view.jobs:
-                # The sweep of the leave may have passed it already.
-                body.state = replace(body.state, requested=Step.SEND)
 
     def _new_count(self, body: Known) -> Count | None:
         state, old = body.state, body.count
@@ -127,10 +135,19 @@ class _Changes:
         nodes, since_ms = " ".join(sorted(state.nodes)), self._now_ms
         wanted = body_steps.wanted_copies(state, self._region)
         if old and old.is_needed == is_needed:
-            is_same_story = nodes == old.nodes or len(old.nodes.split()) < wanted
-            since_ms = old.since_ms if is_same_story else since_ms
+            stays_short = nodes == old.nodes or len(old.nodes.split()) < wanted
+            since_ms = old.since_ms if stays_short else since_ms
         is_settled = body_steps.is_settled(state, self._region)
-        return Count(state.size_bytes, nodes, is_needed, is_settled, state.was_protected, since_ms)
+        has_right_count = body_steps.has_right_count(state, self._region)
+        return Count(
+            state.size_bytes,
+            nodes,
+            is_needed,
+            is_settled,
+            has_right_count,
+            state.was_protected,
+            since_ms,
+        )
 
     def queue(self, body: Known, for_job: int) -> None:
         step, item = self._step(body), body.item
@@ -167,15 +184,25 @@ class _Changes:
         before = body.item.job if body.item else NO_JOB
         if step in (Step.DELETE, Step.CHECK):
             return before if body.item and body.item.kind == step else NO_JOB
-        if step is Step.FETCH and body.item and body.item.kind in (Step.STAT, Step.MOVE):
-            # A read has found the loss, so a job that is paused must not hold up its repair.
-            before = before if before in body_queue.running_jobs() else NO_JOB
+        if before and before not in self._running_jobs and self._is_other_work(body, step):
+            before = NO_JOB
         if step is body.state.requested is Step.FETCH and body.state.place is Place.NOWHERE:
             return before
         if step is Step.SEND:
             return self._view.jobs.get((JobKind.DRAIN, ""), before)
         kind = JobKind.UNLOAD if step is Step.MOVE else JobKind.REFILL
         return self._view.jobs.get((kind, body.disk)) or for_job or before
+
+    def _is_other_work(self, body: Known, step: Step) -> bool:
+        """Return whether a step is not what a person has paused or cancelled with its job."""
+        assert body.item is not None
+        has_lost_copy = body_steps.live_copies(body.state, self._region) < body.item.live_copies
+        is_at_risk = has_lost_copy and not body_steps.is_protected(body.state, self._region)
+        return step is Step.FETCH and (body.item.kind != step or is_at_risk)
+
+    @cached_property
+    def _running_jobs(self) -> list[int]:
+        return body_queue.running_jobs()
 
     def _update_item(self, body: Known, fields: tuple[str, int, int]) -> None:
         item = body.item

@@ -9,6 +9,8 @@ from cluster.errors import PeerError
 from replication.bodies.body_queue import NO_JOB
 from replication.bodies.census import recording, table_reports
 from replication.bodies.census.body_states import View
+from replication.bodies.core.body_steps import Step
+from replication.models import JobKind
 from rs3gw.common import database
 from rs3gw.common.named_locks import NamedLock
 from rs3gw.storage import commit
@@ -42,23 +44,19 @@ def take_changes(view: View, finished: set[str]) -> bool:
     Args:
         finished: The members that are not to be asked again in this round; it is added to.
     """
-    readings = []
-    for table, node in table_reports.unread_tables(finished):
-        try:
-            readings.append(table_reports.read_next(table, node))
-        except PeerError as error:
-            logger.debug("the table of %s was not read: %s", table.node_id, error.message)
-            finished.add(table.node_id)
+    readings = _read_tables(finished)
     reported: dict[str, dict[str, int]] = defaultdict(dict)
     for reading in readings:
-        table, status = reading.table, reading.status
         for name, size_bytes in reading.sizes.items():
-            reported[name][table.node_id] = size_bytes
-        if table.read_to is None and (status is None or table.position >= status["position"]):
-            finished.add(table.node_id)
+            reported[name][reading.table.node_id] = size_bytes
     changes, jobs = database.fetch_all(_CHANGES, (PAGE_ROWS,)), dict.fromkeys(reported, NO_JOB)
     for _, name, job in changes:
         jobs[name] = job or jobs.get(name, NO_JOB)
+    drain = view.jobs.get((JobKind.DRAIN, ""))
+    if drain and view.region.members[view.region.own].is_leaving:
+        # The sweep of the leave may have passed these already.
+        unsent = {name: jobs.pop(name) for _, name, _ in changes if jobs.get(name, drain) != drain}
+        recording.look_at(unsent, view, reported=reported, requested=Step.SEND)
     recording.look_at(jobs, view, reported=reported)
 
     def save_positions() -> None:
@@ -69,3 +67,18 @@ def take_changes(view: View, finished: set[str]) -> bool:
     if changes or readings:
         commit.run(save_positions)
     return len(changes) == PAGE_ROWS or any(one.table.node_id not in finished for one in readings)
+
+
+def _read_tables(finished: set[str]) -> list[table_reports.Reading]:
+    readings = []
+    for table, node in table_reports.unread_tables(finished):
+        try:
+            readings.append(table_reports.read_next(table, node))
+        except PeerError as error:
+            logger.debug("the table of %s was not read: %s", table.node_id, error.message)
+            finished.add(table.node_id)
+            continue
+        status = readings[-1].status
+        if table.read_to is None and (status is None or table.position >= status["position"]):
+            finished.add(table.node_id)
+    return readings

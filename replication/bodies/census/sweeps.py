@@ -4,6 +4,8 @@ import itertools
 import zlib
 from collections.abc import Callable
 
+from django.conf import settings
+
 from cluster.core.placement import SHARDS, shard_of
 from replication.bodies import body_queue
 from replication.bodies.body_queue import NO_JOB
@@ -20,14 +22,14 @@ from rs3gw.storage.models import BodyLocation
 MAP = "map"
 # The bodies that are not exactly on their holders.
 UNSETTLED = "unsettled"
+# Those of them that have too few or too many copies.
+SHORT_OR_SPARE = "short or spare"
 # All bodies, like `INDEX`; each disk is asked for its files.
 AUDIT = "audit"
 # This node's files, which are sent to the nodes that stay.
 LEAVE = "leave"
 
 PAGE_ROWS = 2000
-# Any body fits into this much room.
-ROOM_BITS_MAX = 36
 _REQUESTS = {AUDIT: Step.STAT, LEAVE: Step.SEND}
 _TABLES = (
     *(f"storage_{name}" for name in ("objectversion", "partreference", "uploadpart")),
@@ -79,18 +81,45 @@ def start_due(view: View) -> bool:
         last_basis, _, last_job = rows.get(DISK_PREFIX + disk, ("", False, NO_JOB))
         if basis != last_basis or (basis and job not in (NO_JOB, last_job)):
             start(DISK_PREFIX + disk, job if basis else NO_JOB, basis=basis)
-    members = repr(sorted((name, _summary(one)) for name, one in view.region.members.items()))
-    last_basis, is_open, _ = rows.get(UNSETTLED, ("", False, NO_JOB))
-    # A running sweep ends first: on nearly full disks, the room changes all the time.
-    if has_changed := members != last_basis and not is_open:
-        start(UNSETTLED, basis=members)
-    return has_changed
+    region = view.region
+    own = region.members[region.own]
+    others = sorted((name, _summary(one)) for name, one in region.members.items())
+    leaving = sorted(name for name, one in region.members.items() if one.is_leaving and one.is_up)
+    bases = {
+        UNSETTLED: (view.plan.key(), own.is_known, leaving, _coarse(own.room.certain_bytes, 1)),
+        SHORT_OR_SPARE: (
+            others,
+            _coarse(own.room.free_bytes, 3),
+            _coarse(own.room.rebuild_bytes, 3),
+        ),
+    }
+    started = [
+        _restart_if_changed(name, repr(basis), rows.get(name)) for name, basis in bases.items()
+    ]
+    return any(started)
+
+
+def _restart_if_changed(name: str, basis: str, last: tuple[str, bool, int] | None) -> bool:
+    last_basis, is_open, _ = last or ("", False, NO_JOB)
+    if basis != last_basis and not is_open:
+        start(name, basis=basis)
+        return True
+    if last_basis not in (basis, ""):
+        # It ends first, and is then repeated: on nearly full disks, the room changes all the time.
+        BodySweep.objects.filter(name=name).update(basis="")
+    return False
 
 
 def _summary(member: MemberState) -> tuple[int, ...]:
-    rooms = member.room.free_bytes, member.room.rebuild_bytes
-    sizes = (min(ROOM_BITS_MAX, size.bit_length()) for size in rooms)
-    return member.is_up, member.is_known, member.is_leaving, *sizes
+    flags = member.is_up, member.is_known, member.is_leaving, member.is_under_maintenance
+    return *flags, _coarse(member.room.certain_bytes, 1)
+
+
+def _coarse(room_bytes: int, bits: int) -> int:
+    """Keep the first bits of some room; beyond the largest body, it makes no difference."""
+    capped = min(room_bytes, 2 * int(settings.RS3GW_OBJECT_SIZE_MAX_BYTES))
+    rest = max(0, capped.bit_length() - bits)
+    return capped >> rest << rest
 
 
 def advance(view: View) -> bool:
@@ -126,6 +155,7 @@ def _next_names(sweep: BodySweep) -> list[str]:
         return names_after(sweep.cursor, PAGE_ROWS)
     rows = {
         UNSETTLED: RegionBody.objects.filter(is_settled=False),
+        SHORT_OR_SPARE: RegionBody.objects.filter(has_right_count=False),
         LEAVE: BodyLocation.objects.all(),
     }.get(sweep.name, BodyLocation.objects.filter(disk=sweep.name.removeprefix(DISK_PREFIX)))
     following = rows.filter(sha256__gt=sweep.cursor).order_by("sha256")

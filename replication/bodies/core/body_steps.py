@@ -62,6 +62,7 @@ class MemberState:
     is_up: bool = True
     is_known: bool = True
     is_leaving: bool = False
+    is_under_maintenance: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -99,7 +100,7 @@ def decide(body: BodyState, region: RegionState) -> Step:
     if body.requested is Step.CHECK and body.place not in _FAILED_PLACES:
         return Step.CHECK
     step = _step_for_copies(body, region)
-    if body.place is Place.DRAINING_DISK and step is not Step.SEND:
+    if body.place is Place.DRAINING_DISK and step not in (Step.SEND, Step.DROP):
         return Step.MOVE
     is_free = step in (Step.KEEP, Step.WATCH, Step.WAIT) and body.place is Place.DISK
     if is_free and body.requested in (Step.MOVE, Step.STAT):
@@ -115,6 +116,8 @@ def _step_for_copies(body: BodyState, region: RegionState) -> Step:
         return Step.KEEP
     if region.members[region.own].is_leaving:
         return _step_when_leaving(body, region)
+    if body.place is Place.FAILED_DISK and region.members[region.own].is_under_maintenance:
+        return Step.WATCH
     if body.is_small or body.use is Use.KEPT:
         is_wanted = body.is_small or has_failed or body.requested is Step.FETCH
         return Step.FETCH if is_wanted and not is_here else Step.KEEP
@@ -150,7 +153,9 @@ def _step_without_copy(body: BodyState, region: RegionState) -> Step:
             state.is_leaving and state.is_up and node in body.nodes
             for node, state in region.members.items()
         )
-        is_due = region.members[region.own].is_known and not is_handed_over
+        # While its table is filled, a node probably has its share, but not that of a lost node.
+        is_missing = region.members[region.own].is_known or not body.nodes <= region.members.keys()
+        is_due = is_missing and not is_handed_over
         return Step.FETCH if is_due or is_loss_certain else Step.WATCH
     if has_failed and is_protected(body, region):
         return Step.FORGET
@@ -167,7 +172,16 @@ def wanted_copies(body: BodyState, region: RegionState) -> int:
 
 def is_settled(body: BodyState, region: RegionState) -> bool:
     """Return whether only a change of the map or of a table can bring work for a body."""
-    return body.use is not Use.NEEDED or body.nodes == frozenset(_holders(body, region))
+    if body.place in _FAILED_PLACES:
+        return False
+    counted = body.nodes.intersection(region.members)
+    return body.use is not Use.NEEDED or counted == frozenset(_holders(body, region))
+
+
+def has_right_count(body: BodyState, region: RegionState) -> bool:
+    """Like `is_settled`, but stand-ins count too: the body only waits for room on a holder."""
+    has_enough = len(body.nodes.intersection(region.members)) == wanted_copies(body, region)
+    return is_settled(body, region) or (has_enough and body.place not in _FAILED_PLACES)
 
 
 def live_copies(body: BodyState, region: RegionState) -> int:
@@ -194,13 +208,16 @@ def targets(body: BodyState, region: RegionState, *, only_up: bool = False) -> l
 
     def can_keep(node: str) -> bool:
         state = members[node]
-        has_room = body.size_bytes <= room_for(body, state.room)
+        # Two nodes must never each wait for the other. At worst both fetch, and one drops.
+        is_exact = node == region.own or only_up
+        room_bytes = room_for(body, state.room) if is_exact else state.room.certain_bytes
+        has_room = body.size_bytes <= room_bytes
         if only_up and not state.is_up:
             return False
         if node in body.nodes:
             return True
         if node in holders:
-            return has_room or not state.is_known
+            return has_room or not state.is_known or state.is_under_maintenance
         return has_room and state.is_up and (state.is_known or only_up)
 
     chosen = list(filter(can_keep, holders))

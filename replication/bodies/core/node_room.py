@@ -4,6 +4,8 @@ from dataclasses import dataclass
 
 # Rebuilds and moves leave this part of a node to clients.
 CLIENT_SHARE = 0.05
+UNREPORTED_SHARE = 0.005
+UNREPORTED_BYTES_MIN = 128 * 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -16,6 +18,12 @@ class Room:
     @property
     def rebuild_bytes(self) -> int:
         return max(0, self.free_bytes - int(CLIENT_SHARE * self.total_bytes))
+
+    @property
+    def certain_bytes(self) -> int:
+        """What another node can count on: small changes are not reported, and start no sweep."""
+        unreported_bytes = max(UNREPORTED_BYTES_MIN, int(UNREPORTED_SHARE * self.total_bytes))
+        return (1 << max(0, self.rebuild_bytes - unreported_bytes).bit_length()) >> 1
 
 
 # Of a node that stores its bodies at an S3 endpoint, or has not reported yet.

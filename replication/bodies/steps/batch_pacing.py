@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import accumulate
 
 from cluster.errors import PeerError
-from replication.bodies import body_queue, body_requests
+from replication.bodies import body_queue, body_requests, copy_proofs
 from replication.bodies.errors import TransferInterrupted
 from replication.bodies.transfers import transfer_runs
 from replication.bodies.transfers.body_transfers import Transfer
@@ -19,6 +19,7 @@ from rs3gw.storage.errors import StorageError
 # A batch has fewer items if they are large, or if the limit allows little.
 ITEMS_MIN, ITEMS_MAX = 8, 2000
 BYTES_MAX = 2**30
+PROVEN_BYTES_MAX = 2**28
 SECONDS_MAX = 10
 POLL_SECONDS = 0.5
 
@@ -72,6 +73,12 @@ class Batch:
         pacing = replace(self.pace.pacing(must_end), bytes_per_second=lowest_limit)
         transfer_runs.run(transfers, pacing)
         record_stored()
+
+
+def first_to_prove(items: Sequence[HealingItem]) -> Sequence[HealingItem]:
+    """Return as many items as another node reads from a hard disk within seconds."""
+    totals = list(accumulate(item.size_bytes for item in items[: copy_proofs.BODIES_MAX]))
+    return items[: max(1, bisect(totals, PROVEN_BYTES_MAX))]
 
 
 def error_text(transfer: Transfer) -> str:

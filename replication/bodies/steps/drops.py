@@ -1,16 +1,18 @@
 """Deletes spare copies, after the nodes that keep the bodies have read theirs."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 
 from replication.bodies import body_queue, copy_proofs, indexed_sizes
 from replication.bodies.census import body_states
 from replication.bodies.core import body_steps
-from replication.bodies.steps.batch_pacing import Batch
+from replication.bodies.steps.batch_pacing import first_to_prove
 from replication.models import DropMark, HealingItem
 from rs3gw.common import clock
 from rs3gw.storage import commit
-from rs3gw.storage.disks import body_upkeep, unused_bodies
+from rs3gw.storage.disks import body_locations, body_upkeep, unused_bodies
+from rs3gw.storage.errors import StorageError
 
 # While a backup of this node reads its files.
 PAUSED_SECONDS = 10.0
@@ -20,7 +22,7 @@ NOT_DELETED = "its spare copy could not be deleted"
 
 def run(items: Sequence[HealingItem]) -> None:
     """See `replication.bodies.core.body_steps` for why the marks come first."""
-    items = Batch(items[: copy_proofs.BODIES_MAX]).items
+    items = first_to_prove(items)
     marks = [DropMark(sha256=item.sha256, marked_at=clock.utcnow()) for item in items]
     commit.run(partial(DropMark.objects.bulk_create, marks, ignore_conflicts=True))
     try:
@@ -54,5 +56,8 @@ def _drop_marked(items: Sequence[HealingItem], *, marked_at: float) -> None:
             problems[by_hash[body.sha256]] = NOT_PROVEN
         elif not body_upkeep.drop(body.sha256, older_than=marked_at):
             problems[by_hash[body.sha256]] = NOT_DELETED
+            # Its file may be gone, or in the trash since a crash.
+            with suppress(OSError, StorageError):
+                body_locations.confirm(body.sha256, searches=False)
     body_queue.finish(states.keys() - problems.keys(), "dropped")
     body_queue.record_failures(problems)

@@ -54,6 +54,8 @@ def run(items: Sequence[HealingItem]) -> None:
             if fetch.problems and not batch.is_halted():
                 source()
     if not batch.is_halted():
+        counted = {i for i in fetch.problems if body_steps.live_copies(states[i], view.region)}
+        body_queue.record_failures({i: fetch.problems.pop(i) for i in counted}, gives_up=False)
         body_queue.record_failures(fetch.problems)
     body_queue.postpone(states.keys() - fitting.keys(), NO_ROOM_SECONDS, NO_ROOM)
 

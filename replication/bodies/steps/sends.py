@@ -7,16 +7,14 @@ from replication.bodies import body_queue, body_requests, copy_proofs, indexed_s
 from replication.bodies.census import body_states
 from replication.bodies.core import body_steps
 from replication.bodies.core.body_steps import BodyState, RegionState
-from replication.bodies.steps.batch_pacing import Batch, error_text
+from replication.bodies.steps.batch_pacing import Batch, error_text, first_to_prove
 from replication.models import HealingItem
 from rs3gw.storage.disks.body_locations import Body
-
-RETRY_SECONDS = 2.0
 
 
 def run(items: Sequence[HealingItem]) -> None:
     """An item is finished when all of its targets have read their copies."""
-    batch, view = Batch(items[: copy_proofs.BODIES_MAX]), body_states.current_view()
+    batch, view = Batch(first_to_prove(items)), body_states.current_view()
     states = body_states.still_wanted(batch.items, view)
     indexed_sizes.correct(states)
     by_body = {(item.sha256, item.size_bytes): item for item in states}
@@ -30,17 +28,17 @@ def run(items: Sequence[HealingItem]) -> None:
     batch.transfer(pushes, lambda sent: body_queue.count_work("sent", [by_body[b] for b in sent]))
     lacking, _ = _unproven(lacking)
     refusals = [f" {push.client.name}: {why}" for push in pushes if (why := error_text(push))]
-    left, problem = set(), ""
+    problems = {}
     for body, item in by_body.items():
         copies = len(targets[body]) - len(lacking[body])
         if copies < (wanted := body_steps.wanted_copies(states[item], view.region)):
-            left.add(item)
-            problem = (
+            problems[item] = (
                 f"it is on {copies} of the {wanted} nodes that it must be on; "
                 f"{len(targets[body])} can be reached and have room.{''.join(refusals)}"
             )
-    body_queue.finish(states.keys() - left)
-    body_queue.postpone(left, RETRY_SECONDS, "" if batch.is_halted() else problem)
+    body_queue.finish(states.keys() - problems.keys())
+    if not batch.is_halted():
+        body_queue.record_failures(problems, gives_up=False)
 
 
 def _targets(states: Mapping[Body, BodyState], region: RegionState) -> dict[Body, list[str]]:

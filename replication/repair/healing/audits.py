@@ -4,31 +4,30 @@ The regular one asks for a sample, so its cost is fixed. It notices a folder tha
 hand; a single missing file is noticed by a read or by the scrub.
 """
 
-import math
 import secrets
 
 from django.conf import settings
 
 from replication.bodies import copy_counts
+from replication.bodies.body_queue import NO_JOB
 from replication.bodies.census import member_tables, recording, sweeps
 from replication.bodies.census.body_states import View
 from replication.bodies.core.body_placement import Load
 from replication.bodies.core.body_steps import Step
 from replication.jobs.controls import start_local
-from replication.models import HealingItem, HealingJob, JobKind, JobState, MemberTable
+from replication.models import HealingItem, HealingJob, JobKind, JobState
 from replication.repair.healing import queue_jobs
 from rs3gw.common import check_hours, clock
-from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.selectors import total_usage
 
 FIRST = "first count of all objects"
 REGULAR = "regular check of a sample"
 AFTER_SAMPLE = "files of a sample were missing"
 SAMPLE_BODIES = 500
+# The sweep whose basis is the time of the last sample.
+SAMPLE = "sample"
 # The `phase` of a job whose sweep the census has yet to start.
 _ASKED = 9
-
-_last_audit = prepared(HealingJob.objects.filter(kind=JobKind.AUDIT).order_by("-id")[:1])
 
 
 def start(reason: str, *, author: str = "") -> HealingJob:
@@ -57,9 +56,9 @@ def start_due(view: View) -> None:
     if all(name != member_tables.INDEX for name, *_ in member_tables.all_sweeps()):
         job = queue_jobs.start_or_extend(JobKind.AUDIT, FIRST, _all_bodies())
         sweeps.start(member_tables.INDEX, job)
+        _note_sample()
     for asked in (job for job in queue_jobs.open_jobs() if is_starting(job)):
         sweeps.start(sweeps.AUDIT, asked.pk)
-        MemberTable.objects.update(read_to="")
         _take_up_leftovers(asked.pk)
         HealingJob.objects.filter(pk=asked.pk).update(phase=0)
     if seconds_until_regular() <= 0 and check_hours.is_now():
@@ -71,15 +70,21 @@ def is_starting(job: HealingJob) -> bool:
 
 
 def seconds_until_regular() -> float:
-    ends = [job.finished_at or clock.utcnow() for job in _last_audit()]
-    age_seconds = (clock.utcnow() - ends[0]).total_seconds() if ends else math.inf
-    return float(settings.RS3GW_AUDIT_INTERVAL_SECONDS - age_seconds)
+    last = next((row[1] for row in member_tables.all_sweeps() if row[0] == SAMPLE), "0")
+    return float(settings.RS3GW_AUDIT_INTERVAL_SECONDS - abs(clock.now() - float(last)))
+
+
+def _note_sample() -> None:
+    sweeps.start(SAMPLE, is_open=False, basis=str(clock.now()))
 
 
 def _start_regular(view: View) -> None:
     names = sweeps.names_after(secrets.token_hex(8), SAMPLE_BODIES)
     names += sweeps.names_after("", SAMPLE_BODIES - len(names))
-    job = queue_jobs.start_or_extend(JobKind.AUDIT, REGULAR, Load(len(set(names))))
+    job = NO_JOB
+    if all(one.kind != JobKind.AUDIT for one in queue_jobs.open_jobs()):
+        job = queue_jobs.start_or_extend(JobKind.AUDIT, REGULAR, Load(len(set(names))))
+    _note_sample()
     _take_up_leftovers(job)
     # Bodies that are in the queue stay with their jobs.
     queued = HealingItem.objects.filter(sha256__in=names).values_list("sha256", flat=True)

@@ -1,10 +1,12 @@
 """The rounds of healing: one counts copies and keeps the jobs, one fetches and sends bodies."""
 
 import contextlib
+from collections.abc import Sequence
 from functools import partial
 
 from celery import current_app
 from django.conf import settings
+from django.db.models import Exists, OuterRef
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
@@ -14,7 +16,7 @@ from replication.bodies.census.body_states import View
 from replication.bodies.core.body_placement import Load
 from replication.bodies.steps import batch_pacing, failed_disk_files, fetches, sends
 from replication.log.sending.worker_wakeup import TASK_HEAL
-from replication.models import HealingItem, HealingJob, ItemKind, JobKind, JobState
+from replication.models import BodyChange, HealingItem, HealingJob, ItemKind, JobKind, JobState
 from replication.repair import index_repair
 from replication.repair.healing import audits, lost_body_search, queue_jobs
 from rs3gw.common import clock, stopping
@@ -23,6 +25,7 @@ from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.prepared_query import prepared_exists
+from rs3gw.storage.models import BodyLocation
 
 COUNT_SECONDS_MAX = 20.0
 HEAL_SECONDS_MAX = 120.0
@@ -78,6 +81,9 @@ def _has_new_tables(view: View) -> bool:
 def _start_sweeps(view: View) -> None:
     audits.start_due(view)
     sweeps.start_for_map(view, partial(_job_for_map, view))
+    drain = view.jobs.get((JobKind.DRAIN, ""))
+    if drain and view.region.members[view.region.own].is_leaving and not _has_leave_sweep(drain):
+        sweeps.start(sweeps.LEAVE, drain)
     if sweeps.start_due(view):
         queue_jobs.retry_given_up()
 
@@ -95,7 +101,7 @@ def _update_jobs(view: View) -> None:
     for job in (job for job in queue_jobs.open_jobs() if job.state == JobState.RUNNING):
         queue_jobs.record_time(job)
         if job.kind == JobKind.DRAIN:
-            _update_drain(job, view)
+            _update_drain(job)
         elif not audits.is_starting(job):
             # The damage that its last items have found must be seen.
             is_done = not queue_jobs.has_work(job)
@@ -104,15 +110,21 @@ def _update_jobs(view: View) -> None:
                 queue_jobs.finish(job, _what_is_left(job, view))
 
 
-def _update_drain(job: HealingJob, view: View) -> None:
+def _update_drain(job: HealingJob) -> None:
     if cluster_selectors.read_fresh_snapshot().own.lifecycle != Lifecycle.LEAVING:
         queue_jobs.finish(job, "The node is no longer leaving.")
-    elif not view.region.members[view.region.own].is_leaving:
-        return
-    elif (sweeps.LEAVE, job.pk) not in [(row[0], row[3]) for row in member_tables.all_sweeps()]:
-        sweeps.start(sweeps.LEAVE, job.pk)
-    elif not queue_jobs.has_work(job):
+    elif _has_leave_sweep(job.pk) and not (_may_bring_sends() or queue_jobs.has_work(job)):
         queue_jobs.finish(job)
+
+
+def _has_leave_sweep(job: int) -> bool:
+    return any((name, of) == (sweeps.LEAVE, job) for name, _, _, of in member_tables.all_sweeps())
+
+
+def _may_bring_sends() -> bool:
+    is_here = Exists(BodyLocation.objects.filter(sha256=OuterRef("sha256")))
+    checks = HealingItem.objects.filter(kind=ItemKind.CHECK)
+    return checks.filter(is_here).exists() or BodyChange.objects.filter(is_here).exists()
 
 
 def _what_is_left(job: HealingJob, view: View) -> str:
@@ -162,7 +174,16 @@ def transfer_round(seconds_max: float = HEAL_SECONDS_MAX) -> None:
             if items[0].kind == ItemKind.FETCH and items[0].job == body_queue.NO_JOB:
                 queue_jobs.start_repair()
             else:
-                _STEPS[ItemKind(items[0].kind)](items)
+                _carry_out(items)
+
+
+def _carry_out(items: Sequence[HealingItem]) -> None:
+    try:
+        _STEPS[ItemKind(items[0].kind)](items)
+    except Exception as error:
+        # Or these items would come first again, and hold up all others.
+        body_queue.record_failures(dict.fromkeys(items, repr(error)), gives_up=False)
+        raise
 
 
 def next_healing() -> NextRun:

@@ -34,6 +34,7 @@ class Member:
         self.on_ask = None
         # Sizes by hash, if its table says something else than its disk.
         self.wrong_table = None
+        self._reported, self._positions = {}, {}
 
     def table(self):
         sizes = {name: len(data) for name, data in self.bodies.items()}
@@ -41,16 +42,22 @@ class Member:
 
     def status(self):
         token = f"{zlib.crc32(repr(self.table()).encode()):x}"
-        return {"position": 1, "token": token, "is_whole": True, "unreported": 0}
+        return {
+            "position": self._positions.setdefault(token, len(self._positions) + 1),
+            "token": token,
+            "is_whole": True,
+            "unreported": 0,
+            "loss_position": 0,
+        }
 
     def read_table(self, query):
-        """Keep no reports, so that the whole table is read after each change."""
         status, (after, end) = self.status(), query["range"] or ("", "")
+        before, self._reported[status["token"]] = self._reported.get(query["token"]), self.table()
         return {
             "status": status,
-            "position": 1,
+            "position": status["position"],
             "token": status["token"],
-            "changes": {} if query["token"] == status["token"] else None,
+            "changes": None if before is None else dict.fromkeys(before, 0) | self.table(),
             "page": {name: size for name, size in self.table().items() if after < name <= end},
             "page_end": end,
         }

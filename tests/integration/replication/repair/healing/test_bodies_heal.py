@@ -16,6 +16,7 @@ from replication.bodies.steps import batch_pacing
 from replication.jobs import controls
 from replication.log.errors import ControlError
 from replication.models import (
+    BodySweep,
     HealingItem,
     HealingJob,
     JobKind,
@@ -153,7 +154,7 @@ def test_regular_audit_checks_all_files_when_its_sample_lacks_some(region, put, 
     region.settle()
     for sha256 in written:
         lose(sha256)
-    HealingJob.objects.update(finished_at=clock.from_ms(1000))
+    BodySweep.objects.filter(name=audits.SAMPLE).update(basis="0")
     region.settle()
     assert {name: blobs.file_path(name).read_bytes() for name in written} == written
 

@@ -20,7 +20,7 @@ def counted():
 
 def reports_after(last):
     query = {"position": last["position"], "token": last["token"], "range": None}
-    return table_reports.handle_table_request(None, query)
+    return table_reports.handle_table_request.function(None, query)
 
 
 def test_count_follows_writes_deletes_and_members(region, put, bucket, monkeypatch):

@@ -6,7 +6,6 @@ from replication.bodies import (
     body_holders,
     copy_proofs,
 )
-from replication.bodies.steps import sends
 from replication.log.errors import ControlError
 from replication.models import (
     HealingJob,
@@ -14,6 +13,7 @@ from replication.models import (
     JobState,
 )
 from replication.repair.healing import leave_handover
+from tests.integration.healing_rounds import skip_backoff
 
 
 class Progress:
@@ -38,7 +38,6 @@ def test_leaving_node_transfers_its_bodies_first(region, put):
 
 def test_leave_is_blocked_while_bodies_have_no_destination(region, put, monkeypatch):
     monkeypatch.setattr(leave_handover, "STALL_SECONDS_MAX", 0.5)
-    monkeypatch.setattr(sends, "RETRY_SECONDS", 0.05)
     (other, *_) = region.add("node-2", "node-3")
     sha256, data, _ = put("a")
     other.is_down = True
@@ -46,13 +45,13 @@ def test_leave_is_blocked_while_bodies_have_no_destination(region, put, monkeypa
     with pytest.raises(ControlError, match=r"0 of 1 are done.*leave again"):
         leave_handover.drain_and_wait(Progress([]))
     other.is_down = False
+    skip_backoff()
     leave_handover.drain_and_wait(Progress([]))
     assert other.bodies[sha256] == data
 
 
 def test_leave_is_blocked_while_peers_are_unreachable(region, put, monkeypatch):
     monkeypatch.setattr(leave_handover, "STALL_SECONDS_MAX", 0.2)
-    monkeypatch.setattr(sends, "RETRY_SECONDS", 0.05)
     region.add("node-2", "node-3")
     put("a")
     region.change("node-1", state="leaving")

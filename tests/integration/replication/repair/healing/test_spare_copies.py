@@ -77,7 +77,9 @@ def test_copy_that_a_write_brings_during_the_drop_is_kept(region, spare):
 
 
 def proven(sha256, data):
-    return copy_proofs.handle_proof_request(None, {"bodies": [(sha256, len(data))]})["needed"]
+    return copy_proofs.handle_proof_request.function(None, {"bodies": [(sha256, len(data))]})[
+        "needed"
+    ]
 
 
 def test_node_confirms_its_copy_to_nobody_while_it_asks_the_holders(region, spare):
