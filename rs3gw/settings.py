@@ -580,11 +580,11 @@ RS3GW_REBUILD_AFTER_SECONDS = envduration(
 )
 #: How many bytes a second this node copies at most for repairs; `0` is no limit.
 RS3GW_HEAL_BYTES_PER_SECOND = envsize("RS3GW_HEAL_BYTES_PER_SECOND", 0, minimum=0, maximum=2**40)
-#: How often the worker looks for missing copies and continues the scrub.
+#: How often the worker retries repairs of the index and continues the scrub. Below 5 seconds, it
+#: also counts copies that often.
 RS3GW_HEAL_INTERVAL_SECONDS = envduration("RS3GW_HEAL_INTERVAL", 30, minimum=0.1, maximum=3600)
 _audit_seconds = 3600 if RS3GW_BODY_STORE == "file" else 86_400  # S3 is asked for each body.
-#: How often the node checks that every object has its copies. It also does so when a node joins or
-#: leaves.
+#: How often the node asks its disks for a sample of its files, and looks again for lost ones.
 #: Default: `1h`; `1d` with `RS3GW_BODY_STORE=s3`
 RS3GW_AUDIT_INTERVAL_SECONDS = envduration(
     "RS3GW_AUDIT_INTERVAL", _audit_seconds, minimum=0.5, maximum=365 * 86_400

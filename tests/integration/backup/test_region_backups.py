@@ -18,7 +18,6 @@ from replication.log.writes import bucket_writes
 from replication.log.writes.register_writes import write_register
 from replication.models import CopyJob
 from replication.regions import tasks as region_tasks
-from replication.repair.healing import healing_jobs
 from rs3gw.backup import backup_turns, scheduling, tasks
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.destinations import FolderDestination
@@ -32,6 +31,7 @@ from rs3gw.storage import selectors
 from rs3gw.storage.disks import blobs
 from tests.command_lines import run
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
+from tests.integration import healing_rounds
 from tests.integration.backup.schedules import (
     LARGE,
     MONTH_SECONDS,
@@ -62,7 +62,7 @@ def exists(key):
 
 def heal(key):
     def is_back():
-        healing_jobs.heal_round()
+        healing_rounds.settle()
         return file_of(key).exists()
 
     wait_until(is_back, seconds=60, what="healing")

@@ -22,7 +22,7 @@ from replication.models import HealingItem, ReplicationRegion, StorageClass
 from replication.regions.connections.region_writes import S3Options, delete_region, save_s3_region
 from replication.regions.core.shares import REGION_SCOPE
 from replication.regions.s3_endpoints import endpoint_connection
-from replication.repair.healing import healing_jobs
+from replication.repair.healing import scrub_jobs
 from rs3gw.alerts import measuring
 from rs3gw.backup import services as backup
 from rs3gw.backup import unknown_report
@@ -43,6 +43,7 @@ from rs3gw.storage.disks import blobs, body_locations
 from rs3gw.storage.errors import BodyLost
 from tests import webhooks
 from tests.crash.client import SECRET_KEY
+from tests.integration import healing_rounds
 from tests.integration.s3.in_process import client_of_views
 from tests.minio_server import ROOT_USER, MinioServer
 from tests.servers import free_port
@@ -118,8 +119,7 @@ def run(times=1):
 
 
 def heal():
-    for _ in range(3):
-        healing_jobs.heal_round()
+    healing_rounds.settle()
 
 
 def remote_keys(tier):
@@ -352,7 +352,7 @@ def test_scrub_detects_body_missing_from_remote_tier(tier, minio):
     put("old/b", DATA[1:])
     run()
     minio.s3.delete_object(Bucket="cold", Key=remote_keys(tier)[0])
-    scrub = healing_jobs.start_scrub("test")
+    scrub = scrub_jobs.start_scrub("test")
     turns.run_time_slice(scrub, 600)
     assert (scrub.state, scrub.damaged_bodies, HealingItem.objects.count()) == ("done", 1, 1)
 

@@ -14,7 +14,7 @@ from replication.log.receiving import copy_on_join
 from replication.log.writes import bucket_writes, object_writes, quorum_reads
 from replication.models import DamagedBody, HealingJob
 from replication.repair import index_repair
-from replication.repair.healing import body_health, healing_jobs
+from replication.repair.healing import body_health, scrub_jobs
 from rs3gw.common import database
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.attribute_merging import TAGGING
@@ -22,6 +22,7 @@ from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import ObjectVersion
 from tests.answers import members_answer
 from tests.command_lines import call_rs3gw
+from tests.integration import healing_rounds
 from tests.integration.storage.row_damage import COLUMNS, corrupt_column
 
 FOREIGN = 77 << 8
@@ -141,7 +142,7 @@ def test_single_node_keeps_damaged_row_until_operator_removes_it(region, bucket,
     before = all_rows()
     for _ in range(2):
         assert not index_repair.repair_rows(entry.row_id)
-    healing_jobs.heal_round()
+    healing_rounds.settle()
     assert all_rows() == before
     with pytest.raises(EntryDamaged):
         selectors.find_entry(bucket, "k")
@@ -174,7 +175,7 @@ def test_scrub_repairs_rows_that_are_never_read(member, bucket, put):
     before = all_rows()
     member.remember(bucket)
     corrupt_column("metadata", entries[1].row_id)
-    job = healing_jobs.start_scrub("test")
+    job = scrub_jobs.start_scrub("test")
     run_time_slice(job)
     job = HealingJob.objects.get(pk=job.pk)
     assert (job.state, job.damaged_bodies) == ("done", 1)

@@ -57,7 +57,10 @@ class Member:
             "status": status,
             "position": status["position"],
             "token": status["token"],
-            "changes": None if before is None else dict.fromkeys(before, 0) | self.table(),
+            "changes": None
+            if before is None
+            else dict.fromkeys(before.keys() - self.table().keys(), 0)
+            | dict(self.table().items() - before.items()),
             "page": {name: size for name, size in self.table().items() if after < name <= end},
             "page_end": end,
         }
