@@ -4,6 +4,8 @@ from typing import NotRequired, TypedDict
 
 from cluster.rpc import MEMBERS_AND_REGIONS, Endpoint, bytes_of, json_of
 
+# The longest silence of a node that sends a body.
+READ_TIMEOUT_SECONDS = 10.0
 FRAMES_CONTENT_TYPE = "application/x-rs3gw-frames"
 
 
@@ -40,6 +42,7 @@ class HeldBodies(TypedDict):
 
 
 # These carry streams, so they are no `Endpoint`.
+BLOB_PATH = "/_cluster/blob/"
 SPANS_PATH = "/_cluster/bodies"
 SPAN_RESULTS = json_of(SpanResults)
 FORWARDED_BODY_PATH = "/_cluster/blobs/forwarded"

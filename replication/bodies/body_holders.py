@@ -132,3 +132,9 @@ def _view_of(node: NodeInfo, snapshot: Snapshot, maintained: Collection[str]) ->
         weighing=Weighing.TERABYTES if LABEL_AUTO_WEIGHT in labels else weighing,
         is_under_maintenance=node.node_id in maintained,
     )
+
+
+def covers_all_members(node_ids: set[str]) -> bool:
+    """Return whether these nodes and this one are all that could have a body."""
+    own = cluster_selectors.self_info().node_id
+    return len(node_ids | {own}) >= cluster_selectors.quorum_size()

@@ -25,8 +25,7 @@ from django.urls import Resolver404, ResolverMatch, resolve, set_urlconf
 from django.utils.module_loading import import_string
 
 from replication.bodies import backup_bodies, region_bodies
-from replication.bodies.body_endpoints import READ_BODY
-from replication.bodies.body_reads import BLOB_PATH
+from replication.bodies.body_endpoints import BLOB_PATH, READ_BODY
 from replication.clocks.peer_clocks import CLOCK
 from replication.log.visibility import change_notes, latest_changes
 from rs3gw.common import clock

@@ -2,7 +2,7 @@
 
 import math
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 
 from cluster import transport
@@ -18,6 +18,7 @@ from replication.bodies.core import body_steps
 from replication.bodies.core.body_steps import BodyState, Place
 from replication.bodies.core.node_room import Room
 from replication.bodies.errors import TransferInterrupted
+from replication.bodies.sources.source_order import Source
 from replication.bodies.steps import backup_fetches, failed_disk_files
 from replication.bodies.steps.batch_pacing import Batch, error_text
 from replication.bodies.transfers import span_streams
@@ -41,18 +42,21 @@ def run(items: Sequence[HealingItem]) -> None:
     indexed_sizes.correct(states)
     fitting = _within_room(states, view.region.members[view.region.own].room)
     fetch = _Fetch(batch, fitting)
-    sources = (
-        fetch.from_counted_members,
-        fetch.from_own_disks,
-        fetch.from_other_members,
-        fetch.from_storage_classes,
-        fetch.from_backups,
-        fetch.from_regions,
-    )
+    attempts: Mapping[Source, Sequence[Callable[[], None]]] = {
+        # A search of disks costs seeks, so it comes after the members that the census names.
+        Source.MEMBERS: (
+            fetch.from_counted_members,
+            fetch.from_own_disks,
+            fetch.from_other_members,
+        ),
+        Source.STORAGE_CLASSES: (fetch.from_storage_classes,),
+        Source.BACKUPS: (fetch.from_backups,),
+        Source.REGIONS: (fetch.from_regions,),
+    }
     with suppress(TransferInterrupted):
-        for source in sources:
+        for attempt in (one for source in Source for one in attempts.get(source, ())):
             if fetch.problems and not batch.is_halted():
-                source()
+                attempt()
     if not batch.is_halted():
         counted = {i for i in fetch.problems if body_steps.live_copies(states[i], view.region)}
         body_queue.record_failures({i: fetch.problems.pop(i) for i in counted}, gives_up=False)

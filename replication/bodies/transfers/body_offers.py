@@ -11,6 +11,7 @@ from cluster.rpc import call, peer_threads
 from cluster.transport import PeerClient
 from replication.bodies import body_reads, write_room
 from replication.bodies.body_endpoints import (
+    BLOB_PATH,
     MODEST_BYTES_MAX,
     WANTED_BODIES,
     OfferedBodies,
@@ -153,7 +154,7 @@ def is_modest_and_new(sha256: str, size_bytes: int) -> bool:
 
 def _put_whole(client: PeerClient, sha256: str, size_bytes: int, read: Read) -> None:
     def put() -> None:
-        client.send_stream("PUT", body_reads.BLOB_PATH + sha256, read(), size_bytes)
+        client.send_stream("PUT", BLOB_PATH + sha256, read(), size_bytes)
 
     try:
         put()

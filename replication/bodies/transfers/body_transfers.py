@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from cluster.errors import BrokenAnswer, ConnectionWasClosed
 from cluster.rpc.body_formats import PARSE_ERRORS
 from cluster.transport import STREAM_TIMEOUT_SECONDS, PeerClient
-from replication.bodies import body_reads
 from replication.bodies.body_endpoints import (
     FRAMES_CONTENT_TYPE,
+    READ_TIMEOUT_SECONDS,
     SPAN_RESULTS,
     SPANS_PATH,
     SpanResults,
@@ -158,9 +158,7 @@ class Pull(Transfer):
         return span_streams.store(spans, paced(self._get(_path_of(spans))), keys=())
 
     def _get(self, path: str) -> Iterator[bytes]:
-        with self.client.open_stream(
-            path, timeout_seconds=body_reads.READ_TIMEOUT_SECONDS
-        ) as chunks:
+        with self.client.open_stream(path, timeout_seconds=READ_TIMEOUT_SECONDS) as chunks:
             yield from chunks
 
 

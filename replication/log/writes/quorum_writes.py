@@ -26,7 +26,8 @@ from cluster.core.node import NodeInfo
 from cluster.core.voting_sets import joining_ids_from_header, majority, member_sets_from_header
 from cluster.rpc import member_streams, recent_failures
 from cluster.rpc.peer_threads import threads
-from replication.bodies.body_reads import BLOB_PATH, fetch_body
+from replication.bodies.body_endpoints import BLOB_PATH
+from replication.bodies.body_reads import fetch_body
 from replication.bodies.transfers import body_offers
 from replication.core.events import ReplicationEvent
 from replication.log.core.body_copies import BodyCopies

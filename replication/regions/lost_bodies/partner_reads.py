@@ -7,7 +7,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from cluster.errors import PeerError, PeerTimeout
 from cluster.rpc import recent_failures
 from cluster.transport import PeerClient
-from replication.bodies import body_reads, region_bodies
+from replication.bodies import region_bodies
+from replication.bodies.body_endpoints import READ_TIMEOUT_SECONDS
 from replication.bodies.core import encrypted_streams
 from replication.bodies.core.body_spans import Span
 from replication.bodies.core.encrypted_streams import BrokenStream
@@ -81,7 +82,7 @@ class _Download:
     def _read_node(self, region: str, client: PeerClient) -> Iterator[bytes]:
         name, keys = self._rest.name, list(link_keys(region))
         path = f"{region_bodies.PATH}?spans={name}"
-        with client.open_stream(path, timeout_seconds=body_reads.READ_TIMEOUT_SECONDS) as stream:
+        with client.open_stream(path, timeout_seconds=READ_TIMEOUT_SECONDS) as stream:
             recent_failures.record_response(client.name)
             for chunk in encrypted_streams.decode(stream, about=name, keys=keys, needs_key=True):
                 rest, count = self._rest, len(chunk)

@@ -7,7 +7,7 @@ from typing import Any
 from cluster import selectors as cluster
 from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import JSON_OBJECT, Endpoint, call_many
-from replication.bodies import body_reads, tiered_bodies
+from replication.bodies import body_holders, tiered_bodies
 from replication.bodies.body_holders import holder_ids
 from replication.log.status import selectors
 from replication.models import AppliedActor, StorageClass
@@ -32,7 +32,7 @@ class NodeReports:
     unreachable: list[str]
 
     def why_incomplete(self) -> str:
-        if self.unreachable or not body_reads.covers_all_members(set(self.by_node)):
+        if self.unreachable or not body_holders.covers_all_members(set(self.by_node)):
             return f"{', '.join(self.unreachable) or 'a seed node'} does not answer"
         return ""
 
