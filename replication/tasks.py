@@ -28,9 +28,6 @@ from replication.repair.healing import (
     healing_jobs,
     scrub_jobs,
 )
-from replication.repair.healing import (
-    scrub as scrub_module,
-)
 from replication.repair.placement import map_versions
 from rs3gw.common import clock, traffic_tables
 from rs3gw.common.background_tasks import next_run
@@ -38,7 +35,6 @@ from rs3gw.common.background_tasks.declarations import Every, Queue, background_
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.commit_detection import cached_while_quiet
-from rs3gw.storage.disks import disk_list
 
 TRIM_SECONDS = settings.RS3GW_TRIM_INTERVAL_SECONDS
 
@@ -205,8 +201,6 @@ def delete_obsolete_rows(**_: object) -> NextRun:
 def count_copies(**_: object) -> NextRun:
     """Count the copies of objects that have changed, and queue what has to be done about them."""
     healing_jobs.count_round()
-    scrub_module.check_suspect_bodies(clock.monotonic() + 10)
-    disk_workers.work_on_all()
     if healing_jobs.has_due_transfers():
         healing_jobs.request_round()
     return healing_jobs.next_count()
@@ -222,20 +216,22 @@ def heal(**_: object) -> NextRun:
 
 
 @background_task(
-    "replication.tasks.run_disk_jobs", Every(2.0, "run-disk-jobs"), hangs_after_seconds=3600
+    "replication.tasks.run_disk_jobs",
+    Every(min(2.0, settings.RS3GW_HEAL_INTERVAL_SECONDS), "run-disk-jobs"),
 )
 def run_disk_jobs(**_: object) -> NextRun:
-    """Copy again what a failed disk had, and move objects between disks."""
-    disks = disk_list.all_disks()
-    if disks:
-        # The list of disks changes without a commit.
-        _run_disk_round(tuple((d.id, d.use, d.state, d.has_marker, d.since_ms) for d in disks))
-    return AGAIN if disks else IDLE
+    """Start the workers of the disks, and the jobs that failed, drained and new disks need."""
+    states = disk_jobs.disk_states()
+    try:
+        if states:
+            _run_disk_round(states)
+    finally:
+        due_at = disk_workers.start_due()
+    return AGAIN if states else next_run.at(due_at)
 
 
 def _disk_round(_states: object) -> bool:
-    run_steps(own_weight.announce_if_changed, disk_jobs.disk_round)
-    return not disk_jobs.open_jobs().exists()
+    return disk_jobs.disk_round()
 
 
 _run_disk_round = cached_while_quiet(_disk_round, is_lasting=bool)

@@ -95,7 +95,7 @@ from replication.regions.sync_status import region_watch, sync_report, version_s
 from replication.regions.tracing import member_trace
 from replication.repair import eviction, index_repair, returned_members, writer_ids
 from replication.repair.anti_entropy import comparison_jobs, missing_events
-from replication.repair.healing import disk_moves, disk_reports, leave_handover, scrub
+from replication.repair.healing import disk_reports, leave_handover, scrub
 from replication.repair.placement import map_versions, node_maintenance, room_checks
 from rs3gw.alerts import alert_registers, measuring
 from rs3gw.backup_status import backup_registers, node_backups
@@ -523,9 +523,6 @@ def _define_jobs() -> None:
     }
     node_jobs: dict[str, JobHandler] = {
         JobKind.SCRUB: JobHandler(work=scrub.run_scrub),
-        JobKind.REFILL: JobHandler(work=disk_moves.refill, is_due=disk_moves.is_due),
-        JobKind.UNLOAD: JobHandler(work=disk_moves.unload, is_due=disk_moves.is_due),
-        JobKind.SPREAD: JobHandler(work=disk_moves.spread, is_due=disk_moves.is_due),
         JobKind.TIERS: JobHandler(work=transition_job.work),
         Comparison.kind: JobHandler(work=comparison_jobs.compare, ends_on_error=True),
     }

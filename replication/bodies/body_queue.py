@@ -55,7 +55,14 @@ _POSTPONE = (
     "UPDATE replication_healingitem SET next_attempt_at = %s, attempts = %s, last_error = %s "
     "WHERE id = %s AND kind = %s"
 )
-_JOB_FIELDS = {"fetched": "moved", "sent": "moved", "dropped": "dropped"}
+_DUE_TIMES = (
+    "SELECT k.column1, d.column1, MIN((SELECT MIN(next_attempt_at) FROM replication_healingitem "
+    "WHERE kind = k.column1 AND disk = d.column1 AND job = j.column1 AND live_copies = c.column1)) "
+    "FROM (VALUES {}) k, (VALUES {}) d, (VALUES {}) j, (VALUES {}) c GROUP BY 1, 2"
+)
+# Between disks; only its job counts that.
+MOVED = "moved"
+_JOB_FIELDS = {MOVED: "moved", "fetched": "moved", "sent": "moved", "dropped": "dropped"}
 
 
 def note_changes(names: Iterable[str]) -> None:
@@ -139,6 +146,14 @@ def due(kinds: Sequence[ItemKind], disk: str = "", limit: int = BATCH_ROWS) -> l
     return []
 
 
+def due_times(kinds: Sequence[ItemKind], disks: Sequence[str]) -> dict[tuple[str, str], datetime]:
+    """Return when the first item of each kind and disk is due, however many there are."""
+    columns = [kind.value for kind in kinds], disks, running_jobs(), range(COPIES_MAX + 1)
+    query = _DUE_TIMES.format(*(", ".join(["(%s)"] * len(values)) for values in columns))
+    rows = database.fetch_all(query, [value for values in columns for value in values])
+    return {(kind, disk): database.to_datetime(moment) for kind, disk, moment in rows if moment}
+
+
 def finish(items: Collection[HealingItem], counter: str = "") -> None:
     """Remove items that were carried out; the census then looks at their bodies again."""
     keys = [(item.pk, str(item.kind)) for item in items]
@@ -156,8 +171,16 @@ def finish(items: Collection[HealingItem], counter: str = "") -> None:
 def count_work(counter: str, items: Collection[HealingItem]) -> None:
     """Add items of one job to that job's figures, and to a counter."""
     size_bytes, field = sum(item.size_bytes for item in items), _JOB_FIELDS[counter]
-    add_to_counter(counter, len(items), size_bytes)
-    add_to_job(next(iter(items)).job, field, len(items), size_bytes, last_error="")
+    if counter != MOVED:
+        add_to_counter(counter, len(items), size_bytes)
+    if job := next(iter(items)).job:
+        add_to_job(job, field, len(items), size_bytes)
+        _unless_of_disk(job).update(last_error="")
+
+
+def _unless_of_disk(job: int) -> QuerySet[HealingJob]:
+    """The job of a disk takes its progress and its message from what is left on that disk."""
+    return HealingJob.objects.filter(pk=job, disk="")
 
 
 def add_to_counter(name: str, bodies: int, size_bytes: int) -> None:
@@ -168,12 +191,13 @@ def add_to_counter(name: str, bodies: int, size_bytes: int) -> None:
     )
 
 
-def add_to_job(job: int, figure: str, bodies: int, size_bytes: int, **fields: str) -> None:
+def add_to_job(job: int, figure: str, bodies: int, size_bytes: int) -> None:
     """Add to the `total`, `done`, `moved` or `dropped` of a job."""
     amounts = {f"{figure}_bodies": bodies, f"{figure}_bytes": size_bytes}
     if job != NO_JOB:
         sums = {name: F(name) + amount for name, amount in amounts.items()}
-        HealingJob.objects.filter(pk=job).update(**sums, **fields)
+        rows = _unless_of_disk(job) if figure == "done" else HealingJob.objects.filter(pk=job)
+        rows.update(**sums)
 
 
 def postpone(items: Iterable[HealingItem], seconds: float, problem: str = "") -> None:
@@ -202,7 +226,7 @@ def _reschedule(rows: Sequence[tuple[HealingItem, datetime, int, str]]) -> None:
     def write() -> None:
         database.execute_many(_POSTPONE, [(*rest, item.pk, str(item.kind)) for item, *rest in rows])
         for job, text in errors.items():
-            HealingJob.objects.filter(pk=job).update(last_error=text)
+            _unless_of_disk(job).update(last_error=text)
 
     if rows:
         commit.run(write)

@@ -6,7 +6,7 @@ from cluster import selectors as cluster_selectors
 from cluster.services import disk_space
 from replication.bodies.core.node_room import UNLIMITED, Room
 from rs3gw.common import identity
-from rs3gw.storage.core.disk_states import DiskUse, space_of
+from rs3gw.storage.core.disk_states import Disk, DiskUse, space_of
 from rs3gw.storage.disks import disk_list, disk_reserve
 
 
@@ -38,6 +38,10 @@ def own_room() -> Room:
         if disk.takes_writes
     }
     return Room(sum(by_file_system.values()), space_of(in_use)[1])
+
+
+def room_on(disk: Disk) -> Room:
+    return Room(_above_reserve(disk.free_bytes, disk.total_bytes), disk.total_bytes)
 
 
 def _above_reserve(free_bytes: int, total_bytes: int) -> int:

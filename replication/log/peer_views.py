@@ -72,7 +72,7 @@ from rs3gw.common import clock, crowd, database
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.plain_response import PlainResponse
 from rs3gw.storage import selectors
-from rs3gw.storage.disks import blobs, body_pieces, incoming_files
+from rs3gw.storage.disks import blobs, body_pieces, disk_priority, incoming_files
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, DiskUnavailable, StorageFull
 
 # How long a sender is asked to wait while batches, or the same body, are being received.
@@ -337,6 +337,8 @@ def spans(request: SignedRequest) -> HttpResponseBase:
         return _storing_response(partial(span_streams.store, named, chunks, keys))
     if sender.is_member() and request.method == "GET":
         content = span_streams.encode(named, span_streams.read_locally, None)
+        # Only repairs read spans.
+        content = disk_priority.read_behind_clients(content)
         return StreamingHttpResponse(content, content_type=event_transport.CONTENT_TYPE)
     return _error_response(403, "Forbidden", "Only members of this region may read bodies.")
 

@@ -182,6 +182,9 @@ class _Changes:
 
     def _job(self, body: Known, step: Step, for_job: int) -> int:
         before = body.item.job if body.item else NO_JOB
+        if body.item and body.item.kind == Step.MOVE and step is not Step.MOVE:
+            # The job of a move may have been cancelled.
+            before = NO_JOB
         if step in (Step.DELETE, Step.CHECK):
             return before if body.item and body.item.kind == step else NO_JOB
         if before and before not in self._running_jobs and self._is_other_work(body, step):

@@ -1,16 +1,21 @@
 """Keeps a batch of items within its job's bandwidth limit, and ends it when the job is paused."""
 
 import math
+import threading
 from bisect import bisect
+from collections import deque
 from collections.abc import Callable, Sequence
+from concurrent.futures import wait
 from dataclasses import replace
+from functools import partial
 from itertools import accumulate
 
 from cluster.errors import PeerError
+from cluster.rpc import peer_threads
 from replication.bodies import body_queue, body_requests, copy_proofs
 from replication.bodies.errors import TransferInterrupted
 from replication.bodies.transfers import transfer_runs
-from replication.bodies.transfers.body_transfers import Transfer
+from replication.bodies.transfers.body_transfers import Paced, Transfer
 from replication.models import HealingItem, HealingJob, ItemKind
 from rs3gw.common import clock, stopping
 from rs3gw.storage.disks.body_locations import Body
@@ -22,6 +27,7 @@ BYTES_MAX = 2**30
 PROVEN_BYTES_MAX = 2**28
 SECONDS_MAX = 10
 POLL_SECONDS = 0.5
+THREADS = 6
 
 
 class Batch:
@@ -46,6 +52,46 @@ class Batch:
                 waiting = body_queue.due([ItemKind.FETCH], limit=1)
                 self._is_halted |= any(one.live_copies < first.live_copies for one in waiting)
         return self._is_halted or stopping.is_stopping()
+
+    def run_side_by_side(
+        self,
+        items: Sequence[HealingItem],
+        copy: Callable[[HealingItem, Paced], None],
+        record: Callable[[Sequence[HealingItem]], None],
+        must_end: Callable[[], bool] = lambda: False,
+    ) -> dict[HealingItem, str]:
+        """Copy bodies in threads, and `record` now and then which are done; return the errors."""
+        waiting, done, is_halted = deque(items), deque[HealingItem](), threading.Event()
+        paced, problems = partial(self.pace.paced, is_halted=is_halted.is_set), {}
+
+        def work() -> None:
+            while not is_halted.is_set():
+                try:
+                    item = waiting.popleft()
+                except IndexError:
+                    return
+                try:
+                    copy(item, paced)
+                    done.append(item)
+                except TransferInterrupted:
+                    return
+                except (OSError, StorageError) as error:
+                    problems[item] = str(getattr(error, "strerror", None) or error)
+
+        key = (f"copy {self.items[0].disk}", "", "")
+        running = {peer_threads.start(key, work) for _ in items[:THREADS]}
+        try:
+            while running:
+                peer_threads.release_database()
+                ended, running = wait(running, POLL_SECONDS)
+                record([done.popleft() for _ in range(len(done))])
+                for one in ended:
+                    one.result()
+                if running and (self.is_halted() or must_end()):
+                    is_halted.set()
+        finally:
+            is_halted.set()
+        return problems
 
     def transfer(
         self,

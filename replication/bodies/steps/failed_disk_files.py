@@ -1,32 +1,30 @@
-"""Reads what can still be read from a failed disk, and forgets the files that nobody needs."""
+"""Forgets the files of a failed disk that nobody needs."""
 
-import errno
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from functools import partial
+
+from django.conf import settings
 
 from replication.bodies import body_queue
 from replication.bodies.census import body_states
 from replication.bodies.core.body_steps import Place, Use
 from replication.bodies.errors import TransferInterrupted
+from replication.bodies.steps import moves
 from replication.bodies.steps.batch_pacing import Batch
 from replication.models import HealingItem
-from rs3gw.storage.disks import blobs, body_locations, unused_bodies
-from rs3gw.storage.disks.body_folders import BodyFile
-from rs3gw.storage.disks.incoming_files import folders_for_writing
+from rs3gw.storage.disks import body_locations, unused_bodies
 from rs3gw.storage.errors import StorageError
 from rs3gw.storage.models import BodyLocation
 
 
-def rescue(sha256: str, batch: Batch) -> None:
-    """Copy a file from its failed disk to another; raises `OSError` or `StorageError`."""
-    source = body_locations.locate(sha256)
-    if not source.is_readable:
-        raise OSError(errno.ENODEV, "its disk cannot be read")
-    file = source.run(partial(BodyFile, source, source.file_path(sha256)))
-    paced = partial(batch.pace.paced, is_halted=batch.is_halted)
-    blobs.install_on_disk(*blobs.copy_file(file, sha256, folders_for_writing(), paced), sha256)
+def forget_small(items: Collection[HealingItem]) -> None:
+    """Forget the files of fetched bodies that went into the database, whose limit was raised."""
+    names = [i.sha256 for i in items if i.size_bytes <= settings.RS3GW_INLINE_BODY_MAX_BYTES]
+    for name, disk in body_locations.disks_of(names).items() if names else ():
+        if disk not in body_locations.working_ids():
+            body_locations.forget(disk, [name])
 
 
 def forget(items: Sequence[HealingItem]) -> None:
@@ -42,7 +40,7 @@ def forget(items: Sequence[HealingItem]) -> None:
             if may_be_unknown and unused_bodies.must_stay(item.sha256):
                 # No other node is likely to have it, so it gets one attempt.
                 with suppress(OSError, StorageError):
-                    rescue(item.sha256, batch)
+                    moves.rescue(item, partial(batch.pace.paced, is_halted=batch.is_halted))
         places = body_states.current_view().places
         for disk, names in by_disk.items():
             if places.get(disk) not in (Place.DISK, Place.DRAINING_DISK):

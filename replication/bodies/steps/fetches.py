@@ -10,6 +10,7 @@ from replication.bodies import (
     body_queue,
     body_requests,
     indexed_sizes,
+    member_room,
     region_bodies,
     tiered_bodies,
 )
@@ -19,7 +20,7 @@ from replication.bodies.core.body_steps import BodyState, Place
 from replication.bodies.core.node_room import Room
 from replication.bodies.errors import TransferInterrupted
 from replication.bodies.sources.source_order import Source
-from replication.bodies.steps import backup_fetches, failed_disk_files
+from replication.bodies.steps import backup_fetches, failed_disk_files, moves
 from replication.bodies.steps.batch_pacing import Batch, error_text
 from replication.bodies.transfers import span_streams
 from replication.bodies.transfers.body_transfers import Pull
@@ -27,16 +28,20 @@ from replication.bodies.transfers.region_pulls import RegionPull
 from replication.models import DamagedBody, HealingItem, StorageClass
 from rs3gw.common import clock
 from rs3gw.storage import commit
-from rs3gw.storage.disks import body_locations
+from rs3gw.storage.disks import body_locations, disk_probes
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import BodyMismatch, StorageError
 
 NO_SOURCE = "no reachable node has it"
 NO_ROOM = "this node has no room for it. Add a disk or a node, or delete objects."
 NO_ROOM_SECONDS = 15.0
+TIGHT_ROOM_BYTES = 4 * 2**30
 
 
 def run(items: Sequence[HealingItem]) -> None:
+    if member_room.own_room().rebuild_bytes < TIGHT_ROOM_BYTES:
+        # The last probe of the disks may be older than the last batch.
+        disk_probes.check_all()
     batch, view = Batch(items), body_states.current_view()
     states = body_states.still_wanted(batch.items, view)
     indexed_sizes.correct(states)
@@ -111,12 +116,12 @@ class _Fetch:
 
     def from_own_disks(self) -> None:
         """A failed disk may still be readable, and the table may lack a file."""
+        failed = [item for item in self.problems if self._states[item].place is Place.FAILED_DISK]
+        self._batch.run_side_by_side(failed, moves.rescue, self._record_arrivals)
         for item in (item for item in list(self.problems) if not self._batch.is_halted()):
+            searches = self._states[item].place is not Place.FAILED_DISK
             with suppress(OSError, StorageError):
-                if self._states[item].place is Place.FAILED_DISK:
-                    failed_disk_files.rescue(item.sha256, self._batch)
-                    self._record_arrivals([item])
-                elif body_locations.confirm(item.sha256) == item.size_bytes:
+                if body_locations.confirm(item.sha256, searches=searches) == item.size_bytes:
                     self._record_arrivals([item], counter="")
 
     def from_storage_classes(self) -> None:
@@ -166,6 +171,7 @@ class _Fetch:
             damaged.filter(repaired_at=None).update(repaired_at=clock.utcnow())
 
         if items:
+            failed_disk_files.forget_small(items)
             commit.run(write)
         for item in items:
             del self.problems[item]

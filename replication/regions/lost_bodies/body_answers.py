@@ -24,7 +24,7 @@ from replication.log.sending import throttling
 from replication.regions.agreed import pairing_keys
 from replication.regions.lost_bodies.shared_bodies import SharedBodies
 from replication.regions.read_through.region_requests import serve_encrypted
-from rs3gw.storage.disks import blobs, body_locations
+from rs3gw.storage.disks import blobs, body_locations, disk_priority
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import BodyMissing, BodyStoreDown
 
@@ -104,6 +104,8 @@ def send_spans(request: SignedRequest) -> HttpResponseBase:
 
     coding = StreamEncoding(level=1, secret=pairing_keys.signing_secret(region))
     content = span_streams.encode(spans, read, coding)
+    if "paced" in request.GET:
+        content = disk_priority.read_behind_clients(content)
     return StreamingHttpResponse(content, content_type=FRAMES_CONTENT_TYPE)
 
 

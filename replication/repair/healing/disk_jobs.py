@@ -2,24 +2,34 @@
 
 import dataclasses
 
-from django.db.models import QuerySet
-
+from replication.bodies import body_queue
 from replication.core.failure_causes import Cause
 from replication.jobs import controls
-from replication.jobs.turns import run_jobs
 from replication.log.sending import operator_actions
-from replication.models import OPEN_STATES, Delivery, DeliveryState, HealingJob, JobKind, JobState
-from rs3gw.common import clock
-from rs3gw.storage.core.disk_states import Disk, DiskUse, space_of
-from rs3gw.storage.disks import body_locations, body_upkeep, disk_changes, disk_list
+from replication.models import (
+    Delivery,
+    DeliveryState,
+    HealingItem,
+    HealingJob,
+    JobKind,
+    JobState,
+)
+from replication.repair.healing import disk_moves, healing_jobs, queue_jobs
+from replication.repair.healing.disk_moves import open_jobs as open_jobs
+from rs3gw.common import clock, process_state
+from rs3gw.common.prepared_query import prepared_exists
+from rs3gw.storage.core.disk_states import Disk, DiskUse
+from rs3gw.storage.disks import body_locations, disk_changes, disk_list
+from rs3gw.storage.disks.blobs import EMPTY_SHA256
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, data_folder, disk_folder
 from rs3gw.storage.errors import DiskError
 
-DISK_KINDS = (JobKind.REFILL, JobKind.UNLOAD, JobKind.SPREAD)
-
-
-def open_jobs() -> QuerySet[HealingJob]:
-    return HealingJob.objects.filter(kind__in=DISK_KINDS, state__in=OPEN_STATES).order_by("id")
+COUNT_SECONDS_MAX = 1.0
+_CANCELLED_MOVES = HealingItem.objects.filter(
+    job__in=HealingJob.objects.filter(kind=JobKind.SPREAD, state=JobState.CANCELLED).values("pk")
+)
+_has_cancelled_moves = prepared_exists(_CANCELLED_MOVES)
+_last_states: list[object] = process_state.resettable([])
 
 
 def add(path: str, *, limit_bytes_per_second: int = 0, author: str = "") -> HealingJob:
@@ -33,7 +43,7 @@ def replace(
     """Use a new disk in place of one that has failed or was drained, and start to fill it."""
     old = disk_changes.named(name)
     new = disk_changes.replace_disk(old, path)
-    _start_refills()
+    disk_moves.start_refills()
     if limit_bytes_per_second:
         open_jobs().filter(disk=old.id).update(limit_bytes_per_second=limit_bytes_per_second)
     return _start_spreading(new, limit_bytes_per_second, author)
@@ -59,11 +69,11 @@ def drain(name: str, *, limit_bytes_per_second: int = 0, author: str = "") -> He
     others = [d for d in disk_list.all_disks() if d.takes_writes and d.id != folder.id]
     if not others:
         raise DiskError(f"{label} cannot be drained: no other disk takes writes. Add one first.")
-    contents = body_upkeep.contents_of(folder)
-    # A move within one file system frees what it takes.
-    is_shared = folder.disk and any(disk.device == folder.disk.device for disk in others)
-    if not is_shared and contents.size_bytes > space_of(others)[0]:
-        raise DiskError(f"{label} cannot be drained: the other disks have too little room.")
+    if figures := disk_moves.lack_of_room(folder):
+        raise DiskError(
+            f"{label} cannot be drained: the other disks have too little room. {figures}"
+        )
+    contents = body_locations.contents_of(folder.id)
     fields = {
         "disk": folder.id,
         "limit_bytes_per_second": limit_bytes_per_second,
@@ -87,15 +97,34 @@ def _mark_draining(disk_id: str) -> None:
     )
 
 
-def disk_round() -> None:
-    """Start the jobs that are due, and give each a turn."""
-    _start_refills()
+def disk_states() -> tuple[object, ...]:
+    """Return what `disk_round` acts on; it changes without a commit."""
+    return tuple((d.id, d.use, d.state, d.since_ms) for d in disk_list.all_disks())
+
+
+def disk_round() -> bool:
+    """Act on changes of the disks, and keep their jobs going; return whether none is open."""
     _update_uses()
     _retry_events_without_body()
-    for job in sorted(open_jobs(), key=lambda job: job.kind != JobKind.REFILL):
-        run_jobs([job])
-        # If a disk has failed meanwhile, the other jobs wait for its refill.
-        _start_refills()
+    _release_cancelled_moves()
+    states = disk_states()
+    if has_changed := _last_states != [states]:
+        # This commit wakes the census, also if it is just ending a round with the old states.
+        body_queue.note_changes([EMPTY_SHA256])
+        queue_jobs.retry_given_up()
+        _last_states[:] = [states]
+    if not has_changed and not open_jobs().exists():
+        return True
+    healing_jobs.count_round(COUNT_SECONDS_MAX)
+    if healing_jobs.has_due_transfers():
+        healing_jobs.request_round()
+    return not open_jobs().exists()
+
+
+def _release_cancelled_moves() -> None:
+    """A move without a job is taken out of the queue by the worker of its disk."""
+    if _has_cancelled_moves():
+        queue_jobs.adopt(_CANCELLED_MOVES, body_queue.NO_JOB)
 
 
 def _retry_events_without_body() -> None:
@@ -108,31 +137,6 @@ def _retry_events_without_body() -> None:
     )
     if parked.exists():
         operator_actions.retry_all(parked)
-
-
-def _start_refills() -> None:
-    """Start one job for each failure of a disk. A person who cancels it is not overruled."""
-    for disk in disk_list.all_disks():
-        if not disk.has_marker or disk.is_working or not body_locations.bodies_on(disk.id, limit=1):
-            continue
-        if open_jobs().filter(kind=JobKind.REFILL, disk=disk.id).exists():
-            continue
-        if is_refill_cancelled(disk):
-            continue
-        contents = body_locations.contents_of(disk.id)
-        fields = {
-            "disk": disk.id,
-            "total_bodies": contents.bodies,
-            "total_bytes": contents.size_bytes,
-        }
-        reason = f"the disk {disk.path or disk.id} has failed"
-        controls.start_local(JobKind.REFILL, reason[:255], fields=fields)
-
-
-def is_refill_cancelled(disk: Disk) -> bool:
-    """Return whether a person has cancelled the refill of a disk since its state last changed."""
-    jobs = HealingJob.objects.filter(kind=JobKind.REFILL, disk=disk.id, state=JobState.CANCELLED)
-    return jobs.filter(finished_at__gte=clock.from_ms(disk.since_ms)).exists()
 
 
 def _update_uses() -> None:

@@ -1,251 +1,215 @@
-"""The jobs that move bodies between the disks of a node, or fetch those that a failed disk had.
+"""Keeps the jobs that refill, drain and fill disks; hold the census's lock.
 
-A body is copied, checked against its hash and synced before its old file is deleted, so a job can
-stop at any moment. Threads copy side by side; only the job's own thread uses the database.
+The sweep of a disk queues the items of its refill or drain. Their progress is read from the totals
+that the table keeps for each disk.
 """
 
-import itertools
-import threading
-from collections.abc import Sequence
-from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
+import json
 from contextlib import suppress
-from datetime import timedelta
 from functools import partial
 
-from replication.bodies import body_queue, body_requests
-from replication.bodies.errors import TransferInterrupted
-from replication.bodies.transfers.rate_limiter import RateLimiter
-from replication.jobs.turns import POLL_SECONDS, Turn
-from replication.models import HealingJob, JobKind
-from replication.models.jobs import RUNNABLE_STATES
-from rs3gw.common import clock
-from rs3gw.storage.core.disk_choice import bytes_to_move
-from rs3gw.storage.core.disk_states import DiskUse
-from rs3gw.storage.disks import blobs, body_locations, disk_list, location_fill
-from rs3gw.storage.disks.body_folders import (
-    DATA_DIRECTORY_ID,
-    BodyFile,
-    Folder,
-    data_folder,
-    disk_folder,
+from django.conf import settings
+from django.db.models import QuerySet
+
+from replication.bodies import body_holders, member_room
+from replication.bodies.census import member_tables, recording
+from replication.bodies.census.body_states import View
+from replication.bodies.core.body_steps import Step
+from replication.bodies.steps import moves
+from replication.jobs import controls
+from replication.log.errors import ControlError
+from replication.models import (
+    OPEN_STATES,
+    BodyChange,
+    HealingItem,
+    HealingJob,
+    ItemKind,
+    JobKind,
+    JobState,
 )
-from rs3gw.storage.disks.body_locations import Body
-from rs3gw.storage.disks.disk_threads import DiskTimeout
-from rs3gw.storage.disks.incoming_files import folders_for_writing
-from rs3gw.storage.errors import StorageFull
+from replication.repair.healing import queue_jobs
+from rs3gw.common import clock, identity
+from rs3gw.common.prepared_query import prepared
+from rs3gw.common.units import format_bytes
+from rs3gw.storage import commit
+from rs3gw.storage.core.disk_choice import bytes_to_move
+from rs3gw.storage.core.disk_states import Disk, DiskUse
+from rs3gw.storage.disks import body_locations, disk_list
+from rs3gw.storage.disks.body_folders import Folder
 
-BATCH_BODIES = 64
-# Each batch costs round trips to the other region, during which the line is empty.
-REGION_BATCH_BODIES = 500
-THREADS = 4
-RETRY_SECONDS = 30.0
-# A job's `phase` counts its passes over the disk. After so many, it pauses between them.
-PASSES_WITHOUT_PAUSE = 2
-Move = tuple[Folder, Body]
+DISK_KINDS = (JobKind.REFILL, JobKind.UNLOAD, JobKind.SPREAD)
+# The `phase` of a job that only tries again what has failed.
+RETRYING = 2
+# The `phase` of a refill that was paused because the node is under maintenance.
+HELD = 3
+# Of each disk, for a new one.
+QUEUED_MOVES_MAX = 2000
+_NOT_FETCHED = "Files that no reachable node has, or that no disk has room for"
 
 
-def is_due(job: HealingJob) -> bool:
-    """Return False while a job waits for a refill, or to try again with unchanged disks."""
-    if job.kind != JobKind.REFILL and _is_refill_urgent():
+def open_jobs() -> QuerySet[HealingJob]:
+    return HealingJob.objects.filter(kind__in=DISK_KINDS, state__in=OPEN_STATES).order_by("id")
+
+
+_open_jobs = prepared(open_jobs())
+
+
+def start_refills() -> None:
+    """Start one job for each failure of a disk. A person who cancels it is not overruled."""
+    for disk in disk_list.all_disks():
+        if not disk.has_marker or disk.is_working or not body_locations.bodies_on(disk.id, limit=1):
+            continue
+        is_open = any((job.kind, job.disk) == (JobKind.REFILL, disk.id) for job in _open_jobs())
+        if is_open or is_refill_cancelled(disk):
+            continue
+        contents = body_locations.contents_of(disk.id)
+        fields = {
+            "disk": disk.id,
+            "total_bodies": contents.bodies,
+            "total_bytes": contents.size_bytes,
+        }
+        if _is_expected_back(disk):
+            fields |= {"state": JobState.PAUSED, "phase": HELD}
+        reason = f"the disk {disk.path or disk.id} has failed"[:255]
+        # `disk_jobs.replace` does not hold the lock.
+        with suppress(ControlError):
+            commit.run(partial(controls.start_local, JobKind.REFILL, reason, fields=fields))
+
+
+def _is_expected_back(disk: Disk | None) -> bool:
+    if disk is None or disk.is_working or disk.use == DiskUse.REPLACED:
         return False
-    if job.phase < PASSES_WITHOUT_PAUSE or job.cursor or job.worked_at is None:
-        return True
-    disks = [disk for disk in disk_list.all_disks() if disk.id == job.disk or disk.takes_writes]
-    has_changed = any(clock.from_ms(disk.since_ms) > job.worked_at for disk in disks)
-    return has_changed or clock.utcnow() >= job.worked_at + timedelta(seconds=RETRY_SECONDS)
+    return identity.load().node_id in body_holders.current_plan().maintained
 
 
-def _is_refill_urgent() -> bool:
-    """Return whether a refill is in its first pass; later ones only retry what has failed."""
-    refills = HealingJob.objects.filter(kind=JobKind.REFILL, phase=0)
-    return refills.filter(state__in=RUNNABLE_STATES).exists()
+def is_refill_cancelled(disk: Disk) -> bool:
+    """Return whether a person has cancelled the refill of a disk since its state last changed."""
+    jobs = HealingJob.objects.filter(kind=JobKind.REFILL, disk=disk.id, state=JobState.CANCELLED)
+    return jobs.filter(finished_at__gte=clock.from_ms(disk.since_ms)).exists()
 
 
-def _failed_disks() -> set[str]:
-    return {disk.id for disk in disk_list.all_disks() if disk.has_marker and not disk.is_working}
+def lack_of_room(folder: Folder) -> str:
+    """Return the figures if the files of a folder do not fit on the other disks."""
+    others = [disk for disk in disk_list.all_disks() if disk.takes_writes and disk.id != folder.id]
+    if folder.is_working and any(disk.device == moves.device_of(folder) for disk in others):
+        # A move within one file system frees what it takes.
+        return ""
+    if not folder.is_working and settings.RS3GW_BODY_STORE == "s3":
+        return ""
+    rooms = {disk.device: member_room.room_on(disk).rebuild_bytes for disk in others}
+    needed_bytes, room_bytes = body_locations.contents_of(folder.id).size_bytes, sum(rooms.values())
+    if needed_bytes <= room_bytes:
+        return ""
+    return (
+        f"Its files need {format_bytes(needed_bytes)}, and the other disks have room for "
+        f"{format_bytes(room_bytes)}. Add a disk, or delete objects."
+    )
 
 
-def refill(turn: Turn[HealingJob]) -> None:
-    """End the job of a failed disk when the queue has left no body on it."""
-    disk = disk_list.find(turn.job.disk)
-    if disk is not None and disk.is_working:
-        turn.finish("The disk works again.")
-    elif not body_locations.bodies_on(turn.job.disk, limit=1):
-        turn.finish("")
+def update_jobs(view: View) -> None:
+    for job in _open_jobs():
+        if job.phase == HELD and not _is_expected_back(disk_list.find(job.disk)):
+            open_jobs().filter(pk=job.pk).update(state=JobState.RUNNING, phase=0)
+        elif job.state == JobState.RUNNING:
+            queue_jobs.record_time(job)
+            if job.kind == JobKind.SPREAD:
+                _update_spread(job, view)
+            else:
+                _update_emptying(job)
 
 
-def unload(turn: Turn[HealingJob]) -> None:
-    """Move all bodies from a disk, or from the data directory, to the other disks."""
-    job, failed = turn.job, _failed_disks()
-    # A moved file is new, and would no longer be recognized as unknown.
-    location_fill.finish()
-    while turn.should_continue() and _failed_disks() <= failed:
-        disk = disk_list.find(job.disk)
-        if job.disk != DATA_DIRECTORY_ID and (disk is None or disk.use == DiskUse.REPLACED):
-            turn.finish("The disk was replaced or removed.")
-            return
-        folder = data_folder() if disk is None else disk_folder(disk)
-        batch = _next_bodies(folder, job.cursor) if folder.is_working else []
-        if not batch:
-            if _end_pass(turn, "Files that could not be moved"):
-                disk_list.update_disk(job.disk, use=DiskUse.DRAINED)
-            return
-        _move_all(turn, [(folder, body) for body in batch])
-        if turn.should_continue() and _failed_disks() <= failed:
-            job.cursor = batch[-1][0]
+def _save(job: HealingJob, **fields: object) -> None:
+    if any(getattr(job, name) != value for name, value in fields.items()):
+        commit.run(partial(HealingJob.objects.filter(pk=job.pk).update, **fields))
 
 
-def _next_bodies(folder: Folder, after: str) -> list[Body]:
-    if folder.disk is not None:
-        return body_locations.bodies_on(folder.id, after, BATCH_BODIES)
-    names = itertools.islice(folder.body_names(after), BATCH_BODIES)
-    return [(name, s.st_size) for name in names if (s := folder.stat(folder.file_path(name)))]
+def _is_being_counted(job: HealingJob) -> bool:
+    """Return whether the census may yet give items to a job."""
+    sweeps = [name for name, _, is_open, _ in member_tables.all_sweeps() if is_open]
+    is_sweeping = member_tables.DISK_PREFIX + job.disk in sweeps
+    return is_sweeping or BodyChange.objects.filter(job=job.pk).exists()
 
 
-def _end_pass(turn: Turn[HealingJob], label: str) -> bool:
-    """Finish the job if its disk has no bodies left; else try them again later."""
-    job = turn.job
-    if job.disk == DATA_DIRECTORY_ID:
-        left = sum(1 for _ in data_folder().body_names())
+def _update_emptying(job: HealingJob) -> None:
+    folder, is_refill = body_locations.folder_of(job.disk), job.kind == JobKind.REFILL
+    is_empty, left = not body_locations.bodies_on(job.disk, limit=1), _record_progress(job)
+    is_counted, result = not _is_being_counted(job), None
+    if folder is None or (not is_refill and folder.disk and folder.disk.use == DiskUse.REPLACED):
+        result = "" if is_refill else "The disk was replaced or removed."
+    elif is_refill and folder.is_working:
+        result = "The disk works again."
+    elif is_empty and (not folder.is_working or body_locations.is_whole(job.disk)):
+        result = ""
+        if is_counted and not is_refill:
+            disk_list.update_disk(job.disk, use=DiskUse.DRAINED)
     else:
-        left = body_locations.contents_of(job.disk).bodies
-    if not left:
-        turn.finish("")
-        return True
-    job.total_bodies = job.done_bodies + left
-    job.cursor, job.phase = "", min(job.phase + 1, PASSES_WITHOUT_PAUSE)
-    if job.phase == PASSES_WITHOUT_PAUSE:
-        turn.set_error(f"{label}: {left:,}. The job keeps trying.")
-    return False
+        kinds = (ItemKind.FETCH, ItemKind.FORGET, ItemKind.MOVE)
+        is_stuck = is_counted and not is_empty and not moves.has_untried(job.pk, *kinds)
+        problem = f"{_why_stuck(job, left) if is_stuck else ''} {lack_of_room(folder)}"
+        _save(job, phase=RETRYING if is_stuck else 0, last_error=problem.strip())
+    if is_counted and result is not None:
+        queue_jobs.finish(job, result)
 
 
-def spread(turn: Turn[HealingJob]) -> None:
-    """Move bodies from the other disks to a new one, until all are equally full."""
-    job = turn.job
-    location_fill.finish()
+def _record_progress(job: HealingJob) -> int:
+    """Return how many files are left."""
+    left = body_locations.contents_of(job.disk)
+    bodies = max(job.done_bodies, job.total_bodies - left.bodies)
+    size_bytes = max(job.done_bytes, job.total_bytes - left.size_bytes)
+    _save(
+        job,
+        done_bodies=bodies,
+        done_bytes=size_bytes,
+        total_bodies=bodies + left.bodies,
+        total_bytes=size_bytes + left.size_bytes,
+    )
+    return left.bodies
+
+
+def _why_stuck(job: HealingJob, left: int) -> str:
+    label = _NOT_FETCHED if job.kind == JobKind.REFILL else "Files that could not be moved"
+    return f"{label}: {left:,}. The job keeps trying."
+
+
+def _update_spread(job: HealingJob, view: View) -> None:
+    """Its cursor has, for each disk that gives, the last hash that was seen and the bytes owed."""
     disks = [d for d in disk_list.all_disks() if d.is_working and d.use == DiskUse.IN_USE]
-    target = next((disk for disk in disks if disk.id == job.disk and disk.takes_writes), None)
-    if target is None:
-        turn.finish("The disk takes no more writes.")
+    if not any(disk.id == job.disk and disk.takes_writes for disk in disks):
+        queue_jobs.finish(job, "The disk takes no more writes.")
+        return
+    if moves.is_refill_urgent() or not body_locations.is_whole():
         return
     contents = {disk.id: body_locations.contents_of(disk.id) for disk in disks}
-    owed = bytes_to_move(disks, {name: c.size_bytes for name, c in contents.items()}, target.id)
-    job.total_bytes = job.done_bytes + sum(owed.values())
-    job.total_bodies = job.done_bodies + sum(
-        size * contents[name].bodies // max(1, contents[name].size_bytes)
-        for name, size in owed.items()
-    )
-    cursors, failed = dict.fromkeys(owed, ""), _failed_disks()
-    while turn.should_continue() and _failed_disks() <= failed:
-        if not cursors:
-            turn.finish()
-            return
-        moves = []
-        for disk in [disk for disk in disks if disk.id in cursors]:
-            batch = body_locations.bodies_on(disk.id, cursors[disk.id], THREADS)
-            for name, size_bytes in batch:
-                if size_bytes <= 2 * owed[disk.id]:
-                    moves.append((disk_folder(disk), (name, size_bytes)))
-                    owed[disk.id] -= size_bytes
-                cursors[disk.id] = name
-            if not batch or owed[disk.id] <= 0:
-                del cursors[disk.id]
-        _move_all(turn, moves, disk_folder(target))
+    owed = bytes_to_move(disks, {name: c.size_bytes for name, c in contents.items()}, job.disk)
+    if not job.cursor:
+        counts = (n * contents[d].bodies // max(1, contents[d].size_bytes) for d, n in owed.items())
+        total_bytes = job.moved_bytes + sum(owed.values())
+        _save(job, total_bodies=job.moved_bodies + sum(counts), total_bytes=total_bytes)
+    givers = json.loads(job.cursor) if job.cursor else {d: ("", n) for d, n in owed.items()}
+    # Clients fill the new disk too, so a disk may owe nothing before it has given its share.
+    givers = {d: _queue_moves(job, view, d, *givers[d]) for d in givers if d in owed}
+    givers = {disk: position for disk, position in givers.items() if position[1] > 0}
+    has_work = bool(givers) or queue_jobs.has_work(job)
+    job.refresh_from_db()
+    _save(job, cursor=json.dumps(givers), done_bodies=job.moved_bodies, done_bytes=job.moved_bytes)
+    if not has_work:
+        queue_jobs.finish(job)
 
 
-def _count_done(turn: Turn[HealingJob], done: set[Body]) -> None:
-    turn.job.done_bodies += len(done)
-    turn.job.done_bytes += sum(size_bytes for _, size_bytes in done)
-
-
-def _move_all(turn: Turn[HealingJob], moves: Sequence[Move], target: Folder | None = None) -> None:
-    """Move bodies to `target`, or to any other disk, and count each that has left its disk.
-
-    It stops when another disk fails: at a low speed limit, its refill could wait for hours.
-    """
-    failed = _failed_disks()
-    halted, pace = threading.Event(), body_requests.pace_of(turn.job)
-    with ThreadPoolExecutor(THREADS, thread_name_prefix="move") as pool:
-        copy = partial(_copy, target=target, pace=pace, halted=halted, turn=turn)
-        running = {pool.submit(copy, *move): move for move in moves}
-        try:
-            while running:
-                finished, _ = wait(running, POLL_SECONDS, FIRST_COMPLETED)
-                for future in finished:
-                    folder, body = running.pop(future)
-                    if _finish_move(turn, folder, body, future.exception() or future.result()):
-                        _count_done(turn, {body})
-                if turn.is_halted() or not _failed_disks() <= failed:
-                    halted.set()
-        finally:
-            halted.set()
-
-
-def _copy(
-    source: Folder,
-    body: Body,
-    *,
-    target: Folder | None,
-    pace: RateLimiter,
-    halted: threading.Event,
-    turn: Turn[HealingJob],
-) -> blobs.StagedBody:
-    """Copy a file to another disk; its block checksums or its hash are checked on the way."""
-    if halted.is_set() or turn.is_over():
-        raise TransferInterrupted
-    sha256, size_bytes = body
-    others = [folder for folder in folders_for_writing() if folder.id != source.id]
-    file = source.run(partial(_open_anywhere, source, sha256))
-    paced = partial(pace.paced, is_halted=halted.is_set)
-    folder, temporary = blobs.copy_file(file, sha256, [target] if target else others, paced)
-    return blobs.StagedBody(size_bytes, "", sha256, temporary=temporary, folder=folder)
-
-
-def _open_anywhere(folder: Folder, sha256: str) -> BodyFile:
-    with suppress(FileNotFoundError):
-        return BodyFile(folder, folder.file_path(sha256))
-    return BodyFile(folder, folder.trash_path(sha256))
-
-
-def _finish_move(
-    turn: Turn[HealingJob], source: Folder, body: Body, copy: blobs.StagedBody | BaseException
-) -> bool:
-    """Record the outcome of a copy; return whether the body has left its old disk."""
-    if isinstance(copy, BaseException):
-        return _record_failed_copy(turn, source, body, copy)
-    assert copy.folder is not None and copy.temporary is not None
-    try:
-        blobs.install_on_disk(copy.folder, copy.temporary, body[0])
-    except (OSError, StorageFull) as error:
-        copy.discard()
-        _set_error(turn, body, error)
-        return False
-    if source.disk is None:
-        # Its row may have named a third disk.
-        body_locations.delete_spare_copy(source, body[0])
-    turn.job.moved_bodies += 1
-    turn.job.moved_bytes += body[1]
-    return True
-
-
-def _record_failed_copy(
-    turn: Turn[HealingJob], source: Folder, body: Body, error: BaseException
-) -> bool:
-    """Return whether the body has left its old disk all the same."""
-    if isinstance(error, TransferInterrupted):
-        return False
-    if isinstance(error, FileNotFoundError):
-        with suppress(OSError):
-            body_locations.forget_if_gone(source, body[0])
-        return body_locations.locate(body[0]).id != source.id or source.disk is None
-    if not isinstance(error, OSError | StorageFull):
-        raise error
-    if isinstance(error, OSError) and not isinstance(error, DiskTimeout) and source.is_working:
-        source.report_read_error(body[0], error)
-        body_queue.report_damage(*body, f"its file cannot be read: {error.strerror}")
-    _set_error(turn, body, error)
-    return False
-
-
-def _set_error(turn: Turn[HealingJob], body: Body, error: OSError | StorageFull) -> None:
-    turn.set_error(f"{body[0][:16]}…: {getattr(error, 'strerror', error)}")
+def _queue_moves(
+    job: HealingJob, view: View, disk_id: str, after: str, owed_bytes: int
+) -> tuple[str, int]:
+    queued = HealingItem.objects.filter(kind=ItemKind.MOVE, disk=disk_id, job=job.pk)
+    if not (limit := max(0, QUEUED_MOVES_MAX - queued.count())):
+        return after, owed_bytes
+    page, chosen = body_locations.bodies_on(disk_id, after, limit), []
+    busy = HealingItem.objects.filter(sha256__in=[name for name, _ in page])
+    skipped = set(busy.values_list("sha256", flat=True))
+    for name, size_bytes in page:
+        if size_bytes <= 2 * owed_bytes and name not in skipped:
+            chosen.append(name)
+            owed_bytes -= size_bytes
+    recording.look_at(dict.fromkeys(chosen, job.pk), view, requested=Step.MOVE)
+    # What is owed may be too little for any file.
+    has_more = len(page) == limit and min(size for _, size in page) <= 2 * owed_bytes
+    return (page[-1][0], owed_bytes) if has_more else (after, 0)

@@ -14,8 +14,7 @@ from cluster.services import disk_space
 from replication.bodies import body_requests
 from replication.models import HealingJob, JobKind, JobState
 from replication.repair.core.copy_time import estimate_seconds_left
-from replication.repair.healing import disk_jobs, lost_objects
-from replication.repair.healing.disk_moves import PASSES_WITHOUT_PAUSE
+from replication.repair.healing import disk_moves, lost_objects
 from rs3gw.common import identity, json_codec
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.conditions.core import declared
@@ -70,7 +69,7 @@ _parse_problems = partial(json_codec.decode, list[DiskProblem])
 
 def local_reports() -> list[DiskReport]:
     disks = disk_list.all_disks()
-    jobs = {job.disk: job for job in disk_jobs.open_jobs()} if disks else {}
+    jobs = {job.disk: job for job in disk_moves.open_jobs()} if disks else {}
     return [_report(disk, disks, jobs.get(disk.id)) for disk in disks]
 
 
@@ -97,10 +96,10 @@ def _report(disk: Disk, disks: Sequence[Disk], job: HealingJob | None) -> DiskRe
 
 def _seconds_left(disk: Disk, job: HealingJob) -> float | None:
     """Return the time left; None for a job that is paused, only retries, or has no source."""
-    if job.state == JobState.PAUSED or job.phase >= PASSES_WITHOUT_PAUSE:
+    if job.state == JobState.PAUSED or job.phase == disk_moves.RETRYING:
         return None
     if not (job.total_bodies or job.total_bytes):
-        # The job for a new disk counts its bodies in its first turn.
+        # The job for a new disk has yet to choose its bodies.
         return None
     has_source = disk.is_readable or job.moved_bodies or body_requests.reachable_peers()
     if job.kind == JobKind.REFILL and not has_source:
@@ -115,8 +114,10 @@ def _seconds_left(disk: Disk, job: HealingJob) -> float | None:
 
 def _job_problem(disk: Disk, job: HealingJob | None) -> str:
     if job is None:
-        is_cancelled = disk_jobs.is_refill_cancelled(disk)
+        is_cancelled = disk_moves.is_refill_cancelled(disk)
         return REFILL_CANCELLED if is_cancelled else ""
+    if job.phase == disk_moves.HELD and job.state == JobState.PAUSED:
+        return "The repair waits while this node is under maintenance. Resume it to start now."
     if job.kind == JobKind.REFILL and job.state == JobState.PAUSED:
         return "The repair is paused. Resume it under Running work."
     return job.last_error

@@ -1,32 +1,111 @@
-"""Carries out the items of the queue that concern the files of one disk."""
+"""The workers of this node's disks, which carry out the items of the queue that concern a file.
 
-from collections.abc import Sequence
-from contextlib import suppress
+A disk gets a thread for each kind of work that is due. So a slow disk delays only its own files,
+and neither a long read nor a speed limit delays another kind.
+"""
 
-from replication.bodies import body_queue, indexed_sizes
+import logging
+from collections.abc import Callable
+from concurrent.futures import Future
+from datetime import datetime, timedelta
+from functools import partial
+
+from cluster.rpc import peer_threads
+from replication.bodies import body_queue
 from replication.bodies.census.rounds import try_lock
-from replication.bodies.steps import deletes, drops
-from replication.models import HealingItem, ItemKind
-from rs3gw.storage.disks import body_locations
+from replication.bodies.steps import checks, deletes, drops, moves
+from replication.models import ItemKind
+from rs3gw.common import clock, process_state, stopping
+from rs3gw.common.background_tasks import run_records
+from rs3gw.common.background_tasks.declarations import background_thread
+from rs3gw.common.background_tasks.error_summary import summarize
+from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.logs import request_ids
+from rs3gw.storage.disks import body_locations, disk_priority
 from rs3gw.storage.disks.body_folders import working_folders
-from rs3gw.storage.errors import StorageError
+
+logger = logging.getLogger(__name__)
+WORKERS = background_thread(
+    "replication.disk_workers",
+    "Check, move and delete the files of each disk.",
+    hangs_after_seconds=6 * 3600,
+)
+STEPS = {
+    ItemKind.CHECK: checks.read,
+    ItemKind.DELETE: deletes.run,
+    ItemKind.DROP: drops.run,
+    ItemKind.MOVE: moves.run,
+    ItemKind.STAT: checks.stat,
+}
+RUN_SECONDS_MAX = 600.0
+RETRY_SECONDS = 30.0
+# Drops and deletes that are this late no longer step back: they must keep up with the writers.
+LATE_SECONDS = 10.0
+
+_started: dict[str, Future[None]] = process_state.resettable({})
 
 
-def _stat(items: Sequence[HealingItem]) -> None:
-    indexed_sizes.correct(items)
-    for item in items:
-        with suppress(OSError, StorageError):
-            if body_locations.confirm(item.sha256) not in (None, item.size_bytes):
-                body_queue.report_damage(item.sha256, item.size_bytes, "it has the wrong size")
-    body_queue.finish(items)
+def _disk_ids() -> tuple[str, ...]:
+    return (*(folder.id for folder in working_folders()), body_locations.ENDPOINT_ID)
 
 
-STEPS = {ItemKind.DELETE: deletes.run, ItemKind.DROP: drops.run, ItemKind.STAT: _stat}
+@cached_while_quiet
+def _due_times(disks: tuple[str, ...]) -> dict[tuple[str, str], datetime]:
+    return body_queue.due_times(list(STEPS), disks)
+
+
+def start_due() -> datetime | None:
+    """Start the workers that have work, without waiting; return when the first item is due."""
+    times, now = _due_times(_disk_ids()), clock.utcnow()
+    for (kind, disk), moment in times.items():
+        if moment <= now:
+            start(f"{kind} {disk}", partial(work_on, disk, ItemKind(kind)))
+    return min(times.values(), default=None)
+
+
+def start(name: str, work: Callable[[], None]) -> None:
+    """Begin work in a thread of its own, unless that of the same name still runs."""
+
+    def run() -> None:
+        request_ids.begin(task=WORKERS.name)
+        try:
+            run_records.run(WORKERS, work, name)
+        except Exception:
+            logger.exception("the worker '%s' failed", name)
+
+    if name not in _started or _started[name].done():
+        _started[name] = peer_threads.start((name, "", ""), run)
 
 
 def work_on_all() -> None:
     """Carry out what is due on each disk, in this thread."""
-    for disk in (*(folder.id for folder in working_folders()), body_locations.ENDPOINT_ID):
-        with try_lock(f"disk {disk}") as is_ours:
-            while is_ours and (items := body_queue.due(list(STEPS), disk)):
-                STEPS[ItemKind(items[0].kind)](items)
+    for kind, disk in sorted(body_queue.due_times(list(STEPS), _disk_ids())):
+        work_on(disk, ItemKind(kind))
+
+
+def work_on(disk: str, kind: ItemKind) -> None:
+    ends_at = clock.monotonic() + RUN_SECONDS_MAX
+    with try_lock(f"{kind} {disk}") as is_ours:
+        while is_ours and clock.monotonic() < ends_at and _may_work(disk, kind):
+            if not (items := body_queue.due([kind], disk)):
+                return
+            try:
+                with disk_priority.behind_clients(applies=not _is_urgent(disk, kind)):
+                    STEPS[kind](items)
+            except Exception as error:
+                # The items behind these get their turn.
+                body_queue.postpone(items, RETRY_SECONDS, summarize(error))
+                raise
+
+
+def _may_work(disk: str, kind: ItemKind) -> bool:
+    if stopping.is_stopping() or disk not in _disk_ids():
+        return False
+    return kind != ItemKind.MOVE or moves.may_move_from(disk)
+
+
+def _is_urgent(disk: str, kind: ItemKind) -> bool:
+    if kind not in (ItemKind.DELETE, ItemKind.DROP):
+        return kind == ItemKind.CHECK
+    late = clock.utcnow() - timedelta(seconds=LATE_SECONDS)
+    return any(moment < late for moment in body_queue.due_times([kind], [disk]).values())

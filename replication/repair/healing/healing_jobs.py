@@ -18,13 +18,14 @@ from replication.bodies.steps import batch_pacing, failed_disk_files, fetches, s
 from replication.log.sending.worker_wakeup import TASK_HEAL
 from replication.models import BodyChange, HealingItem, HealingJob, ItemKind, JobKind, JobState
 from replication.repair import index_repair
-from replication.repair.healing import audits, lost_body_search, queue_jobs
+from replication.repair.healing import audits, disk_moves, lost_body_search, queue_jobs
 from rs3gw.common import clock, stopping
 from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.prepared_query import prepared_exists
+from rs3gw.storage.disks import disk_priority
 from rs3gw.storage.models import BodyLocation
 
 COUNT_SECONDS_MAX = 20.0
@@ -63,12 +64,14 @@ def count_round(seconds_max: float = COUNT_SECONDS_MAX) -> None:
     with rounds.try_lock() as is_ours:
         has_more = is_ours and _is_member()
         while has_more:
+            disk_moves.start_refills()
             view = body_states.current_view()
             _start_sweeps(view)
             has_more = rounds.take_changes(view, finished) | sweeps.advance(view)
             has_more = has_more or _has_new_tables(view)
             if not has_more or clock.monotonic() >= ends_at or stopping.is_stopping():
                 _update_jobs(view)
+                disk_moves.update_jobs(view)
                 return
 
 
@@ -166,7 +169,7 @@ def heal_round() -> None:
 def transfer_round(seconds_max: float = HEAL_SECONDS_MAX) -> None:
     """Fetch and send what is due, the least protected first."""
     ends_at = clock.monotonic() + seconds_max
-    with rounds.try_lock("transfers") as is_ours:
+    with rounds.try_lock("transfers") as is_ours, disk_priority.behind_clients():
         while is_ours and clock.monotonic() < ends_at and not stopping.is_stopping():
             items = body_queue.due(list(_STEPS), limit=batch_pacing.ITEMS_MAX)
             if not items:

@@ -14,19 +14,19 @@ from django.conf import settings
 from django.db.models import Count, Sum
 from django.db.models.functions import Length
 
-from replication.bodies import body_queue, body_requests, outside_copies
+from replication.bodies import body_queue
+from replication.bodies.steps import checks
 from replication.jobs.turns import POLL_SECONDS, Turn
-from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
+from replication.models import DamagedBody, HealingJob
 from replication.repair import index_repair
 from replication.repair.anti_entropy import index_sums
 from replication.repair.core.healing_schedule import pause_seconds
 from rs3gw.common import clock
 from rs3gw.common.slots import Slot
-from rs3gw.storage import commit, row_checks, rows
+from rs3gw.storage import row_checks
 from rs3gw.storage.disks import blobs, body_locations, body_upkeep, disk_list, unused_bodies
 from rs3gw.storage.disks.body_upkeep import CheckResult
-from rs3gw.storage.errors import BodyStoreDown
-from rs3gw.storage.models import InlineBody, ObjectVersion
+from rs3gw.storage.models import InlineBody
 
 logger = logging.getLogger(__name__)
 FILES = "file:"
@@ -170,107 +170,8 @@ def _count(turn: Turn[HealingJob], sha256: str, reading: CheckResult | None) -> 
     if reading is not None:
         turn.job.done_bodies += 1
         turn.job.done_bytes += reading.size_bytes
-        if reading.problem and quarantine(sha256, reading):
+        if reading.problem and checks.quarantine(sha256, reading):
             turn.job.damaged_bodies += 1
-
-
-def quarantine(sha256: str, reading: CheckResult) -> bool:
-    """Move a damaged body into quarantine, record it, and schedule the fetch of a good copy.
-
-    Returns False if the body was replaced or deleted in the meantime, and if the disk failed to
-    read the only copy: it may succeed later.
-    """
-    if not reading.is_certain and not _has_remote_copy(sha256, reading):
-        logger.error(
-            "keeping the body %s because no other node has it: %s", sha256, reading.problem
-        )
-        return False
-    if reading.inode:
-        path = body_upkeep.quarantine_file(sha256, inode=reading.inode, now_ms=clock.now_ms())
-    else:
-        path = body_upkeep.quarantine_inline(sha256, now_ms=clock.now_ms())
-    if path is None:
-        return False
-    is_needed = unused_bodies.is_referenced(sha256)
-    row = DamagedBody(
-        sha256=sha256,
-        path=str(path).removeprefix(f"{settings.RS3GW_DATA_DIR}/")[-PATH_CHARS_MAX:],
-        size_bytes=reading.size_bytes,
-        reason=reading.problem,
-        is_needed=is_needed,
-        found_at=clock.utcnow(),
-    )
-
-    def write() -> None:
-        if not reading.inode:
-            body_upkeep.delete_inline(sha256)
-        row.save()
-
-    commit.run(write)
-    body_queue.add_to_counter("damaged", 1, reading.size_bytes)
-    if is_needed:
-        body_queue.request(
-            ItemKind.FETCH, [(sha256, _expected_size(sha256, reading))], why=reading.problem
-        )
-    return True
-
-
-def _has_remote_copy(sha256: str, reading: CheckResult) -> bool:
-    wanted = [(sha256, _expected_size(sha256, reading))]
-    answers = body_requests.fetch_inventories(body_requests.reachable_peers(), wanted)
-    return any(one.present for one in answers.values()) or bool(outside_copies.find(wanted))
-
-
-def _expected_size(sha256: str, reading: CheckResult) -> int:
-    """Return the size that a body must have, as far as the index says."""
-    noted = HealingItem.objects.filter(sha256=sha256).values_list("size_bytes", flat=True).first()
-    if noted is not None:
-        return int(noted)
-    return indexed_size(sha256) or reading.size_bytes
-
-
-def indexed_size(sha256: str) -> int | None:
-    """Return the stored size of a body by the index, None when no object needs it."""
-    ids = ObjectVersion.objects.values_list("pk", flat=True)
-    # SQLite uses the partial index only if the query repeats its condition.
-    versions = ids.filter(sha256=sha256).exclude(sha256="")
-    parts = ids.filter(partreference__sha256=sha256)
-    for pk in (versions.first(), parts.first()):
-        for entry in rows.intact_entries(rows.read_rows([pk] if pk is not None else [])):
-            return dict(entry.bodies()).get(sha256)
-    return None
-
-
-def check_suspect_bodies(turn_ends_at: float) -> int:
-    """Read the bodies that had a wrong size; return how many were damaged.
-
-    No further read starts after `turn_ends_at`, in monotonic seconds.
-    """
-    damaged = 0
-    suspects = HealingItem.objects.filter(kind=ItemKind.CHECK).order_by("id")
-    for item in suspects[:BODIES_PER_BATCH]:
-        if clock.monotonic() > turn_ends_at:
-            break
-        try:
-            damaged += _check_suspect(item)
-        except BodyStoreDown:
-            break
-    return damaged
-
-
-def _check_suspect(item: HealingItem) -> int:
-    reading = body_upkeep.verify_file(item.sha256)
-    if reading is None or not reading.problem:
-        inline = body_upkeep.verify_inline(item.sha256)
-        reading = inline if inline is not None and inline.problem else reading or inline
-    if reading is not None and reading.problem and quarantine(item.sha256, reading):
-        return 1
-    # The body is intact after all, or gone.
-    if reading is None and unused_bodies.is_referenced(item.sha256):
-        body_queue.request(ItemKind.FETCH, [(item.sha256, item.size_bytes)])
-    else:
-        HealingItem.objects.filter(pk=item.pk, kind=ItemKind.CHECK).delete()
-    return 0
 
 
 def _purge_quarantine() -> None:

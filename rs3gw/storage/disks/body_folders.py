@@ -21,7 +21,7 @@ from django.conf import settings
 from rs3gw.common import clock, process_state, write_failures
 from rs3gw.common.private_file import sync_directory
 from rs3gw.storage.core.disk_states import Disk, DiskState
-from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks import disk_list, disk_priority
 from rs3gw.storage.disks.disk_threads import Call, DiskTimeout, threads_of
 
 T = TypeVar("T")
@@ -117,9 +117,17 @@ class Folder:
         Raises:
             DiskTimeout: The disk is slow or hangs. The work may still be done later.
         """
-        if self.disk is None:
-            return work()
-        threads, timeout_seconds = threads_of(self.disk.id), settings.RS3GW_DISK_TIMEOUT_SECONDS
+        if is_background := disk_priority.is_background.get():
+            disk_priority.wait_for_turn(self.id)
+        began_at = clock.monotonic()
+        result = work() if self.disk is None else self._run_in_thread(work, size_bytes, wait)
+        seconds = clock.monotonic() - began_at
+        if seconds >= disk_priority.WAIT_SECONDS_MIN and not is_background:
+            disk_priority.note_wait(self.id, seconds)
+        return result
+
+    def _run_in_thread(self, work: Callable[[], T], size_bytes: int, wait: Wait) -> T:
+        threads, timeout_seconds = threads_of(self.id), settings.RS3GW_DISK_TIMEOUT_SECONDS
         slow_seconds = min(SLOW_SECONDS, timeout_seconds)
         if threads.late_seconds() < (slow_seconds if wait is Wait.BRIEFLY else timeout_seconds):
             call = threads.submit(work, size_bytes / BYTES_PER_SECOND_MIN)

@@ -4,8 +4,7 @@ import re
 
 from django.db import connection
 
-from replication.bodies import tiered_bodies
-from replication.repair.healing import scrub
+from replication.bodies import indexed_sizes, tiered_bodies
 from rs3gw.common import clock
 from rs3gw.storage import rows
 from tests import collector
@@ -23,7 +22,7 @@ def test_lookups_by_hash_use_the_index(db, settings, tmp_path):
     with connection.execute_wrapper(record):
         assert collector.collect(now=clock.now() + 60, grace_seconds=1) == 1
         assert not tiered_bodies.is_needed_on_disk(sha256)
-        assert scrub.indexed_size(sha256) is None
+        assert not indexed_sizes.read([sha256])
 
     lookups = [
         (sql, params)

@@ -6,10 +6,11 @@ from pathlib import Path
 
 from replication.bodies import body_reads
 from replication.log.writes import object_writes
-from replication.repair.healing import disk_jobs
+from replication.repair.healing import disk_jobs, disk_workers, healing_jobs
+from rs3gw.common.background_tasks import run_records
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.disks import blobs, disk_changes, disk_probes
+from rs3gw.storage.disks import blobs, disk_changes, disk_probes, location_fill
 from tests.servers import wait_until
 
 SIZE_BYTES = 20_000
@@ -65,10 +66,26 @@ def checked(mount):
     return disk_changes.named(str(mount))
 
 
+def work_once():
+    """Run the tasks that keep and carry out the jobs of the disks."""
+    location_fill.finish()
+    disk_jobs.disk_round()
+    healing_jobs.transfer_round()
+    disk_workers.work_on_all()
+    disk_jobs.disk_round()
+
+
+def wait_for_workers():
+    def are_idle():
+        return run_records.reports()[disk_workers.WORKERS.name].running_seconds is None
+
+    wait_until(are_idle, seconds=30, what="the workers of the disks end")
+
+
 def run_jobs():
     def is_done():
         disk_probes.check_all()
-        disk_jobs.disk_round()
+        work_once()
         return not disk_jobs.open_jobs().exists()
 
     wait_until(is_done, seconds=20, what="the jobs of the disks end")

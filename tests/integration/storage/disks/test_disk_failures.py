@@ -8,11 +8,24 @@ from pathlib import Path
 import pytest
 from django.db import connections
 
-from replication.bodies import body_reads
+from replication.bodies import body_queue, body_reads
 from replication.jobs import controls
 from replication.log.writes import object_writes
-from replication.models import Delivery, HealingJob, JobKind, Lane, ReplicationEventRecord
-from replication.repair.healing import disk_jobs, disk_moves, disk_reports, lost_objects
+from replication.models import (
+    Delivery,
+    HealingItem,
+    HealingJob,
+    ItemKind,
+    JobKind,
+    Lane,
+    ReplicationEventRecord,
+)
+from replication.repair.healing import (
+    disk_jobs,
+    disk_reports,
+    disk_workers,
+    lost_objects,
+)
 from rs3gw.common import clock
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -31,6 +44,8 @@ from tests.integration.storage.disks.disk_helpers import (
     remount,
     run_jobs,
     unmount,
+    wait_for_workers,
+    work_once,
 )
 from tests.servers import wait_until
 
@@ -110,8 +125,7 @@ def test_node_alone_lists_lost_objects_until_disk_returns(mounts):
     affected = keys_on(mounts[0], written)
     unmount(mounts[0])
     checked(mounts[0])
-    for _ in range(2):
-        disk_jobs.disk_round()
+    work_once()
     lost = lost_objects.page().results
     assert [(one.key, one.has_other_copy) for one in lost] == [(key, False) for key in affected]
     assert f": {len(affected)}." in disk_jobs.open_jobs().get().last_error
@@ -142,8 +156,7 @@ def test_drain_does_not_copy_damaged_file(mounts):
     name = entry(keys_on(mounts[0], written)[0]).sha256
     blobs.file_path(name).write_bytes(bytes(body_locations.confirm(name)))
     job = disk_jobs.drain(str(mounts[0]))
-    for _ in range(2):
-        disk_jobs.disk_round()
+    work_once()
     job.refresh_from_db()
     assert job.is_open and "could not be moved: 1." in job.last_error
     assert name not in files_on(mounts[1]) | files_on(mounts[2])
@@ -170,7 +183,7 @@ def test_added_disk_gets_its_share(mounts, tmp_path):
     disk_jobs.add(str(tmp_path / "d"))
     run_jobs()
     assert 12 <= len(files_on(tmp_path / "d")) <= 18 and read_all(written) == written
-    assert HealingJob.objects.get().moved_bodies == len(files_on(tmp_path / "d"))
+    assert HealingJob.objects.get(kind="spread").moved_bodies == len(files_on(tmp_path / "d"))
 
 
 def test_hanging_disk_is_replaced_at_its_path_without_restart(mounts, on_sync, settings):
@@ -212,23 +225,46 @@ def test_drain_copies_whole_file_if_recorded_size_is_wrong(mounts):
     assert read_all(written) == written
 
 
-def test_slow_drain_stops_for_refill_of_another_disk(mounts):
-    put_many(30)
-    drain = disk_jobs.drain(str(mounts[0]), limit_bytes_per_second=100)
+@pytest.fixture
+def slow_drain(mounts, monkeypatch):
+    """The thread that drains the first disk, once it waits for its speed limit."""
+    put_many(40)
+    job = disk_jobs.drain(str(mounts[0]), limit_bytes_per_second=100)
+    disk_jobs.disk_round()
+    is_copying, copy_file = threading.Event(), blobs.copy_file
+    monkeypatch.setattr(blobs, "copy_file", lambda *given: is_copying.set() or copy_file(*given))
 
     def work():
-        disk_jobs.disk_round()
+        disk_workers.work_on(job.disk, ItemKind.MOVE)
         connections.close_all()
 
     worker = threading.Thread(target=work, daemon=True)
     worker.start()
-    wait_until(lambda: HealingJob.objects.get().worked_seconds, seconds=10, what="it copies")
+    assert is_copying.wait(30)
+    yield worker
+    controls.cancel(job, author="ann")
+    worker.join(30)
+    assert not worker.is_alive()
+
+
+def test_slow_drain_stops_for_refill_of_another_disk(mounts, slow_drain):
     unmount(mounts[1])
     checked(mounts[1])
-    worker.join(10)
-    assert not worker.is_alive() and HealingJob.objects.filter(kind="refill").exists()
-    drain.refresh_from_db()
-    assert drain.is_open and not disk_moves.is_due(drain)
+    disk_jobs.disk_round()
+    slow_drain.join(30)
+    assert not slow_drain.is_alive()
+    assert [job.kind for job in disk_jobs.open_jobs()] == ["unload", "refill"]
+
+
+def test_known_damage_is_taken_up_during_slow_drain_of_its_disk(mounts, slow_drain):
+    name, path = files_on(mounts[0]).popitem()
+    path.write_bytes(b"damaged")
+    body_queue.report_damage(name, 20_000, "a read has failed")
+    disk_workers.start_due()
+    fetches = HealingItem.objects.filter(kind="fetch", sha256=name)
+    wait_until(fetches.exists, seconds=20, what="it is set aside")
+    assert slow_drain.is_alive() and not path.exists()
+    wait_for_workers()
 
 
 def test_event_parked_for_missing_body_is_sent_again_when_disk_returns(mounts):
