@@ -36,6 +36,7 @@ class Emptying:
             roles = cursor.fetchall()
             self._roles = self._roles or roles
             if roles != self._roles or not roles:
+                cursor.execute("DELETE FROM storage_bodylocation")
                 _empty_wholly(test_case)
                 return
             if self._tables is None:
@@ -45,7 +46,8 @@ class Emptying:
             filled = [name for (name,) in cursor.fetchall()]
             # Constraints are looked at when the transaction ends.
             with transaction.atomic():
-                for name in filled:
+                # Deleting the others adds to the totals, by a trigger.
+                for name in (*filled, "storage_disktotal"):
                     cursor.execute(f"DELETE FROM {name}")
 
 

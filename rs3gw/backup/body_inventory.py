@@ -17,7 +17,7 @@ from rs3gw.storage import commit, rows
 from rs3gw.storage.core import body_name_set
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.disks import blind_periods, body_locations, unknown_files, unused_bodies
-from rs3gw.storage.disks.body_folders import data_folder, working_folders
+from rs3gw.storage.disks.body_folders import Folder, data_folder, working_folders
 from rs3gw.storage.disks.unknown_files import FOLDERS
 from rs3gw.storage.models import InlineBody, KeptBody, ObjectVersion, PartReference, UploadPart
 
@@ -45,7 +45,12 @@ def needed_files() -> bytes:
 
 
 def count_in_data_directory(needed: bytes) -> int:
-    return sum(body_name_set.contains(needed, name) for name in data_folder().body_names())
+    return sum(body_name_set.contains(needed, name) for name in _names_in(data_folder()))
+
+
+def _names_in(folder: Folder) -> Iterator[str]:
+    is_whole = body_locations.is_whole(folder.id)
+    return body_locations.names_on(folder.id) if is_whole else folder.body_names()
 
 
 def garbage_records(writer: Writer, needed: bytes, *, before: float) -> Iterator[bytes]:
@@ -60,7 +65,7 @@ def _garbage(needed: bytes, before: float) -> Iterator[tuple[str, float]]:
     for folder in working_folders():
         period = unsearched.get(folder.id)
         with suppress(OSError):
-            for name in folder.body_names():
+            for name in _names_in(folder):
                 if body_name_set.contains(needed, name) or unused_bodies.must_stay(
                     name, heeds_backups=False
                 ):

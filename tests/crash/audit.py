@@ -50,7 +50,9 @@ class Audit:
         _check_log(tables)
         _check_versions(tables)
         self._check_files()
-        return self._check_bodies(tables)
+        named = self._check_bodies(tables)
+        _check_locations(tables, named)
+        return named
 
     def check_collected(self):
         """Check that after two sweeps exactly the bodies that rows name are left."""
@@ -59,6 +61,8 @@ class Audit:
         files = {path.name for path in self._files("blobs")}
         check(inline <= named, f"small bodies that nobody names: {inline - named}")
         check(files <= named, f"files that nobody names: {files - named}")
+        recorded = {sha256 for sha256, _ in self._read()["locations"]}
+        check(recorded == files, f"rows and files differ: {recorded ^ files}")
         for name in ("incoming", "trash"):
             check(not list(self._files(name)), f"{name} is not empty")
 
@@ -78,6 +82,8 @@ class Audit:
             "references": "SELECT version_id, sha256 FROM storage_partreference",
             "parts": "SELECT sha256, size_bytes FROM storage_uploadpart",
             "inline": "SELECT sha256, data FROM storage_inlinebody",
+            "locations": "SELECT sha256, size_bytes FROM storage_bodylocation",
+            "totals": "SELECT bodies, size_bytes FROM storage_disktotal",
             "shards": "SELECT shard, actor, seq, position FROM storage_clockshard",
         }
         if self._node.database_url:
@@ -110,6 +116,15 @@ class Audit:
         for sha256, size in needed:
             check(sizes.get(sha256) == size, f"body {sha256} of {size} bytes: {sizes.get(sha256)}")
         return {sha256 for sha256, _ in needed}
+
+
+def _check_locations(tables, named):
+    """Each file that a row names is in the table of files, whose totals are right."""
+    sizes = dict(tables["locations"])
+    unrecorded = named - sizes.keys() - {sha256 for sha256, _ in tables["inline"]}
+    check(not unrecorded, f"files without a row: {unrecorded}")
+    kept = [sum(row[column] for row in tables["totals"]) for column in (0, 1)]
+    check(kept == [len(sizes), sum(sizes.values())], f"the totals are wrong: {kept}")
 
 
 def _check_versions(tables):

@@ -7,7 +7,7 @@ is deleted only while the row names another disk.
 
 import contextlib
 import errno
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 
 from django.conf import settings
@@ -320,6 +320,12 @@ def bodies_on(disk_id: str, after: str = "", limit: int = BATCH_ROWS) -> list[Bo
     """Return the next bodies of a disk, in the order of their names."""
     rows = BodyLocation.objects.filter(disk=disk_id, sha256__gt=after).order_by("sha256")
     return list(rows.values_list("sha256", "size_bytes")[:limit])
+
+
+def names_on(disk_id: str, after: str = "") -> Iterator[str]:
+    while batch := bodies_on(disk_id, after):
+        yield from (name for name, _ in batch)
+        after = batch[-1][0]
 
 
 def sizes_with_prefix(disk_id: str, prefix: str) -> dict[str, int]:

@@ -11,6 +11,7 @@ import math
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from typing import NamedTuple
 
 from django.conf import settings
 from django.db import connection
@@ -42,9 +43,16 @@ WORK_SECONDS = 1.0
 _FILLS = "SELECT disk, prefixes, digits, blind_until FROM storage_locationfill ORDER BY disk"
 
 
+class _Fill(NamedTuple):
+    disk: str
+    prefixes: str
+    digits: str
+    blind_until: float
+
+
 @cached_while_quiet
-def _all_fills() -> list[LocationFill]:
-    return [LocationFill(*row) for row in database.fetch_all(_FILLS, ())]
+def _all_fills() -> list[_Fill]:
+    return [_Fill(*row) for row in database.fetch_all(_FILLS, ())]
 
 
 def record_start(class_uids: Iterable[str] = ()) -> None:

@@ -36,14 +36,10 @@ def move_all() -> Iterator[int]:
     middle = f"{random.randrange(256):02x}"
     for disk_id in body_locations.working_ids():
         if (disk_id != ENDPOINT_ID) == is_to_endpoint:
-            yield from map(move, _names(disk_id, middle))
-            yield from map(move, takewhile(lambda name: name < middle, _names(disk_id, "")))
-
-
-def _names(disk_id: str, after: str) -> Iterator[str]:
-    while batch := body_locations.bodies_on(disk_id, after):
-        yield from (name for name, _ in batch)
-        after = batch[-1][0]
+            yield from map(move, body_locations.names_on(disk_id, middle))
+            yield from map(
+                move, takewhile(lambda name: name < middle, body_locations.names_on(disk_id, ""))
+            )
 
 
 def move_with_time_limit(seconds_max: float) -> None:

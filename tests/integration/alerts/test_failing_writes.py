@@ -88,7 +88,7 @@ def test_alert_is_sent_once_and_ends_although_the_database_fails(console, settin
 
 
 def test_uploads_that_keep_failing_count_until_one_of_their_size_succeeds(console, monkeypatch):
-    def fail(*_):
+    def fail(*_, **__):
         raise OSError(errno.EIO, "Input/output error")
 
     def put(size_bytes):
