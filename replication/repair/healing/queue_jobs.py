@@ -1,6 +1,7 @@
 """The jobs that stand for work in the queue: a reason, a progress bar, and a switch to pause it."""
 
 from collections.abc import Mapping
+from datetime import timedelta
 from functools import partial
 
 from django.db.models import F, QuerySet
@@ -57,8 +58,9 @@ def adopt(items: QuerySet[HealingItem], job: int) -> int:
 
 def start_repair() -> None:
     """Show the fetches that are due, and belong to no job, as a repair."""
+    soon = clock.utcnow() + timedelta(seconds=1)
     due = HealingItem.objects.filter(
-        kind=ItemKind.FETCH, disk="", job=NO_JOB, next_attempt_at__lte=clock.utcnow()
+        kind=ItemKind.FETCH, disk="", job=NO_JOB, next_attempt_at__lte=soon
     )
 
     def adopt_next() -> int:
