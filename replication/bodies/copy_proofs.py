@@ -16,7 +16,7 @@ from replication.bodies.core.body_spans import is_hash
 from replication.models import DropMark, HealingItem, ItemKind
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import rows
-from rs3gw.storage.disks import blobs, body_locations, body_upkeep, unused_bodies
+from rs3gw.storage.disks import blobs, body_locations, body_references, body_upkeep
 from rs3gw.storage.disks.body_folders import BYTES_PER_SECOND_MIN, Wait
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import StorageError
@@ -73,7 +73,7 @@ def handle_proof_request(_: Caller, request: OfferedBodies) -> ProvenBodies:
     # Before the disk, or a copy could count that was marked, dropped and unmarked in between.
     doubtful = sizes.keys() if is_leaving else doubtful_among(list(sizes))
     intact = [name for name in sizes if name not in doubtful and _is_intact(name, sizes[name])]
-    return ProvenBodies(intact=intact, needed=list(filter(unused_bodies.is_referenced, intact)))
+    return ProvenBodies(intact=intact, needed=list(filter(body_references.is_referenced, intact)))
 
 
 def doubtful_among(names: Sequence[str]) -> set[str]:

@@ -43,7 +43,7 @@ from replication.repair.anti_entropy import index_queries
 from replication.repair.anti_entropy.index_comparison import DOTS_PER_BATCH
 from rs3gw.common import database
 from rs3gw.storage import selectors as storage_selectors
-from rs3gw.storage.disks import blobs, body_locations, unused_bodies
+from rs3gw.storage.disks import blobs, body_locations, body_references
 
 BODIES_PER_REQUEST_MAX = 500
 _SHA256 = re.compile(r"^[0-9a-f]{64}$")
@@ -101,7 +101,7 @@ def body_inventory(wanted: Mapping[str, int]) -> HeldBodies:
         for sha256 in present
         if sha256 not in unreliable
         and body_locations.recorded_size(sha256) is not None
-        and unused_bodies.is_referenced(sha256)
+        and body_references.is_referenced(sha256)
     ]
     return {"held": held, "present": present}
 

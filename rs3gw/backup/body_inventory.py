@@ -16,7 +16,13 @@ from rs3gw.common import database
 from rs3gw.storage import commit, rows
 from rs3gw.storage.core import body_name_set
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.disks import blind_periods, body_locations, unknown_files, unused_bodies
+from rs3gw.storage.disks import (
+    blind_periods,
+    body_locations,
+    body_references,
+    unknown_files,
+    unused_bodies,
+)
 from rs3gw.storage.disks.body_folders import Folder, data_folder, working_folders
 from rs3gw.storage.disks.unknown_files import FOLDERS
 from rs3gw.storage.models import InlineBody, KeptBody, ObjectVersion, PartReference, UploadPart
@@ -94,7 +100,7 @@ def recover_from_trash() -> None:
     """Bring back the files of objects that were deleted after the backup."""
     for folder in working_folders():
         with suppress(OSError):
-            for name in filter(unused_bodies.is_referenced, folder.list_names("trash")):
+            for name in filter(body_references.is_referenced, folder.list_names("trash")):
                 body_locations.restore_from_trash(folder, name)
 
 

@@ -48,11 +48,11 @@ from rs3gw.storage.core import body_name_set
 from rs3gw.storage.disks import (
     blobs,
     body_locations,
+    body_references,
     collector_lock,
     disk_list,
     location_fill,
     s3_bodies,
-    unused_bodies,
 )
 from rs3gw.storage.disks.body_folders import PREFIXES, Wait, data_folder
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable
@@ -209,7 +209,7 @@ def _body_names() -> Iterator[str]:
         on_disks = [
             name
             for name, disk in body_locations.all_with_prefix(prefix)
-            if disk.is_working or unused_bodies.is_referenced(name)
+            if disk.is_working or body_references.is_referenced(name)
         ]
         yield from sorted({*here, *on_disks})
     # A body in the trash may have been referenced again.
@@ -334,7 +334,7 @@ class _Restorer(Consumer):
 
     def on_body(self, sha256: str, chunks: Iterable[bytes]) -> None:
         # Stored before 807d75d1: a backup may have the files of deleted objects too.
-        if not unused_bodies.is_referenced(sha256) or disk_restore.has_intact_file(sha256):
+        if not body_references.is_referenced(sha256) or disk_restore.has_intact_file(sha256):
             deque(chunks, maxlen=0)
             return
         body = disk_restore.stage(sha256, chunks)

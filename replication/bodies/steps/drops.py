@@ -11,7 +11,7 @@ from replication.bodies.steps.batch_pacing import first_to_prove
 from replication.models import DropMark, HealingItem
 from rs3gw.common import clock
 from rs3gw.storage import commit
-from rs3gw.storage.disks import body_locations, body_upkeep, unused_bodies
+from rs3gw.storage.disks import body_locations, body_upkeep, collector_lock
 from rs3gw.storage.errors import StorageError
 
 # While a backup of this node reads its files.
@@ -26,7 +26,7 @@ def run(items: Sequence[HealingItem]) -> None:
     marks = [DropMark(sha256=item.sha256, marked_at=clock.utcnow()) for item in items]
     commit.run(partial(DropMark.objects.bulk_create, marks, ignore_conflicts=True))
     try:
-        with unused_bodies.try_collector_lock(heeds_region=False) as may_delete:
+        with collector_lock.try_collector_lock(heeds_region=False) as may_delete:
             if may_delete:
                 _drop_marked(items, marked_at=clock.now())
             else:

@@ -7,6 +7,7 @@ import logging
 
 from replication.bodies import body_reads
 from rs3gw.storage import conflicts
+from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import BodyLost, StorageError
 from rs3gw.storage.models import ConflictState, ConflictValue
 
@@ -22,7 +23,7 @@ def fetch_missing() -> bool:
     is_done = True
     for value in values.select_related("record").order_by("-pk")[:VALUES_MAX]:
         entry = conflicts.read_entry(value)
-        if entry is None or all(body_reads.has_body(sha256) for sha256, _ in entry.bodies()):
+        if entry is None or all(blobs.is_on_disk(sha256) for sha256, _ in entry.bodies()):
             continue
         try:
             body_reads.fetch_tiered_bodies(entry)

@@ -21,7 +21,7 @@ from rs3gw.backup_status.core.backup_health import BackupHealth, Verdict
 from rs3gw.backup_status.core.backup_plans import DAY_SECONDS, Schedule, Source
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import SealError
-from rs3gw.storage.disks import unused_bodies
+from rs3gw.storage.disks import body_references
 from rs3gw.storage.errors import StorageError
 
 CHECK_ALL_SECONDS = 30 * DAY_SECONDS
@@ -152,7 +152,7 @@ class Care:
 def _live_bytes(sha256: str, size_bytes: int) -> Iterator[bytes]:
     """Yield a body as far as an object of the region, or another backup, has it."""
     with suppress(StorageError):
-        if unused_bodies.is_referenced(sha256):
+        if body_references.is_referenced(sha256):
             yield from body_reads.read_body_range(sha256, size_bytes, 0, size_bytes)
         else:
             yield from source_reads.read(Span(sha256, size_bytes, 0, size_bytes))

@@ -19,7 +19,7 @@ from rs3gw.backup.region.finding import Found, Location
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.errors import SealError
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.disks import blobs, unused_bodies
+from rs3gw.storage.disks import blobs, body_references
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
@@ -77,7 +77,7 @@ def add_bodies_of_other_nodes(location: Location, restored: Found) -> list[str]:
 
     for found in files:
         if found.file != restored.file and any(body_inventory.entries_without_files()):
-            read(found, _BodyReader(unused_bodies.is_referenced))
+            read(found, _BodyReader(body_references.is_referenced))
     unreadable = _unreadable_keys()
     versions = _VersionReader(unreadable)
     for found in files if unreadable else ():

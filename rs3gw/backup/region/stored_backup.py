@@ -20,7 +20,7 @@ from rs3gw.common import clock, database
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.units import format_bytes
 from rs3gw.storage import rows
-from rs3gw.storage.disks import disk_reserve, unused_bodies
+from rs3gw.storage.disks import body_references, disk_reserve
 
 NAMES_SHOWN = 20
 # SQLite writes a transaction twice, first to its log.
@@ -85,7 +85,7 @@ class RegionBackup:
                 for place, data in self.store.read_pack(pack)
                 if place.piece.total == 1 and place.piece.size_bytes <= size_max
             }
-            needed = list(filter(unused_bodies.is_referenced, small))
+            needed = list(filter(body_references.is_referenced, small))
             intact = [(name, small[name], now) for name in needed if small[name]]
             database.execute_many(rows.INSERT_INLINE, intact)
             if len(intact) < len(needed):

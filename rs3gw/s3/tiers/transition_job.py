@@ -39,7 +39,7 @@ from rs3gw.s3.tiers.errors import EndpointFailed
 from rs3gw.storage import selectors
 from rs3gw.storage.core.attribute_merging import TierMark
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.disks import blobs, body_locations, body_upkeep, unused_bodies
+from rs3gw.storage.disks import blobs, body_locations, body_upkeep, collector_lock
 from rs3gw.storage.errors import StorageError
 from rs3gw.storage.selectors import total_usage
 
@@ -206,7 +206,7 @@ class _JobRun:
                 continue
             # A file that came after the move, from healing or a backup, may be the only good copy.
             self._repair_copy(tier, copy, size, reads=arrived_at > moved_at)
-            with unused_bodies.try_collector_lock() as may_drop:
+            with collector_lock.try_collector_lock() as may_drop:
                 is_spare = may_drop and not tiered_bodies.is_needed_on_disk(sha256)
                 if is_spare and body_upkeep.drop(sha256, older_than=cutoff):
                     tier.add(freed_bytes=size)

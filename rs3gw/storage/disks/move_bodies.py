@@ -13,7 +13,7 @@ from django.conf import settings
 
 from rs3gw.common import clock, stopping
 from rs3gw.storage import commit, rows
-from rs3gw.storage.disks import blobs, body_locations, body_upkeep, s3_bodies, unused_bodies
+from rs3gw.storage.disks import blobs, body_locations, body_references, body_upkeep, s3_bodies
 from rs3gw.storage.disks.body_locations import ENDPOINT_ID
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import BodyStoreDown
@@ -55,7 +55,7 @@ def _move_to_endpoint(sha256: str) -> int:
     """Send the file of a body to the endpoint and delete it."""
     folder = body_locations.locate(sha256)
     path, status = folder.file_path(sha256), blobs.file_status(sha256)
-    if status is None or not unused_bodies.is_referenced(sha256):
+    if status is None or not body_references.is_referenced(sha256):
         return 0
     try:
         if not s3_bodies.upload(sha256, folder, path):
@@ -75,7 +75,7 @@ def _move_to_endpoint(sha256: str) -> int:
 
 def _copy_to_disk(sha256: str) -> int:
     """Copy a body to the disk; the collector deletes the other copy after the grace period."""
-    if not unused_bodies.is_referenced(sha256):
+    if not body_references.is_referenced(sha256):
         return 0
     chunks = s3_bodies.read_whole(sha256)
     if chunks is None:

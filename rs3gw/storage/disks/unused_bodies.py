@@ -37,7 +37,6 @@ from rs3gw.storage.disks.unknown_files import FOLDERS
 from rs3gw.storage.disks.waiting_deletes import GRACE_SECONDS_MAX, HELD_SECONDS, UNKNOWN_SECONDS
 from rs3gw.storage.errors import BodyStoreDown
 
-__all__ = ["is_referenced", "try_collector_lock"]
 logger = logging.getLogger(__name__)
 # As long as a write waits for its commit. On a full disk, a body is deleted after twice this time.
 FULL_DISK_GRACE_SECONDS = 60.0

@@ -37,7 +37,7 @@ from rs3gw.console.checklist import readiness
 from rs3gw.people import current_login
 from rs3gw.s3.accounts import access_keys
 from rs3gw.server import secret_key_change
-from rs3gw.storage.disks import blobs, disk_list, disk_reserve, unused_bodies
+from rs3gw.storage.disks import blobs, collector_lock, disk_list, disk_reserve
 from tests.command_lines import run
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.integration.backup import schedules
@@ -248,7 +248,7 @@ def test_stop_leaves_no_file_and_no_lock(folder, monkeypatch):
     monkeypatch.setattr("rs3gw.backup.services.Writer.body", endless_file)
     schedule(folder)
     assert work().state == "stopped" and not list(folder.iterdir())
-    with unused_bodies.try_collector_lock() as has_lock:
+    with collector_lock.try_collector_lock() as has_lock:
         assert has_lock
 
 

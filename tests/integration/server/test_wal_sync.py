@@ -11,7 +11,7 @@ from django.db import OperationalError
 from cluster.transport import PeerClient
 from rs3gw.common import database, identity, returning_writers
 from rs3gw.storage import clock_shards, commit
-from rs3gw.storage.disks import unused_bodies
+from rs3gw.storage.disks import body_references
 from rs3gw.storage.errors import NotSynced
 from rs3gw.storage.models import ClockShard
 from tests.integration.server.raw import Recorder
@@ -46,7 +46,7 @@ def test_commits_proceed_during_fsync_but_outgoing_requests_wait(monkeypatch, se
         waiting.append(pool.submit(count_up))
         wait_until(lambda: count() == 2, seconds=30, what="the second commit")
         waiting.append(pool.submit(peer.send_stream, "PUT", "/", [b"x"], 1))
-        waiting.append(pool.submit(unused_bodies.is_referenced, "0" * 64))
+        waiting.append(pool.submit(body_references.is_referenced, "0" * 64))
         early = wait(waiting, timeout=0.3).done
         is_synced.set()
     assert not early

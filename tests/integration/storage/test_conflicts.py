@@ -27,7 +27,7 @@ from rs3gw.storage.core.conflict_ids import entry_from_json, entry_to_json
 from rs3gw.storage.core.conflict_winner import make_strategy
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, ResolvedConflict
 from rs3gw.storage.core.siblings import Stamp, causal_context, conflicting_values, join
-from rs3gw.storage.disks import unused_bodies
+from rs3gw.storage.disks import body_references
 from rs3gw.storage.models import (
     Bucket,
     ConflictCount,
@@ -204,13 +204,13 @@ def test_losing_value_survives_overwrite_and_garbage_collection(bucket, put, set
     far = clock.now() + 10**6
     for _ in range(2):
         collector.collect(now=far, grace_seconds=0)
-    assert unused_bodies.is_referenced(mine.sha256)
+    assert body_references.is_referenced(mine.sha256)
     kept = {value.actor: conflicts.read_entry(value) for value in record.values.all()}
     assert (kept[mine.actor].sha256, kept[mine.actor].etag) == (mine.sha256, mine.etag)
     settings.RS3GW_CONFLICT_RETENTION_SECONDS = 0
     assert commit.run(conflicts.delete_expired) == 1
     assert not KeptBody.objects.exists()
-    assert not unused_bodies.is_referenced(mine.sha256)
+    assert not body_references.is_referenced(mine.sha256)
 
 
 def test_conflict_strategy_change_applies_to_existing_conflicts(bucket, monkeypatch):
@@ -237,7 +237,7 @@ def test_conflicting_value_arriving_after_resolution_is_kept(bucket):
     merge_entries(pair[1])
     kept = [conflicts.read_entry(value).sha256 for value in record.values.all()]
     assert kept == [entry.sha256 for entry in pair]
-    assert all(unused_bodies.is_referenced(sha256) for sha256 in kept)
+    assert all(body_references.is_referenced(sha256) for sha256 in kept)
 
 
 def test_conflicts_are_counted_once(bucket):

@@ -32,7 +32,7 @@ from replication.regions.connections import region_writes
 from replication.repair import absent_changes, eviction, log_and_tombstone_cleanup, returned_members
 from rs3gw.common import clock
 from rs3gw.storage import selectors as storage_selectors
-from rs3gw.storage.disks import unused_bodies
+from rs3gw.storage.disks import body_references
 from rs3gw.storage.models import ClockShard, KeptBody, ObjectVersion
 from tests import collector
 
@@ -367,7 +367,7 @@ def test_quarantined_body_is_kept_until_discarded(three, bucket, member):
     reviewed(three)
     later = clock.now() + 10
     assert collector.collect(now=later, grace_seconds=0) == 0
-    assert unused_bodies.is_referenced(entry.sha256)
+    assert body_references.is_referenced(entry.sha256)
     eviction.discard_quarantined(QuarantinedVersion.objects.get(), author="olga")
     assert collector.collect(now=later, grace_seconds=0) == 1
 

@@ -11,6 +11,7 @@ from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import (
     blobs,
     body_locations,
+    collector_lock,
     disk_comparison,
     disk_totals,
     location_fill,
@@ -127,7 +128,7 @@ def test_unmounted_disk_keeps_its_rows(mounts):
 def test_upgraded_node_serves_and_deletes_nothing_until_the_table_is_whole(any_layout):
     objects = put_many(6)
     start_after_upgrade()
-    with unused_bodies.try_collector_lock() as may_delete:
+    with collector_lock.try_collector_lock() as may_delete:
         assert not may_delete
     assert body_locations.recorded_size(entry("k0").sha256) == SIZE_BYTES
     assert read_all(objects) == objects
