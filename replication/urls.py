@@ -18,7 +18,7 @@ from replication.regions.rules.api import preview_view, rule_views
 from replication.regions.standby import api as held_changes
 from replication.regions.sync_status import api as sync_status
 from replication.regions.tracing import api as trace
-from replication.repair.api import comparisons, disks, evictions, healing, placement
+from replication.repair.api import comparisons, disks, evictions, healing, placement, protection
 from rs3gw.common.rest.api_paths import api_path
 
 router = SimpleRouter()
@@ -73,6 +73,10 @@ urlpatterns = [
     api_path("rules/<str:name>/restore", rule_views.RuleRestoreView.as_view(), name="rule-restore"),
     api_path("cluster/sync", sync_status.SyncView.as_view(), name="cluster-sync"),
     api_path("topology", sync_status.TopologyView.as_view(), name="topology"),
+    api_path("protection", protection.ProtectionView.as_view(), name="protection"),
+    api_path(
+        "protection/objects", protection.DegradedObjectsView.as_view(), name="degraded-objects"
+    ),
     api_path("outage", outages.OutageView.as_view(), name="outage"),
     api_path("trace", trace.TraceView.as_view(), name="trace"),
     api_path("trace/copy", trace.CopyView.as_view(), name="trace-copy"),

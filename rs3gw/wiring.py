@@ -97,6 +97,7 @@ from replication.repair import eviction, index_repair, returned_members, writer_
 from replication.repair.anti_entropy import comparison_jobs, missing_events
 from replication.repair.healing import disk_reports, leave_handover, scrub
 from replication.repair.placement import map_versions, node_maintenance, room_checks
+from replication.repair.protection import repair_progress
 from rs3gw.alerts import alert_registers, measuring
 from rs3gw.backup_status import backup_registers, node_backups
 from rs3gw.common.background_tasks import clock_jumps
@@ -200,6 +201,7 @@ def _connect_gossip() -> None:
         disk_space.SECTION: (disk_space.gossip_section, disk_space.merge_gossip_section),
         disk_space.ROOM_SECTION: (disk_space.own_room_bytes, disk_space.merge_room_section),
         table_reports.SECTION: (table_reports.gossip_section, table_reports.save_from_gossip),
+        repair_progress.SECTION: (repair_progress.gossip_section, repair_progress.save_from_gossip),
         disk_reports.SECTION: (disk_reports.gossip_section, disk_reports.save_from_gossip),
         join_tokens.SECTION: hooks.stored_section(
             join_tokens.gossip_section, join_tokens.merge_gossip_section

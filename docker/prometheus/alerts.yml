@@ -197,7 +197,7 @@ groups:
           summary: "{{ $labels.instance }} has not finished a check of its stored data for {{ $value | humanizeDuration }}."
           runbook: docs/alerts.md#rs3gwscrublate
       - alert: Rs3gwDiskFull
-        expr: rs3gw_disk_used_ratio > 0.9
+        expr: rs3gw_disk_used_ratio > 0.9 unless on (job, instance) rs3gw_condition_value{id="node_full"}
         for: 5m
         labels: { severity: critical }
         annotations:

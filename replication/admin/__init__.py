@@ -16,4 +16,4 @@ from replication.regions.pauses import admin as pauses
 from replication.regions.rules.admin import rule_pages
 from replication.regions.standby import admin as held_changes
 from replication.regions.tracing import admin as trace
-from replication.repair.admin import comparisons, disks, evictions, healing, placement
+from replication.repair.admin import comparisons, disks, evictions, healing, placement, protection

@@ -11,9 +11,10 @@ from replication.bodies.body_queue import batches
 from replication.bodies.census import member_tables
 from replication.bodies.core import copy_tally
 from replication.bodies.core.body_placement import Load
-from replication.bodies.core.copy_tally import Tally
+from replication.bodies.core.copy_tally import Nodes, Tally
 from replication.models import CopyGroup
 from rs3gw.common import clock, database, node_confirmation
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared
 
 # By then, a new body has got its copies, and their reports have been read.
@@ -102,33 +103,45 @@ def coverage() -> Coverage:
 
 def tally() -> Tally:
     """Return the copies that the region's bodies have now."""
-    # Before the groups: a loss that the census records in between is then counted twice, not never.
-    snapshot, known = cluster_selectors.snapshot(), coverage()
+    snapshot = cluster_selectors.snapshot()
     own = snapshot.own.node_id
     up = frozenset({own, *(node.node_id for node in snapshot.routable)})
-    is_counting = node_confirmation.is_confirmed() and (
-        snapshot.own.is_routable or not snapshot.peers
-    )
+    plan = current_plan()
+    down = frozenset(member.node_id for member in plan.members) - up
+    wanted = copy_tally.wanted_copies(plan, settings.RS3GW_REPLICATION_FACTOR)
+    found = _cached_tally(own, up, down, wanted, member_tables.failed_disks())
+    if node_confirmation.is_confirmed() and (snapshot.own.is_routable or not snapshot.peers):
+        return found
+    # Its census does not run.
+    return replace(found, unknown=found.unknown | {own})
+
+
+def _read_tally(own: str, up: Nodes, down: Nodes, wanted: int, _failed_disks: object) -> Tally:
+    # Before the groups: a loss that the census records in between is then counted twice, not never.
+    known = coverage()
     found = Tally(
         own=own,
-        wanted_copies=copy_tally.wanted_copies(current_plan(), settings.RS3GW_REPLICATION_FACTOR),
+        wanted_copies=wanted,
         groups=groups(),
         live=up & known.trusted,
-        unknown=up.intersection(known.incomplete).union(() if is_counting else [own]),
+        unknown=up.intersection(known.incomplete),
         doubtful=known.doubtful,
     )
-    return found if own in found.unknown else _with_new_bodies_apart(found)
+    return found if own in found.unknown else _with_new_bodies_apart(found, down)
+
+
+_cached_tally = cached_while_quiet(_read_tally, is_lasting=lambda found: not found.under_way)
 
 
 def under_way_after_ms() -> int:
     return clock.now_ms() - 1000 * UNDER_WAY_SECONDS
 
 
-def _with_new_bodies_apart(found: Tally) -> Tally:
-    """A new body is not under way if one of its nodes is down, or no further one is up."""
+def _with_new_bodies_apart(found: Tally, down: Nodes) -> Tally:
+    """While a member is `down`, it may have the other copy: only a first one is waited for."""
     counted, new = dict(found.groups), {}
     for nodes in found.below(found.wanted_copies):
-        if nodes < found.live:
+        if not nodes or (nodes < found.live and not down):
             text = " ".join(sorted(nodes))
             asked = text, text, text, under_way_after_ms(), UNDER_WAY_ROWS_MAX
             row = [int(value or 0) for value in database.fetch_all(_GROUP_AND_NEW, asked)[0]]

@@ -11,6 +11,8 @@ from cluster.conf import cluster_id, is_enabled
 from replication.log.api.lanes import LaneSerializer
 from replication.log.status import selectors as replication
 from replication.log.writes import durability_report
+from replication.repair.api.protection import ProtectionSerializer
+from replication.repair.protection import protection_status
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 
@@ -55,6 +57,7 @@ class StatusSerializer(Serializer):
     quorum_available = serializers.BooleanField()
     quorum_size = serializers.IntegerField(help_text="Nodes that count for a majority.")
     durability = DurabilitySerializer()
+    protection = ProtectionSerializer()
 
 
 class StatsSerializer(Serializer):
@@ -109,6 +112,7 @@ class StatusView(APIView):
             "quorum_available": cluster.is_quorum_available(),
             "quorum_size": cluster.quorum_size(),
             "durability": durability_report.current(),
+            "protection": protection_status.current(),
         }
 
 

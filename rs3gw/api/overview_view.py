@@ -5,6 +5,7 @@ from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from replication.regions.sync_status.core.region_contact import ContactState
+from replication.repair.api.protection import ProtectionSerializer
 from rs3gw.common import clock
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
@@ -66,6 +67,7 @@ class OverviewSerializer(OverviewFindingSerializer):
     )
     regions = RegionContactSerializer(many=True)
     storage = StorageSerializer()
+    protection = ProtectionSerializer()
     checked_at = serializers.DateTimeField()
     age_seconds = serializers.FloatField(
         help_text="Age of the oldest information about workers and regions that level rests on."
@@ -91,6 +93,7 @@ class OverviewView(APIView):
                 if one.sealed_pairing_key
             ],
             "storage": storage_figures(),
+            "protection": state.protection,
             "checked_at": state.at,
             "age_seconds": state.age_seconds,
         }

@@ -6,7 +6,7 @@ from cluster import selectors as cluster
 from cluster.core.node import NodeInfo
 from cluster.errors import PeerError
 from cluster.rpc import call
-from replication.bodies import body_requests
+from replication.bodies import body_requests, table_answers
 from replication.bodies.body_endpoints import HELD_BODIES, OfferedBodies
 from replication.bodies.body_holders import holder_ids
 from rs3gw.backup import body_inventory
@@ -24,13 +24,15 @@ def find(needed_files: bytes) -> Iterator[str]:
     own, peers = identity.load().node_id, body_requests.reachable_peers()
     others = {node.node_id for node in cluster.registered_members()} - {own}
     for page in body_inventory.pages_of_entries():
-        absent = [
+        needed = [
             (name, size_bytes)
             for entry in page
             if not entry.headers.tier
             for name, size_bytes in entry.bodies()
-            if body_name_set.contains(needed_files, name) and not blobs.is_on_disk(name)
+            if body_name_set.contains(needed_files, name)
         ]
+        doubtful = sorted(table_answers.perhaps_not_elsewhere(needed))
+        absent = [body for body in doubtful if not blobs.is_on_disk(body[0])]
         for peer in list(peers):
             try:
                 absent = list(absent_at(peer, absent))

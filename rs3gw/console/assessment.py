@@ -23,6 +23,8 @@ from replication.regions.sync_status import canaries, region_watch, remote_copie
 from replication.regions.sync_status.canaries import LinkSyncStatus
 from replication.regions.sync_status.region_watch import WatchReport
 from replication.regions.sync_status.remote_copies import RemoteCopies
+from replication.repair.protection import protection_status
+from replication.repair.protection.protection_status import Protection
 from rs3gw.alerts import selectors as alerts
 from rs3gw.common import clock, identity, node_confirmation, shared_state
 from rs3gw.common.background_tasks import task_states
@@ -41,6 +43,7 @@ from rs3gw.console.core.headline_and_findings import (
 )
 from rs3gw.console.link_findings import backlog_findings
 from rs3gw.console.machine_findings import machine_findings
+from rs3gw.console.protection_findings import protection_findings
 from rs3gw.console.running_work import JobSummary
 from rs3gw.console.task_findings import task_findings
 from rs3gw.console.warning_findings import risk_findings
@@ -90,6 +93,7 @@ class Assessment(Facts):
     """
 
     headline: Finding
+    protection: Protection
     findings: Sequence[Finding]
     present_findings: Sequence[Finding]
     values: Mapping[tuple[str, str], float]
@@ -106,7 +110,8 @@ class Assessment(Facts):
 def assess() -> Assessment:
     """Return the verdict of the region: what this node and the other members find now."""
     node = identity.load().node_id
-    facts, found = _examine_node()
+    protection = protection_status.current()
+    facts, found = _examine_node(protection)
     found += member_findings.news(found)
     present = worst_first(found)
     alerted = () if node_confirmation.is_rehearsal() else _alert_findings(present, facts.links)
@@ -117,6 +122,7 @@ def assess() -> Assessment:
     headline = overview_headline(problems, facts.nodes, facts.links, all_clear).found_by(node)
     return Assessment(
         headline=headline,
+        protection=protection,
         findings=[one for one in problems if one != headline],
         present_findings=present,
         values=values_at(node, found),
@@ -126,10 +132,10 @@ def assess() -> Assessment:
 
 def own_findings() -> list[Finding]:
     """Return what this node finds now, for another member."""
-    return _examine_node()[1]
+    return _examine_node(protection_status.current())[1]
 
 
-def _examine_node() -> tuple[Facts, list[Finding]]:
+def _examine_node(protection: Protection) -> tuple[Facts, list[Finding]]:
     tasks, node = task_states.local_statuses(), identity.load().node_id
     facts = read_facts(tasks, region_watch.contact_report(tasks))
     facts = replace(facts, copies=_with_received_buckets(facts.copies, facts.watch))
@@ -137,6 +143,7 @@ def _examine_node() -> tuple[Facts, list[Finding]]:
     found = [
         *stored_findings(facts),
         *machine_findings(),
+        *protection_findings(protection),
         *task_findings(tasks, reports_stopped=reports_stopped),
     ]
     if node_confirmation.is_rehearsal():

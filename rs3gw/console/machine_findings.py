@@ -7,19 +7,17 @@ from cryptography import x509
 from django.conf import settings
 
 from cluster import certificates
-from cluster import selectors as cluster
-from cluster.services import disk_space, reachability
+from cluster.services import reachability
 from replication.repair.healing import body_health
 from rs3gw.common import clock, node_confirmation, unchanged_files
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.crypto import named_keys
-from rs3gw.common.units import format_bytes
 from rs3gw.common.web.buttons import OPEN_NODES, Button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
-from rs3gw.console import nodes
 from rs3gw.console.backup_findings import backup_findings
 from rs3gw.console.disk_findings import disk_findings
+from rs3gw.console.room_findings import room_findings
 from rs3gw.console.sign_on_findings import lapse_findings
 from rs3gw.console.tls_findings import tls_findings
 from rs3gw.storage import keyring_check, write_health
@@ -35,7 +33,7 @@ def machine_findings() -> list[Finding]:
         *write_findings(),
         *_unreachable_findings(),
         *disk_findings(),
-        *_space_findings(),
+        *room_findings(),
         *_keyring_findings(),
         *_certificate_findings(),
         *tls_findings(),
@@ -66,17 +64,6 @@ def _unreachable_findings() -> Iterator[Finding]:
 def _keyring_findings() -> Iterator[Finding]:
     if problem := keyring_check.problem():
         yield declared.KEYRING_INCOMPLETE.finding(detail=problem)
-
-
-def _space_findings() -> Iterator[Finding]:
-    yield declared.DISK_USED.reading(100.0 * disk_space.fullest_fraction())
-    for node in cluster.registered_members():
-        if (disk := nodes.node_disk_space(node)) and disk.is_nearly_full:
-            yield declared.DISK_USED.finding(
-                detail=f"{format_bytes(disk.free_bytes)} are free.",
-                buttons=[OPEN_NODES],
-                value=disk.used_percent,
-            ).found_by(node.node_id)
 
 
 def _key_findings() -> Iterator[Finding]:

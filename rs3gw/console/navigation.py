@@ -109,7 +109,7 @@ SECTIONS = (
     Section(
         "Nodes",
         "node",
-        ("admin:nodes", "admin:work", "admin:tasks", "admin:settings"),
+        ("admin:nodes", "admin:protection", "admin:work", "admin:tasks", "admin:settings"),
         (
             "admin:outage",
             "admin:cluster_node_changelist",

@@ -84,6 +84,8 @@ def overview_page(request: HttpRequest) -> HttpResponse:
         "may_dismiss": request.user.has_perm(checklist_items.PERMISSION),
         "storage_tiles": storage_tiles(storage, is_brief=is_alone),
         "region_backups": [one for one in node_backups.of_region() if one.last_backup_at],
+        "protection": state.protection,
+        "has_objects": bool(storage.version_count),
         "storage_silent": unresponsive_nodes_text(storage),
         "tiles": [] if is_alone else overview_tiles(links, signals, last_hour),
         "needs": problems[:problems_shown],

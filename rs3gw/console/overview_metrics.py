@@ -1,11 +1,14 @@
 """The overview's level, its findings and its facts about other regions, as Prometheus metrics."""
 
 from collections.abc import Iterator
+from datetime import datetime
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 
 from replication.regions.sync_status.core.region_contact import ContactState
+from replication.repair.protection.protection_status import Protection
 from rs3gw.console.assessment import Assessment, assess
+from rs3gw.usage import room_left
 
 LEVEL_VALUES = {"ok": 0, "warning": 1, "critical": 2}
 
@@ -38,6 +41,55 @@ def collect() -> Iterator[Metric]:
             reachable.add_metric([name], float(is_answering))
     yield reachable
     yield from _condition_metrics(state)
+    yield from _protection_metrics(state.protection)
+    yield _gauge(
+        "rs3gw_region_free_bytes",
+        "Size of the new objects that fit into the region with all copies; absent without a limit.",
+        room_left.free_bytes(),
+    )
+    yield _gauge(
+        "rs3gw_region_daily_growth_bytes",
+        "Average daily growth of the last week; absent until a whole day has been observed.",
+        room_left.growth_bytes_per_day(),
+    )
+
+
+def _gauge(name: str, text: str, value: float | datetime | None) -> Metric:
+    number = value.timestamp() if isinstance(value, datetime) else value
+    return GaugeMetricFamily(name, text, value=number)
+
+
+def _protection_metrics(found: Protection) -> Iterator[Metric]:
+    yield _gauge(
+        "rs3gw_protection_counted",
+        "1 when the copies of objects are counted; otherwise the next five are absent.",
+        found.is_counted,
+    )
+    yield _gauge(
+        "rs3gw_protection_degraded_objects",
+        "Objects of the region that have fewer copies than wanted on running nodes.",
+        found.degraded_objects,
+    )
+    yield _gauge(
+        "rs3gw_protection_degraded_bytes",
+        "Size of the files that lack a copy.",
+        found.degraded_bytes,
+    )
+    yield _gauge(
+        "rs3gw_protection_unreadable_objects",
+        "Objects of the region that have no copy on a running node.",
+        found.unreadable_objects,
+    )
+    yield _gauge(
+        "rs3gw_protection_degraded_since_timestamp_seconds",
+        "Since when objects have lacked copies; absent if none does.",
+        found.since,
+    )
+    yield _gauge(
+        "rs3gw_protection_repaired_timestamp_seconds",
+        "When all copies are expected to be back; absent if none is missing, or somebody must act.",
+        found.repaired_at,
+    )
 
 
 def _condition_metrics(state: Assessment) -> Iterator[Metric]:

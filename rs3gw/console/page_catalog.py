@@ -269,6 +269,13 @@ CHAPTERS = {
             permission=ADMIN_ONLY,
         ),
         Page(
+            "Protection",
+            "admin:protection",
+            "Objects that have fewer copies than wanted, and when that will be mended.",
+            keywords="degraded redundancy under-replicated",
+            permission="cluster.view_node",
+        ),
+        Page(
             "Objects that were on failed disks",
             "admin:lost-objects",
             "What a failed disk of this node had, and has not been restored.",
@@ -404,9 +411,9 @@ CHAPTERS = {
             keywords="scrub bitrot repair",
         ),
         Page(
-            "Objects to fetch or check",
+            "Queued files",
             "admin:replication_healingitem_changelist",
-            "Work for the next repair run, and objects that have no readable copy yet.",
+            "What this node has yet to fetch, check, move or delete.",
         ),
         Page(
             "Damaged copies",

@@ -3,10 +3,10 @@
 from dataclasses import replace
 
 from rs3gw.common.units import format_bytes, format_duration
+from rs3gw.conditions.core.declared import FORECAST_DAYS
 from rs3gw.console.tiles import Tile
 from rs3gw.usage.region_figures import StorageFigures
 
-WARN_DAYS = 30
 CRITICAL_DAYS = 7
 FORECAST_DAYS_MAX = 730
 NODES_NAMED_MAX = 5
@@ -59,7 +59,7 @@ def _free_tile(figures: StorageFigures) -> Tile:
     if figures.free_bytes is None:
         return Tile(label="Space free", value="–", detail="objects are stored at an S3 endpoint")
     days, tone = figures.full_in_days, "off"
-    if days is not None and days < WARN_DAYS:
+    if days is not None and days < FORECAST_DAYS:
         tone = "bad" if days < CRITICAL_DAYS else "warn"
     return Tile(
         label="Space free",
@@ -73,13 +73,17 @@ def _free_tile(figures: StorageFigures) -> Tile:
 def forecast_text(figures: StorageFigures) -> str:
     days, growth = figures.full_in_days, figures.growth_bytes_per_day
     if figures.free_bytes == 0:
-        return "a disk is full"
+        return "the region is full"
     if growth is None:
         return "too new for a forecast"
     if days is None:
         return f"shrinking by {format_bytes(-growth)} a day" if growth < 0 else "not growing"
     if days > FORECAST_DAYS_MAX:
         return "enough for more than 2 years"
+    return full_in_text(days)
+
+
+def full_in_text(days: float) -> str:
     return "full within a day" if days < 1 else f"full in about {_format_count(round(days), 'day')}"
 
 

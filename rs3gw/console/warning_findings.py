@@ -195,7 +195,7 @@ def _redundancy_findings() -> Iterator[Finding]:
     summary, elsewhere = body_health.summary(), other_regions_text()
     if lost := summary.lost + summary.damaged + summary.damaged_entries:
         model = "replication_healingitem" if summary.lost else "replication_damagedbody"
-        button = changelist_button("Show them", model)
+        button = changelist_button("Show them", model, "?kind__exact=fetch" if summary.lost else "")
         detail = declared.BODIES_LOST.advice
         if elsewhere:
             detail = f"{elsewhere} For the others, start the nodes that are down, or use a backup."
@@ -217,7 +217,7 @@ def _redundancy_findings() -> Iterator[Finding]:
         yield declared.REBUILD_WITHHELD.finding(
             "Lost copies are not being rebuilt", advice=summary.withheld, buttons=[OPEN_NODES]
         )
-    if (missing := summary.missing.bodies - summary.lost) > 0:
+    if (missing := summary.missing.bodies - summary.lost - summary.moving) > 0:
         headline = f"Objects that this node still lacks: {missing:,}"
         yield declared.BODIES_MISSING.finding(
             headline, advice=_where_missing_bodies_are(), buttons=[OPEN_WORK], value=missing

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from replication.regions.sync_status import region_watch
 from replication.regions.sync_status.core.region_contact import Contact
+from replication.repair.protection import protection_status
 from rs3gw.common import identity
 from rs3gw.common.background_tasks import task_states
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -14,6 +15,7 @@ from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding, Unit
 from rs3gw.console import assessment
 from rs3gw.console.machine_findings import machine_findings, write_findings
+from rs3gw.console.protection_findings import protection_findings
 from rs3gw.console.task_findings import task_findings
 from rs3gw.monitoring import member_findings, task_list
 
@@ -24,6 +26,7 @@ def current() -> list[Finding]:
     """Return this node's findings, and what only other members find about the region."""
     node, contacts = identity.load().node_id, tuple(region_watch.contacts().items())
     found = [*_stored(contacts), *machine_findings(), *_task_findings(), *_stopped_workers()]
+    found += protection_findings(protection_status.current())
     found = [one.found_by(node) for one in found]
     member_findings.announce(found)
     return [*found, *member_findings.news(found, is_of_region=True)]

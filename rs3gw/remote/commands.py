@@ -30,6 +30,7 @@ from rs3gw.remote.procedures import (
     former_commands,
     job_commands,
     node_commands,
+    protection_commands,
     rehearsal_commands,
     repair_commands,
     restore_commands,
@@ -48,6 +49,7 @@ PROCEDURES: Sequence[Procedure] = (
     *former_commands.COMMANDS,
     *job_commands.COMMANDS,
     *node_commands.COMMANDS,
+    *protection_commands.COMMANDS,
     *repair_commands.COMMANDS,
 )
 

@@ -100,10 +100,19 @@ def region_checks(checks: Iterable[Mapping[str, str]]) -> Iterator[str]:
         yield from (f"{'':8} {text}" for text in (check["meaning"], check["advice"]) if text)
 
 
+def protection(found: Report) -> Iterator[str]:
+    yield f"{found['headline']}. {found['detail']}".strip()
+    if found["degraded_objects"]:
+        yield "`rs3gw protection list` names them."
+
+
 def outage(result: Report) -> Iterator[str]:
     outages = [result["region"]] if result["region"]["nodes"] else result["weakest"]
     yield from map(_node_outage, outages)
     yield from map(_region_outage, result["regions"])
+    yield from result.get("notes", ())
+    if result.get("protection", {}).get("degraded_objects"):
+        yield "Now: " + " ".join(protection(result["protection"]))
 
 
 def _node_outage(effects: Report) -> str:
@@ -114,13 +123,15 @@ def _node_outage(effects: Report) -> str:
         parts.append(f"{', '.join(effects['refusing'])} refuse writes.")
     if effects["degrading"]:
         parts.append(f"{', '.join(effects['degrading'])} refuse writes for a while.")
-    if unreadable := effects["unreadable"]["bodies"]:
-        parts.append(f"{unreadable} objects cannot be read.")
-    if single := effects["single"]["bodies"]:
+    about = "" if effects.get("is_exact", True) else "about "
+    if unreadable := effects.get("unreadable_objects", effects["unreadable"]["bodies"]):
+        parts.append(f"{about}{unreadable} objects cannot be read.")
+    if single := effects.get("single_objects", effects["single"]["bodies"]):
         size = format_bytes(effects["single"]["size_bytes"])
-        parts.append(f"{single} objects ({size}) have one copy left.")
+        parts.append(f"{about}{single} objects ({size}) have one copy left.")
     parts += [f"{n} changes are on {node} only." for node, n in effects["only_there"].items()]
-    text = " ".join(parts) or "nothing stops, nothing is missing."
+    text = " ".join(parts) or ("nothing stops." if about else "nothing stops, nothing is missing.")
+    text = f"{text} {effects.get('room', {}).get('sentence', '')}".strip()
     return f"Without {', '.join(effects['nodes'])}: {text}"
 
 

@@ -58,6 +58,8 @@ def _status(status: Response) -> Iterator[str]:
         promise["advice"],
     ]
     yield from (cell("", line) for line in lines if line)
+    if "protection" in status:
+        yield from shared_reports.protection(status["protection"])
 
 
 def _survives(promise: Response) -> str:
@@ -246,6 +248,11 @@ def _minio(report: Response) -> Iterator[str]:
 # fmt: off
 VIEWS: Mapping[str, View] = {
     "status": _status,
+    "protection": shared_reports.protection,
+    "protection list": _list(
+        "bucket key version_id size_bytes copies on=nodes unavailable_on=unavailable_nodes",
+        "No object has fewer copies than wanted.",
+    ),
     "nodes": _nodes,
     "sync": shared_reports.sync,
     "trace": shared_reports.trace,

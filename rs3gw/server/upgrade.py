@@ -189,8 +189,8 @@ def _downtime_check(peers: list[NodeInfo]) -> Check:
         )
     outage = simulate(nodes=[selectors.self_info().node_id]).region
     effects = [f"{name} refuses writes" for name in (*outage.refusing, *outage.degrading)[:5]]
-    if outage.unreadable.bodies:
-        effects.append(f"{outage.unreadable.bodies} large objects cannot be read")
+    if outage.unreadable_objects:
+        effects.append(f"{outage.unreadable_objects} large objects cannot be read")
     backlog = sum(outage.only_there.values())
     if backlog >= BACKLOG_MIN:
         effects.append(

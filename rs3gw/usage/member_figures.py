@@ -8,7 +8,7 @@ import socket
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from django.conf import settings
 
@@ -16,7 +16,8 @@ from cluster.core.node import Liveness, NodeInfo
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, json_of, start_calls
 from cluster.services import disk_space
-from rs3gw.common import clock, process_state, shared_state
+from replication.bodies.member_room import own_room
+from rs3gw.common import clock, identity, process_state, shared_state
 from rs3gw.storage.disks import disk_list
 from rs3gw.storage.disks.shared_space import space_at
 from rs3gw.usage import request_rates
@@ -34,6 +35,7 @@ class DiskFigures(TypedDict):
     id: str
     free_bytes: int
     total_bytes: int
+    room_bytes: NotRequired[int]
 
 
 class NodeFigures(TypedDict):
@@ -43,8 +45,8 @@ class NodeFigures(TypedDict):
     errors_per_second: float
 
 
-#: Answers the node's `disk` (`id`, `free_bytes`, `total_bytes`) and its S3 requests and errors per
-#: second, for the overview.
+#: Answers the node's `disk` (`id`, `free_bytes`, `total_bytes`, `room_bytes`) and its S3 requests
+#: and errors per second, for the overview.
 FIGURES = Endpoint(
     "GET", "/_cluster/figures", request=EMPTY, answer=json_of(NodeFigures), timeout_seconds=5.0
 )
@@ -107,6 +109,7 @@ def local_figures() -> NodeFigures:
     if settings.RS3GW_BODY_STORE != "s3":
         free, total = disk_space.measure()
         disk = {"id": _disk_id(), "free_bytes": free, "total_bytes": total}
+        disk["room_bytes"] = own_room().free_bytes
     rates = request_rates.recent_rates()
     return {
         "disk": disk,
@@ -144,6 +147,13 @@ def latest_peer_figures(peers: Sequence[NodeInfo]) -> dict[str, Answer]:
             until=lambda answers: answers.keys() >= set(awaited), seconds_max=FIRST_WAIT_SECONDS_MAX
         )
     return _store.read()
+
+
+def known_disk_ids() -> dict[str, str]:
+    """Return the file systems of this node, and of the members that have ever answered."""
+    disks = {name: answer.figures["disk"] for name, answer in _store.read().items()}
+    ids = {name: disk["id"] for name, disk in disks.items() if disk}
+    return ids and {**ids, identity.load().node_id: _disk_id()}
 
 
 def _save(node_id: str, figures: NodeFigures) -> None:

@@ -1,31 +1,26 @@
 """Space, objects and request rates of the whole region, for the overview."""
 
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import timedelta
-from functools import lru_cache
 
 from django.conf import settings
 from django.db.models import Count, Q, Sum
 
 from cluster import selectors as cluster
-from cluster.core import placement
 from cluster.core.node import Liveness, NodeInfo
 from replication.bodies import body_holders
+from replication.bodies.core.copy_tally import wanted_copies
+from replication.bodies.core.node_room import Room
 from rs3gw.common import clock, identity
 from rs3gw.common.cache import Expiring
 from rs3gw.storage import selectors
 from rs3gw.storage.disks import disk_reserve
 from rs3gw.storage.models import Bucket
-from rs3gw.usage import member_figures
-from rs3gw.usage.core.capacity import NodeDisk, capacity_of, daily_growth, days_until_full
+from rs3gw.usage import member_figures, room_left
+from rs3gw.usage.core.capacity import days_until_full
 from rs3gw.usage.member_figures import Answer, DiskFigures
-from rs3gw.usage.models import SIZES, UsageDay
 
-GROWTH_DAYS = 7
 TOTALS_FRESH_SECONDS = 5.0
-GROWTH_FRESH_SECONDS = 60.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,15 +74,7 @@ def _read_totals() -> dict[str, int]:
     )
 
 
-def _read_growth() -> float | None:
-    now = clock.utcnow()
-    days = now.date() - timedelta(GROWTH_DAYS + 1), now.date()
-    rows = UsageDay.objects.filter(source=SIZES, day__range=days).values_list("day")
-    return daily_growth(dict(rows.annotate(Sum("growth_bytes"))), now)
-
-
 _totals = Expiring(_read_totals, TOTALS_FRESH_SECONDS)
-_growth = Expiring(_read_growth, GROWTH_FRESH_SECONDS)
 
 
 def storage_figures() -> StorageFigures:
@@ -104,11 +91,6 @@ def storage_figures() -> StorageFigures:
     ]
     heard = {own_id, *(peer.node_id for peer in peers)} - {one.node_id for one in silent}
     fresh = [answers[node_id].figures for node_id in heard]
-    shares = {own_id: 1.0}
-    if peers:
-        shares = _object_fraction_by_node(
-            body_holders.current_plan().members, settings.RS3GW_REPLICATION_FACTOR
-        )
     # Of nodes that share a disk, the first one counts: the one with the newest figures.
     disks = {
         node_id: disk
@@ -118,15 +100,17 @@ def storage_figures() -> StorageFigures:
     for peer in peers:
         if peer.node_id not in heard and (disk := _last_known_disk(peer, answers, disks)):
             disks[peer.node_id] = disk
-    capacity = capacity_of(_node_disk(disk, shares.get(name, 0.0)) for name, disk in disks.items())
-    growth, free_bytes = _growth.get(), capacity.free_bytes if capacity else None
+    distinct = {disk["id"]: disk for disk in reversed(disks.values())}
+    rooms = {name: _room_on(distinct[disk["id"]]) for name, disk in disks.items()}
+    free_bytes = room_left.free_bytes(rooms, {name: disk["id"] for name, disk in disks.items()})
+    growth = room_left.growth_bytes_per_day()
     return StorageFigures(
         **_totals.get(),
         free_bytes=free_bytes,
-        disk_free_bytes=capacity.disk_free_bytes if capacity else None,
-        disk_total_bytes=capacity.disk_total_bytes if capacity else None,
-        disk_count=capacity.disk_count if capacity else 0,
-        copy_count=max(1, round(sum(shares.values()))),
+        disk_free_bytes=sum(disk["free_bytes"] for disk in distinct.values()) if disks else None,
+        disk_total_bytes=sum(disk["total_bytes"] for disk in distinct.values()) if disks else None,
+        disk_count=len(distinct),
+        copy_count=wanted_copies(body_holders.current_plan(), settings.RS3GW_REPLICATION_FACTOR),
         growth_bytes_per_day=None if growth is None else round(growth),
         full_in_days=days_until_full(free_bytes, growth),
         requests_per_second=round(sum(one["requests_per_second"] for one in fresh), 1),
@@ -166,22 +150,6 @@ def _last_known_disk(
     }
 
 
-def _node_disk(disk: DiskFigures, share: float) -> NodeDisk:
-    return NodeDisk(
-        disk_id=disk["id"],
-        free_bytes=disk["free_bytes"],
-        total_bytes=disk["total_bytes"],
-        reserve_bytes=int(disk_reserve.reserve_bytes(disk["total_bytes"])),
-        share=share,
-    )
-
-
-@lru_cache(maxsize=2)
-def _object_fraction_by_node(
-    members: tuple[placement.Member, ...], replication_factor: int
-) -> dict[str, float]:
-    """Return the fraction of all objects of which each member keeps a copy."""
-    shards: Counter[str] = Counter()
-    for shard in range(placement.SHARDS):
-        shards.update(placement.holders(f"{shard:03x}", members, replication_factor))
-    return {node_id: count / placement.SHARDS for node_id, count in shards.items()}
+def _room_on(disk: DiskFigures) -> Room:
+    above_reserve = disk["free_bytes"] - int(disk_reserve.reserve_bytes(disk["total_bytes"]))
+    return Room(max(0, disk.get("room_bytes", above_reserve)), disk["total_bytes"])

@@ -21,6 +21,7 @@ class Tally:
             whole bodies may be missing there.
         doubtful: How many copies each member may have lost that `groups` still has.
         under_way: Bodies of the last moments, whose copies or reports have not all arrived.
+        asked: The nodes of those bodies in `groups` for which the members were asked directly.
     """
 
     own: str
@@ -30,6 +31,7 @@ class Tally:
     unknown: Nodes = frozenset()
     doubtful: Mapping[str, int] = field(default_factory=dict)
     under_way: Groups = field(default_factory=dict)
+    asked: Mapping[str, Nodes] = field(default_factory=dict)
 
     @property
     def short(self) -> Load:

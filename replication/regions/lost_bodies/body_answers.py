@@ -14,7 +14,7 @@ from django.http.response import HttpResponseBase
 from cluster.peer.auth import SignedRequest, error_response, signed
 from cluster.peer.serving import Caller, MalformedRequest, RequestRefused
 from cluster.rpc import Endpoint, json_of
-from replication.bodies import body_reads, body_requests, tiered_bodies
+from replication.bodies import body_reads, body_requests, table_answers, tiered_bodies
 from replication.bodies.body_endpoints import FRAMES_CONTENT_TYPE, OfferedBodies
 from replication.bodies.core.body_spans import Span, parse_spans
 from replication.bodies.transfers import span_streams
@@ -62,7 +62,9 @@ class OverLimit(RequestRefused):
 @serve_encrypted(FIND_BODIES)
 def handle_search(region: str, question: OfferedBodies) -> PresentBodies:
     allowed = _allowed_bodies(region, question["bodies"][:BODIES_MAX])
-    elsewhere = [body for body in allowed if not _is_readable_here(body[0])]
+    elsewhere = [
+        body for body in table_answers.perhaps_nowhere(allowed) if not _is_readable_here(body[0])
+    ]
     answers = body_requests.fetch_inventories(body_requests.reachable_peers(), elsewhere)
     lost = {name for name, _ in elsewhere}.difference(*(one.present for one in answers.values()))
     rates = [limit.bytes_per_second for limits in allowed.values() for limit in limits]

@@ -23,8 +23,9 @@ DEFAULT_SECONDS = 3600
 
 def outage_headline(nodes: Outage, regions: Sequence[RegionOutage]) -> tuple[str, str]:
     """Return the tone and the headline for the worst effect of an outage."""
-    if nodes.unreadable.bodies:
-        return "bad", f"{nodes.unreadable.bodies:,} objects could not be read"
+    about = "" if nodes.is_exact else "about "
+    if count := nodes.unreadable_objects:
+        return "bad", f"{about}{count:,} objects could not be read".capitalize()
     if nodes.refusing:
         noun = "bucket" if len(nodes.refusing) == 1 else "buckets"
         return "bad", f"{len(nodes.refusing)} {noun} would refuse writes"
@@ -32,8 +33,8 @@ def outage_headline(nodes: Outage, regions: Sequence[RegionOutage]) -> tuple[str
         return "warn", f"{', '.join(nodes.degrading[:5])} would refuse writes for a while"
     if nodes.nodes and not nodes.has_majority:
         return "warn", "No majority would be left to decide anything"
-    if nodes.single.bodies:
-        return "warn", f"Service continues, with one copy left of {nodes.single.bodies:,} objects"
+    if count := nodes.single_objects:
+        return "warn", f"Service continues, with one copy left of {about}{count:,} objects"
     if regions:
         worst = max(regions, key=lambda region: region.missing_seconds)
         seconds = format_duration(worst.missing_seconds)

@@ -9,6 +9,7 @@ from replication.regions.outages import node_removal, simulator
 from replication.regions.outages.core.outage_effects import Outage
 from replication.regions.outages.core.removal_effects import Step
 from replication.regions.outages.simulator import SimulationResult
+from replication.repair.api import protection  # noqa: F401  (declares a nested serializer)
 from replication.repair.api.healing import LoadSerializer
 from replication.repair.api.placement import RoomCheckSerializer
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
@@ -55,8 +56,12 @@ NodeOutageSerializer = serializer_of(
     "NodeOutage",
     refusing="Buckets that refuse writes.",
     degrading="Buckets that refuse writes for a while.",
-    single="Objects with one copy left.",
-    unreadable="Objects without a copy, until a member comes back.",
+    single="Files with one copy left.",
+    unreadable="Files without a copy, until a member comes back.",
+    single_objects="The versions and open uploads that have one copy left.",
+    unreadable_objects="Those that have a part without a copy.",
+    is_exact="false if those two numbers are estimates.",
+    room="Whether the other nodes have room to rebuild the copies.",
     only_there="Changes that no other member has, by member.",
 )
 OutageAnswerSerializer = serializer_of(

@@ -9,12 +9,12 @@ from cluster import conf
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.core.voting_sets import Electorate
+from replication.bodies.body_holders import current_plan
 from replication.bodies.core import body_placement as core
 from replication.bodies.core.body_placement import Load, Plan
 from replication.log.errors import ControlError
 from replication.models import DestinationKind, Lane
 from replication.regions.outages import simulator
-from replication.regions.outages.core.outage_effects import predict_node_outage
 from replication.regions.outages.core.removal_effects import Effect, Facts, Step, predict_effects
 from replication.repair.core.room_for_copies import RoomCheck
 from replication.repair.healing import body_health
@@ -101,22 +101,20 @@ def _unavailable_reason(node: NodeInfo, step: Step) -> str:
 
 def _facts_without_node(node_id: str, step: Step) -> Facts:
     """Return the state of the region without a node."""
-    now = simulator.region_facts()
-    after = core.without_member(now.plan, node_id)
+    now, plan = simulator.region_facts(), current_plan()
+    after = core.without_member(plan, node_id)
     counted = now.electorate.current - {node_id}
-    # A node that leaves copies its bodies to the others first, so they count as placed there.
-    remaining = replace(
-        now, electorate=Electorate(current=counted), plan=after if step is Step.LEAVE else now.plan
-    )
+    remaining = replace(now, electorate=Electorate(current=counted))
+    shards = move_previews.shard_loads()
     factor = settings.RS3GW_REPLICATION_FACTOR
-    moves = tuple(core.planned_moves(now.shards, now.plan, after, factor)) if after.members else ()
+    moves = tuple(core.planned_moves(shards, plan, after, factor)) if after.members else ()
     size_bytes = sum(move.load.size_bytes for move in moves)
     lanes = Lane.objects.filter(destination_kind=DestinationKind.MEMBER)
     rate = lanes.aggregate(best=Max("peak_bytes_per_second"))["best"]
     return Facts(
         node_id=node_id,
         buckets=len(now.buckets),
-        copies_before=_copy_count(now.plan, factor),
+        copies_before=_copy_count(plan, factor),
         copies_after=_copy_count(after, factor),
         members=len(counted),
         answering=len(counted & now.reachable),
@@ -125,8 +123,9 @@ def _facts_without_node(node_id: str, step: Step) -> Facts:
             for node in cluster_selectors.members()
             if node.awaits is not None and node_id in node.awaits.nodes
         ),
-        outage=predict_node_outage([node_id], remaining),
+        outage=simulator.node_outage([node_id], remaining),
         moves=moves,
+        is_counted=now.copies.is_counted,
         seconds=size_bytes / rate if rate else None,
         room=room_checks.room_without([node_id], is_leave=step is Step.LEAVE),
     )

@@ -1,15 +1,14 @@
 """The outage simulator: predicts this region's service without some nodes or regions."""
 
-from collections.abc import Collection
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, replace
 from datetime import timedelta
 
-from django.conf import settings
 from django.db.models import Sum
 
 from cluster import selectors as cluster_selectors
 from cluster.conf import default_write_mode
-from replication.bodies import body_holders
+from replication.bodies.core.copy_tally import Tally, total_of
 from replication.log.errors import ControlError
 from replication.log.status import selectors
 from replication.log.writes import bucket_consistency
@@ -23,7 +22,9 @@ from replication.regions.outages.core.outage_effects import (
     predict_node_outage,
     predict_region_outage,
 )
-from replication.repair.placement import move_previews
+from replication.repair.placement import room_checks
+from replication.repair.protection import latest_copies, object_counts, protection_status
+from replication.repair.protection.protection_status import Protection
 from rs3gw.common import clock, identity
 from rs3gw.storage import selectors as storage
 from rs3gw.storage.models import Bucket
@@ -40,11 +41,15 @@ class SimulationResult:
         region: The effects of losing the named members.
         weakest: The effects of losing each single member that is up.
         regions: What each named remote region would miss.
+        protection: The objects that lack copies already.
+        notes: What the figures leave out.
     """
 
     region: Outage
     weakest: tuple[Outage, ...]
     regions: tuple[RegionOutage, ...]
+    protection: Protection
+    notes: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -87,13 +92,50 @@ def simulate(
         raise ControlError("The duration must be between 0 seconds and 30 days.")
     facts = region_facts()
     return SimulationResult(
-        region=predict_node_outage(nodes, facts),
-        weakest=tuple(predict_node_outage([node_id], facts) for node_id in sorted(facts.reachable)),
+        region=node_outage(nodes, facts),
+        weakest=tuple(node_outage([node_id], facts) for node_id in sorted(facts.reachable)),
         regions=tuple(
             predict_region_outage(backlogs[name], lasts_seconds=lasts_seconds)
             for name in sorted(regions)
         ),
+        protection=protection_status.current(),
+        notes=tuple(_notes(facts.copies)),
     )
+
+
+def node_outage(gone: Collection[str], facts: RegionFacts) -> Outage:
+    """Predict an outage of these members, with its objects and the room for a rebuild."""
+    found, copies = predict_node_outage(gone, facts), facts.copies.without(gone)
+    unreadable = object_counts.ObjectCount(found.unreadable.bodies, is_exact=False)
+    weak = unreadable._replace(objects=found.unreadable.bodies + found.single.bodies)
+    if facts.copies.is_counted:
+        unreadable, weak = object_counts.below(copies, 1), object_counts.below(copies, 2)
+    return replace(
+        found,
+        unreadable_objects=unreadable.objects,
+        single_objects=max(0, weak.objects - unreadable.objects),
+        is_exact=unreadable.is_exact and weak.is_exact and not copies.unknown,
+        room=room_checks.room_without(gone),
+    )
+
+
+def _notes(copies: Tally) -> Iterator[str]:
+    if not copies.is_counted:
+        yield (
+            "The copies are not counted yet. These figures assume that each object is where it "
+            "belongs, so more may be unreadable."
+        )
+    elif count := total_of(copies.under_way.values()).bodies:
+        yield f"Files of the last seconds that are not counted yet: {count:,}."
+
+
+def _copies() -> Tally:
+    """Return the counted copies, or else those that the map asks for."""
+    found = latest_copies.tally()
+    if found.is_counted:
+        return found
+    live, unknown = found.live | found.unknown, found.unknown | {found.own}
+    return replace(found, groups=room_checks.estimated_groups(), live=live, unknown=unknown)
 
 
 def region_facts() -> RegionFacts:
@@ -101,9 +143,7 @@ def region_facts() -> RegionFacts:
         electorate=cluster_selectors.electorate(),
         reachable=frozenset(node.node_id for node in cluster_selectors.routable()),
         buckets=tuple(map(_bucket_facts, storage.list_buckets())),
-        shards=move_previews.shard_loads(),
-        plan=body_holders.current_plan(),
-        replication_factor=settings.RS3GW_REPLICATION_FACTOR,
+        copies=_copies(),
         only_there=_unreplicated_counts(),
     )
 

@@ -3,6 +3,7 @@
 from typing import Any
 
 from django.contrib import admin, messages
+from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse
 from django.utils.safestring import SafeString
 
@@ -88,18 +89,29 @@ def _count_and_size(bodies: int, size_bytes: int) -> str:
 
 @admin.register(HealingItem)
 class HealingItemAdmin(ReadOnlyModelAdmin):
-    nouns = ("object to fetch or check", "objects to fetch or check")
+    nouns = ("queued file", "queued files")
     list_display = ["sha256", "what", "size", "live_copies", "attempts", "problem", "created_at"]
     list_filter = ["kind"]
     search_fields = ["=sha256"]
     search_help_text = "Search by full hash"
+    # There may be millions of rows, so each order and search must have an index.
+    sortable_by = ()
+
+    def get_ordering(self, request: HttpRequest) -> list[str]:
+        return ["-attempts", "-pk"] if "kind__exact" in request.GET else ["-pk"]
+
+    def get_search_results(
+        self, request: HttpRequest, queryset: QuerySet[HealingItem], search_term: str
+    ) -> tuple[QuerySet[HealingItem], bool]:
+        name = search_term.strip().lower()
+        return queryset.filter(sha256=name) if name else queryset, False
 
     @admin.display(description="Action")
     def what(self, item: HealingItem) -> SafeString:
-        tone = "info" if item.kind == ItemKind.CHECK else "warn"
+        tone = "warn" if item.attempts or item.kind == ItemKind.CHECK else "info"
         return badge(item.get_kind_display(), tone)
 
-    @admin.display(description="Size", ordering="size_bytes")
+    @admin.display(description="Size")
     def size(self, item: HealingItem) -> str:
         return format_bytes(item.size_bytes)
 

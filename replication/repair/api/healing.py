@@ -99,6 +99,7 @@ class HealingSerializer(Serializer):
     )
     given_up = serializers.ListField(child=serializers.CharField())
     missing = LoadSerializer()
+    moving = serializers.IntegerField(help_text="Missing bodies that have all copies elsewhere.")
     lost = serializers.IntegerField(help_text="Missing bodies that no reachable node has.")
     suspects = serializers.IntegerField(help_text="Bodies that wait for a checksum test.")
     damaged = serializers.IntegerField(help_text="Damaged bodies that have no good copy here yet.")

@@ -2,25 +2,54 @@
 
 from collections import Counter
 from dataclasses import dataclass
+from typing import NamedTuple
 
-from django.db.models import Count, QuerySet, Sum
+from django.conf import settings
+from django.db.models import QuerySet
 
 from replication.bodies import body_queue
 from replication.bodies.body_holders import current_plan, current_violations
 from replication.bodies.core.body_placement import Load
+from replication.bodies.core.copy_tally import wanted_copies
 from replication.models import (
     DamagedBody,
     HealingCount,
-    HealingItem,
     HealingJob,
-    ItemKind,
     JobKind,
     JobState,
 )
 from replication.repair.healing import disk_reports
+from rs3gw.common import database
+from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
 
 COUNTS = ("fetched", "sent", "dropped", "scrubbed", "damaged")
+# A longer queue is counted once a minute.
+FRESH_ITEMS_MAX = 5000
+LONG_QUEUE_SECONDS = 60.0
+# A fetch that is no job's yet, and that no error has asked for, is of a body that is just arriving.
+_QUEUED = (
+    "SELECT COUNT(*), COUNT(*) FILTER (WHERE is_missing), "
+    "SUM(size_bytes) FILTER (WHERE is_missing), "
+    "COUNT(*) FILTER (WHERE is_missing AND attempts = 0 AND live_copies >= %s), "
+    "COUNT(*) FILTER (WHERE is_missing AND attempts >= %s), COUNT(*) FILTER (WHERE kind = 'check') "
+    "FROM (SELECT kind, size_bytes, attempts, live_copies, "
+    "kind = 'fetch' AND (job <> 0 OR is_requested OR attempts > 0) AS is_missing "
+    "FROM replication_healingitem WHERE kind IN ('check', 'fetch') LIMIT %s) queued"
+)
+_DAMAGED = (
+    "SELECT COUNT(*) - COUNT(entry_row), COUNT(entry_row) FROM replication_damagedbody "
+    "WHERE repaired_at IS NULL AND is_needed"
+)
+
+
+class _Queued(NamedTuple):
+    items: int
+    missing: int
+    missing_bytes: int
+    moving: int
+    lost: int
+    suspects: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,6 +61,7 @@ class Summary:
         withheld: Why the copies of failed members are not rebuilt; "" if nothing prevents it.
         given_up: Members whose copies are rebuilt on others.
         missing: Bodies that this node should have and lacks, as far as it knows.
+        moving: Missing bodies that have all their copies on other nodes.
         lost: Missing bodies that no reachable node has.
         suspects: Bodies that wait for a checksum test because their size was wrong.
         damaged: Damaged bodies without a good copy here yet.
@@ -42,6 +72,7 @@ class Summary:
     withheld: str
     given_up: tuple[str, ...]
     missing: Load
+    moving: int
     lost: int
     suspects: int
     damaged: int
@@ -50,19 +81,30 @@ class Summary:
 
 def summary() -> Summary:
     plan = current_plan()
-    fetch = HealingItem.objects.filter(kind=ItemKind.FETCH)
-    missing = fetch.aggregate(count=Count("pk"), size=Sum("size_bytes"))
-    damaged = _unrepaired()
+    queued = _count_queue(FRESH_ITEMS_MAX)
+    if queued.items == FRESH_ITEMS_MAX:
+        queued = _long_queue.get()
+    damaged, damaged_entries = database.fetch_all(_DAMAGED, ())[0]
     return Summary(
         violations=current_violations(),
         withheld=plan.withheld,
         given_up=plan.given_up,
-        missing=Load(missing["count"], int(missing["size"] or 0)),
-        lost=body_queue.lost_items().count(),
-        suspects=HealingItem.objects.filter(kind=ItemKind.CHECK).count(),
-        damaged=damaged.filter(entry_row__isnull=True).count(),
-        damaged_entries=damaged.filter(entry_row__isnull=False).count(),
+        missing=Load(queued.missing, queued.missing_bytes),
+        moving=queued.moving,
+        lost=queued.lost,
+        suspects=queued.suspects,
+        damaged=damaged,
+        damaged_entries=damaged_entries,
     )
+
+
+def _count_queue(items_max: int = 2**62) -> _Queued:
+    wanted = wanted_copies(current_plan(), settings.RS3GW_REPLICATION_FACTOR)
+    row = database.fetch_all(_QUEUED, (wanted, body_queue.ATTEMPTS_MAX, items_max))[0]
+    return _Queued(*(int(value or 0) for value in row))
+
+
+_long_queue = Expiring(_count_queue, LONG_QUEUE_SECONDS)
 
 
 def _unrepaired() -> QuerySet[DamagedBody]:
@@ -76,7 +118,7 @@ def has_objects_at_risk() -> bool:
 
 @cached_while_quiet
 def _has_unreadable() -> bool:
-    return _unrepaired().exists() or body_queue.lost_items().count() > 0
+    return _unrepaired().exists() or body_queue.lost_items().exists()
 
 
 def healing_counts() -> dict[str, Load]:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from django.db.models import Q, QuerySet
 
-from replication.bodies import body_requests, region_bodies
+from replication.bodies import body_requests, region_bodies, table_answers
 from rs3gw.storage import rows
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.disks import disk_list
@@ -95,6 +95,6 @@ def _without_other_copy(sizes: dict[str, int], disk_ids: Sequence[str]) -> set[s
     for start in range(0, len(names), PAGE_ROWS):
         located = BodyLocation.objects.filter(sha256__in=names[start : start + PAGE_ROWS])
         on_failed.update(located.filter(disk__in=disk_ids).values_list("sha256", flat=True))
-    wanted = [(name, sizes[name]) for name in on_failed]
+    wanted = list(table_answers.perhaps_not_elsewhere([(n, sizes[n]) for n in on_failed]))
     answers = body_requests.fetch_inventories(body_requests.reachable_peers(), wanted)
-    return on_failed.difference(*(answer.present for answer in answers.values()))
+    return {name for name, _ in wanted}.difference(*(answer.present for answer in answers.values()))

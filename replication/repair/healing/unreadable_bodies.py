@@ -2,13 +2,16 @@
 
 from collections import defaultdict
 from collections.abc import Collection, Sequence
+from itertools import islice
 
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, call_many, json_of
-from replication.bodies import body_queue, body_reads, body_requests
+from replication.bodies import body_queue, body_reads, body_requests, copy_counts, table_answers
 from replication.models import HealingItem, ItemKind
+from replication.repair.protection.group_bodies import Selection
 from rs3gw.common import traffic_tables
 from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.core.copy_wanted import is_removed
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.disks import blobs, disk_list
@@ -19,7 +22,7 @@ from rs3gw.storage.selectors import SERVED_STATES
 KNOWN_MAX = 200
 # The hashes of bodies by the ID of their bucket; None if they are too many to list.
 ByBucket = dict[int, list[str]] | None
-#: Answers the first bodies that this node waits to fetch, or had on a failed disk.
+#: Answers the first bodies that this node has lost, has failed to fetch, or had on a failed disk.
 MISSING_BODIES = Endpoint(
     "GET",
     "/_cluster/blobs/missing",
@@ -27,12 +30,19 @@ MISSING_BODIES = Endpoint(
     answer=json_of(list[tuple[str, int]]),
     timeout_seconds=1.0,
 )
+_fetches = HealingItem.objects.filter(kind=ItemKind.FETCH).values_list(
+    "sha256", "size_bytes", "attempts", "is_requested"
+)
+_most_tried = prepared(_fetches.order_by("-attempts", "-pk")[: KNOWN_MAX + 1])
+_first_in_queue = prepared(_fetches.order_by("disk", "job", "live_copies")[: KNOWN_MAX + 1])
 
 
 def find_and_queue(entries: Sequence[Entry]) -> list[Entry]:
-    """Return the versions that lack a body, and queue its repair. No file is read."""
+    """Return the versions that lack a body, and queue its repair. Tables answer for most."""
     stored = [one for one in entries if not (one.headers.tier or is_removed(one.placing))]
-    lost = _on_no_member({body for one in stored for body in one.bodies() if not _is_here(body)})
+    bodies = {body for one in stored for body in one.bodies()}
+    doubtful = table_answers.perhaps_nowhere(bodies)
+    lost = _on_no_member([body for body in doubtful if not _is_here(body)])
     for kind, has_file in ((ItemKind.FETCH, False), (ItemKind.CHECK, True)):
         found = [body for body in lost if (blobs.file_status(body[0]) is not None) is has_file]
         body_queue.request(kind, found, why="a comparison found no complete copy")
@@ -40,9 +50,9 @@ def find_and_queue(entries: Sequence[Entry]) -> list[Entry]:
 
 
 def known_by_bucket() -> ByBucket:
-    """Return the unreadable bodies that reads, scrubs and comparisons have found on any member."""
+    """Return the unreadable bodies that the census counts, or that any member has found."""
     replies = call_many(body_requests.reachable_peers(), MISSING_BODIES, None)
-    lists = [_known_missing(), *replies.answers.values()]
+    lists = [_known_missing(), _without_counted_copy(), *replies.answers.values()]
     lost = _on_no_member(_not_here(frozenset((name, size) for one in lists for name, size in one)))
     if not lost:
         return {}
@@ -63,6 +73,17 @@ def bucket_names() -> set[str]:
     return set(buckets.values_list("name", flat=True))
 
 
+def _without_counted_copy() -> list[Body]:
+    tally = copy_counts.tally()
+    groups = {} if tally.unknown else tally.below(1)
+    return _first_bodies(Selection.of(tally, groups)) if groups else []
+
+
+@cached_while_quiet
+def _first_bodies(selection: Selection) -> list[Body]:
+    return [(one.sha256, one.size_bytes) for one in islice(selection.bodies(), KNOWN_MAX + 1)]
+
+
 def _known_missing() -> list[Body]:
     disks = disk_list.all_disks()
     return _read_missing(tuple(one.id for one in disks if one.has_marker and not one.is_working))
@@ -70,14 +91,11 @@ def _known_missing() -> list[Body]:
 
 @cached_while_quiet
 def _read_missing(failed_disks: tuple[str, ...]) -> list[Body]:
-    queued = HealingItem.objects.filter(kind=ItemKind.FETCH).order_by("-attempts")
     on_failed = BodyLocation.objects.filter(disk__in=failed_disks)
-    return sorted(
-        {
-            *queued.values_list("sha256", "size_bytes")[: KNOWN_MAX + 1],
-            *on_failed.values_list("sha256", "size_bytes")[: KNOWN_MAX + 1],
-        }
-    )
+    lost = on_failed.values_list("sha256", "size_bytes")[: KNOWN_MAX + 1] if failed_disks else ()
+    # Other fetches bring new or moving bodies, which have a source.
+    queued = (row[:2] for row in (*_most_tried(), *_first_in_queue()) if row[2] or row[3])
+    return sorted({*queued, *lost})
 
 
 @cached_while_quiet

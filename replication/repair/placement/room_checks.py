@@ -19,7 +19,7 @@ def room_without(node_ids: Collection[str], *, is_leave: bool = False) -> RoomCh
     Args:
         is_leave: Whether the nodes hand their bodies over. Otherwise what only they have is lost.
     """
-    groups = _estimated_groups() if copy_counts.coverage().incomplete else copy_counts.groups()
+    groups = estimated_groups() if copy_counts.coverage().incomplete else copy_counts.groups()
     theirs = {nodes: load for nodes, load in groups.items() if not nodes.isdisjoint(node_ids)}
     if is_leave and not _check(theirs, node_ids, is_leave=True).needed_bytes:
         return RoomCheck()
@@ -56,7 +56,7 @@ def _check(
     return check_room(readable, rooms, settings.RS3GW_REPLICATION_FACTOR)
 
 
-def _estimated_groups() -> dict[frozenset[str], Load]:
+def estimated_groups() -> dict[frozenset[str], Load]:
     """While some member's table is unknown, assume that each body is on its holders."""
     plan, groups = current_plan(), dict[frozenset[str], Load]()
     for shard, load in move_previews.shard_loads().items():

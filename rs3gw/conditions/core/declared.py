@@ -8,6 +8,7 @@ from rs3gw.conditions.core.condition import DAY_SECONDS, Alert, Condition, Sever
 _MINUTE, _HOUR, _DAY = 60.0, 3600.0, float(DAY_SECONDS)
 _CRITICAL = Severity.CRITICAL
 DISK_FULL_PERCENT = 90.0
+FORECAST_DAYS = 30
 
 NODE_UNCONFIRMED = Condition(
     id="node_unconfirmed",
@@ -663,6 +664,20 @@ BODIES_LOST = Condition(
         Alert("Rs3gwBodiesLost", "Objects without a readable copy", _CRITICAL, for_seconds=_HOUR)
     ],
 )
+COPIES_MISSING = Condition(
+    id="copies_missing",
+    tone="bad",
+    sentence="Objects that have fewer copies than wanted: {value}",
+    advice="`rs3gw protection` says when they will have them again, or what prevents that. Stop no "
+    "further node until then.",
+    unit=Unit.COUNT,
+    is_of_region=True,
+    alerts=[
+        Alert(
+            "Rs3gwCopiesMissing", "Objects have fewer copies than wanted", for_seconds=15 * _MINUTE
+        )
+    ],
+)
 PLACEMENT_BROKEN = Condition(
     id="placement_broken",
     tone="warn",
@@ -731,6 +746,48 @@ WRITES_FAIL = Condition(
     advice="Check the data directory's free space and inodes, the kernel's log and the database. "
     "This ends by itself when a write succeeds.",
     alerts=[Alert("Rs3gwWritesFail", "Writes keep failing", _CRITICAL, for_seconds=0.0)],
+)
+REGION_FULL = Condition(
+    id="region_full",
+    tone="bad",
+    sentence="The region has no room for new objects",
+    advice="Reads and deletes still work. Add a disk or a node, or delete objects.",
+    is_of_region=True,
+    alerts=[Alert("Rs3gwRegionFull", "The region is full", _CRITICAL, for_seconds=_MINUTE)],
+)
+ROOM_RUNS_OUT = Condition(
+    id="room_runs_out",
+    tone="bad",
+    sentence="The growth of the next 30 days needs {value} of the room that is left",
+    advice="Add a disk or a node, or delete objects.",
+    title="Part of the room left that the next 30 days need",
+    unit=Unit.PERCENT,
+    is_of_region=True,
+    waits_for_alert=True,
+    alerts=[
+        Alert(
+            "Rs3gwRoomLow",
+            "The region will be full within a month",
+            threshold=99.0,
+            clears_at=80.0,
+            repeat_seconds=7 * _DAY,
+        ),
+        Alert(
+            "Rs3gwRoomRunsOut",
+            "The region will be full within a week",
+            _CRITICAL,
+            threshold=429.0,
+            clears_at=350.0,
+            repeat_seconds=_DAY,
+        ),
+    ],
+)
+NODE_FULL = Condition(
+    id="node_full",
+    tone="info",
+    sentence="{node} is {value} full, but the region has room",
+    advice="Other nodes take the new objects that it has no room for.",
+    unit=Unit.PERCENT,
 )
 QUOTA_USED = Condition(
     id="quota_used",

@@ -44,7 +44,7 @@ HINTS = {
     ),
     "replication.delivery": "No change needed a second attempt.",
     "replication.eviction": "No node was down for so long that it must join again.",
-    "replication.healingitem": "Nothing is missing and nothing has to be checked.",
+    "replication.healingitem": "No file has to be fetched, checked, moved or deleted.",
     "replication.healingjob": "The worker starts the first repair job soon after this node starts.",
     "replication.lane": (
         "A lane appears for each other node, and for each region that a rule copies to."

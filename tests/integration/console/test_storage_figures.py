@@ -10,6 +10,7 @@ from cluster import selectors as cluster
 from cluster.models import Node
 from cluster.services import disk_space
 from rs3gw.common import clock
+from rs3gw.console.room_findings import room_findings
 from rs3gw.console.storage_tiles import forecast_text, unresponsive_nodes_text
 from rs3gw.storage import usage
 from rs3gw.storage.disks.disk_reserve import RESERVE_BYTES
@@ -61,10 +62,10 @@ def test_disk_shared_by_two_nodes_is_counted_once_in_capacity(other):
     assert not figures.silent_nodes
 
 
-@pytest.mark.parametrize(("factor", "free_gib"), [(2, 10), (0, 10), (1, 20)])
-def test_fullest_disk_limits_free_space(other, settings, factor, free_gib):
+@pytest.mark.parametrize(("factor", "free_gib"), [(2, 10), (0, 10), (1, 110)])
+def test_free_space_is_what_fits_with_all_copies(other, settings, factor, free_gib):
     settings.RS3GW_REPLICATION_FACTOR = factor
-    other["disk"] |= {"id": "another", "free_bytes": 10 * GIB + RESERVE_BYTES}
+    other["disk"] |= {"id": "another", "room_bytes": 10 * GIB}
     assert storage_figures().free_bytes == pytest.approx(free_gib * GIB, rel=0.05)
 
 
@@ -131,3 +132,42 @@ def test_capacity_forecast_text_reflects_daily_growth(node, growth_by_day, text)
         full_in_days=days_until_full(1000, growth),
     )
     assert forecast_text(figures) == text
+
+
+def set_free_space(monkeypatch, free_bytes, total_bytes):
+    monkeypatch.setattr(disk_space, "measure", lambda: (free_bytes, total_bytes))
+    monkeypatch.setattr(disk_space, "measure_data_directory", disk_space.measure)
+    disk_space.gossip_section()
+    cluster.invalidate_cache()
+
+
+def tones():
+    return {one.id: one.tone for one in room_findings() if one.tone != "ok"}
+
+
+@pytest.mark.parametrize(("days", "tone"), [(45, None), (25, "warn"), (5, "bad")])
+def test_forecast_warns_weeks_ahead_on_a_half_empty_disk(node, monkeypatch, days, tone):
+    set_free_space(monkeypatch, 300 * GIB, 500 * GIB)
+    for age in range(9):
+        day, growth = clock.utcnow().date() - timedelta(age), 300 * GIB // days
+        UsageDay.objects.create(day=day, source=SIZES, bucket="photos", growth_bytes=growth)
+    assert tones().get("room_runs_out") == tone
+
+
+@pytest.mark.parametrize(
+    ("factor", "free_bytes", "expected"),
+    [
+        (1, RESERVE_BYTES, {"node_full": "info"}),
+        (1, RESERVE_BYTES // 4, {"disk_used": "bad"}),
+        (2, RESERVE_BYTES, {"disk_used": "bad", "region_full": "bad"}),
+    ],
+)
+def test_full_node_is_critical_only_without_room_for_objects_or_its_index(
+    other, settings, monkeypatch, factor, free_bytes, expected
+):
+    settings.RS3GW_REPLICATION_FACTOR = factor
+    Node.objects.update(disk_free_bytes=800 * GIB, disk_total_bytes=900 * GIB)
+    set_free_space(monkeypatch, free_bytes, 100 * GIB)
+    assert tones() == expected
+    alerted = max(one.value for one in room_findings() if one.id == "disk_used") > 90
+    assert alerted == ("disk_used" in expected)

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 
 from cluster.core.config import ReplicationMode
 from cluster.core.voting_sets import Electorate
-from replication.bodies.core.body_placement import Load, Plan
-
-_SHARD_NAME = "{:03x}"
+from replication.bodies.core.body_placement import Load
+from replication.bodies.core.copy_tally import Tally
+from replication.repair.core.room_for_copies import RoomCheck
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -74,6 +74,8 @@ class Outage:
         single: Bodies of which one copy is left.
         unreadable: Bodies of which none is left until a member comes back.
         only_there: Changes that no other member has yet, by member.
+        is_exact: Whether the numbers of objects are no estimates.
+        room: Whether the others could rebuild the copies.
     """
 
     nodes: tuple[str, ...]
@@ -83,6 +85,10 @@ class Outage:
     single: Load = Load()
     unreadable: Load = Load()
     only_there: Mapping[str, int]
+    single_objects: int = 0
+    unreadable_objects: int = 0
+    is_exact: bool = True
+    room: RoomCheck = RoomCheck()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -92,18 +98,13 @@ class RegionFacts:
     Attributes:
         electorate: Whose agreement counts.
         reachable: Members that can be reached now.
-        shards: Bodies in each virtual shard.
-        plan: Where bodies are placed.
-        replication_factor: Copies of each body; 0 for one on each member.
         only_there: Changes that each member has and no other, where known.
     """
 
     electorate: Electorate
     reachable: frozenset[str]
     buckets: tuple[BucketFacts, ...]
-    shards: Mapping[int, Load]
-    plan: Plan
-    replication_factor: int
+    copies: Tally
     only_there: Mapping[str, int]
 
 
@@ -119,7 +120,9 @@ def predict_node_outage(gone: Collection[str], region: RegionFacts) -> Outage:
             refusing.append(bucket.name)
         elif bucket.mode == ReplicationMode.SYNCHRONOUS and not has_all:
             (degrading if bucket.degrade_after_seconds else refusing).append(bucket.name)
-    single, unreadable = _at_risk_and_unreadable(left, region)
+    copies = region.copies.without(gone)
+    unreadable, weak = copies.unreadable, copies.at_most_below(2)
+    single = Load(weak.bodies - unreadable.bodies, max(0, weak.size_bytes - unreadable.size_bytes))
     return Outage(
         nodes=tuple(sorted(gone)),
         has_majority=has_majority,
@@ -129,18 +132,6 @@ def predict_node_outage(gone: Collection[str], region: RegionFacts) -> Outage:
         unreadable=unreadable,
         only_there={n: region.only_there[n] for n in sorted(gone) if region.only_there.get(n)},
     )
-
-
-def _at_risk_and_unreadable(left: frozenset[str], region: RegionFacts) -> tuple[Load, Load]:
-    single, unreadable = Load(), Load()
-    for shard, load in region.shards.items():
-        holders = region.plan.holders(_SHARD_NAME.format(shard), region.replication_factor)
-        count = len(left.intersection(holders))
-        if count == 1:
-            single = single.plus(load)
-        elif count == 0:
-            unreadable = unreadable.plus(load)
-    return single, unreadable
 
 
 def predict_region_outage(backlog: Backlog, *, lasts_seconds: float) -> RegionOutage:

@@ -58,6 +58,7 @@ class Facts:
     moves: Sequence[Move] = ()
     seconds: float | None = None
     room: RoomCheck = RoomCheck()
+    is_counted: bool = True
     missing: Load = Load()
     held: Load = Load()
 
@@ -104,11 +105,12 @@ def _remove_effects(facts: Facts) -> Iterator[Effect]:
             f"{names} can then join without it. Changes that only this node and other lost nodes "
             "had are gone for good.",
         )
-    unreadable = facts.outage.unreadable
-    if unreadable.bodies:
-        yield Effect(
-            "bad", f"{_format_load(unreadable)} cannot be read: no node that answers has a copy."
-        )
+    if count := facts.outage.unreadable_objects:
+        objects = "1 object" if count == 1 else f"{count:,} objects"
+        about = "" if facts.outage.is_exact else "About "
+        yield Effect("bad", f"{about}{objects} cannot be read: no node that answers has a copy.")
+    if not facts.is_counted:
+        yield Effect("warn", "The copies are not counted yet: this node may have the only ones.")
     yield from _copy_count_effects(facts)
     yield from _quorum_effects(facts)
     yield _data_move_effect(facts, "between the others, to replace its copies")

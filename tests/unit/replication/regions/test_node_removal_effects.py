@@ -43,7 +43,11 @@ def test_leave_preview_reports_lost_redundancy_worst_first():
 
 def test_removal_preview_reports_data_lost_with_the_disk():
     outage = Outage(
-        nodes=("c",), has_majority=True, unreadable=Load(1, 2048), only_there={"c": 120}
+        nodes=("c",),
+        has_majority=True,
+        unreadable_objects=1,
+        unreadable=Load(1, 2048),
+        only_there={"c": 120},
     )
     facts = Facts(node_id="c", copies_before=2, copies_after=2, members=4, answering=4)
     assert [tone for tone, _ in preview_lines(Step.REMOVE, facts)] == ["info", "ok", "ok", "ok"]
@@ -53,7 +57,7 @@ def test_removal_preview_reports_data_lost_with_the_disk():
     texts = [text for tone, text in preview_lines(Step.REMOVE, lost) if tone == "bad"]
     assert texts == [
         "120 changes exist only on this node's disk.",
-        "1 body (2.0 KiB) cannot be read: no node that answers has a copy.",
+        "1 object cannot be read: no node that answers has a copy.",
         "A majority is then 2 of 3, and only 1 answers: quorum writes are refused.",
     ]
 

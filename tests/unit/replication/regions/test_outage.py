@@ -1,9 +1,9 @@
 """What an outage would mean, on regions small enough to count by hand."""
 
 from cluster.core.config import ReplicationMode
-from cluster.core.placement import Member
 from cluster.core.voting_sets import Electorate
-from replication.bodies.core.body_placement import Load, Plan
+from replication.bodies.core.body_placement import Load
+from replication.bodies.core.copy_tally import Tally
 from replication.regions.outages.core.outage_effects import (
     Backlog,
     BucketFacts,
@@ -13,7 +13,7 @@ from replication.regions.outages.core.outage_effects import (
 )
 
 NAMES = ("a", "b", "c")
-SHARDS = {shard: Load(1, 10) for shard in range(64)}
+GROUPS = {frozenset(pair): Load(20, 200) for pair in ("ab", "ac", "bc")}
 BUCKETS = (
     BucketFacts(name="loose", mode=ReplicationMode.ASYNCHRONOUS),
     BucketFacts(name="most", mode=ReplicationMode.QUORUM),
@@ -27,9 +27,7 @@ def region(**fields):
         "electorate": Electorate(current=frozenset(NAMES)),
         "reachable": frozenset(NAMES),
         "buckets": BUCKETS,
-        "shards": SHARDS,
-        "plan": Plan(members=tuple(Member(name) for name in NAMES)),
-        "replication_factor": 2,
+        "copies": Tally(own="a", wanted_copies=2, groups=GROUPS, live=frozenset(NAMES)),
         "only_there": {"a": 7, "b": 0},
     }
     return RegionFacts(**{**values, **fields})
@@ -47,15 +45,14 @@ def test_losing_one_of_three_nodes_stops_only_synchronous_buckets():
     assert found.refusing == ("strict",)
     assert found.degrading == ("patient",)
     assert found.only_there == {"a": 7}
-    holds_a = sum("a" in region().plan.holders(f"{shard:03x}", 2) for shard in SHARDS)
-    assert found.single == Load(holds_a, 10 * holds_a)
+    assert found.single == Load(40, 400)
     assert found.unreadable == Load()
 
 
 def test_losing_two_of_three_nodes_loses_majority_and_some_bodies():
     found = predict_node_outage(["a", "b"], region())
     assert found.refusing == ("most", "strict")
-    assert found.single.bodies + found.unreadable.bodies == len(SHARDS)
+    assert found.single.bodies + found.unreadable.bodies == 60
     assert found.unreadable.bodies > 0
 
 

@@ -1,0 +1,22 @@
+"""The page of the objects that have fewer copies than wanted."""
+
+from django.contrib.auth.decorators import permission_required
+from django.http import HttpRequest, HttpResponse
+
+from replication.log.errors import ControlError
+from replication.repair.protection import degraded_objects, protection_status
+from rs3gw.common.web.pages import page, respond
+
+PAGE_ROWS = 50
+
+
+@page("protection/", "protection")
+@permission_required("cluster.view_node", raise_exception=True)
+def protection_page(request: HttpRequest) -> HttpResponse:
+    after = request.GET.get("after", "")
+    context = {"title": "Protection", "protection": protection_status.current(), "after": after}
+    try:
+        context["found"] = degraded_objects.page(after, PAGE_ROWS)
+    except ControlError as error:
+        context["problem"] = error.message
+    return respond(request, "replication/protection.html", context)

@@ -1,0 +1,1 @@
+"""What people are told about objects that have fewer copies than wanted."""

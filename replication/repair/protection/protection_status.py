@@ -1,0 +1,172 @@
+"""How many objects have fewer copies than wanted, since when, and when that will be mended."""
+
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from django.conf import settings
+
+from cluster import selectors as cluster
+from cluster.core.node import Liveness
+from replication.bodies import body_queue, copy_counts, outside_copies
+from replication.bodies.body_holders import current_plan
+from replication.bodies.core.copy_tally import Nodes, Tally, total_of
+from replication.bodies.member_room import room_of
+from replication.repair.core.repair_outlook import (
+    RepairFacts,
+    RepairState,
+    format_moment,
+    format_nodes,
+    predict_repair,
+)
+from replication.repair.core.room_for_copies import check_room
+from replication.repair.placement import node_maintenance
+from replication.repair.protection import object_counts, repair_progress
+from rs3gw.common import clock, database
+from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.prepared_query import prepared_exists
+
+# Until a repair has measured its own rate.
+ASSUMED_BYTES_PER_SECOND = 50 * 2**20
+_OLDEST = (
+    "SELECT column1, (SELECT MIN(since_ms) FROM replication_regionbody "
+    "WHERE is_needed AND nodes = column1) FROM {keys} wanted"
+)
+_has_given_up = cached_while_quiet(prepared_exists(body_queue.lost_items()))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Protection:
+    """The objects of the region that have fewer copies than wanted."""
+
+    headline: str
+    detail: str = ""
+    wanted_copies: int
+    is_counted: bool = True
+    is_exact: bool = True
+    degraded_objects: int | None = 0
+    degraded_bodies: int | None = 0
+    degraded_bytes: int | None = 0
+    unreadable_objects: int | None = 0
+    new_bodies: int = 0
+    since: datetime | None = None
+    repair: RepairState = RepairState.NOT_NEEDED
+    repaired_at: datetime | None = None
+
+    @property
+    def tone(self) -> str:
+        if self.repair is RepairState.NO_SOURCE:
+            return "bad"
+        return "warn" if self.degraded_objects else "ok" if self.is_counted else "info"
+
+
+def current() -> Protection:
+    tally = copy_counts.tally()
+    if not tally.is_counted:
+        return _not_counted(tally)
+    wanted = tally.wanted_copies
+    whole = Protection(
+        headline=f"Every object has its {'one copy' if wanted == 1 else f'{wanted} copies'}",
+        wanted_copies=wanted,
+        new_bodies=total_of(tally.under_way.values()).bodies,
+    )
+    degraded = object_counts.below(tally, wanted)
+    if not degraded.objects:
+        return whole
+    unreadable = degraded if wanted == 1 else object_counts.below(tally, 1)
+    down = _down_since(tally)
+    since, outlook = _since(tally, down), predict_repair(tally, _repair_facts(tally, down))
+    headline = f"{_have(unreadable)} no copy on a running node"
+    if unreadable.objects < degraded.objects:
+        fewer = f"{_have(degraded)} fewer than {wanted} copies"
+        headline = f"{fewer}, and {headline}" if unreadable.objects else fewer
+    return replace(
+        whole,
+        headline=headline.capitalize(),
+        detail=f"This began at {format_moment(since)}. {outlook.sentence}",
+        is_exact=degraded.is_exact and unreadable.is_exact,
+        degraded_objects=max(degraded.objects, unreadable.objects),
+        degraded_bodies=tally.short.bodies,
+        degraded_bytes=tally.short.size_bytes,
+        unreadable_objects=unreadable.objects,
+        since=since,
+        repair=outlook.state,
+        repaired_at=outlook.ends_at,
+    )
+
+
+def _have(count: object_counts.ObjectCount) -> str:
+    text = "1 object has" if count.objects == 1 else f"{count.objects:,} objects have"
+    return text if count.is_exact else f"about {text}"
+
+
+def _not_counted(tally: Tally) -> Protection:
+    return Protection(
+        headline="The copies of objects are not counted yet",
+        detail=f"The list of files of {format_nodes(tally.unknown)} is incomplete. A node makes "
+        "it in the background, once it runs this release as a confirmed member.",
+        wanted_copies=tally.wanted_copies,
+        is_counted=False,
+        is_exact=False,
+        degraded_objects=None,
+        degraded_bodies=None,
+        degraded_bytes=None,
+        unreadable_objects=None,
+        repair=RepairState.NOT_COUNTED,
+    )
+
+
+def _down_since(tally: Tally) -> dict[str, datetime]:
+    snapshot = cluster.snapshot()
+    names = {node.node_id for node in snapshot.peers if node.is_counted} - tally.live
+    return {name: snapshot.rows[name].state_changed_at for name in names}
+
+
+def _since(tally: Tally, down: dict[str, datetime]) -> datetime:
+    moments = [clock.utcnow()]
+    for nodes, oldest in _oldest_bodies(frozenset(tally.below(tally.wanted_copies))).items():
+        failures = sorted(down.get(name, oldest) for name in nodes - tally.live)
+        spare = len(nodes) - tally.wanted_copies
+        moments.append(oldest if spare < 0 else max(oldest, failures[spare]))
+    return min(moments)
+
+
+@cached_while_quiet
+def _oldest_bodies(groups: frozenset[Nodes]) -> dict[Nodes, datetime]:
+    batches = body_queue.batches([" ".join(sorted(nodes)) for nodes in groups])
+    rows = (row for some in batches for row in database.fetch_for_each(_OLDEST, some, ()))
+    return {frozenset(nodes.split()): clock.from_ms(ms) for nodes, ms in rows if ms is not None}
+
+
+def _repair_facts(tally: Tally, down_since: dict[str, datetime]) -> RepairFacts:
+    plan, progress = current_plan(), repair_progress.by_member()
+    # One with a new disk fetches its copies as soon as it has joined.
+    joining = {
+        n.node_id for n in cluster.peers() if not n.is_member and n.liveness == Liveness.ALIVE
+    }
+    down = frozenset(down_since) - joining
+    rooms = {
+        m.node_id: room_of(m.node_id) for m in plan.members if m.weight and m.node_id not in down
+    }
+    wait = timedelta(seconds=settings.RS3GW_REBUILD_AFTER_SECONDS)
+    rebuilds_at = {name: down_since[name] + wait for name in down.difference(plan.given_up)}
+    for name, one in node_maintenance.current().items() if plan.maintained else ():
+        # Nobody stands in for it either while its disks are pulled.
+        if name in down or not room_of(name).rebuild_bytes:
+            rebuilds_at[name] = max(one.ends_at, rebuilds_at.get(name, one.ends_at))
+    limit = settings.RS3GW_HEAL_BYTES_PER_SECOND or ASSUMED_BYTES_PER_SECOND
+    rate = sum(one["bytes_per_second"] for one in progress.values())
+    has_outside = tally.below(1) and outside_copies.may_exist()
+    return RepairFacts(
+        now=clock.utcnow(),
+        bytes_per_second=rate or min(limit, ASSUMED_BYTES_PER_SECOND),
+        down=down,
+        rebuilds_at=rebuilds_at,
+        maintained=frozenset(plan.maintained),
+        can_rebuild=len(rooms) >= tally.wanted_copies and not plan.withheld,
+        room=check_room(tally.below(tally.wanted_copies), rooms, tally.wanted_copies),
+        paused=frozenset(name for name, one in progress.items() if one["is_paused"]),
+        problems={name: one["problem"] for name, one in progress.items() if one["problem"]},
+        has_outside_source=bool(has_outside)
+        and not any(map(down.intersection, tally.below(1)))
+        and not _has_given_up(),
+    )

@@ -1,0 +1,62 @@
+"""Members tell each other by gossip how their repairs go. That stays in memory."""
+
+import logging
+from typing import TypedDict
+
+from django.db.models import Exists, OuterRef
+
+from replication.bodies import body_requests
+from replication.models import HealingItem, HealingJob, ItemKind, JobState
+from rs3gw.common import identity, json_codec, live_columns
+from rs3gw.common.cache import Expiring
+from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.json_codec import Amount, Text
+from rs3gw.common.prepared_query import prepared
+
+logger = logging.getLogger(__name__)
+SECTION = "repairs"
+FRESH_SECONDS = 3.0
+PROBLEM_CHARS_MAX = 200
+
+
+class Progress(TypedDict):
+    bytes_per_second: Amount
+    is_paused: bool
+    problem: Text
+
+
+_fetching_jobs = prepared(
+    HealingJob.objects.filter(
+        Exists(HealingItem.objects.filter(kind=ItemKind.FETCH, disk="", job=OuterRef("pk"))),
+        state__in=(JobState.RUNNING, JobState.PAUSED, JobState.CANCELLED),
+    )
+)
+
+
+@cached_while_quiet
+def _own_progress() -> Progress:
+    jobs = _fetching_jobs()
+    running = [job for job in jobs if job.state == JobState.RUNNING]
+    return Progress(
+        bytes_per_second=sum(job.rate_bytes_per_second for job in running),
+        is_paused=len(running) < len(jobs),
+        problem=max((job.last_error for job in running), default="")[:PROBLEM_CHARS_MAX],
+    )
+
+
+gossip_section = Expiring(_own_progress, FRESH_SECONDS).get
+
+
+def save_from_gossip(node_id: str, section: object) -> None:
+    try:
+        live_columns.keep_value(f"{SECTION} {node_id}", json_codec.decode(Progress, section))
+    except ValueError as error:
+        logger.warning("the progress of repairs on %s cannot be read: %s", node_id, error)
+
+
+def by_member() -> dict[str, Progress]:
+    found = {identity.load().node_id: _own_progress()}
+    for node in body_requests.reachable_peers():
+        if told := live_columns.find_value(f"{SECTION} {node.node_id}"):
+            found[node.node_id] = told
+    return found

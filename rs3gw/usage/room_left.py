@@ -1,0 +1,73 @@
+"""What clients can still write to the region, and how fast that shrinks. No member is asked."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import date, timedelta
+from typing import Any
+
+from django.conf import settings
+from django.db.models import QuerySet, Sum
+
+from cluster import selectors as cluster
+from replication.bodies.body_holders import current_plan
+from replication.bodies.core import region_room
+from replication.bodies.core.node_room import UNLIMITED, Room
+from replication.bodies.member_room import room_of
+from rs3gw.common import clock
+from rs3gw.common.cache import Expiring
+from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.prepared_query import prepared_for_arguments
+from rs3gw.usage import member_figures
+from rs3gw.usage.core.capacity import daily_growth
+from rs3gw.usage.models import SIZES, UsageDay
+
+GROWTH_DAYS = 7
+GROWTH_FRESH_SECONDS = 60.0
+
+
+def free_bytes(
+    newer: Mapping[str, Room] | None = None, file_systems: Mapping[str, str] | None = None
+) -> int | None:
+    """Return the size of the new objects that fit with all their copies; None without a limit.
+
+    Args:
+        newer: The room of some members, if it is known better than from gossip.
+    """
+    return _writable_bytes({**_rooms(), **(newer or {})}, file_systems)
+
+
+def capacity_bytes() -> int | None:
+    """Return what would fit if all disks were empty."""
+    return _writable_bytes({n: replace(r, free_bytes=r.total_bytes) for n, r in _rooms().items()})
+
+
+def _rooms() -> dict[str, Room]:
+    return {node.node_id: room_of(node.node_id) for node in (cluster.self_info(), *cluster.peers())}
+
+
+def _writable_bytes(
+    rooms: Mapping[str, Room], file_systems: Mapping[str, str] | None = None
+) -> int | None:
+    if len(rooms) == 1 or not any(member.weight for member in current_plan().members):
+        own = rooms[cluster.self_info().node_id]
+        return None if own == UNLIMITED else own.free_bytes
+    shared = file_systems or member_figures.known_disk_ids()
+    return region_room.writable_bytes(
+        current_plan(), rooms, settings.RS3GW_REPLICATION_FACTOR, shared
+    )
+
+
+@cached_while_quiet
+@prepared_for_arguments
+def _growth_by_day(today: date) -> QuerySet[UsageDay, Any]:
+    days = today - timedelta(GROWTH_DAYS + 1), today
+    rows = UsageDay.objects.filter(source=SIZES, day__range=days).values_list("day")
+    return rows.annotate(Sum("growth_bytes"))
+
+
+def _read_growth() -> float | None:
+    now = clock.utcnow()
+    return daily_growth(dict(_growth_by_day(now.date())), now)
+
+
+growth_bytes_per_day = Expiring(_read_growth, GROWTH_FRESH_SECONDS).get
