@@ -24,6 +24,7 @@ from cluster.services import (
 )
 from replication import member_changes
 from replication.bodies import (
+    absent_writers,
     backup_bodies,
     body_holders,
     member_room,
@@ -141,7 +142,7 @@ from rs3gw.shared_people import (
 )
 from rs3gw.storage import quota_usage
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.disks import backup_holds, disk_reserve, waiting_deletes
+from rs3gw.storage.disks import backup_holds, disk_reserve, unused_bodies, waiting_deletes
 from rs3gw.storage.models import Bucket
 from rs3gw.teams import invitations
 from rs3gw.usage import team_usage
@@ -165,6 +166,7 @@ def connect() -> None:
 
 def _connect_membership() -> None:
     conf.capacity_bytes.connect(disk_reports.capacity_bytes)
+    unused_bodies.absent_writer_may_need.connect(absent_writers.may_need)
     disk_reserve.others_have_room.connect(write_room.others_have_room)
     relaying.receiver_with_room.connect(wanted_bodies.receiver_with_room)
     disk_space.space_of_disks.connect(disk_reports.body_space)

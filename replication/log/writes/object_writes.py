@@ -11,6 +11,7 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
+from replication.bodies import body_reads
 from replication.core.events import PARTS_PLACED, ReplicationEvent
 from replication.log import bucket_state, event_log, notification_hooks, write_holds
 from replication.log.entry_conversion import attribute_event, event_from_entry
@@ -234,7 +235,11 @@ def write_entries(bucket: Bucket, key: str, make: EntriesFactory, inline: bytes 
             events.append(_append_to_log(stored, current, shard, position))
         return events
 
+    is_pushed = bucket_consistency.requires_acks(bucket)
     for event in commit.run(change):
+        # Members that were passed its body keep that only once they have the entry.
+        if not is_pushed and event.body_sha256 and not body_reads.has_body(event.body_sha256):
+            write_modes.wait_for_members(event)
         write_modes.replicate_and_wait(
             event, shard=shard, mode=bucket_consistency.write_mode(bucket)
         )
@@ -485,7 +490,7 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
             change_notes.add(event)
         request_ids.record_write(event.actor, event.seq)
         if body and not body.is_here and not write_modes.wait_for_members(event, body.keepers):
-            new_bodies.try_to_keep(body)
+            _keep_unconfirmed(body, event)
         return stored
     with key_claims.lock_key(bucket, key) if is_exclusive else nullcontext():
         stored, event = commit.run(change, may_wait=True)
@@ -496,6 +501,12 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
             event, shard=shard, inline=inline, body=body, mode=mode, restamp=restamp
         )
     return write.entry
+
+
+def _keep_unconfirmed(body: SpooledBody, event: ReplicationEvent) -> None:
+    """Even an asynchronous write needs one node that has both its entry and its body."""
+    if not new_bodies.try_to_keep(body):
+        raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=2)
 
 
 @dataclass(slots=True)

@@ -16,7 +16,7 @@ from tests.probe.objects import different_keys, digest, list_all, put_many, read
 
 MIB = 2**20
 SETTINGS = {"PYTHONPATH": str(Path(__file__).parents[1] / "full_disk")}
-MODES = ["asynchronous", "quorum", "synchronous"]
+MODES = ["async", "quorum", "sync"]
 _numbers = count()
 
 
