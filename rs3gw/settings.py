@@ -597,7 +597,8 @@ RS3GW_SCRUB_INTERVAL_SECONDS = envduration(
 #: `2-5` or `22:30-06:00,12-13`.
 #: Default: all day
 RS3GW_CHECK_PERIODS = check_hours.parse("RS3GW_CHECK_TIMES", envlist("RS3GW_CHECK_TIMES"))
-#: Ratio of the scrub's pauses to its working time.
+#: Ratio of the scrub's pauses to its working time. A disk pauses less if the scrub would otherwise
+#: not end within its interval.
 RS3GW_SCRUB_TRANQUILITY = envint("RS3GW_SCRUB_TRANQUILITY", 4, minimum=0, maximum=100)
 
 if RS3GW_HEARTBEAT_TIMEOUT_SECONDS < 2 * RS3GW_HEARTBEAT_INTERVAL_SECONDS:

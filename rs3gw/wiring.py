@@ -526,7 +526,7 @@ def _define_jobs() -> None:
         CopyKind.REWRAP: JobHandler(work=_rewrap_key, started_by="Rotate the encryption key."),
     }
     node_jobs: dict[str, JobHandler] = {
-        JobKind.SCRUB: JobHandler(work=scrub.run_scrub),
+        JobKind.SCRUB: JobHandler(work=scrub.run_scrub, is_due=scrub.is_due),
         JobKind.TIERS: JobHandler(work=transition_job.work),
         Comparison.kind: JobHandler(work=comparison_jobs.compare, ends_on_error=True),
     }

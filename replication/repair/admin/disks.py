@@ -23,7 +23,7 @@ from rs3gw.common.web.form_fields import RateField
 from rs3gw.common.web.pages import page, respond
 from rs3gw.people.core.roles import ADMIN_ONLY
 from rs3gw.storage.core.disk_states import DiskState, DiskUse
-from rs3gw.storage.disks import disk_changes
+from rs3gw.storage.disks import body_locations, disk_changes
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, data_folder
 from rs3gw.storage.errors import NoSuchDisk
 
@@ -136,7 +136,8 @@ def disks_page(request: HttpRequest) -> HttpResponse:
     jobs = {job.disk: job for job in disk_jobs.open_jobs()}
     rows = [_row(report, jobs.get(report.id)) for report in disk_reports.local_reports()]
     free_bytes, total_bytes = disk_space.measure_data_directory()
-    can_drain = rows and DATA_DIRECTORY_ID not in jobs and any(data_folder().body_names())
+    has_files = bool(body_locations.bodies_on(DATA_DIRECTORY_ID, limit=1))
+    can_drain = rows and DATA_DIRECTORY_ID not in jobs and has_files
     context = {
         "title": f"Disks of {identity.load().node_id}",
         "rows": rows,

@@ -40,8 +40,6 @@ from rs3gw.storage.disks.body_folders import Folder
 DISK_KINDS = (JobKind.REFILL, JobKind.UNLOAD, JobKind.SPREAD)
 # The `phase` of a job that only tries again what has failed.
 RETRYING = 2
-# The `phase` of a refill that was paused because the node is under maintenance.
-HELD = 3
 # Of each disk, for a new one.
 QUEUED_MOVES_MAX = 2000
 _NOT_FETCHED = "Files that no reachable node has, or that no disk has room for"
@@ -60,7 +58,7 @@ def start_refills() -> None:
         if not disk.has_marker or disk.is_working or not body_locations.bodies_on(disk.id, limit=1):
             continue
         is_open = any((job.kind, job.disk) == (JobKind.REFILL, disk.id) for job in _open_jobs())
-        if is_open or is_refill_cancelled(disk):
+        if is_open or is_expected_back(disk) or is_refill_cancelled(disk):
             continue
         contents = body_locations.contents_of(disk.id)
         fields = {
@@ -68,16 +66,15 @@ def start_refills() -> None:
             "total_bodies": contents.bodies,
             "total_bytes": contents.size_bytes,
         }
-        if _is_expected_back(disk):
-            fields |= {"state": JobState.PAUSED, "phase": HELD}
         reason = f"the disk {disk.path or disk.id} has failed"[:255]
         # `disk_jobs.replace` does not hold the lock.
         with suppress(ControlError):
             commit.run(partial(controls.start_local, JobKind.REFILL, reason, fields=fields))
 
 
-def _is_expected_back(disk: Disk | None) -> bool:
-    if disk is None or disk.is_working or disk.use == DiskUse.REPLACED:
+def is_expected_back(disk: Disk) -> bool:
+    """Return whether a disk is missing during maintenance, so that nothing is rebuilt."""
+    if disk.is_working or disk.use == DiskUse.REPLACED:
         return False
     return identity.load().node_id in body_holders.current_plan().maintained
 
@@ -108,9 +105,7 @@ def lack_of_room(folder: Folder) -> str:
 
 def update_jobs(view: View) -> None:
     for job in _open_jobs():
-        if job.phase == HELD and not _is_expected_back(disk_list.find(job.disk)):
-            open_jobs().filter(pk=job.pk).update(state=JobState.RUNNING, phase=0)
-        elif job.state == JobState.RUNNING:
+        if job.state == JobState.RUNNING:
             queue_jobs.record_time(job)
             if job.kind == JobKind.SPREAD:
                 _update_spread(job, view)
@@ -143,12 +138,18 @@ def _update_emptying(job: HealingJob) -> None:
         if is_counted and not is_refill:
             disk_list.update_disk(job.disk, use=DiskUse.DRAINED)
     else:
-        kinds = (ItemKind.FETCH, ItemKind.FORGET, ItemKind.MOVE)
-        is_stuck = is_counted and not is_empty and not moves.has_untried(job.pk, *kinds)
+        is_stuck = is_counted and not is_empty and not _has_untried(job)
         problem = f"{_why_stuck(job, left) if is_stuck else ''} {lack_of_room(folder)}"
         _save(job, phase=RETRYING if is_stuck else 0, last_error=problem.strip())
     if is_counted and result is not None:
         queue_jobs.finish(job, result)
+
+
+def _has_untried(job: HealingJob) -> bool:
+    # A spare copy is dropped instead of moved.
+    drops = HealingItem.objects.filter(kind=ItemKind.DROP, disk=job.disk, last_error="")
+    kinds = ItemKind.FETCH, ItemKind.FORGET, ItemKind.MOVE
+    return moves.has_untried(job.pk, *kinds) or drops.exists()
 
 
 def _record_progress(job: HealingJob) -> int:

@@ -113,11 +113,11 @@ def _seconds_left(disk: Disk, job: HealingJob) -> float | None:
 
 
 def _job_problem(disk: Disk, job: HealingJob | None) -> str:
+    if disk_moves.is_expected_back(disk):
+        return "The repair starts when this node's maintenance ends, or the disk is replaced."
     if job is None:
         is_cancelled = disk_moves.is_refill_cancelled(disk)
         return REFILL_CANCELLED if is_cancelled else ""
-    if job.phase == disk_moves.HELD and job.state == JobState.PAUSED:
-        return "The repair waits while this node is under maintenance. Resume it to start now."
     if job.kind == JobKind.REFILL and job.state == JobState.PAUSED:
         return "The repair is paused. Resume it under Running work."
     return job.last_error

@@ -63,7 +63,7 @@ def start_due() -> datetime | None:
     return min(times.values(), default=None)
 
 
-def start(name: str, work: Callable[[], None]) -> None:
+def start(name: str, work: Callable[[], object]) -> Future[None]:
     """Begin work in a thread of its own, unless that of the same name still runs."""
 
     def run() -> None:
@@ -75,6 +75,7 @@ def start(name: str, work: Callable[[], None]) -> None:
 
     if name not in _started or _started[name].done():
         _started[name] = peer_threads.start((name, "", ""), run)
+    return _started[name]
 
 
 def work_on_all() -> None:

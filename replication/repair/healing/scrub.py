@@ -1,63 +1,88 @@
 """The scrub: reads every body of this node, slowly, and compares it with its hash.
 
-A damaged body is moved into quarantine, recorded, and fetched again from another node. Rows of the
-index are compared with their checksums.
+`file_scrub` reads the files first. Then come the small bodies, and the rows of the index, which are
+compared with their checksums. What is damaged is set aside and fetched again from another node.
 """
 
-import itertools
-import logging
-from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 from django.conf import settings
-from django.db.models import Count, Sum
 from django.db.models.functions import Length
 
 from replication.bodies import body_queue
+from replication.bodies.core.body_spans import is_hash
 from replication.bodies.steps import checks
-from replication.jobs.turns import POLL_SECONDS, Turn
+from replication.jobs.turns import Turn
 from replication.models import DamagedBody, HealingJob
 from replication.repair import index_repair
 from replication.repair.anti_entropy import index_sums
-from replication.repair.core.healing_schedule import pause_seconds
-from rs3gw.common import clock
+from replication.repair.healing import file_scrub
+from rs3gw.common import clock, database
 from rs3gw.common.slots import Slot
 from rs3gw.storage import row_checks
-from rs3gw.storage.disks import blobs, body_locations, body_upkeep, disk_list, unused_bodies
+from rs3gw.storage.disks import blobs, body_locations, body_upkeep, unused_bodies
+from rs3gw.storage.disks.body_folders import working_folders
+from rs3gw.storage.disks.body_locations import DiskContents
+from rs3gw.storage.disks.body_references import is_referenced
 from rs3gw.storage.disks.body_upkeep import CheckResult
 from rs3gw.storage.models import InlineBody
 
-logger = logging.getLogger(__name__)
-FILES = "file:"
 SMALL = "small:"
 ENTRIES = "entries:"
 SUMS = "sums:"
 MOVED = "moved:"
 BODIES_PER_BATCH = 200
-FILES_PER_DISK = 4
-PATH_CHARS_MAX = 255
+SAMPLE_BODIES = 2000
 QUARANTINE_RETENTION_SECONDS = 30 * 86_400
+# The bodies of some rows of the index that are neither in the database nor counted as files.
+_UNCOUNTED = (
+    "SELECT sha256 FROM (SELECT sha256 FROM storage_objectversion WHERE id > %s AND id <= %s "
+    "UNION SELECT sha256 FROM storage_partreference WHERE version_id > %s AND version_id <= %s) n "
+    "WHERE sha256 NOT IN ('', %s) "
+    "AND NOT EXISTS (SELECT 1 FROM storage_inlinebody i WHERE i.sha256 = n.sha256) "
+    "AND NOT EXISTS (SELECT 1 FROM replication_regionbody r "
+    "WHERE r.sha256 = n.sha256 AND r.size_bytes > %s)"
+)
 # Checks the bodies in storage classes, from a cursor with `MOVED`; returns whether it is done.
 check_moved: Slot[[Turn[HealingJob]], bool] = Slot()
 
 
 def count_totals() -> dict[str, int]:
-    bodies, size_bytes = body_upkeep.count_files()
-    small = InlineBody.objects.aggregate(count=Count("pk"), size=Sum(Length("data")))
+    kept = [body_locations.contents_of(folder.id) for folder in working_folders()]
+    parts = [*kept, _estimate_small_bodies()]
     return {
-        "total_bodies": bodies + small["count"],
-        "total_bytes": size_bytes + int(small["size"] or 0),
+        "total_bodies": sum(part.bodies for part in parts),
+        "total_bytes": sum(part.size_bytes for part in parts),
     }
+
+
+def _estimate_small_bodies() -> DiskContents:
+    """Hashes are spread evenly, so the first ones tell how many there are."""
+    rows = InlineBody.objects.order_by("sha256").values_list("sha256", Length("data"))
+    sample, factor = list(rows[:SAMPLE_BODIES]), 1.0
+    if len(sample) == SAMPLE_BODIES and is_hash(sample[-1][0]):
+        factor = 16**6 / (int(sample[-1][0][:6], 16) + 1)
+    return DiskContents(round(factor * len(sample)), round(factor * sum(n for _, n in sample)))
+
+
+def is_due(job: HealingJob) -> bool:
+    """The node leaves the files to the workers of its disks."""
+    return not file_scrub.unread_disks(job)
 
 
 def run_scrub(turn: Turn[HealingJob], *, tranquility: float | None = None) -> None:
     """Read until the turn ends: first files, then small bodies, then the rows of the index.
 
-    The scrub pauses `tranquility` times as long as it works; None uses `RS3GW_SCRUB_TRANQUILITY`.
+    Files that are left are read without pauses or a time limit. After them, the scrub pauses
+    `tranquility` times as long as it works; None uses `RS3GW_SCRUB_TRANQUILITY`.
     """
     pause = float(settings.RS3GW_SCRUB_TRANQUILITY) if tranquility is None else tranquility
     job = turn.job
+    if file_scrub.is_under_way(job):
+        file_scrub.read_all(job)
+        if file_scrub.unread_disks(job):
+            return
+        job.cursor = SMALL
     bodies, size_bytes = job.done_bodies, job.done_bytes
     try:
         is_done = _run_local_phases(turn, pause)
@@ -65,6 +90,7 @@ def run_scrub(turn: Turn[HealingJob], *, tranquility: float | None = None) -> No
         body_queue.add_to_counter("scrubbed", job.done_bodies - bodies, job.done_bytes - size_bytes)
     if is_done and check_moved(turn):
         _purge_quarantine()
+        job.total_bodies, job.total_bytes = job.done_bodies, job.done_bytes
         turn.finish()
 
 
@@ -72,44 +98,9 @@ def _run_local_phases(turn: Turn[HealingJob], tranquility: float) -> bool:
     """Run the phase that the cursor names, and the later ones; return whether all are done."""
     phases = {SMALL: _scrub_inline_bodies, ENTRIES: _scrub_index, SUMS: _recount_sums}
     while (prefix := turn.job.cursor.partition(":")[0] + ":") != MOVED:
-        if not phases.get(prefix, _scrub_files)(turn, tranquility):
+        if not phases[prefix](turn, tranquility):
             return False
     return True
-
-
-def _scrub_files(turn: Turn[HealingJob], tranquility: float) -> bool:
-    """Read the files after the cursor; return whether all were read."""
-    names = body_upkeep.file_names_after(turn.job.cursor.removeprefix(FILES))
-    disks = len(disk_list.all_disks())
-    while batch := list(itertools.islice(names, max(1, disks * FILES_PER_DISK))):
-        if not turn.should_continue():
-            return False
-        if disks:
-            _scrub_side_by_side(turn, batch, tranquility)
-        else:
-            _scrub_file(turn, batch[0], tranquility)
-        turn.job.cursor = FILES + batch[-1]
-    turn.job.cursor = SMALL
-    return True
-
-
-def _scrub_side_by_side(turn: Turn[HealingJob], names: Sequence[str], tranquility: float) -> None:
-    """Read files with one thread for each disk, then pause."""
-    began_at, folders = clock.monotonic(), {name: body_locations.locate(name) for name in names}
-
-    def verify_all(folder_id: str) -> dict[str, CheckResult | None]:
-        on_disk = [name for name in names if folders[name].id == folder_id]
-        return {name: body_upkeep.verify_in_folder(folders[name], name) for name in on_disk}
-
-    folder_ids = {folder.id for folder in folders.values()}
-    with ThreadPoolExecutor(len(folder_ids), thread_name_prefix="scrub") as pool:
-        reads = [pool.submit(verify_all, folder_id) for folder_id in folder_ids]
-        while wait(reads, POLL_SECONDS).not_done:
-            turn.save()
-    for read in reads:
-        for sha256, reading in read.result().items():
-            _count(turn, sha256, reading)
-    turn.sleep(pause_seconds(clock.monotonic() - began_at, tranquility))
 
 
 def _scrub_inline_bodies(turn: Turn[HealingJob], tranquility: float) -> bool:
@@ -125,7 +116,8 @@ def _scrub_inline_bodies(turn: Turn[HealingJob], tranquility: float) -> bool:
         for sha256 in names:
             _count(turn, sha256, body_upkeep.verify_inline(sha256))
             turn.job.cursor = SMALL + sha256
-        turn.sleep(pause_seconds(clock.monotonic() - began_at, tranquility))
+        body_queue.note_changes(name for name in names if not is_referenced(name))
+        _rest(turn, began_at, tranquility)
     return False
 
 
@@ -133,15 +125,20 @@ def _scrub_index(turn: Turn[HealingJob], tranquility: float) -> bool:
     """Compare the rows of the index with their sums; return whether all were read."""
     while turn.should_continue():
         began_at = clock.monotonic()
-        last, damaged = row_checks.check_next_rows(int(turn.job.cursor.removeprefix(ENTRIES) or 0))
+        after = int(turn.job.cursor.removeprefix(ENTRIES) or 0)
+        last, damaged = row_checks.check_next_rows(after)
         if not last:
             turn.job.cursor = f"{SUMS}0:0"
             return True
         if damaged:
             index_repair.repair_rows(*damaged)
             turn.job.damaged_bodies += len(damaged)
+        # No trigger notices a small body that the database has lost.
+        bounds = after, last, after, last, blobs.EMPTY_SHA256, settings.RS3GW_INLINE_BODY_MAX_BYTES
+        uncounted = database.fetch_all(_UNCOUNTED, bounds)
+        body_queue.note_changes(row[0] for row in uncounted if isinstance(row[0], str))
         turn.job.cursor = f"{ENTRIES}{last}"
-        turn.sleep(pause_seconds(clock.monotonic() - began_at, tranquility))
+        _rest(turn, began_at, tranquility)
     return False
 
 
@@ -155,15 +152,12 @@ def _recount_sums(turn: Turn[HealingJob], tranquility: float) -> bool:
             turn.job.cursor = f"{MOVED}0"
             return True
         turn.job.cursor = f"{SUMS}{following[0]}:{following[1]}"
-        turn.sleep(pause_seconds(clock.monotonic() - began_at, tranquility))
+        _rest(turn, began_at, tranquility)
     return False
 
 
-def _scrub_file(turn: Turn[HealingJob], sha256: str, tranquility: float) -> None:
-    """Verify a file and quarantine it if it is damaged, then pause."""
-    began_at = clock.monotonic()
-    _count(turn, sha256, body_upkeep.verify_file(sha256))
-    turn.sleep(pause_seconds(clock.monotonic() - began_at, tranquility))
+def _rest(turn: Turn[HealingJob], began_at: float, tranquility: float) -> None:
+    turn.sleep(file_scrub.pause_for(turn.job, clock.monotonic() - began_at, tranquility, 1.0))
 
 
 def _count(turn: Turn[HealingJob], sha256: str, reading: CheckResult | None) -> None:

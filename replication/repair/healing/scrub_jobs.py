@@ -1,6 +1,8 @@
 """Starts and runs scrubs, and runs the job of storage classes."""
 
 import math
+from concurrent.futures import Future, wait
+from functools import partial
 from typing import Any
 
 from django.conf import settings
@@ -8,13 +10,15 @@ from django.conf import settings
 from replication.jobs.controls import start_local
 from replication.jobs.turns import run_jobs
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
-from replication.repair.healing import scrub
+from replication.repair.healing import disk_workers, file_scrub, scrub
+from replication.repair.healing.file_scrub import REGULAR_SCRUB
 from rs3gw.common import check_hours, clock
 from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
+from rs3gw.storage.disks import body_locations
 
-REGULAR_SCRUB = "regular scrub"
 REGULAR_TRANSITIONS = "lifecycle rules"
+QUICK_SECONDS = 5.0
 
 
 def _open_jobs(*kinds: str) -> Any:
@@ -28,9 +32,19 @@ def start_scrub(reason: str, *, author: str = "") -> HealingJob:
 
 def scrub_round() -> None:
     """Start a scrub if one is due, and work on it and on the job of storage classes."""
-    if check_hours.is_now() and _seconds_until_scrub() <= 0:
+    if check_hours.is_now() and _seconds_until_scrub() <= 0 and body_locations.is_whole():
         start_scrub(REGULAR_SCRUB)
+    # The files of a small node are read in a moment, and the rest can follow in this round.
+    wait(_start_disks(), QUICK_SECONDS)
     run_jobs(_scrub_jobs_to_run())
+
+
+def _start_disks() -> list[Future[None]]:
+    return [
+        disk_workers.start(f"scrub {disk}", partial(file_scrub.read_disk, job.pk, disk))
+        for job in filter(file_scrub.may_run, _open_jobs(JobKind.SCRUB))
+        for disk in filter(body_locations.is_whole, file_scrub.unread_disks(job))
+    ]
 
 
 def next_scrub() -> NextRun:

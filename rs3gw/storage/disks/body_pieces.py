@@ -18,13 +18,16 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
+from django.conf import settings
+
 from rs3gw.common import clock
 from rs3gw.storage.core.block_sums import BlockHasher
 from rs3gw.storage.core.byte_ranges import ByteRange, gaps
-from rs3gw.storage.disks import blobs, disk_reserve, file_sums, writeback
-from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait
+from rs3gw.storage.core.disk_choice import order_for_writing
+from rs3gw.storage.disks import blobs, body_locations, disk_list, disk_reserve, file_sums, writeback
+from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait, data_folder, disk_folder
 from rs3gw.storage.disks.body_locations import Body
-from rs3gw.storage.disks.incoming_files import folders_for_writing, no_disk_error, write_all
+from rs3gw.storage.disks.incoming_files import no_disk_error, write_all
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyStoreDown, StorageFull
 
 READ_BYTES = 256 * 1024
@@ -36,12 +39,15 @@ _RECORD = struct.Struct("<QQ")
 
 def missing_ranges(bodies: Iterable[Body]) -> dict[str, list[ByteRange]]:
     """Return what is missing of those bodies of which pieces are here."""
-    by_name, missing = {_file_name(body): body for body in bodies}, {}
-    for folder in _searched_folders() if by_name else ():
+    by_name, found = {_file_name(body): body for body in bodies}, set[str]()
+    for folder in _folders_for("") if by_name else ():
         with suppress(OSError):
-            names = folder.run(partial(os.listdir, folder.incoming), wait=Wait.BRIEFLY)
-            for body in map(by_name.pop, by_name.keys() & names):
-                missing[body[0]] = folder.run(partial(_read_gaps, folder, body), wait=Wait.BRIEFLY)
+            found.update(folder.run(partial(os.listdir, folder.incoming), wait=Wait.BRIEFLY))
+    missing = {}
+    for body in (by_name[name] for name in found.intersection(by_name)):
+        with suppress(OSError):
+            if begun := _find(body):
+                missing[body[0]] = begun.run(partial(_read_gaps, begun, body), wait=Wait.BRIEFLY)
     return missing
 
 
@@ -76,7 +82,7 @@ def finish(body: Body, *, waits: bool = True) -> bool:
         StorageFull: The disk is full or fails.
         BodyStoreDown: It belongs to an S3 endpoint that does not take it; the pieces are kept.
     """
-    if not any(_has_file(folder, body) for folder in _searched_folders()):
+    if _find(body) is None:
         return _is_installed(*body)
     with _locked_file(body, fcntl.LOCK_EX, LOCK_SECONDS_MAX if waits else 0.0) as file:
         if file is None:
@@ -133,7 +139,9 @@ def _locked_file(body: Body, kind: int, seconds_max: float) -> Iterator[BodyFile
 
 
 def _is_installed(sha256: str, size_bytes: int) -> bool:
-    return blobs.confirmed_size(sha256) == size_bytes
+    is_small = size_bytes <= settings.RS3GW_INLINE_BODY_MAX_BYTES
+    is_likely = is_small or body_locations.recorded_size(sha256) == size_bytes
+    return is_likely and blobs.confirmed_size(sha256) == size_bytes
 
 
 def _wait_for_lock(body: Body, kind: int, seconds_max: float) -> BodyFile | None:
@@ -148,9 +156,9 @@ def _wait_for_lock(body: Body, kind: int, seconds_max: float) -> BodyFile | None
 
 
 def _open_on_any_disk(body: Body, kind: int) -> BodyFile | None:
-    folders, failure = folders_for_writing(body[0]), None
-    if len(folders) > 1:
-        folders = [folder for folder in _searched_folders() if _has_file(folder, body)] + folders
+    folders, failure = _folders_for(body[0]), None
+    if len(folders) > 1 and (begun := _find(body)):
+        folders.insert(0, begun)
     for folder in folders:
         wait = Wait.IF_FEW if folder is folders[-1] else Wait.BRIEFLY
         try:
@@ -161,9 +169,15 @@ def _open_on_any_disk(body: Body, kind: int) -> BodyFile | None:
     raise failure or no_disk_error()
 
 
-def _searched_folders() -> list[Folder]:
-    """Always in one order: if a body was begun on two disks, everybody goes on with the same."""
-    return sorted(folders_for_writing(), key=lambda folder: folder.id)
+def _folders_for(sha256: str) -> list[Folder]:
+    """In the same order for all processes, so that they go on with the same file."""
+    disks = disk_list.all_disks()
+    return list(map(disk_folder, order_for_writing(disks, sha256))) if disks else [data_folder()]
+
+
+def _find(body: Body) -> Folder | None:
+    """Return the folder with the pieces. Once there are any, it is usually the first one asked."""
+    return next((one for one in _folders_for(body[0]) if _has_file(one, body)), None)
 
 
 def _has_file(folder: Folder, body: Body) -> bool:

@@ -1,10 +1,8 @@
 """Checks, quarantines, deletes and lists bodies, as `replication.repair.healing` decides."""
 
 import hashlib
-import heapq
-import itertools
 import os
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -16,7 +14,6 @@ from rs3gw.common.private_file import sync_directory
 from rs3gw.storage import rows
 from rs3gw.storage.disks import blobs, body_locations, file_sums, s3_bodies, unused_bodies
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, data_folder, working_folders
-from rs3gw.storage.disks.body_locations import DiskContents
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.models import InlineBody
 
@@ -205,36 +202,6 @@ def delete_inline(sha256: str) -> None:
 def _quarantine_path(folder: Folder, sha256: str, now_ms: int) -> Path:
     folder.make_directory(folder.quarantine)
     return folder.quarantine / f"{sha256}.{now_ms}"
-
-
-def file_names_after(name: str) -> Iterator[str]:
-    """Yield the names of the bodies on all working disks that come after `name`, in order."""
-    merged = heapq.merge(*(_names_while_working(folder, name) for folder in working_folders()))
-    return (name for name, _ in itertools.groupby(merged))
-
-
-def _names_while_working(folder: Folder, after: str) -> Iterator[str]:
-    try:
-        yield from folder.body_names(after)
-    except OSError:
-        if folder.disk is None:
-            raise
-
-
-def count_files() -> tuple[int, int]:
-    """Return the number of bodies on all working disks, and their size in bytes."""
-    parts = [contents_of(folder) for folder in working_folders()]
-    return sum(part.bodies for part in parts), sum(part.size_bytes for part in parts)
-
-
-def contents_of(folder: Folder) -> DiskContents:
-    if folder.disk is not None:
-        return body_locations.contents_of(folder.id)
-    found = (folder.stat(folder.file_path(name)) for name in folder.body_names())
-    bodies = size_bytes = 0
-    for status in filter(None, found):
-        bodies, size_bytes = bodies + 1, size_bytes + status.st_size
-    return DiskContents(bodies, size_bytes)
 
 
 def inline_names_after(name: str, limit: int) -> list[str]:

@@ -10,6 +10,7 @@ from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import blobs, disk_list, disk_probes
 from tests.browser.axe import violations_in_both_schemes
 from tests.browser.page_checks import overflow, shoot
+from tests.integration.storage.disks.disk_helpers import work_once
 
 PROBLEMS = {
     "missing": "Its folder has no marker, so the disk is probably not mounted.",
@@ -32,7 +33,7 @@ def disks(node, settings, tmp_path):
     for disk, (state, problem) in zip(disks, PROBLEMS.items(), strict=False):
         disk_list.update_disk(disk.id, state=state, problem=problem)
     disk_jobs.drain(disks[-2].id)
-    disk_jobs.disk_round()
+    work_once()
     disk_jobs.drain(disks[-3].id)
     return disks
 

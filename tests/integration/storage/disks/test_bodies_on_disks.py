@@ -14,7 +14,7 @@ from django.db import connections
 from replication.jobs.turns import run_time_slice
 from replication.log.writes import object_writes
 from replication.models import DamagedBody, HealingItem, StorageClass
-from replication.repair.healing import disk_jobs, healing_jobs
+from replication.repair.healing import disk_jobs, scrub_jobs
 from rs3gw.backup import services as backup
 from rs3gw.backup import tables
 from rs3gw.backup.backup_encryption import BackupKey
@@ -35,6 +35,7 @@ from tests.integration.storage.disks.disk_helpers import (
     read_all,
     run_jobs,
     unmount,
+    work_once,
 )
 from tests.servers import free_port, wait_until
 
@@ -117,7 +118,7 @@ def test_scrub_reads_all_disks_and_sets_damage_aside_on_its_disk(mounts, setting
     put_many(20)
     damaged = blobs.file_path(entry("k3").sha256)
     damaged.write_bytes(b"x" * damaged.stat().st_size)
-    job = healing_jobs.start_scrub("test")
+    job = scrub_jobs.start_scrub("test")
     run_time_slice(job)
     assert (job.state, job.done_bodies, job.damaged_bodies) == ("done", 20, 1)
     assert DamagedBody.objects.get().path.startswith(str(damaged.parents[2]))
@@ -220,9 +221,9 @@ def test_refill_stops_searching_storage_classes_for_what_was_never_moved(mounts)
     put_many(40)
     unmount(mounts[0])
     checked(mounts[0])
-    disk_jobs.disk_round()
+    work_once()
     assert HealingItem.objects.update(attempts=9)
-    disk_jobs.disk_round()
+    work_once()
     assert not HealingItem.objects.filter(attempts__lt=9).exists()
 
 

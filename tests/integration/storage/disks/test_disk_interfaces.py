@@ -114,7 +114,8 @@ def test_disks_are_added_drained_and_replaced(mounts, admin, tmp_path, way):
     step("replace", first, path=str(mounts[0]))
     run_jobs()
     assert [disk.takes_writes for disk in disk_list.all_disks()] == [True] * 4
-    assert set(HealingJob.objects.values_list("limit_bytes_per_second", flat=True)) == {100 << 20}
+    jobs = HealingJob.objects.exclude(disk="")
+    assert set(jobs.values_list("limit_bytes_per_second", flat=True)) == {100 << 20}
     assert read_all(written) == written
 
 

@@ -14,7 +14,7 @@ from cluster.rpc import recent_failures
 from replication.bodies import body_reads
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import DamagedBody, HealingItem
-from replication.repair.healing import scrub
+from replication.repair.healing import disk_workers
 from rs3gw.backup import services as backup
 from rs3gw.backup import tables, unknown_report
 from rs3gw.backup.backup_encryption import BackupKey
@@ -315,7 +315,7 @@ def test_corrupt_body_is_quarantined_and_queued_for_repair(at_endpoint, put, pla
     with pytest.raises(BodyMissing):
         read(entry)
     assert HealingItem.objects.get(sha256=SHA256).kind == "check"
-    assert scrub.check_suspect_bodies(clock.monotonic() + 60) == 1
+    disk_workers.work_on_all()
     assert DamagedBody.objects.get().reason == "its bytes do not match its hash"
     assert HealingItem.objects.get(sha256=SHA256).kind == "fetch"
     assert at_endpoint.find(SHA256) is None

@@ -1,9 +1,9 @@
 """Gives regions disks, and objects that are large enough to be files."""
 
 from replication.log.sending import large_transfers
-from replication.repair.healing import disk_jobs
 from rs3gw.storage.disks import disk_changes, disk_probes
 from tests.integration.replication.regions.mirrors.mirrored_regions import work
+from tests.integration.storage.disks.disk_helpers import work_once
 
 
 def large(text):
@@ -20,7 +20,7 @@ def add_disk(region, name):
 def check_disks(region):
     with region.entered():
         disk_probes.check_all()
-        disk_jobs.disk_round()
+        work_once()
 
 
 def replicate(*regions):

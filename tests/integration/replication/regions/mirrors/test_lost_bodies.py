@@ -8,14 +8,17 @@ import pytest
 
 from cluster.errors import PeerRefused
 from replication.bodies import body_reads, region_bodies
+from replication.bodies.body_queue import ATTEMPTS_MAX, NEVER
 from replication.bodies.core import encrypted_streams
 from replication.bodies.core.body_spans import Span
 from replication.bodies.transfers.stream_encoding import link_keys
+from replication.jobs.turns import run_time_slice
 from replication.log.sending import large_transfers, throttling
 from replication.models import HealingItem, HealingJob, JobKind
 from replication.regions.lost_bodies import body_sources, partner_reads
-from replication.repair.healing import disk_jobs, fetch_and_rebalance, healing_jobs
+from replication.repair.healing import disk_jobs, scrub_jobs
 from rs3gw.storage.models import InlineBody
+from tests.integration.healing_rounds import settle
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     AP,
     EU,
@@ -74,8 +77,7 @@ def rot(region):
 
 def heal(region):
     with region.entered():
-        for _ in range(3):
-            healing_jobs.heal_round()
+        settle()
 
 
 def add_rule(region, bucket, **options):
@@ -166,8 +168,7 @@ def test_scrub_repairs_both_ends_of_an_ordinary_rule(sites, network):
         rot(region)
         with region.entered():
             InlineBody.objects.update(data=b"wrong")
-            healing_jobs.start_scrub("a test")
-            healing_jobs.scrub_round()
+            run_time_slice(scrub_jobs.start_scrub("a test"))
         heal(region)
         network.is_cut = True
         assert [region.get(f"{bucket}/{key}") for key in ("key", "small")] == [TEXT, "small"]
@@ -197,7 +198,7 @@ def test_body_that_was_given_up_is_fetched_when_the_region_returns(mirrored, net
     assert us.get("photos/key") == 503
     heal(us)
     with us.entered():
-        assert HealingItem.objects.update(attempts=fetch_and_rebalance.ATTEMPTS_MAX)
+        assert HealingItem.objects.update(attempts=ATTEMPTS_MAX, next_attempt_at=NEVER)
     network.is_cut = False
     heal(us)
     network.is_cut = True

@@ -2,6 +2,7 @@
 
 import errno
 import json
+from datetime import timedelta
 from io import StringIO
 
 import pytest
@@ -10,10 +11,19 @@ from django.contrib.auth import get_user_model
 from cluster import selectors
 from cluster.models import Node
 from replication.bodies import body_holders, body_reads
+from replication.bodies.steps import checks
+from replication.jobs import controls
 from replication.jobs.turns import Turn, run_time_slice
 from replication.log.writes import object_writes
 from replication.models import DamagedBody, DropMark, HealingItem, HealingJob, JobState
-from replication.repair.healing import body_health, healing_jobs, scrub
+from replication.repair.healing import (
+    audits,
+    body_health,
+    file_scrub,
+    healing_jobs,
+    scrub,
+    scrub_jobs,
+)
 from replication.repair.peer_views import body_inventory
 from rs3gw.common import clock
 from rs3gw.storage import rows
@@ -22,13 +32,15 @@ from rs3gw.storage.disks import (
     blobs,
     body_locations,
     body_upkeep,
+    disk_priority,
     file_sums,
     location_fill,
     unknown_files,
 )
 from rs3gw.storage.errors import BodyLost, BodyMissing
-from rs3gw.storage.models import ClockShard, InlineBody, ObjectVersion
+from rs3gw.storage.models import BodyLocation, ClockShard, InlineBody, ObjectVersion
 from tests.command_lines import CommandFailed, call_rs3gw
+from tests.integration.healing_rounds import settle
 
 
 @pytest.fixture(autouse=True)
@@ -55,12 +67,6 @@ def lengthen(data):
     data += b"more"
 
 
-def heal():
-    """Let the worker take a few rounds."""
-    for _ in range(3):
-        healing_jobs.heal_round()
-
-
 @pytest.mark.parametrize("change", [cut, lengthen])
 def test_file_of_a_wrong_size_is_never_served_and_is_replaced(region, put, change):
     (other,) = region.add("node-2")
@@ -73,7 +79,7 @@ def test_file_of_a_wrong_size_is_never_served_and_is_replaced(region, put, chang
     other.take((sha256, data))
     assert b"".join(body_reads.open_body(entry)) == data
     assert HealingItem.objects.get().kind == "check"
-    heal()
+    settle()
     assert blobs.file_path(sha256).read_bytes() == data
     row = DamagedBody.objects.get()
     assert row.repaired_at is not None
@@ -93,7 +99,7 @@ def test_corrupt_byte_in_file_is_never_served(region, put, start):
         list(body_reads.open_body(entry, start, 1000))
     other.take((sha256, data))
     assert b"".join(body_reads.open_body(entry, start, 1000)) == data[start : start + 1000]
-    heal()
+    settle()
     assert blobs.file_path(sha256).read_bytes() == data
 
 
@@ -105,13 +111,13 @@ def test_unreadable_file_is_kept_until_replica_is_available(region, put):
     path.mkdir()
     with pytest.raises(BodyLost):
         list(body_reads.open_body(entry))
-    heal()
+    settle()
     assert path.is_dir()
     assert not DamagedBody.objects.exists()
     (other,) = region.add("node-2")
     other.take((sha256, data))
     assert b"".join(body_reads.open_body(entry)) == data
-    heal()
+    settle()
     assert path.read_bytes() == data
 
 
@@ -137,14 +143,14 @@ def test_standalone_node_raises_and_reports_lost_body(region, put):
     assert not body_locations.confirm(sha256)
     with pytest.raises(BodyLost):
         list(body_reads.open_body(entry))
-    heal()
+    settle()
     assert body_health.summary().damaged == 1
     assert body_health.summary().missing.bodies == 1
     assert DamagedBody.objects.get().repaired_at is None
 
 
 def run_scrub():
-    job = healing_jobs.start_scrub("test")
+    job = scrub_jobs.start_scrub("test")
     run_time_slice(job)
     job.refresh_from_db()
     return job
@@ -163,7 +169,7 @@ def test_scrub_quarantines_only_corrupt_files_and_rows(region, put):
     assert blobs.file_path(written[2][0]).read_bytes() == written[2][1]
     assert rows.read_inline(written[0][0]) is None
     assert HealingItem.objects.filter(kind="fetch").count() == 3
-    heal()
+    settle()
     for sha256, data, entry in written:
         assert b"".join(body_reads.read_body_range(sha256, len(data), 0, len(data))) == data
         assert b"".join(body_reads.open_body(entry)) == data
@@ -188,15 +194,61 @@ def test_damaged_unknown_file_stays_in_quarantine_until_it_is_released(region, p
     assert not list(body_upkeep.quarantine_directory().glob(f"{sha256}*"))
 
 
-def test_scrub_resumes_from_checkpoint(region, put, monkeypatch):
-    names = sorted(put(f"{number}")[0] for number in range(4))
-    job = healing_jobs.start_scrub("test")
+@pytest.fixture
+def on_read(monkeypatch):
+    """Call a function with the name of each file that the scrub reads."""
+    verify = body_upkeep.verify_in_folder
+
+    def install(function):
+        def read(folder, name):
+            function(name)
+            return verify(folder, name)
+
+        monkeypatch.setattr(body_upkeep, "verify_in_folder", read)
+
+    monkeypatch.setattr(file_scrub, "POLL_SECONDS", 0)
+    return install
+
+
+def test_scrub_resumes_from_checkpoint_of_former_release(region, put, on_read):
+    names, seen = sorted(put(f"{number}")[0] for number in range(4)), []
+    job = scrub_jobs.start_scrub("test")
     HealingJob.objects.update(cursor=f"file:{names[1]}")
-    seen = []
-    read_file = body_upkeep.verify_file
-    monkeypatch.setattr(body_upkeep, "verify_file", lambda sha: seen.append(sha) or read_file(sha))
+    on_read(seen.append)
     run_time_slice(job)
-    assert seen == names[2:]
+    assert seen == names[1:]
+
+
+def test_scrub_that_is_paused_after_each_file_reads_all_once(region, put, on_read):
+    names, seen = sorted(put(f"{number}", 17_000)[0] for number in range(40)), []
+    assert len({name[:2] for name in names}) < len(names)
+    job = scrub_jobs.start_scrub("test")
+    on_read(lambda name: (seen.append(name), controls.pause(job, author="ann")))
+    for count in range(1, len(names) + 1):
+        scrub_jobs.scrub_round()
+        controls.resume(job, author="ann")
+        assert job.done_bodies == count
+    scrub_jobs.scrub_round()
+    job.refresh_from_db()
+    assert job.state == "done"
+    assert seen == sorted(names, key=lambda name: (name[:2], blobs.file_path(name).stat().st_ino))
+
+
+def test_scrub_finds_bodies_that_have_vanished_or_have_no_row(region, put):
+    (other,) = region.add("node-2")
+    small, large, unrecorded = put("small", 100), put("large"), put("unrecorded")
+    other.take(small[:2], large[:2])
+    settle()
+    InlineBody.objects.all().delete()
+    blobs.file_path(large[0]).unlink()
+    BodyLocation.objects.filter(sha256=unrecorded[0]).delete()
+    unused = blobs.stage([b"unused"])
+    rows.upsert_inline(unused.sha256_hex, unused.inline)
+    run_scrub()
+    assert BodyLocation.objects.get().sha256 == unrecorded[0]
+    settle()
+    assert InlineBody.objects.get().sha256 == small[0]
+    assert blobs.file_path(large[0]).read_bytes() == large[1]
 
 
 def test_file_replaced_during_scrub_is_not_quarantined(region, put):
@@ -205,7 +257,7 @@ def test_file_replaced_during_scrub_is_not_quarantined(region, put):
     reading = body_upkeep.verify_file(sha256)
     assert reading.problem
     blobs.stage([data]).install()
-    assert not scrub.quarantine(sha256, reading)
+    assert not checks.quarantine(sha256, reading)
     assert blobs.file_path(sha256).read_bytes() == data
     assert not DamagedBody.objects.exists()
 
@@ -214,20 +266,26 @@ def test_intact_file_is_kept_when_row_has_wrong_size(region, put):
     sha256, data, _ = put("a")
     with pytest.raises(BodyMissing):
         list(body_reads.read_body_range(sha256, len(data) + 1, 0, 1))
-    heal()
+    settle()
     assert blobs.file_path(sha256).read_bytes() == data
     assert not DamagedBody.objects.exists()
 
 
-def test_scrub_sleeps_in_proportion_to_its_work(region, put, settings, monkeypatch):
+@pytest.mark.parametrize(("age_days", "pause_seconds"), [(0, 3), (6, 0)])
+def test_scrub_sleeps_in_proportion_to_its_work_unless_it_is_late(
+    region, put, on_read, settings, monkeypatch, age_days, pause_seconds
+):
     settings.RS3GW_SCRUB_TRANQUILITY = 3
     put("a")
-    rested = []
-    monkeypatch.setattr("replication.jobs.turns.Turn.sleep", lambda _, s: rested.append(s))
-    ticks = iter(range(1000))
-    monkeypatch.setattr(scrub.clock, "monotonic", lambda: next(ticks) * 0.01)
-    run_scrub()
-    assert rested[0] == pytest.approx(0.03)
+    job, seen, rested = scrub_jobs.start_scrub("test"), [], []
+    HealingJob.objects.update(started_at=clock.utcnow() - timedelta(days=age_days))
+    on_read(seen.append)
+    monkeypatch.setattr(file_scrub, "POLL_SECONDS", 0.5)
+    monkeypatch.setattr(disk_priority, "is_busy", lambda _: False)
+    monkeypatch.setattr(clock, "monotonic", lambda: len(seen))
+    monkeypatch.setattr(clock, "sleep", rested.append)
+    assert file_scrub.read_disk(job.pk, "data")
+    assert sum(rested) == pause_seconds
 
 
 def test_scrub_command_runs_immediately_and_reports(region, put):
@@ -243,20 +301,22 @@ def test_scrub_command_runs_immediately_and_reports(region, put):
 
 
 def test_scrub_command_takes_over_from_worker_and_keeps_its_findings(region, put, monkeypatch):
-    first, second = sorted(put(key)[0] for key in "ab")
-    corrupt_file(first, flip)
-    corrupt_file(second, flip)
-    worker = Turn.take(healing_jobs.start_scrub(healing_jobs.REGULAR_SCRUB))
+    corrupt_file(put("large")[0], flip)
+    put("small", 100)
+    InlineBody.objects.update(data=b"damaged")
+    job = scrub_jobs.start_scrub(file_scrub.REGULAR_SCRUB)
+    file_scrub.read_disk(job.pk, "data")
+    worker = Turn.take(job)
 
-    def worker_reads_one_file(_):
+    def worker_reads_small_bodies(_):
         with monkeypatch.context() as patch:
-            patch.setattr(worker, "should_continue", lambda: not worker.job.done_bodies)
+            patch.setattr(worker, "should_continue", lambda: worker.job.done_bodies < 2)
             scrub.run_scrub(worker)
         worker.save()
         assert worker.is_halted()
         worker.release()
 
-    monkeypatch.setattr(clock, "sleep", worker_reads_one_file)
+    monkeypatch.setattr(clock, "sleep", worker_reads_small_bodies)
     out = StringIO()
     call_rs3gw("scrub", "--now", "--json", stdout=out)
     found = json.loads(out.getvalue())
@@ -283,7 +343,7 @@ def test_console_shows_and_controls_healing_jobs(region, put, client):
     client.force_login(operator)
     region.add("node-2")
     put("a")
-    job = healing_jobs.start_body_scan("audit", "test", body_holders.current_plan())
+    job = audits.start("test")
     page = client.get("/admin/replication/healingjob/").content.decode()
     assert "<progress" in page
     asked = {"action": "pause", "_selected_action": [job.pk]}
