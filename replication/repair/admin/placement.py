@@ -52,7 +52,7 @@ def node_maintenance_page(request: HttpRequest, node_id: str) -> HttpResponse:
             return redirect("admin:nodes")
         if form.is_valid():
             node_maintenance.start(node_id, **form.cleaned_data, author=author)
-            messages.success(request, f"{node_id} is under maintenance.")
+            messages.success(request, f"The node {node_id} is under maintenance.")
             return redirect("admin:nodes")
     context = {"title": f"Maintenance of {node_id}", "form": form, "maintenance": now}
     return respond(request, "replication/node_maintenance.html", context)
