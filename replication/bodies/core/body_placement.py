@@ -133,19 +133,8 @@ def _failure_groups(nodes: Sequence[NodeView], span_seconds: float) -> list[list
     return groups
 
 
-def with_weight(plan: Plan, node_id: str, weight: float) -> Plan:
-    members = tuple(
-        replace(member, weight=weight) if member.node_id == node_id else member
-        for member in plan.members
-    )
-    return _with_members(plan, members)
-
-
 def without_member(plan: Plan, node_id: str) -> Plan:
-    return _with_members(plan, tuple(m for m in plan.members if m.node_id != node_id))
-
-
-def _with_members(plan: Plan, members: tuple[Member, ...]) -> Plan:
+    members = tuple(member for member in plan.members if member.node_id != node_id)
     slots = plan.shard_map and adapt(plan.shard_map, members, plan.shard_map.slot_count)
     return replace(plan, members=members, shard_map=slots)
 

@@ -9,12 +9,14 @@ from django.conf import settings
 from cluster.core.placement import SHARDS, shard_of
 from replication.bodies import copy_counts
 from replication.bodies.body_holders import current_inputs, current_plan
+from replication.bodies.census import body_states
 from replication.bodies.core import body_placement as core
 from replication.bodies.core.body_placement import Load, Move, Plan, Weighing
+from replication.bodies.core.body_steps import Use
 from replication.bodies.core.node_room import UNLIMITED
 from replication.bodies.member_room import room_of
 from replication.log.errors import ControlError
-from replication.models import RegionBody
+from replication.models import BodyChange, RegionBody
 from rs3gw.common import identity
 from rs3gw.storage.selectors import total_usage
 
@@ -79,11 +81,20 @@ def shard_loads() -> dict[int, Load]:
     if total.bodies > EXACT_BODIES_MAX:
         return _spread_evenly(total)
     loads: dict[int, Load] = {}
-    needed = RegionBody.objects.filter(is_needed=True).values_list("sha256", "size_bytes")
-    for sha256, size_bytes in needed[:EXACT_BODIES_MAX]:
+    for sha256, size_bytes in _body_sizes().items():
         shard = shard_of(sha256)
         loads[shard] = loads.get(shard, Load()).plus(Load(1, size_bytes))
     return loads
+
+
+def _body_sizes() -> dict[str, int]:
+    """Return the few bodies of a small region, with the changes that wait for the census."""
+    needed = RegionBody.objects.filter(is_needed=True).values_list("sha256", "size_bytes")
+    sizes = dict(needed[:EXACT_BODIES_MAX])
+    changed = set(BodyChange.objects.values_list("sha256", flat=True)[:EXACT_BODIES_MAX])
+    for body in body_states.read(sorted(changed), body_states.current_view()):
+        sizes[body.sha256] = body.state.size_bytes if body.state.use is Use.NEEDED else 0
+    return {name: n for name, n in sizes.items() if n > settings.RS3GW_INLINE_BODY_MAX_BYTES}
 
 
 def _total_by_usage() -> Load:

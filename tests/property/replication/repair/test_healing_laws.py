@@ -22,7 +22,6 @@ from replication.bodies.core.body_placement import (
     may_drop_replica,
     planned_moves,
     violations,
-    with_weight,
     without_member,
 )
 from replication.repair.core.healing_schedule import LastScan, next_scan
@@ -150,7 +149,7 @@ def test_placement_excludes_no_member_when_over_a_third_fail_at_once(now, count)
 @given(regions(), st.integers(0, 4))
 def test_rebalancing_moves_every_shard_to_its_new_holders(nodes, factor):
     before = make_plan(nodes, now=0.0, rebuild_after_seconds=HOUR)
-    after = with_weight(before, nodes[0].node_id, 0.0)
+    after = without_member(before, nodes[0].node_id)
     shards = {shard: Load(1, 10) for shard in range(0, SHARDS, 64)}
     held, wanted = load_by_member(shards, before, factor), load_by_member(shards, after, factor)
     for node_id, load in wanted.items():
