@@ -60,7 +60,7 @@ GUARDED = {
     "tests/probe/lost_nodes": [
         "replication/repair",
         "replication/clocks",
-        "replication/bodies/body_holders.py",
+        "replication/bodies",
     ],
     "tests/probe/membership": [
         "cluster/services",

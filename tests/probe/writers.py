@@ -16,7 +16,8 @@ PAUSE_SECONDS = 0.1
 class Writers:
     """Clients that keep writing, and remember what was acknowledged and what failed."""
 
-    def __init__(self, clients, bucket):
+    def __init__(self, clients, bucket, size_bytes=OBJECT_BYTES):
+        self._size_bytes = size_bytes
         self.acknowledged = {}
         self.failures = []
         self._stopping = threading.Event()
@@ -39,7 +40,10 @@ class Writers:
     def _write(self, number, client):
         count = 0
         while not self._stopping.wait(self._pause_seconds()):
-            key, body = f"{number}/{count:05}", body_of(f"{number} {count}", OBJECT_BYTES)
+            key, body = (
+                f"{number}/{count:05}",
+                body_of(f"{self._bucket} {number} {count}", self._size_bytes),
+            )
             try:
                 client.put_object(Bucket=self._bucket, Key=key, Body=body)
             except (ClientError, BotoCoreError) as error:

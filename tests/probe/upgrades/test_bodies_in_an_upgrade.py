@@ -1,0 +1,65 @@
+"""A region with fewer copies than nodes is upgraded node by node under load, and nothing moves."""
+
+import hashlib
+from collections import defaultdict
+from pathlib import Path
+
+from tests.probe.cluster import MANAGE, LightCluster, wait_until
+from tests.probe.objects import body_of, put_many, wait_for_bodies
+from tests.probe.released_code import FORMAT_5, code_of
+from tests.probe.writers import Writers
+
+BUCKET, BODY_BYTES = "photos", 40_000
+
+
+def places(region, bodies):
+    """Return the nodes that have the file of each of these objects, by its key."""
+    nodes = defaultdict(set)
+    for node in region.nodes:
+        for path in Path(node["data_dir"]).glob("blobs/*/*"):
+            nodes[path.name].add(node["node_id"])
+    return {key: nodes[hashlib.sha256(body).hexdigest()] for key, body in bodies.items()}
+
+
+def copies(region, bodies):
+    return set(map(len, places(region, bodies).values()))
+
+
+def upgrade_under_load(region, node):
+    """Return what the other nodes have acknowledged meanwhile, in a bucket named after this one."""
+    clients = [region.s3(other) for other in region.nodes if other["node_id"] != node["node_id"]]
+    with Writers(clients, node["node_id"], size_bytes=BODY_BYTES) as writers:
+        writers.write_more(5)
+        region.restart(node["node_id"])
+        writers.write_more(10)
+    assert writers.failures == []
+    return writers.acknowledged
+
+
+def test_upgrade_moves_nothing_and_drops_only_spare_copies(clusters, tmp_path):
+    clusters.end()
+    words, manage = ("--replication-factor", "2"), code_of(FORMAT_5, tmp_path / "code")
+    with LightCluster(topology="us-east-1:3", mode="quorum", words=words, manage=manage) as region:
+        first, second = map(region.s3, region.nodes[:2])
+        for name in (BUCKET, *(node["node_id"] for node in region.nodes)):
+            first.create_bucket(Bucket=name)
+        old = {f"old/{n}": body_of(f"old {n}", BODY_BYTES) for n in range(60)}
+        put_many(first, BUCKET, old)
+        upload = {"Bucket": BUCKET, "Key": "upload"}
+        upload["UploadId"] = first.create_multipart_upload(**upload)["UploadId"]
+        part = body_of("part", BODY_BYTES)
+        tag = first.upload_part(**upload, PartNumber=1, Body=part)["ETag"]
+        wait_until(lambda: not region.waiting_events(region.nodes[0]), 30, "all is sent")
+        before = places(region, old)
+        assert copies(region, old) == {2, 3}
+
+        region.manage_file = MANAGE
+        written = {node["node_id"]: upgrade_under_load(region, node) for node in region.nodes}
+        listed = {"Parts": [{"PartNumber": 1, "ETag": tag}]}
+        second.complete_multipart_upload(**upload, MultipartUpload=listed)
+
+        for bucket, bodies in (written | {BUCKET: old | {"upload": part}}).items():
+            wait_until(lambda b=bodies: copies(region, b) == {2}, 90, f"two copies in {bucket}")
+            for node in region.nodes:
+                wait_for_bodies(region.s3(node), bucket, bodies, 30, node["node_id"])
+        assert all(nodes <= before[key] for key, nodes in places(region, old).items())
