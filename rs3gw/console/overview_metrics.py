@@ -62,7 +62,7 @@ def _gauge(name: str, text: str, value: float | datetime | None) -> Metric:
 def _protection_metrics(found: Protection) -> Iterator[Metric]:
     yield _gauge(
         "rs3gw_protection_counted",
-        "1 when the copies of objects are counted; otherwise the next five are absent.",
+        "1 when the copies of objects are counted; otherwise the counts are absent.",
         found.is_counted,
     )
     yield _gauge(

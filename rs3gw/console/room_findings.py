@@ -25,7 +25,7 @@ def room_findings() -> Iterator[Finding]:
     yield from _node_findings(free_bytes)
     if free_bytes is None:
         return
-    if free_bytes >= disk_reserve.FULL_BYTES:
+    if free_bytes:
         yield from _forecast_findings(free_bytes)
     elif room_left.capacity_bytes():
         yield declared.REGION_FULL.finding(buttons=[OPEN_NODES])

@@ -17,6 +17,7 @@ from rs3gw.common import clock
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared_for_arguments
+from rs3gw.storage.disks.disk_reserve import FULL_BYTES
 from rs3gw.usage import member_figures
 from rs3gw.usage.core.capacity import daily_growth
 from rs3gw.usage.models import SIZES, UsageDay
@@ -33,7 +34,8 @@ def free_bytes(
     Args:
         newer: The room of some members, if it is known better than from gossip.
     """
-    return _writable_bytes({**_rooms(), **(newer or {})}, file_systems)
+    found = _writable_bytes({**_rooms(), **(newer or {})}, file_systems)
+    return 0 if found is not None and found < FULL_BYTES else found
 
 
 def capacity_bytes() -> int | None:

@@ -97,8 +97,8 @@ class HealingItemAdmin(ReadOnlyModelAdmin):
     # There may be millions of rows, so each order and search must have an index.
     sortable_by = ()
 
-    def get_ordering(self, request: HttpRequest) -> list[str]:
-        return ["-attempts", "-pk"] if "kind__exact" in request.GET else ["-pk"]
+    def get_ordering(self, request: HttpRequest) -> tuple[str, ...]:
+        return ("-attempts", "-pk") if "kind__exact" in request.GET else ("-pk",)
 
     def get_search_results(
         self, request: HttpRequest, queryset: QuerySet[HealingItem], search_term: str

@@ -33,6 +33,9 @@ def room_for_rebuild() -> RoomCheck:
     if len(members) < 2:
         return RoomCheck()
     check = _check(copy_counts.groups(), (), is_leave=False)
+    if not check.fits:
+        # New bodies only seem to lack a copy until its report has been read.
+        check = _check(copy_counts.tally().groups, (), is_leave=False)
     is_known = check.fits or members.isdisjoint(copy_counts.coverage().incomplete)
     return check if is_known else RoomCheck()
 

@@ -95,9 +95,8 @@ def _references(
     selection: Selection, start: CountedBody, after: int
 ) -> Iterator[tuple[CountedBody, int, bool]]:
     """Yield each body with each of its objects; with 0 if the last one was deleted just now."""
-    is_unchanged = copy_counts.nodes_with([start.sha256]).get(start.sha256) == set(
-        start.nodes.split()
-    )
+    nodes = copy_counts.nodes_with([start.sha256]).get(start.sha256)
+    is_unchanged = nodes == frozenset(start.nodes.split())
     for body in chain([start] if is_unchanged else [], selection.bodies(start)):
         last, has_more = after if body is start else _BEFORE_ALL, True
         while has_more:

@@ -122,9 +122,10 @@ def _down_since(tally: Tally) -> dict[str, datetime]:
 
 
 def _since(tally: Tally, down: dict[str, datetime]) -> datetime:
-    moments = [clock.utcnow()]
+    moments, nodes_down = [clock.utcnow()], (n for n in cluster.peers() if n.node_id in down)
+    silent = {n.node_id: min(down[n.node_id], cluster.last_seen(n)) for n in nodes_down}
     for nodes, oldest in _oldest_bodies(frozenset(tally.below(tally.wanted_copies))).items():
-        failures = sorted(down.get(name, oldest) for name in nodes - tally.live)
+        failures = sorted(silent.get(name, oldest) for name in nodes - tally.live)
         spare = len(nodes) - tally.wanted_copies
         moments.append(oldest if spare < 0 else max(oldest, failures[spare]))
     return min(moments)

@@ -40,7 +40,7 @@ def count(region):
 
 def fail(region, name, seconds_ago=60):
     moment = clock.utcnow() - timedelta(seconds=seconds_ago)
-    region.change(name, liveness="failed", state_changed_at=moment)
+    region.change(name, liveness="failed", state_changed_at=moment, last_seen=moment)
     return moment
 
 
