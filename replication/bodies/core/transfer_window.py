@@ -26,6 +26,10 @@ QUICK_ROUND_TRIPS = 2.5
 VERY_SLOW_SECONDS = 8.0
 # Under a bandwidth limit, no more is under way than it allows in this time.
 LIMIT_SECONDS = 2.0
+# A repair within a region waits for disks, and not for the line. Its requests meet the disks by
+# chance, so each disk needs several; and a body costs far less whole than in small pieces.
+REPAIR_CONNECTIONS_PER_DISK = 4
+REPAIR_QUICK_SECONDS = 3.0
 
 
 @dataclass(slots=True)
@@ -37,6 +41,13 @@ class TransferWindow:
     connections_min: int = CONNECTIONS_MIN
     bytes_in_flight: int = 0
     requests_in_flight: int = 0
+    request_bytes_min: int = REQUEST_BYTES_MIN
+    quick_seconds: float = QUICK_SECONDS
+
+    def suit_repair(self, disks: int, *, is_large: bool) -> None:
+        self.connections_min = max(CONNECTIONS_MIN, REPAIR_CONNECTIONS_PER_DISK * disks)
+        self.request_bytes_min = REQUEST_BYTES_MAX if is_large else REQUEST_BYTES_MIN
+        self.quick_seconds = REPAIR_QUICK_SECONDS
 
     def next_request_bytes(self, limit_bytes_per_second: float) -> int:
         """Return the size of a request that may start now; 0 if none may."""
@@ -46,7 +57,8 @@ class TransferWindow:
         size_bytes = int(min(self.size_bytes, allowed_bytes))
         if self.requests_in_flight >= connections or self.bytes_in_flight >= size_bytes:
             return 0
-        return min(size_bytes, REQUEST_BYTES_MAX, max(REQUEST_BYTES_MIN, size_bytes // connections))
+        share_bytes = max(self.request_bytes_min, size_bytes // connections)
+        return min(size_bytes, REQUEST_BYTES_MAX, share_bytes)
 
     def begin(self, request_bytes: int) -> None:
         self.requests_in_flight += 1
@@ -54,7 +66,7 @@ class TransferWindow:
 
     def end(self, request_bytes: int, seconds: float | None) -> None:
         """Record that a request has ended; `seconds` is None if it failed."""
-        quick_seconds = QUICK_SECONDS + QUICK_ROUND_TRIPS * self.round_trip_seconds
+        quick_seconds = self.quick_seconds + QUICK_ROUND_TRIPS * self.round_trip_seconds
         if seconds is None or seconds > VERY_SLOW_SECONDS:
             self._shrink(request_bytes * 3 // 4, BYTES_MIN)
         elif seconds > 1.5 * quick_seconds and self.size_bytes >= ALL_CONNECTIONS_BYTES:

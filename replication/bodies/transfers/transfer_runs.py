@@ -21,15 +21,13 @@ from replication.bodies.core import transfer_window
 from replication.bodies.core.body_spans import Span
 from replication.bodies.core.transfer_window import TransferWindow
 from replication.bodies.errors import TransferInterrupted
-from replication.bodies.transfers.body_transfers import Push, Transfer
+from replication.bodies.transfers.body_transfers import Pull, Push, Transfer
 from rs3gw.common import clock, process_state
-from rs3gw.storage.disks import disk_list, disk_priority
+from rs3gw.storage.disks import disk_list
 
 POLL_SECONDS = 0.25
 # When a transfer must end, its requests get this long to finish, which keeps their connections.
 GRACE_SECONDS = 1.0
-# Requests meet the disks by chance, so with one for each, many disks would be idle.
-REPAIR_REQUESTS_PER_DISK = 4
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -108,8 +106,9 @@ class _Run:
         self._window.round_trip_seconds = round_trips.seconds_to(address)
         # The peer probably has as many disks as this node.
         disks = len(disk_list.all_disks())
-        per_disk = REPAIR_REQUESTS_PER_DISK if disk_priority.is_background.get() else 1
-        self._window.connections_min = max(transfer_window.CONNECTIONS_MIN, per_disk * disks)
+        self._window.connections_min = max(transfer_window.CONNECTIONS_MIN, disks)
+        if type(transfer) is Pull and pacing.bytes_per_second() == math.inf:
+            self._window.suit_repair(disks, is_large=transfer.is_large)
         self._ticket, self._bytes_on_ticket = next(_tickets), 0
         self._requests: dict[Future[tuple[SpanResults, int]], Sequence[Span]] = {}
         self._cut_at = math.inf

@@ -18,13 +18,11 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
-from django.conf import settings
-
 from rs3gw.common import clock
 from rs3gw.storage.core.block_sums import BlockHasher
 from rs3gw.storage.core.byte_ranges import ByteRange, gaps
 from rs3gw.storage.core.disk_choice import order_for_writing
-from rs3gw.storage.disks import blobs, body_locations, disk_list, disk_reserve, file_sums, writeback
+from rs3gw.storage.disks import blobs, disk_list, disk_reserve, file_sums, writeback
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait, data_folder, disk_folder
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.disks.incoming_files import no_disk_error, write_all
@@ -139,9 +137,8 @@ def _locked_file(body: Body, kind: int, seconds_max: float) -> Iterator[BodyFile
 
 
 def _is_installed(sha256: str, size_bytes: int) -> bool:
-    is_small = size_bytes <= settings.RS3GW_INLINE_BODY_MAX_BYTES
-    is_likely = is_small or body_locations.recorded_size(sha256) == size_bytes
-    return is_likely and blobs.confirmed_size(sha256) == size_bytes
+    """The disk that the table names is asked, and no other disk of bodies."""
+    return blobs.confirmed_size(sha256) == size_bytes
 
 
 def _wait_for_lock(body: Body, kind: int, seconds_max: float) -> BodyFile | None:
