@@ -468,7 +468,8 @@ class MultipartUpload(models.Model):
     """An unfinished upload. Every member gets its row and those of its parts.
 
     Attributes:
-        sent_through: The ID of the last part that each member was sent, by its writer ID.
+        sent_through: The ID of the last part that each member was sent, by its writer ID, and
+            this node's incarnation when it last asked that member.
         sent_to: Names the set of members that were sent all parts; None after a change.
         ended_with: None while it is open. After its end, the rows only keep the bodies until the
             change with this dot has arrived, which names them too; [] if there is no such change.

@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any
 
 from django.conf import settings
@@ -20,6 +21,7 @@ from rs3gw.storage.models import Bucket, EndedUpload, MultipartUpload, UploadOut
 
 PART_SIZE_MIN_BYTES = 5 * 2**20
 PART_NUMBER_MAX = 10_000
+_PAGE_ROWS = 500
 _TICK = timedelta(microseconds=1)
 # CROSS JOIN makes SQLite begin with the uploads: an account may have thousands of buckets.
 _BYTES_OF_ACCOUNT = (
@@ -348,7 +350,13 @@ def pending_outcomes(*, after: int, limit: int) -> list[EndedUpload]:
     return list(ended.order_by("pk")[:limit])
 
 
-def delete_old_outcomes(*, before: datetime) -> None:
-    """Delete the outcomes from before a date, once all members know them."""
+def delete_old_outcomes(*, before: datetime, away: Sequence[str] = ()) -> None:
+    """Delete the outcomes from before a date, once all members know them.
+
+    Members that are `away` are told first: the node that had to tell them may be gone.
+    """
     old = EndedUpload.objects.filter(ended_at__lt=before, is_confirmed=True, untold=[])
-    short_transactions.delete_in_batches(old)
+    if not away:
+        short_transactions.delete_in_batches(old)
+    while away and (page := list(old.values_list("pk", flat=True)[:_PAGE_ROWS])):
+        commit.run(partial(EndedUpload.objects.filter(pk__in=page).update, untold=sorted(away)))

@@ -247,7 +247,9 @@ def delete_stale_uploads() -> None:
     """Delete old uploads that have ended elsewhere without this node being notified."""
     upload_ends.delete_leftovers()
     now = clock.utcnow()
-    multipart_parts.delete_old_outcomes(before=now - ENDED_RETENTION)
+    multipart_parts.delete_old_outcomes(
+        before=now - ENDED_RETENTION, away=upload_ends.absent_member_ids()
+    )
     by_id = {node.node_id: node for node in cluster_selectors.registered_peers()}
     for upload in selectors.open_uploads().filter(initiated_at__lt=now - STALE_AFTER).iterator():
         home = by_id.get(ids.node_of_upload(upload.upload_id)) or next(iter(by_id.values()), None)

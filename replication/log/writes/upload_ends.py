@@ -53,15 +53,9 @@ def record(upload_id: str, report: UploadOutcomeReport) -> None:
     outcome, result = UploadOutcome(report["outcome"]), report["result"]
     dot = result.get(OBJECT_DOT, ())
     awaited = dot if dot and not _has_arrived(*dot) else ()
-    # That node may be gone when these return.
-    away = absent_member_ids()
     # If it ended differently here at the same time, each node keeps its own outcome.
     with contextlib.suppress(NoSuchUpload):
-        commit.run(
-            lambda: multipart_parts.end_upload(
-                upload_id, outcome, result, untold=away, awaited=awaited
-            )
-        )
+        commit.run(lambda: multipart_parts.end_upload(upload_id, outcome, result, awaited=awaited))
 
 
 def absent_member_ids() -> list[str]:

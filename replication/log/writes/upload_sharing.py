@@ -3,6 +3,8 @@
 A client's request sends its own change, and waits as the write mode requires. In the background,
 every member passes on all that it has, once to each writer ID. That reaches members that were away,
 are new or have lost their disk, even if the node that took the request is gone.
+
+A node that was away has a new incarnation. It then asks for each upload once, to learn of its end.
 """
 
 import hashlib
@@ -102,7 +104,8 @@ def send_missing(*, on_progress: Callable[[int, int], None] = lambda *_: None) -
     nodes = _receivers()
     if not nodes:
         return 0
-    name = _name_of(nodes)
+    incarnation = cluster_selectors.self_info().incarnation
+    name = _name_of(nodes, incarnation)
     unsent = [row[0] for row in database.fetch_all(_UNSENT, (name, name))]
     deadline, done, failed = clock.monotonic() + RUN_SECONDS, 0, set[str]()
     for upload_id in unsent:
@@ -110,21 +113,23 @@ def send_missing(*, on_progress: Callable[[int, int], None] = lambda *_: None) -
             break
         on_progress(done, len(unsent))
         upload = upload_records.find_open(upload_id)
-        done += upload is None or _send_upload(upload, nodes, failed)
+        done += upload is None or _send_upload(upload, nodes, incarnation, failed)
     return len(unsent) - done
 
 
-def _name_of(nodes: Sequence[NodeInfo]) -> int:
-    writers = repr(sorted(node.actor for node in nodes))
+def _name_of(nodes: Sequence[NodeInfo], incarnation: int) -> int:
+    writers = repr((incarnation, sorted(node.actor for node in nodes)))
     return int.from_bytes(hashlib.sha256(writers.encode()).digest()[:7])
 
 
-def _send_upload(upload: MultipartUpload, nodes: Sequence[NodeInfo], failed: set[str]) -> bool:
+def _send_upload(
+    upload: MultipartUpload, nodes: Sequence[NodeInfo], incarnation: int, failed: set[str]
+) -> bool:
     """Return whether all these members have the upload now; add those that fail to `failed`."""
     sent, is_done = dict(upload.sent_through or {}), not failed
     for node in (node for node in nodes if node.node_id not in failed):
         try:
-            _send_to(node, upload, sent)
+            _send_to(node, upload, sent, incarnation)
         except NoSuchUpload:
             return True
         except transport.PeerError as error:
@@ -138,22 +143,25 @@ def _send_upload(upload: MultipartUpload, nodes: Sequence[NodeInfo], failed: set
         # This locks the row, so no part is added after the check below.
         row.update(sent_through=sent)
         if is_done and not _next_page(upload, min(sent[str(node.actor)] for node in nodes)):
-            row.update(sent_to=_name_of(nodes))
+            row.update(sent_to=_name_of(nodes, incarnation))
 
     if is_done or sent != (upload.sent_through or {}):
         commit.run(save)
     return is_done
 
 
-def _send_to(node: NodeInfo, upload: MultipartUpload, sent: dict[str, int]) -> None:
+def _send_to(
+    node: NodeInfo, upload: MultipartUpload, sent: dict[str, int], incarnation: int
+) -> None:
     """Send the parts that are here now, and note in `sent` how far the member has them."""
-    writer = str(node.actor)
+    writer, asked = str(node.actor), f"{node.actor} asked"
     last_id = upload.parts.order_by("pk").values_list("pk", flat=True).last() or 0
-    while sent.get(writer, -1) < last_id:
+    while sent.get(asked) != incarnation or sent.get(writer, -1) < last_id:
         page = _next_page(upload, sent.get(writer, 0))
         changes = upload_records.describe_changes(upload, [PartRecord.of(row) for row in page])
         _raise_if_ended(upload, call(node, MERGE_UPLOAD, changes))
         sent[writer] = page[-1].pk if page else last_id
+        sent[asked] = incarnation
 
 
 def _next_page(upload: MultipartUpload, after_id: int) -> list[UploadPart]:

@@ -190,9 +190,20 @@ def test_upload_that_ended_elsewhere_is_not_passed_on(members, upload):
     assert not MultipartUpload.objects.exists()
 
 
+def test_node_that_was_away_asks_whether_its_uploads_have_ended(region, members, upload):
+    members.next_round()
+    members.answer = {"ended": {"outcome": "aborted", "result": {}}}
+    assert members.next_round() == []
+    change_member(region.own.node_id, incarnation=4)
+    members.next_round()
+    assert not MultipartUpload.objects.exists()
+
+
 def test_every_member_keeps_the_end_for_one_that_is_away(members, upload):
     change_member("third", liveness="failed")
     upload_ends.record(upload.upload_id, {"outcome": "aborted", "result": {}})
+    EndedUpload.objects.update(ended_at=clock.utcnow() - timedelta(days=2))
+    multipart_uploads.delete_stale_uploads()
     multipart_uploads.replicate_completed_uploads()
     assert EndedUpload.objects.get().untold == ["third"]
 
