@@ -46,7 +46,7 @@ class Migration(migrations.Migration):
                 ("is_open", models.BooleanField(default=True)),
                 ("cursor", models.TextField(default="")),
                 ("job", models.BigIntegerField(default=0)),
-                ("shards", models.JSONField(default=dict)),
+                ("notes", models.JSONField(default=dict)),
             ],
             options={
                 "default_permissions": (),

@@ -124,7 +124,7 @@ class BodySweep(models.Model):
 
     Attributes:
         basis: The state of things for which it was last started.
-        shards: For the map: a checksum of each shard's holders, and the shards that are left.
+        notes: What else it keeps; for the map, a checksum of each shard's holders.
     """
 
     name = models.CharField(primary_key=True, max_length=32)
@@ -132,7 +132,7 @@ class BodySweep(models.Model):
     is_open = models.BooleanField(default=True)
     cursor = models.TextField(default="")
     job = models.BigIntegerField(default=0)
-    shards = models.JSONField(default=dict)
+    notes = models.JSONField(default=dict)
 
     class Meta:
         default_permissions = ()

@@ -14,7 +14,7 @@ from replication.bodies.census.body_states import View
 from replication.bodies.census.member_tables import DISK_PREFIX, FAILED, INDEX
 from replication.bodies.core.body_steps import MemberState, Place, Step
 from replication.models import BodySweep, HealingItem, RegionBody
-from rs3gw.common import database
+from rs3gw.common import clock, database
 from rs3gw.storage.disks import body_locations
 from rs3gw.storage.models import BodyLocation
 
@@ -30,6 +30,9 @@ AUDIT = "audit"
 LEAVE = "leave"
 
 PAGE_ROWS = 2000
+# On nearly full disks the room changes all the time. A sweep for that alone waits so long for each
+# full page of the last one.
+PAGE_PAUSE_SECONDS = 30.0
 _REQUESTS = {AUDIT: Step.STAT, LEAVE: Step.SEND}
 _TABLES = (
     *(f"storage_{name}" for name in ("objectversion", "partreference", "uploadpart")),
@@ -62,14 +65,12 @@ def start_for_map(view: View, job_for: Callable[[float, list[str]], int]) -> Non
         return
     holders = (view.plan.holders(f"{shard:03x}", view.region.factor) for shard in range(SHARDS))
     sums = [zlib.crc32(" ".join(sorted(nodes)).encode()) for nodes in holders]
-    last = BodySweep.objects.filter(name=MAP).first() or BodySweep(shards={"sums": sums})
-    changed = {shard for shard in range(SHARDS) if sums[shard] != last.shards["sums"][shard]}
-    left = sorted(changed.union(last.shards.get("left", ())))
-    given_up = sorted(set(view.plan.given_up).difference(last.shards.get("given_up", ())))
+    last = BodySweep.objects.filter(name=MAP).first() or BodySweep(notes={"sums": sums})
+    changed = {shard for shard in range(SHARDS) if sums[shard] != last.notes["sums"][shard]}
+    left = sorted(changed.union(last.notes.get("left", ())))
+    given_up = sorted(set(view.plan.given_up).difference(last.notes.get("given_up", ())))
     job = job_for(len(changed) / SHARDS, given_up) if changed else last.job
-    start(
-        MAP, job, basis=basis, shards={"sums": sums, "left": left, "given_up": view.plan.given_up}
-    )
+    start(MAP, job, basis=basis, notes={"sums": sums, "left": left, "given_up": view.plan.given_up})
 
 
 def start_due(view: View) -> bool:
@@ -81,38 +82,58 @@ def start_due(view: View) -> bool:
         last_basis, _, last_job = rows.get(DISK_PREFIX + disk, ("", False, NO_JOB))
         if basis != last_basis or (basis and job not in (NO_JOB, last_job)):
             start(DISK_PREFIX + disk, job if basis else NO_JOB, basis=basis)
-    region = view.region
-    own = region.members[region.own]
-    others = sorted((name, _summary(one)) for name, one in region.members.items())
-    leaving = sorted(name for name, one in region.members.items() if one.is_leaving and one.is_up)
+    members, own = sorted(view.region.members.items()), view.region.members[view.region.own]
+    leaving = [name for name, one in members if one.is_leaving and one.is_up]
+    rooms = [_coarse(one.room.certain_bytes, 1) for _, one in members]
+    own_room = _coarse(own.room.free_bytes, 3), _coarse(own.room.rebuild_bytes, 3)
     bases = {
-        UNSETTLED: (view.plan.key(), own.is_known, leaving, _coarse(own.room.certain_bytes, 1)),
-        SHORT_OR_SPARE: (
-            others,
-            _coarse(own.room.free_bytes, 3),
-            _coarse(own.room.rebuild_bytes, 3),
-        ),
+        UNSETTLED: ((view.plan.key(), leaving, _flags(own)), _coarse(own.room.certain_bytes, 1)),
+        SHORT_OR_SPARE: ([(name, _flags(one)) for name, one in members], (rooms, own_room)),
     }
-    started = [
-        _restart_if_changed(name, repr(basis), rows.get(name)) for name, basis in bases.items()
-    ]
-    return any(started)
+    return any([_restart_if_changed(name, *bases[name], rows.get(name)) for name in bases])  # noqa: C419  (both must run)
 
 
-def _restart_if_changed(name: str, basis: str, last: tuple[str, bool, int] | None) -> bool:
+def _restart_if_changed(
+    name: str, states: object, room: object, last: tuple[str, bool, int] | None
+) -> bool:
+    """Return whether the sweep has started for new states. A running one ends first."""
     last_basis, is_open, _ = last or ("", False, NO_JOB)
-    if basis != last_basis and not is_open:
-        start(name, basis=basis)
-        return True
-    if last_basis not in (basis, ""):
-        # It ends first, and is then repeated: on nearly full disks, the room changes all the time.
-        BodySweep.objects.filter(name=name).update(basis="")
+    head = f"{states!r}|"
+    if last_basis == f"{head}{room}":
+        return False
+    is_urgent = not last_basis.startswith(head)
+    if not is_open and (is_urgent or _has_rested(name)):
+        start(name, basis=f"{head}{room}", notes={"began": clock.now()})
+        return is_urgent
+    # It is repeated even if things change back meanwhile.
+    if last_basis != (waiting := "|" if is_urgent else head):
+        BodySweep.objects.filter(name=name).update(basis=waiting)
     return False
 
 
-def _summary(member: MemberState) -> tuple[int, ...]:
-    flags = member.is_up, member.is_known, member.is_leaving, member.is_under_maintenance
-    return *flags, _coarse(member.room.certain_bytes, 1)
+def _has_rested(name: str) -> bool:
+    last = BodySweep.objects.get(name=name).notes
+    pause_seconds = last.get("pages", 0) * PAGE_PAUSE_SECONDS
+    return bool(abs(clock.now() - last.get("began", 0)) >= pause_seconds)
+
+
+def is_any_waiting() -> bool:
+    return any(
+        is_open or basis.endswith("|")
+        for name, basis, is_open, _ in member_tables.all_sweeps()
+        if name not in _REQUESTS
+    )
+
+
+def _flags(member: MemberState) -> tuple[bool, ...]:
+    has_ample_room = member.room.certain_bytes > settings.RS3GW_OBJECT_SIZE_MAX_BYTES
+    return (
+        member.is_up,
+        member.is_known,
+        member.is_leaving,
+        member.is_under_maintenance,
+        has_ample_room,
+    )
 
 
 def _coarse(room_bytes: int, bits: int) -> int:
@@ -134,6 +155,7 @@ def advance(view: View) -> bool:
             names = _next_names(sweep)
             recording.look_at(dict.fromkeys(names, job), view, requested=_REQUESTS.get(name))
             sweep.is_open, sweep.cursor = len(names) >= PAGE_ROWS, names[-1] if names else ""
+            sweep.notes["pages"] = sweep.notes.get("pages", 0) + sweep.is_open
             sweep.save()
             has_advanced = True
     return has_advanced
@@ -171,12 +193,12 @@ def names_after(name: str, limit: int) -> list[str]:
 
 def _next_in_shards(sweep: BodySweep) -> list[str]:
     names: list[str] = []
-    for shard in sweep.shards["left"]:
+    for shard in sweep.notes["left"]:
         prefix = f"{shard:03x}"
         bounds = max(prefix, sweep.cursor), prefix.ljust(64, "f"), PAGE_ROWS - len(names)
         names += [row[0] for row in database.fetch_all(_IN_SHARD, bounds)]
         if len(names) == PAGE_ROWS:
             break
     first = shard_of(names[-1]) if len(names) == PAGE_ROWS else SHARDS
-    sweep.shards["left"] = [shard for shard in sweep.shards["left"] if shard >= first]
+    sweep.notes["left"] = [shard for shard in sweep.notes["left"] if shard >= first]
     return names

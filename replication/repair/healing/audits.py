@@ -97,7 +97,7 @@ def _take_up_leftovers(job: int) -> None:
 
 
 def widen_if_files_are_missing(job: HealingJob) -> bool:
-    """Turn the check of a sample into one of all bodies, if it has found damage."""
-    if is_needed := job.reason == REGULAR and job.damaged_bodies > 0:
+    """Turn the check of a sample into one of all bodies, if over 1 % of it are missing."""
+    if is_needed := job.reason == REGULAR and job.damaged_bodies > max(1, SAMPLE_BODIES // 100):
         queue_jobs.start_or_extend(JobKind.AUDIT, AFTER_SAMPLE, _all_bodies(), {"phase": _ASKED})
     return is_needed

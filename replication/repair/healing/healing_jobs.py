@@ -116,6 +116,11 @@ def _update_jobs(view: View) -> None:
 def _update_drain(job: HealingJob) -> None:
     if cluster_selectors.read_fresh_snapshot().own.lifecycle != Lifecycle.LEAVING:
         queue_jobs.finish(job, "The node is no longer leaving.")
+    elif stuck := HealingItem.objects.filter(kind=ItemKind.CHECK, attempts__gt=0).first():
+        HealingJob.objects.filter(pk=job.pk).update(
+            last_error=f"{stuck.sha256[:16]}…: {stuck.last_error}. `rs3gw protection list` names "
+            "its objects: write them again, or delete them."
+        )
     elif _has_leave_sweep(job.pk) and not (_may_bring_sends() or queue_jobs.has_work(job)):
         queue_jobs.finish(job)
 
@@ -147,6 +152,7 @@ def next_count() -> NextRun:
         or len(body_queue.running_jobs()) > 1
         or not member_tables.own_status()["is_whole"]
         or _has_transfers()
+        or sweeps.is_any_waiting()
         or rounds.has_changes()
     )
     return AGAIN if has_work else next_run.for_check(audits.seconds_until_regular())
