@@ -89,6 +89,7 @@ class Migration(migrations.Migration):
                 ("has_right_count", models.BooleanField(db_default=True)),
                 ("was_protected", models.BooleanField()),
                 ("since_ms", models.BigIntegerField()),
+                ("had_object", models.BooleanField(db_default=True)),
             ],
             options={
                 "default_permissions": (),

@@ -25,6 +25,7 @@ class RegionBody(models.Model):
         is_settled: Whether it is exactly on its holders, or needs no copies.
         has_right_count: Whether it is settled, or has just enough copies with its stand-ins.
         since_ms: When it was first needed, or last changed its nodes while it had all its copies.
+        had_object: Whether a version here has ever named it.
     """
 
     sha256 = models.CharField(primary_key=True, max_length=64)
@@ -35,6 +36,7 @@ class RegionBody(models.Model):
     has_right_count = models.BooleanField(db_default=True)
     was_protected = models.BooleanField()
     since_ms = models.BigIntegerField()
+    had_object = models.BooleanField(db_default=True)
 
     class Meta:
         default_permissions = ()

@@ -30,14 +30,15 @@ STALE_SECONDS = 5.0
 _FACTS = (
     "SELECT column1, "
     "EXISTS (SELECT 1 FROM storage_objectversion WHERE sha256 = column1 AND NOT (sha256 = '')) "
-    "OR EXISTS (SELECT 1 FROM storage_partreference WHERE sha256 = column1) "
-    "OR EXISTS (SELECT 1 FROM storage_uploadpart WHERE sha256 = column1), "
+    "OR EXISTS (SELECT 1 FROM storage_partreference WHERE sha256 = column1), "
+    "EXISTS (SELECT 1 FROM storage_uploadpart WHERE sha256 = column1), "
     "EXISTS (SELECT 1 FROM storage_keptbody WHERE sha256 = column1), "
     "EXISTS (SELECT 1 FROM replication_dropmark WHERE sha256 = column1), "
     "EXISTS (SELECT 1 FROM replication_storageclass), "
     "(SELECT length(data) FROM storage_inlinebody WHERE sha256 = column1), l.disk, l.size_bytes, "
     "r.size_bytes, r.nodes, r.is_needed, r.is_settled, r.has_right_count, r.was_protected, "
-    "r.since_ms, i.id, i.kind, i.is_requested, i.disk, i.job, i.live_copies, i.size_bytes "
+    "r.since_ms, r.had_object, "
+    "i.id, i.kind, i.is_requested, i.disk, i.job, i.live_copies, i.size_bytes "
     "FROM {keys} wanted "
     "LEFT JOIN storage_bodylocation l ON l.sha256 = column1 "
     "LEFT JOIN replication_regionbody r ON r.sha256 = column1 "
@@ -60,6 +61,7 @@ class Count(NamedTuple):
     has_right_count: bool
     was_protected: bool
     since_ms: int
+    had_object: bool
 
 
 class Item(NamedTuple):
@@ -82,6 +84,7 @@ class Known:
     state: BodyState
     disk: str
     is_marked: bool
+    has_object: bool
     count: Count | None
     item: Item | None
 
@@ -148,9 +151,11 @@ def read(names: Sequence[str], view: View, reported: Reported | None = None) -> 
 
 
 def _known(row: Sequence[Any], view: View, reported: Mapping[str, int]) -> Known:
-    sha256, is_named, is_kept, is_marked, has_classes, inline_bytes, disk, file_bytes = row[:8]
-    count = None if row[8] is None else Count(*row[8:15])
-    item = None if row[15] is None else Item(*row[15:])
+    sha256, has_object, has_upload, is_kept, is_marked, has_classes = row[:6]
+    inline_bytes, disk, file_bytes, counted_bytes = row[6:10]
+    count = None if counted_bytes is None else Count(*row[9:17])
+    item = None if row[17] is None else Item(*row[17:])
+    is_named = has_object or has_upload
     place = Place.NOWHERE if inline_bytes is None else Place.DATABASE
     if disk is not None:
         place = view.places.get(disk, Place.REPLACED_DISK)
@@ -160,7 +165,9 @@ def _known(row: Sequence[Any], view: View, reported: Mapping[str, int]) -> Known
     use = Use.NEEDED if is_named else Use.KEPT if is_kept else Use.UNUSED
     if is_named and has_classes and not tiered_bodies.is_needed_on_disk(sha256):
         use = Use.KEPT
-    size_bytes = file_bytes or inline_bytes or max(reported.values(), default=0) or row[8] or 0
+    size_bytes = (
+        file_bytes or inline_bytes or max(reported.values(), default=0) or counted_bytes or 0
+    )
     state = BodyState(
         size_bytes=size_bytes,
         use=use,
@@ -170,7 +177,9 @@ def _known(row: Sequence[Any], view: View, reported: Mapping[str, int]) -> Known
         was_protected=bool(count and count.was_protected),
         requested=Step(item.kind) if item and item.is_requested else None,
     )
-    return Known(sha256, state, disk or DATA_DIRECTORY_ID, bool(is_marked), count, item)
+    return Known(
+        sha256, state, disk or DATA_DIRECTORY_ID, bool(is_marked), bool(has_object), count, item
+    )
 
 
 def still_wanted(items: Sequence[HealingItem], view: View) -> dict[HealingItem, BodyState]:

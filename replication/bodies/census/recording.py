@@ -28,7 +28,7 @@ HEAD_START_SECONDS = 10.0
 
 _SAVE_COUNT = (
     f"INSERT INTO replication_regionbody (sha256, {', '.join(Count._fields)}) "  # noqa: S608
-    "VALUES (%s, %s, %s, %s, %s, %s, %s, %s) ON CONFLICT (sha256) DO UPDATE SET "
+    "VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s) ON CONFLICT (sha256) DO UPDATE SET "
     + ", ".join(f"{name} = excluded.{name}" for name in Count._fields)
 )
 _DELETE_COUNT = "DELETE FROM replication_regionbody WHERE sha256 = %s"
@@ -137,16 +137,15 @@ class _Changes:
         if old and old.is_needed == is_needed:
             stays_short = nodes == old.nodes or len(old.nodes.split()) < wanted
             since_ms = old.since_ms if stays_short else since_ms
-        is_settled = body_steps.is_settled(state, self._region)
-        has_right_count = body_steps.has_right_count(state, self._region)
         return Count(
-            state.size_bytes,
-            nodes,
-            is_needed,
-            is_settled,
-            has_right_count,
-            state.was_protected,
-            since_ms,
+            size_bytes=state.size_bytes,
+            nodes=nodes,
+            is_needed=is_needed,
+            is_settled=body_steps.is_settled(state, self._region),
+            has_right_count=body_steps.has_right_count(state, self._region),
+            was_protected=state.was_protected,
+            since_ms=since_ms,
+            had_object=body.has_object or bool(old and old.had_object),
         )
 
     def queue(self, body: Known, for_job: int) -> None:

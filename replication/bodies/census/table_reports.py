@@ -15,7 +15,7 @@ from cluster.rpc import Endpoint, call, json_of
 from replication.bodies.census import member_tables
 from replication.bodies.census.member_tables import TableStatus
 from replication.models import BodyReport, MemberTable
-from rs3gw.common import database, identity, json_codec
+from rs3gw.common import clock, database, identity, json_codec
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.releases import Level
 from rs3gw.storage.disks import body_locations
@@ -28,6 +28,11 @@ _LAST = "f" * 64
 _PAGE = (
     "SELECT sha256, size_bytes, nodes FROM replication_regionbody "
     "WHERE sha256 > %s AND sha256 <= %s ORDER BY sha256 LIMIT %s"
+)
+OLDER_MS = 60_000
+_BACKDATE = (
+    "UPDATE replication_regionbody SET since_ms = %s "
+    "WHERE sha256 = %s AND since_ms > %s AND NOT was_protected"
 )
 _SAVE = (
     "UPDATE replication_membertable "
@@ -108,9 +113,12 @@ class Reading:
     sizes: dict[str, int]
     # None for a former member.
     status: TableStatus | None
+    # Those from a page of its table. They are no new writes, even if this node has just met them.
+    older: Collection[str] = ()
 
     def save(self) -> None:
-        t = self.table
+        t, moment_ms = self.table, clock.now_ms() - OLDER_MS
+        database.execute_many(_BACKDATE, [(moment_ms, name, moment_ms) for name in self.older])
         if self.status is None and t.read_to is None:
             MemberTable.objects.filter(pk=t.pk).delete()
             return
@@ -158,7 +166,7 @@ def read_next(table: MemberTable, node: NodeInfo | None) -> Reading:
         new = {name: size for name, size in answer["page"].items() if name not in believed}
         sizes |= gone | new
         table.read_to = None if end == _LAST else end
-    return Reading(table, sizes, status)
+    return Reading(table, sizes, status, older=answer["page"].keys() - believed.keys())
 
 
 def gossip_section() -> TableStatus:

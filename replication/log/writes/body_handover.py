@@ -17,6 +17,7 @@ from replication.bodies.transfers import body_offers
 from replication.log.core.body_copies import choose_keepers, missing_copies
 from replication.log.core.durability import copy_rule, zone_of
 from replication.log.errors import WriteRefused
+from replication.log.receiving.wanted_bodies import lasting_copies
 from replication.log.writes import quorum_writes, write_modes
 from replication.log.writes.body_spool import SpooledBody
 from rs3gw.common import clock, database, identity, process_state
@@ -26,6 +27,7 @@ from rs3gw.storage.errors import BodyMissing, BodyStoreDown, RegionFull, Storage
 logger = logging.getLogger(__name__)
 # For so long, writes that have enough copies do not wait for a member that was overdue.
 SLOW_SECONDS = 10.0
+RENEW_SECONDS = 20.0
 _slow_until: dict[str, float] = process_state.resettable({})
 
 
@@ -43,6 +45,7 @@ class Handover:
         self._full = write_room.without_room(others, self._size_bytes)
         self._failed = others - write_modes.reachable_member_ids()
         self._overdue = {one for one in others if _slow_until.get(one, 0) > clock.monotonic()}
+        self._renewed_at = clock.monotonic()
         self._waiting: set[str] = set()
         self._results: queue.SimpleQueue[tuple[str, set[str]]] = queue.SimpleQueue()
 
@@ -115,15 +118,35 @@ class Handover:
             self._failed.add(self._own)
 
     def _wait(self, seconds: float) -> None:
-        database.release_connections()
-        try:
-            node_id, group = self._results.get(timeout=seconds)
-        except queue.Empty:
-            self._overdue |= self._waiting
-            _slow_until.update(dict.fromkeys(self._waiting, clock.monotonic() + SLOW_SECONDS))
-        else:
-            self._waiting.remove(node_id)
-            group.add(node_id)
+        ends_at = clock.monotonic() + seconds
+        while seconds > 0:
+            database.release_connections()
+            with suppress(queue.Empty):
+                node_id, group = self._results.get(timeout=min(seconds, RENEW_SECONDS))
+                self._waiting.remove(node_id)
+                group.add(node_id)
+                return
+            self._renew_copies()
+            seconds = min(seconds - RENEW_SECONDS, ends_at - clock.monotonic())
+        self._overdue |= self._waiting
+        _slow_until.update(dict.fromkeys(self._waiting, clock.monotonic() + SLOW_SECONDS))
+
+    def _renew_copies(self) -> None:
+        """No row refers to the copies yet, so a nearly full keeper would soon delete its own."""
+        if clock.monotonic() - self._renewed_at >= RENEW_SECONDS:
+            gone = {one for one in self._body.keepers if not self._renew_at(one)}
+            self._body.keepers -= gone
+            self._failed |= gone
+            self._renewed_at = clock.monotonic()
+
+    def _renew_at(self, node_id: str) -> bool:
+        sha256, node = self._body.sha256_hex, cluster_selectors.member(node_id)
+        if node_id == self._own:
+            return bool(lasting_copies([sha256]))
+        with suppress(transport.PeerError):
+            if node is not None:
+                return not body_offers.lacks_body(transport.client(node), sha256, 0)
+        return False
 
     def _send(self, node_id: str) -> None:
         """Runs in a thread of that member, and reports the group to which it belongs now."""

@@ -53,8 +53,8 @@ _DELETE_SMALL = (
     "DELETE FROM storage_inlinebody WHERE sha256 = %s AND touched_at <= %s "  # noqa: S608
     f"AND NOT EXISTS ({REFERENCES.format(test='= %s')})"
 )
-# Whether a node that is down may know of an object for a body with this time and size.
-absent_writer_may_need: Slot[[float, int], bool] = Slot()
+# Whether a node that is down may know of an object for a body with this hash, time and size.
+absent_writer_may_need: Slot[[str, float, int], bool] = Slot()
 _full_at: dict[str, float] = process_state.resettable({})
 
 
@@ -156,7 +156,9 @@ def _delete_file(folder: Folder, sha256: str, cutoff: float) -> Delay:
         restore_from_trash(folder, sha256)
         return None
     if status := folder.stat(folder.file_name(sha256)):
-        if status.st_mtime <= cutoff and absent_writer_may_need(status.st_mtime, status.st_size):
+        if status.st_mtime <= cutoff and absent_writer_may_need(
+            sha256, status.st_mtime, status.st_size
+        ):
             return GRACE_SECONDS_MAX
         return _wait_for_age(status.st_mtime, cutoff) or _trash(folder, sha256, status, cutoff)
     trashed = folder.stat(folder.trash_name(sha256))
@@ -193,7 +195,7 @@ def delete_at_endpoint(sha256: str, cutoff: float) -> Delay:
     is_first_look = s3_bodies.unused_since(sha256) is None
     s3_bodies.mark_unused(sha256)
     since = s3_bodies.unused_since(sha256) or math.inf
-    if absent_writer_may_need(since, body_locations.row_of(sha256)[1]):
+    if absent_writer_may_need(sha256, since, body_locations.row_of(sha256)[1]):
         return GRACE_SECONDS_MAX
     seconds = _wait_for_age(since, cutoff)
     if (

@@ -1,0 +1,31 @@
+"""A body stays while its write may still be completed, or may have been completed elsewhere."""
+
+import os
+
+from replication.log.writes import object_writes
+from rs3gw.common import clock
+from rs3gw.storage.disks import blobs
+from tests.collector import collect
+
+
+def is_kept(sha256):
+    for _ in range(2):
+        collect(now=clock.now() + 10, grace_seconds=0)
+    return blobs.file_path(sha256).exists()
+
+
+def test_body_that_no_object_had_waits_for_a_node_that_went_down_much_later(
+    region, bucket, put, settings
+):
+    settings.RS3GW_BLOB_GRACE_SECONDS = 3600.0
+    region.add("node-2", "node-3")
+    deleted, part = put("deleted")[0], blobs.stage([bytes(50_000)])
+    part.install()
+    os.utime(blobs.file_path(part.sha256_hex), (1, 1))
+    region.settle()
+    object_writes.delete_object(bucket=bucket, key="deleted")
+    region.change("node-3", liveness="failed")
+    region.settle()
+    assert (is_kept(part.sha256_hex), is_kept(deleted)) == (True, False)
+    region.change("node-3", liveness="alive")
+    assert not is_kept(part.sha256_hex)
