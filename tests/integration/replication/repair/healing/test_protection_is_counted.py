@@ -236,6 +236,23 @@ def test_each_version_and_upload_counts_once(region, bucket, aged, limit):
     assert sorted(one.key for one in listed(limit)) == ["open", "parts", "same", "same", "twin"]
 
 
+def test_estimate_takes_equal_parts_for_one_object(region, bucket, aged, monkeypatch):
+    monkeypatch.setattr(object_counts, "EXACT_BODIES_MAX", 1)
+    monkeypatch.setattr(object_counts, "SAMPLE_BODIES", 1)
+    s3 = client_of_views()
+    for key in "ab":
+        upload = {"Bucket": "photos", "Key": key}
+        upload["UploadId"] = s3.create_multipart_upload(**upload)["UploadId"]
+        parts = []
+        for n in (1, 2):
+            part = s3.upload_part(**upload, PartNumber=n, Body=f"{key}{n:4}".encode() * 2**20)
+            parts.append({"PartNumber": n, "ETag": part["ETag"]})
+        s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
+    region.add("node-2")
+    count(region)
+    assert (current().degraded_objects, current().degraded_bodies) == (2, 4)
+
+
 def test_many_objects_are_estimated_and_listed_in_full(region, written, monkeypatch):
     monkeypatch.setattr(object_counts, "EXACT_BODIES_MAX", 2)
     monkeypatch.setattr(degraded_objects, "READ_ROWS_MAX", 1)
