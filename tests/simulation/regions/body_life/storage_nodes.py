@@ -1,0 +1,83 @@
+"""Nodes whose files can be inspected, whose disks fill up, and that crash before any commit."""
+
+import contextlib
+import hashlib
+import math
+import os
+from types import SimpleNamespace
+
+from django.db import connection
+
+from replication.repair.healing import disk_workers, healing_jobs
+from rs3gw.common import clock
+from rs3gw.storage.disks.disk_reserve import RESERVE_BYTES
+from tests.simulation.regions.mirror_life.scheduled_nodes import Node
+from tests.simulation.regions.mirror_life.simulated_machine import START
+
+COMMIT_SECONDS = 0.001
+DISK_BYTES = 100 * 2**30
+# A `tight` disk takes the writes of clients, but no rebuild.
+FREE_BYTES = {"ample": DISK_BYTES // 2, "tight": DISK_BYTES // 25, "full": RESERVE_BYTES}
+
+
+class Crash(BaseException):
+    """No handler of the product catches it."""
+
+
+class StorageNode(Node):
+    room = "ample"
+    commits_left = math.inf
+
+    def files(self, folder="blobs"):
+        """Return the paths by their names. New files get the simulated time."""
+        found = {path.name: path for path in (self.directory / folder).rglob("?" * 64)}
+        for path in found.values():
+            if path.stat().st_mtime < START:
+                os.utime(path, (clock.now() - 1, clock.now() - 1))
+        return found
+
+    def sound_bodies(self):
+        files = self.files().items()
+        return {name for name, path in files if hash_of(path.read_bytes()) == name}
+
+    def tick(self):
+        super().tick()
+        with self.entered():
+            disk_workers.work_on_all()
+
+    def heal_until_crash(self, commits):
+        self.commits_left = commits
+        with self.entered(), contextlib.suppress(Crash):
+            healing_jobs.count_round()
+            disk_workers.work_on_all()
+            healing_jobs.heal_round()
+        self.commits_left = math.inf
+
+    def restart(self):
+        self.memory = self._worker_memory = None
+        for lost in (self.messages, self._due_at, self._idle):
+            lost.clear()
+        self.start()
+
+
+def hash_of(data):
+    return hashlib.sha256(data).hexdigest()
+
+
+def disk_usage(_):
+    free = FREE_BYTES[(Node.running or StorageNode).room]
+    return SimpleNamespace(total=DISK_BYTES, used=DISK_BYTES - free, free=free)
+
+
+def with_crashes(run):
+    """Wrap `commit.run`. After the crash, the commits of `finally` blocks fail too."""
+
+    def run_or_crash(change, **options):
+        if not connection.in_atomic_block:
+            clock.sleep(COMMIT_SECONDS)
+            Node.running.commits_left -= 1
+            if Node.running.commits_left < 0:
+                raise Crash
+        return run(change, **options)
+
+    return run_or_crash
