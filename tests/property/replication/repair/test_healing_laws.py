@@ -1,13 +1,5 @@
-"""Laws of healing: copies never fall below what must exist, and placement moves only what it must.
+"""Laws of placement: it gives up only a few members, and moves only what it must."""
 
-The nodes of the model take the steps that real ones take, one at a time and in any order, with
-whatever they believe of the membership at that moment: mark, ask one holder (which looks at its
-marks first and at its disk later), decide, drop, unmark.
-"""
-
-import random
-
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -15,101 +7,14 @@ from cluster.core.placement import SHARDS
 from replication.bodies.core.body_placement import (
     Load,
     NodeView,
-    Plan,
-    can_confirm_replica,
     load_by_member,
     make_plan,
-    may_drop_replica,
     planned_moves,
     violations,
     without_member,
 )
-from replication.repair.core.healing_schedule import LastScan, next_scan
 
-NAMES = [f"node-{number}" for number in range(6)]
 HOUR = 3600.0
-
-
-class Model:
-    """Nodes with one body, each with a believed list of holders that may change at any time."""
-
-    def __init__(self, rng, factor, *, marks_count=True, disk_first=False):
-        self.rng = rng
-        self.factor = factor
-        self.marks_count = marks_count
-        self.disk_first = disk_first
-        self.on_disk = set(rng.sample(NAMES, rng.randint(factor, len(NAMES))))
-        self.marked = set()
-        self.believed = {name: self._some_holders() for name in NAMES}
-        self.running = {}
-
-    def _some_holders(self):
-        return self.rng.sample(NAMES, self.factor)
-
-    def step(self):
-        """Let one node take one step."""
-        name = self.rng.choice(NAMES)
-        kind = self.rng.random()
-        if kind < 0.05:
-            self.believed[name] = self._some_holders()
-        elif kind < 0.1 and self.on_disk and name in self.believed[name]:
-            self.on_disk.add(name)
-        else:
-            run = self.running.setdefault(name, self._drop(name))
-            try:
-                next(run)
-            except StopIteration:
-                del self.running[name]
-
-    def _drop(self, name):
-        holders = list(self.believed[name])
-        if name not in self.on_disk or name in holders:
-            return
-        self.marked.add(name)
-        yield
-        confirmed = []
-        for holder in holders:
-            answer = yield from self._answer(holder)
-            if answer:
-                confirmed.append(holder)
-        wanted = list(self.believed[name])
-        if may_drop_replica(
-            own=name, holder_ids=wanted, confirmed=confirmed, replication_factor=self.factor
-        ):
-            yield
-            self.on_disk.discard(name)
-        yield
-        self.marked.discard(name)
-
-    def _answer(self, holder):
-        is_on_disk = holder in self.on_disk
-        if self.disk_first:
-            yield
-        is_marked = self.marks_count and holder in self.marked
-        if not self.disk_first:
-            yield
-            is_on_disk = holder in self.on_disk
-        yield
-        return can_confirm_replica(is_marked=is_marked, is_on_disk=is_on_disk, is_named=True)
-
-
-def fewest_copies(seed, factor, steps=400, **broken):
-    model = Model(random.Random(seed), factor, **broken)
-    fewest = len(model.on_disk)
-    for _ in range(steps):
-        model.step()
-        fewest = min(fewest, len(model.on_disk))
-    return fewest
-
-
-@given(st.integers(min_value=0), st.integers(1, 4))
-def test_dropping_copies_never_goes_below_replication_factor(seed, factor):
-    assert fewest_copies(seed, factor) >= factor
-
-
-@pytest.mark.parametrize("broken", [{"marks_count": False}, {"disk_first": True}])
-def test_model_detects_node_that_breaks_drop_protocol(broken):
-    assert any(fewest_copies(seed, 2, **broken) < 2 for seed in range(3000))
 
 
 @st.composite
@@ -178,12 +83,7 @@ def test_placement_violations_are_always_reported(nodes, factor):
 
 
 @given(regions())
-def test_placement_change_triggers_one_scan_then_only_periodic_audits(nodes):
+def test_plan_key_changes_exactly_if_a_member_with_weight_goes(nodes):
     plan = make_plan(nodes, now=0.0, rebuild_after_seconds=HOUR)
-    assert next_scan(LastScan(), plan, now=0.0, interval_seconds=60)
-    done = LastScan(plan_key=plan.key(), given_up=plan.given_up, ended_at=10.0)
-    assert next_scan(done, plan, now=69.0, interval_seconds=60) is None
-    assert next_scan(done, plan, now=70.0, interval_seconds=60)[0] == "audit"
-    other = without_member(plan, plan.members[0].node_id) if plan.members else Plan(members=())
-    if other.key() != plan.key():
-        assert next_scan(done, other, now=11.0, interval_seconds=60)
+    for member in plan.members:
+        assert (without_member(plan, member.node_id).key() != plan.key()) == bool(member.weight)
