@@ -6,7 +6,7 @@ import time
 from collections import Counter
 from dataclasses import dataclass, field
 
-from tests.chaos import checkers
+from tests.chaos import checkers, copies
 from tests.chaos.history import to_lines
 from tests.chaos.one_store.tour import Tour
 from tests.chaos.region import HEARTBEAT_SECONDS, TIMEOUT_SECONDS
@@ -144,12 +144,14 @@ class Experiment:
         return snapshot(self.cluster, node, bucket, has_versions=bucket == self.buckets[1])
 
     def converge(self, deadline_seconds=CONVERGENCE_SECONDS_MAX):
-        """Stop the clients, and wait until all nodes show the same."""
+        """Stop the clients, and wait until all nodes show the same and each body has its copies."""
         self.workload.rest()
         self.cluster.wait_whole()
         seconds = wait_converged(self.cluster, self.buckets, deadline_seconds)
         self.figures.convergence_seconds = seconds
         self.show()
+        if not self.cluster.plan.mutant:
+            copies.wait_for_right_number(self.cluster, self.last, deadline_seconds)
         self.has_recovered = True
 
     def show(self, nodes=None):

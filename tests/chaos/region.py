@@ -33,6 +33,8 @@ PEER_PORT = 9001
 POSTGRES_PORT = 5432
 METRICS_TOKEN = "chaos-metrics-token"
 ADMIN = ("admin", "chaos-admin-password")
+# Fewer than a region has nodes, except in the pairs of `test_two_regions`.
+COPIES = 2
 READY_SECONDS = 180
 ANSWER_SECONDS_MAX = 60.0
 HEARTBEAT_SECONDS, TIMEOUT_SECONDS = 0.5, 2.0
@@ -190,6 +192,7 @@ class ChaosCluster:
             "RS3GW_CLUSTER_SECRET": f"{region}-{self._secrets['cluster']}",
             "RS3GW_SECRET_KEY": self._secrets["node"],
             "RS3GW_REPLICATION_MODE": self.plan.mode,
+            "RS3GW_REPLICATION_FACTOR": str(COPIES),
             "RS3GW_METRICS_TOKEN": METRICS_TOKEN,
             "RS3GW_INIT_ACCESS_KEY": ACCESS_KEY,
             "RS3GW_INIT_SECRET_KEY": SECRET_KEY,

@@ -10,17 +10,15 @@ from collections import Counter
 import pytest
 
 from tests.chaos.client import NoAnswerError, NotSentError
-from tests.chaos.region import ChaosCluster, Plan, thread_in
+from tests.chaos.region import COPIES, ChaosCluster, Plan, thread_in
 from tests.probe.cluster import wait_until
 
 BUCKET = "photos"
 SECONDS_MAX = 180
 PAUSE_SECONDS = 0.25
-COPIES = 2
 SETTINGS = (
     ("RS3GW_DISK_TIMEOUT", "6s"),
     ("RS3GW_HEAL_INTERVAL", "2s"),
-    ("RS3GW_REPLICATION_FACTOR", str(COPIES)),
 )
 
 

@@ -319,13 +319,13 @@ def waiting(cluster, node):
 
 def wait_sent(cluster, deadline_seconds=30):
     """Wait until nothing waits to be sent, whatever the nodes show."""
-    _wait_for_none(lambda: unsent(cluster), deadline_seconds, "nothing waits")
+    wait_for_none(lambda: unsent(cluster), deadline_seconds, "nothing waits")
 
 
 def wait_converged(cluster, buckets, deadline_seconds=30):
     """Wait until all nodes list the same and nothing waits; return the seconds it took."""
     began = time.monotonic()
-    _wait_for_none(
+    wait_for_none(
         lambda: differences(cluster, buckets, cluster.all) + unsent(cluster),
         deadline_seconds,
         "all nodes list the same and nothing waits",
@@ -333,7 +333,7 @@ def wait_converged(cluster, buckets, deadline_seconds=30):
     return time.monotonic() - began
 
 
-def _wait_for_none(find, deadline_seconds, what):
+def wait_for_none(find, deadline_seconds, what):
     last = []
 
     def is_over():
