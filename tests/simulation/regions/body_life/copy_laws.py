@@ -21,10 +21,18 @@ def check_protection(node, had, members):
         assert copies[name] >= COPIES, f"lowered: {node.name} leaves {copies[name]} of {name[:8]}"
 
 
+def counted_by(node):
+    """Return the nodes of each body whose entry has reached this one."""
+    with node.entered():
+        rows = RegionBody.objects.filter(is_needed=True)
+        return {row.sha256: frozenset(row.nodes.split()) for row in rows}
+
+
 def check_count(node, needed, copies):
     """`copies` includes those whose loss nobody can have noticed."""
     with node.entered():
-        tally, counted = copy_counts.tally(), copy_counts.nodes_with(sorted(needed))
+        tally, known = copy_counts.tally(), counted_by(node)
+        counted = {name: known[name] for name in sorted(needed.intersection(known))}
         shown = tally.short.bodies + total_of(tally.under_way.values()).bodies
         short = sum(copies[name] < COPIES for name in counted)
         assert shown >= short or not tally.is_counted, f"too good: {short} are short, but {tally}"
@@ -32,9 +40,8 @@ def check_count(node, needed, copies):
             assert min(COPIES, len(nodes & tally.live)) <= copies[name], (
                 f"too good: {node.name} has {name[:8]} on {sorted(nodes)}; {copies[name]} have it"
             )
-        rows = RegionBody.objects.filter(is_needed=True).values_list("nodes", flat=True)
         totals = {nodes: load.bodies for nodes, load in copy_counts.groups().items()}
-        assert totals == Counter(frozenset(row.split()) for row in rows), f"totals: {node.name}"
+        assert totals == Counter(known.values()), f"totals: {node.name}"
 
 
 def unprotected(nodes, needed):

@@ -2,7 +2,7 @@
 
 import random
 
-EVENTS = 4
+EVENTS = 3
 
 
 def steps_of(seed):
@@ -38,6 +38,8 @@ def _events(rng):
         [("stop", node()), ("put", node(), 3), ("lose_reports",), ("start_stopped",)],
         [("stop", node()), ("give_up",), ("lose_reports",), ("start_stopped",)],
         [little_room(), ("stop", node()), ("give_up",), ("start_stopped",)],
+        [("pull_disk",), *crashes(), ("await_copies",), ("return_disk",)],
+        [("drain_disk",), *crashes()],
         [little_room(), ("put", node(), 4)],
     ]
 

@@ -34,7 +34,9 @@ class RegionLife:
         self._line, self._directory, self._cleanup = line, directory, cleanup
         self._secret, self._numbers = secrets.token_hex(32), count(1)
         self.nodes, self.objects, self._uploads = {}, {}, {}
-        self._deleted, self._databases = set(), {}
+        self._deleted, self._databases, self._pulled = set(), {}, None
+        # The nodes whose tables only a scrub can correct.
+        self._suspects = set()
         # The copies that are gone or damaged without a sign, as (node, hash).
         self._unnoticed = set()
         self._ticks_until_known = self._last_number = 0
@@ -143,6 +145,11 @@ class RegionLife:
             node = self._at(number)
             node.rest("POST", f"cluster/nodes/{node.name}/leave")
 
+    def await_leave(self):
+        self._wait_for_none(lambda: ["busy: nobody has left"] * (len(self.nodes) > NODES_MIN))
+        self._unnoticed = {(node, name) for node, name in self._unnoticed if node in self.up}
+        self.await_copies()
+
     def _is_whole(self):
         return [_lifecycle(node) for node in self.up] == [Lifecycle.ACTIVE] * len(self.nodes)
 
@@ -155,8 +162,12 @@ class RegionLife:
         """Wait until the others have rebuilt what a stopped node has."""
         self.wait(NEWS_TICKS)
         clock.sleep(REBUILD_AFTER_SECONDS)
-        known = {row[0] for row in self.up[0].database.execute(_COUNTED)}
-        noticed = (self.needed & known) - {name for _, name in self._unnoticed}
+        self.await_copies()
+
+    def await_copies(self):
+        # A stopped node may not have sent its last writes.
+        known = self.needed.intersection(copy_laws.counted_by(self.up[0]))
+        noticed = known - {name for _, name in self._unnoticed}
         self._wait_for_none(lambda: copy_laws.unprotected(self.up, noticed))
 
     def start_stopped(self):
@@ -198,10 +209,27 @@ class RegionLife:
             if how == "rot":
                 path.write_bytes(data.upper())
             self._unnoticed.add((node, path.name))
+            self._suspects.add(node)
+
+    def pull_disk(self):
+        for node in [node for node in self.up if node.disks][:1]:
+            if not self._pulled and self._can_lose(node):
+                self._pulled = node, node.disks[0].rename(f"{node.disks[0]}-pulled")
+                self._ticks_until_known = NEWS_TICKS
+
+    def return_disk(self):
+        if self._pulled:
+            (node, path), self._pulled = self._pulled, None
+            path.rename(node.disks[0])
+            self._suspects.add(node)
+
+    def drain_disk(self):
+        for node in [node for node in self.up if node.disks][-1:]:
+            node.rest("POST", f"disks/{node.api('GET', 'disks/')['results'][0]['id']}/drain/")
 
     def scrub(self):
         for node in self.up:
-            if node in self._databases or any(one is node for one, _ in self._unnoticed):
+            if node in self._suspects:
                 node.rest("POST", "cluster/healing/jobs/", {"kind": "scrub"})
 
     def copy_database(self, number):
@@ -214,6 +242,7 @@ class RegionLife:
         for node, (copy, names) in list(self._databases.items())[-1:]:
             if self._can_lose(node):
                 copy.backup(node.database)
+                self._suspects.add(node)
                 self._unnoticed |= {(node, name) for name in names - node.sound_bodies()}
                 # Files that the database does not know wait for a person.
                 self._deleted -= node.files().keys()
@@ -232,6 +261,7 @@ class RegionLife:
     def recover(self):
         """End all faults. The region must come to rest by itself, with every object readable."""
         self.start_stopped()
+        self.return_disk()
         for node in self.up:
             node.room = "ample"
         self.wait(2)
@@ -243,9 +273,6 @@ class RegionLife:
         self._wait_for_none(lambda: copy_laws.garbage(self.up, self._deleted), GRACE_PAUSES_SECONDS)
         for number, (key, text) in enumerate(self.objects.items()):
             assert _s3(self._at(number), "GET", key).body == text.encode(), f"unreadable: {key}"
-
-
-_COUNTED = "SELECT sha256 FROM replication_regionbody WHERE is_needed"
 
 
 def _s3(node, method, key="", query=None, body=""):

@@ -4,12 +4,14 @@ import contextlib
 import hashlib
 import math
 import os
+from pathlib import Path
 from types import SimpleNamespace
 
 from django.db import connection
 
 from replication.repair.healing import disk_workers, healing_jobs
 from rs3gw.common import clock
+from rs3gw.storage.disks import disk_probes
 from rs3gw.storage.disks.disk_reserve import RESERVE_BYTES
 from tests.simulation.regions.mirror_life.scheduled_nodes import Node
 from tests.simulation.regions.mirror_life.simulated_machine import START
@@ -25,12 +27,26 @@ class Crash(BaseException):
 
 
 class StorageNode(Node):
+    """Those with an even number have two disks; the others use their data directory."""
+
     room = "ample"
     commits_left = math.inf
 
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.disks = [] if self.number % 2 else [Path(f"{self.directory}{end}") for end in "ab"]
+        self.settings["RS3GW_BODY_DIRS"] = list(map(str, self.disks))
+
+    def start(self):
+        super().start()
+        with self.entered():
+            disk_probes.check_all()
+
     def files(self, folder="blobs"):
         """Return the paths by their names. New files get the simulated time."""
-        found = {path.name: path for path in (self.directory / folder).rglob("?" * 64)}
+        roots = [self.directory, *(root for disk in self.disks for root in disk.glob("*"))]
+        walks = (row for root in roots for row in os.walk(root / folder))
+        found = {name: Path(parent, name) for parent, _, names in walks for name in names}
         for path in found.values():
             if path.stat().st_mtime < START:
                 os.utime(path, (clock.now() - 1, clock.now() - 1))
@@ -39,11 +55,6 @@ class StorageNode(Node):
     def sound_bodies(self):
         files = self.files().items()
         return {name for name, path in files if hash_of(path.read_bytes()) == name}
-
-    def tick(self):
-        super().tick()
-        with self.entered():
-            disk_workers.work_on_all()
 
     def heal_until_crash(self, commits):
         self.commits_left = commits
