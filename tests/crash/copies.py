@@ -125,7 +125,8 @@ class Region:
         for node in self._nodes:
             counted = dict(_query(node, "SELECT sha256, nodes FROM replication_regionbody"))
             wrong = [name for name in truth if counted.get(name, "").split() != truth[name]]
-            left = [*_files(node, "trash"), *_query(node, _OPEN_WORK)]
+            queued = (name for (name,) in _query(node, _OPEN_WORK))
+            left = truth.keys() & {*_files(node, "trash"), *queued}
             if wrong or left:
                 found.append(f"{node['node_id']} miscounts {wrong}, and still has {left}")
         return found

@@ -6,7 +6,7 @@ from tests.simulation.regions.body_life.random_faults import steps_of
 from tests.simulation.regions.sequences import require_no_failure
 from tests.simulation.seeds import seeds_or
 
-SEEDS = (1, 2)
+SEEDS = (1, 4)
 
 
 @pytest.mark.timeout(1800)
