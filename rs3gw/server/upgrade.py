@@ -20,7 +20,7 @@ from cluster.core.node import LABEL_COMMIT, NodeInfo
 from cluster.models import Node
 from replication.regions.core.region_checks import Check, Verdict
 from replication.regions.outages.simulator import simulate
-from rs3gw.common import clock
+from rs3gw.common import clock, node_confirmation
 from rs3gw.common.build_info import commit, format_release
 from rs3gw.common.identity import IdentityError
 from rs3gw.common.units import format_bytes, format_duration
@@ -153,9 +153,10 @@ def _region_checks() -> Iterator[Check]:
     if not settings.RS3GW_CLUSTER_ENABLED:
         return
     try:
-        yield from upgrade_neighbours.member_checks()
-        peers = selectors.peers()
-        silence = clock.utcnow() - max(map(selectors.last_seen, peers), default=clock.utcnow())
+        peers = upgrade_neighbours.stored_peers()
+        yield from upgrade_neighbours.member_checks(peers)
+        peers = peers if node_confirmation.is_confirmed() else selectors.peers()
+        silence = clock.utcnow() - max((peer.last_seen for peer in peers), default=clock.utcnow())
         if silence > 2 * settings.RS3GW_HEARTBEAT_TIMEOUT:
             yield _unknown_outage_check(
                 f"the last heartbeat came {format_duration(silence.total_seconds())} ago"

@@ -13,7 +13,7 @@ from cluster.errors import PeerError, PeerTooOld, PeerUnreachable
 from cluster.models import Node
 from cluster.rpc import call_many
 from cluster.rpc.membership_endpoints import PING
-from cluster.selectors import node_info_from_row
+from cluster.selectors import LAST_SEEN, node_info_from_row
 from cluster.transport import PeerClient
 from replication.log.sending import event_transport
 from replication.models import RegionKind, ReplicationRegion
@@ -24,11 +24,15 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.releases import CURRENT, OLDEST_NEIGHBOUR
 
 
-def member_checks() -> Iterator[Check]:
+def stored_peers() -> list[NodeInfo]:
+    # The tables of 0.1.0 lack the first column, and those of 0.3.0 the second.
+    rows = Node.objects.defer("disk_problems", "room_bytes").filter(is_self=False)
+    members = rows.exclude(state=Lifecycle.LEFT).order_by("node_id")
+    return list(map(node_info_from_row, LAST_SEEN.all_current(members)))
+
+
+def member_checks(peers: list[NodeInfo]) -> Iterator[Check]:
     """A member that is too old stops the upgrade only while it runs."""
-    # The tables of 0.1.0 lack that column.
-    rows = Node.objects.defer("disk_problems").filter(is_self=False).exclude(state=Lifecycle.LEFT)
-    peers = [node_info_from_row(row) for row in rows.order_by("node_id")]
     errors = call_many([_client(one) for one in peers if one.is_too_old], PING, None).errors
     for peer in peers:
         yield _member_check(peer, errors.get(peer.node_id))

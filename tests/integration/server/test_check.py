@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 from django.core.management import call_command
-from django.db import connection
+from django.db import OperationalError, connection
 from django.db.migrations.recorder import MigrationRecorder
 
 from cluster import selectors
@@ -101,6 +101,21 @@ def test_upgrade_check_fails_while_another_node_is_down(region, capsys):
 
     assert status == 1
     assert checks["Without this node"]["found"] == "node-2 is failed as well"
+
+
+def test_upgrade_check_sees_a_failed_node_in_the_tables_of_the_last_release(region, capsys):
+    region.update(liveness="failed")
+    selectors.invalidate_cache()
+
+    def lacks_column(execute, statement, *rest):
+        if "room_bytes" in statement:
+            raise OperationalError("no such column")
+        return execute(statement, *rest)
+
+    with connection.execute_wrapper(lacks_column):
+        status, checks = upgrade_check(capsys)
+
+    assert (status, checks["Without this node"]["found"]) == (1, "node-2 is failed as well")
 
 
 def test_upgrade_check_refuses_a_release_that_is_too_old_for_a_member(region, capsys):

@@ -36,7 +36,9 @@ def test_builtin_rules_match_prometheus_rules():
         if rule.measure_spec.unit is not Unit.STATE:
             [*_, text] = re.findall(r"> ([\d.* ]+)", other["expr"])
             limit = prod(map(float, text.split("*")))
-            assert limit * (100 if rule.measure_spec.unit is Unit.PERCENT else 1) == rule.threshold
+            is_generic = f'id="{rule.measure}"' in other["expr"]
+            is_ratio = rule.measure_spec.unit is Unit.PERCENT and not is_generic
+            assert limit * (100 if is_ratio else 1) == rule.threshold
 
 
 def steps_of(node, up, *, states=(), now=1000.0, dead="node-3"):
