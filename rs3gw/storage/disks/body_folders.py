@@ -117,12 +117,13 @@ class Folder:
         Raises:
             DiskTimeout: The disk is slow or hangs. The work may still be done later.
         """
-        if is_background := disk_priority.is_background.get():
-            disk_priority.wait_for_turn(self.id)
+        if disk_priority.is_background.get():
+            with disk_priority.background_turn(self.id, size_bytes):
+                return work() if self.disk is None else self._run_in_thread(work, size_bytes, wait)
         began_at = clock.monotonic()
         result = work() if self.disk is None else self._run_in_thread(work, size_bytes, wait)
         seconds = clock.monotonic() - began_at
-        if seconds >= disk_priority.WAIT_SECONDS_MIN and not is_background:
+        if seconds >= disk_priority.WAIT_SECONDS_MIN:
             disk_priority.note_wait(self.id, seconds)
         return result
 

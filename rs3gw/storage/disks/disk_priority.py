@@ -13,7 +13,7 @@ import struct
 import threading
 import zlib
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar
 
 from django.conf import settings
@@ -24,9 +24,12 @@ from rs3gw.common import clock, database, process_state
 WAIT_SECONDS_MIN = 0.004
 # A mark lasts this many times as long as the wait: one reader goes round all disks of a region.
 MARK_FACTOR = 40
-MARK_SECONDS_MAX = 2.0
+MARK_SECONDS_MAX = 4.0
 TICKS_PER_SECOND = 20
 BACKGROUND_TICKS = 7
+# On a busy disk, such calls go one at a time: together they would last into the clients' time.
+LARGE_CALL_BYTES = 2**21
+QUEUE_SECONDS_MAX = 2.0
 FILE_NAME = "bodies.lock"
 _FLOCK = struct.Struct("hhqqi4x")
 
@@ -34,6 +37,7 @@ is_background = ContextVar("is_background", default=False)
 # The descriptor that holds this process's mark on a disk, and the ticks that it covers.
 _marks: dict[str, tuple[int, range]] = {}
 _marking = threading.Lock()
+_large_calls: dict[str, threading.Lock] = process_state.resettable({})
 
 
 @contextmanager
@@ -57,10 +61,21 @@ def read_behind_clients(chunks: Iterable[bytes]) -> Iterator[bytes]:
         yield chunk
 
 
-def wait_for_turn(disk_id: str) -> None:
-    """Wait until background work may use a disk, for less than a second."""
+@contextmanager
+def background_turn(disk_id: str, size_bytes: int) -> Iterator[None]:
+    """Wait until background work may make a call to a disk, for less than three seconds."""
     # A node may have more disks than connections to PostgreSQL.
     database.release_connections()
+    with ExitStack() as held:
+        if size_bytes >= LARGE_CALL_BYTES and is_busy(disk_id):
+            lock = _large_calls.setdefault(disk_id, threading.Lock())
+            if lock.acquire(timeout=QUEUE_SECONDS_MAX):
+                held.callback(lock.release)
+        _wait_for_tick(disk_id)
+        yield
+
+
+def _wait_for_tick(disk_id: str) -> None:
     for _ in range(TICKS_PER_SECOND - BACKGROUND_TICKS):
         if _tick() % TICKS_PER_SECOND < BACKGROUND_TICKS or not is_busy(disk_id):
             return
