@@ -10,10 +10,9 @@ from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
 from cluster.rpc import recent_failures
 from cluster.rpc.body_formats import PARSE_ERRORS, json_of
-from replication.bodies import body_holders, write_room
+from replication.bodies import body_holders, copy_proofs, write_room
 from replication.bodies.body_endpoints import SPANS_PATH, WANTED_BODIES, OfferedBodies
 from replication.bodies.core import body_spans
-from replication.models import DropMark
 from rs3gw.common import identity
 from rs3gw.common.releases import Level
 from rs3gw.storage.disks import blobs, incoming_files
@@ -38,12 +37,13 @@ def is_wanted(sha256: str, size_bytes: int, *, from_member: bool) -> bool:
 
 
 def lasting_copies(names: Collection[str]) -> set[str]:
-    """Return the bodies that a write may count on: they are on a disk, and not about to go."""
-    for sha256 in names:
+    """Return the bodies that a write may count on: on a disk, not suspect, and not about to go."""
+    present = list(filter(blobs.is_on_disk, names))
+    for sha256 in present:
         blobs.reset_age(sha256)
-    # The mark first: a body may be marked, dropped and unmarked between the two looks.
-    marked = set(DropMark.objects.filter(sha256__in=names).values_list("sha256", flat=True))
-    return {sha256 for sha256 in names if sha256 not in marked and is_on_disk(sha256)}
+    doubtful = copy_proofs.doubtful_among(present) if present else set()
+    # Again, because a body may have been marked, dropped and unmarked meanwhile.
+    return {sha256 for sha256 in present if sha256 not in doubtful and blobs.is_on_disk(sha256)}
 
 
 def receiver_with_room(request: HttpRequest, content: bytes, node_id: str) -> NodeInfo | None:

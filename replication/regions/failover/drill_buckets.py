@@ -11,14 +11,13 @@ from django.db import transaction
 from replication.bodies import body_reads
 from replication.jobs.job_registers import delete_job
 from replication.log.errors import BucketStillFilling, ControlError, WriteRefused, WritesHeld
-from replication.log.writes import bucket_consistency, bucket_writes, object_writes
+from replication.log.writes import bucket_consistency, bucket_writes, new_bodies, object_writes
 from replication.models import CopyJob
 from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
 from replication.regions.failover import key_checks, main_sites, operator_steps
 from replication.regions.rules import rule_writes
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import BucketNotEmpty
 from rs3gw.storage.models import Bucket
 
@@ -61,7 +60,7 @@ def write_test_object(name: str) -> dict[str, str]:
     data = secrets.token_bytes(secrets.choice([64, settings.RS3GW_INLINE_BODY_MAX_BYTES + 64]))
     try:
         bucket_consistency.preflight(bucket)
-        body = blobs.stage([data])
+        body = new_bodies.receive([data])
         object_writes.put_object(bucket=bucket, key=key, body=body, headers=ObjectHeaders())
     except WritesHeld:
         return {}
