@@ -37,7 +37,7 @@ def record_refusal(node_id: str, size_bytes: int) -> None:
 
 
 def is_refusal(error: BaseException) -> bool:
-    """Return whether a member has answered that its disks do not take a body."""
+    """Return whether a member has answered that it has no room for a body."""
     return isinstance(error, PeerRefused) and (
         error.peer_code == NO_ROOM
         or error.status == HTTPStatus.INSUFFICIENT_STORAGE
@@ -47,7 +47,7 @@ def is_refusal(error: BaseException) -> bool:
 
 @fallback_for(Level.V0_3_0)
 def _is_refusal_without_code(error: PeerRefused) -> bool:
-    return b"The body cannot be written" in error.body
+    return b"the space is free within" in error.body or b"has room for a body" in error.body
 
 
 def taker_ids() -> list[str]:
@@ -67,9 +67,15 @@ def require_room(size_bytes: int) -> None:
 
 
 def require_enough(takers: Collection[str], full: set[str]) -> None:
-    needed, full = copies_needed(takers), full.intersection(takers)
+    needed, full = copies_needed(takers), set(filter(_has_its_disks, full.intersection(takers)))
     if len(takers) - len(full) < needed:
         raise RegionFull.of(needed=needed, with_room=len(takers) - len(full))
+
+
+def _has_its_disks(node_id: str) -> bool:
+    """A member whose disks have failed or are being changed counts as down, not as full."""
+    is_maintained = node_id in body_holders.current_plan().maintained
+    return not is_maintained and member_room.room_of(node_id).total_bytes > 0
 
 
 def others_have_room() -> bool:

@@ -229,7 +229,7 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
         blobs.reset_age(sha256)
     missing = body_pieces.missing_ranges((name, sizes[name]) for name in wanted)
     answer = WantedBodies(wanted=wanted, missing=missing)
-    if full := [name for name in lacking if not incoming_files.has_room(sizes[name])]:
+    if full := [name for name in lacking if incoming_files.is_full(sizes[name])]:
         answer["full"] = full
     return answer
 
@@ -240,7 +240,9 @@ def store_body(_: Caller, data: bytes) -> str:
         raise RequestRefused("Send a large body with PUT.")
     try:
         return early_bodies.store(data)
-    except StorageFull:
+    except StorageFull as error:
+        if not error.lacks_room:
+            raise
         return ""
 
 
@@ -306,7 +308,9 @@ def _storing_response(store: Callable[[], object]) -> HttpResponse:
     except ConnectionError:
         return _error_response(400, "IncompleteBody", "The body was cut off.")
     except StorageFull as error:
-        return _error_response(503, write_room.NO_ROOM, error.message)
+        return _error_response(
+            503, write_room.NO_ROOM if error.lacks_room else error.code, error.message
+        )
     except BodyBusy as error:
         return _retry_later(error.code, error.message, BODY_RETRY_SECONDS)
     except BodyMismatch as error:

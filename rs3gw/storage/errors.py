@@ -5,6 +5,8 @@ from types import MappingProxyType
 
 from rs3gw.common.errors import Rs3gwError
 
+NO_ROOM_ERRORS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+
 
 class StorageError(Rs3gwError):
     """A request cannot be served as asked; `code` is the S3 error code."""
@@ -97,6 +99,11 @@ class StorageFull(StorageError):
             " Add a disk or free some space. That of deleted versions is free within 3 minutes."
         )
         return cls(f"{problem}: {error.strerror}.{advice if error.errno == errno.ENOSPC else ''}")
+
+    @property
+    def lacks_room(self) -> bool:
+        """False if the disk fails."""
+        return getattr(self.__cause__, "errno", errno.ENOSPC) in NO_ROOM_ERRORS
 
 
 class RegionFull(StorageFull):

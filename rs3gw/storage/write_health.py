@@ -86,7 +86,7 @@ def _try_write() -> Problem | None:
 def passes_bodies_on() -> bool:
     """Return whether this node is full, and takes writes all the same."""
     return (
-        not incoming_files.has_room(disk_reserve.FULL_BYTES)
+        incoming_files.is_full(disk_reserve.FULL_BYTES)
         and disk_reserve.others_have_room()
         and disk_reserve.has_database_space(int(clock.monotonic() * 10))
     )

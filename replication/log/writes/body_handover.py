@@ -112,8 +112,8 @@ class Handover:
     def _keep_here(self) -> None:
         try:
             self._body.keep_here()
-        except StorageFull:
-            self._full.add(self._own)
+        except StorageFull as error:
+            (self._full if error.lacks_room else self._failed).add(self._own)
         except BodyStoreDown:
             self._failed.add(self._own)
 

@@ -35,13 +35,17 @@ class _SourceFailed(Exception):
 
 
 class Spool:
-    """The bytes of one body as they are stored: in `data`, in `file`, or at `member`."""
+    """The bytes of one body as they are stored: in `data`, in `file`, or at `member`.
+
+    `failure` says why this node's disks have not taken them.
+    """
 
     def __init__(self, expected_bytes: int = 0, forwarding: Forwarding | None = None) -> None:
         self._expected_bytes, self._forwarding = expected_bytes, forwarding
         self.size_bytes = 0
         self.data: bytes | None = None
         self.file: IncomingFile | None = None
+        self.failure: OSError | None = None
         self.member: NodeInfo | None = None
 
     def fill(self, chunks: Iterator[bytes]) -> None:
@@ -88,6 +92,7 @@ class Spool:
         self.close()
 
     def _relay(self, chunks: Iterable[bytes], why: OSError) -> None:
+        self.failure = why
         if self._forwarding:
             self._forwarding.abort()
         size_bytes = max(self._expected_bytes, self.size_bytes)
@@ -156,6 +161,10 @@ class SpooledBody(StagedBody):
             return
         spool = self.spool
         file = spool.file or IncomingFile(folders_for_writing(), spool.size_bytes)
+        if spool.failure is not None:
+            raise StorageFull.because(
+                "The body cannot be written", spool.failure
+            ) from spool.failure
         if spool.file is None and spool.data is None:
             raise StorageFull
         try:
@@ -163,6 +172,7 @@ class SpooledBody(StagedBody):
                 file.write(spool.data)
             self.folder, self.temporary = file.finish()
         except OSError as error:
+            spool.failure = error
             raise StorageFull.because("The body cannot be written", error) from error
         spool.file = None
         super().install(records_later=records_later)

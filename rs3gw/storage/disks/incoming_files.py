@@ -15,6 +15,7 @@ from rs3gw.storage.core.disk_states import DiskState
 from rs3gw.storage.disks import abandoned_files, disk_list, disk_reserve, file_sums, writeback
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait, data_folder, disk_folder
 from rs3gw.storage.disks.disk_threads import DiskTimeout, threads_of
+from rs3gw.storage.errors import NO_ROOM_ERRORS
 
 # Each call to a disk's threads carries about this much.
 BUFFER_BYTES = 2**20
@@ -41,12 +42,24 @@ def folders_for_writing(name: str = "") -> list[Folder]:
 
 def has_room(size_bytes: int) -> bool:
     """Ask the disks whether one of them takes a body of this size."""
+    return _refusal(size_bytes) is None
+
+
+def is_full(size_bytes: int) -> bool:
+    """Return whether no disk takes a body of this size, and not because the disks fail."""
+    error = _refusal(size_bytes)
+    return error is not None and error.errno in NO_ROOM_ERRORS
+
+
+def _refusal(size_bytes: int) -> OSError | None:
+    failure = None
     for folder in folders_for_writing():
-        with contextlib.suppress(OSError):
-            check = partial(disk_reserve.require_space, folder.root, size_bytes)
-            folder.run(check, wait=Wait.BRIEFLY)
-            return True
-    return False
+        check = partial(disk_reserve.require_space, folder.root, size_bytes)
+        try:
+            return folder.run(check, wait=Wait.BRIEFLY)
+        except OSError as error:
+            failure = error
+    return failure or no_disk_error()
 
 
 def no_disk_error() -> OSError:
@@ -82,7 +95,6 @@ class IncomingFile:
         self._buffered_bytes = 0
         self._buffer_bytes_max = BUFFER_BYTES if folders and folders[0].disk else 0
         self._summing = BlockHasher()
-        self._is_finished = False
         self.size_bytes = 0
 
     def write(self, chunk: Chunk) -> None:
@@ -98,10 +110,6 @@ class IncomingFile:
 
     def finish(self) -> tuple[Folder, Path]:
         """Sync and close the file; return where it is."""
-        # A failed sync is never tried again on the same file.
-        if self._is_finished:
-            raise OSError(errno.EIO, "the disk has not taken it")
-        self._is_finished = True
         file = self._flush(self._summing.result())
         self._report_write(file)
         return file.folder, Path(file.name)
@@ -191,6 +199,7 @@ def _append(
         writeback.drop_written_pages(file.fileno(), before_bytes, after_bytes)
     if sums is not None:
         file_sums.store_sums(file, sums)
+        # A failed sync is never tried again on the same file.
         os.fsync(file.fileno())
         file.close_now()
 

@@ -1,6 +1,6 @@
 """Makes a node's disk look full while its data directory has a file named `full`.
 
-A file named `size` gives the disk that many bytes instead, which only bodies use.
+A file named `size` gives the disk that many bytes instead, which only bodies and `ballast` use.
 Python imports a module of this name at its start, because `PYTHONPATH` names this folder.
 """
 
@@ -16,7 +16,7 @@ _real_disk_usage = shutil.disk_usage
 
 def _body_bytes(path):
     size_bytes = 0
-    for pattern in ("incoming/*", "blobs/*/*", "trash/*"):
+    for pattern in ("ballast", "incoming/*", "blobs/*/*", "trash/*"):
         for file in Path(path).glob(pattern):
             with suppress(FileNotFoundError):
                 size_bytes += file.stat().st_size

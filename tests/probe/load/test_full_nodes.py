@@ -26,8 +26,7 @@ def folder(node):
 
 def leave_room(node, room_bytes):
     """Give a node a disk with so much room besides its reserve of 5 %."""
-    ballast = folder(node) / "incoming" / "ballast"
-    ballast.parent.mkdir(exist_ok=True)
+    ballast = folder(node) / "ballast"
     ballast.write_bytes(b"")
     files = [*folder(node).glob("blobs/*/*"), *folder(node).glob("trash/*")]
     os.truncate(ballast, 1900 * MIB - sum(one.stat().st_size for one in files) - room_bytes)
