@@ -298,6 +298,13 @@ groups:
         annotations:
           summary: "The release of {{ $labels.subject }} is too old for the other nodes."
           runbook: docs/alerts.md#rs3gwreleasetooold
+      - alert: Rs3gwRebuildLacksRoom
+        expr: max without (instance) (rs3gw_condition_value{id="rebuild_lacks_room"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The nodes lack room to rebuild all copies."
+          runbook: docs/alerts.md#rs3gwrebuildlacksroom
       - alert: Rs3gwNodeUnreachable
         expr: rs3gw_condition_value{id="node_unreachable"} > 0
         for: 1m
@@ -459,6 +466,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps files that its index does not know."
           runbook: docs/alerts.md#rs3gwunknownfiles
+      - alert: Rs3gwCopiesMissing
+        expr: max without (instance) (rs3gw_condition_value{id="copies_missing"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Objects that have fewer copies than wanted: {{ $value }}."
+          runbook: docs/alerts.md#rs3gwcopiesmissing
       - alert: Rs3gwRepairSlow
         expr: rs3gw_condition_value{id="bodies_missing"} > 0
         for: 360m
@@ -480,6 +494,27 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot store writes."
           runbook: docs/alerts.md#rs3gwwritesfail
+      - alert: Rs3gwRegionFull
+        expr: max without (instance) (rs3gw_condition_value{id="region_full"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The region has no room for new objects."
+          runbook: docs/alerts.md#rs3gwregionfull
+      - alert: Rs3gwRoomLow
+        expr: max without (instance) (rs3gw_condition_value{id="room_runs_out"}) > 99
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The growth of the next 30 days needs {{ $value }} of the room that is left."
+          runbook: docs/alerts.md#rs3gwroomlow
+      - alert: Rs3gwRoomRunsOut
+        expr: max without (instance) (rs3gw_condition_value{id="room_runs_out"}) > 429
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The growth of the next 30 days needs {{ $value }} of the room that is left."
+          runbook: docs/alerts.md#rs3gwroomrunsout
       - alert: Rs3gwNodeRefusesWrites
         expr: rs3gw_condition_value{id="node_refuses_writes"} > 0
         for: 15m
