@@ -8,6 +8,7 @@ import pytest
 from replication.jobs.turns import kinds
 from replication.log import registers
 from replication.models import CopyKind, JobKind
+from replication.repair.healing import disk_moves, queue_jobs
 from rs3gw.common.slots import Slot
 from tests.source_files import ROOT
 
@@ -75,8 +76,8 @@ def test_every_scope_of_registers_is_declared_once_and_wired():
     assert views == {"main-site", "notification_target", "s3_user", "session_end", "shared"}
 
 
-def test_every_kind_of_job_has_a_function():
-    assert {*CopyKind, *JobKind} - kinds.keys() == set()
+def test_every_kind_of_job_has_a_function_or_belongs_to_the_queue():
+    assert {*CopyKind, *JobKind} - kinds.keys() == {*queue_jobs.KINDS, *disk_moves.DISK_KINDS}
 
 
 def test_unconnected_slot_raises_when_called():
