@@ -101,7 +101,7 @@ def worthwhile_gain_bytes() -> int:
 
 def _offered_plan() -> Plan | None:
     now = body_holders.current_inputs()
-    # Older releases announce no size.
+    # 0.3.0 announces no size.
     if now.stored.is_by_size or cluster.nodes_below(Level.V0_4_0):
         return None
     return now.by_size().plan()

@@ -68,7 +68,7 @@ def _lasting_sizes(now: PlanInputs) -> dict[str, int]:
 
 def why_not_changeable() -> str:
     if old := cluster.nodes_below(Level.V0_4_0):
-        return f"Upgrade {', '.join(old)} first: older releases do not read the map."
+        return f"Upgrade {', '.join(old)} first: 0.3.0 does not read the map."
     if not cluster.is_quorum_available() or not cluster.has_vote():
         return "This node does not reach a majority of its region. Try again when it does."
     return cluster.write_refusal_reason()

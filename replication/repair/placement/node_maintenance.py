@@ -52,7 +52,7 @@ def start(node_id: str, lasts_seconds: float, *, reason: str = "", author: str =
     if not 1 <= lasts_seconds <= SECONDS_MAX:
         raise ControlError("Maintenance lasts between 1 second and 30 days.")
     if old := cluster.nodes_below(Level.V0_4_0):
-        raise ControlError(f"Upgrade {', '.join(old)} first: older releases ignore maintenance.")
+        raise ControlError(f"Upgrade {', '.join(old)} first: 0.3.0 ignores maintenance.")
     until_ms = clock.now_ms() + round(1000 * lasts_seconds)
     value = MaintenanceValue(until_ms=until_ms, reason=reason, author=author)
     write_register(PERIODS, node_id, value, author=author)

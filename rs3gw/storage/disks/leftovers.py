@@ -58,7 +58,7 @@ def _is_slow(folder: Folder) -> bool:
 
 
 def _tidy_trash(folder: Folder, cutoff: float) -> None:
-    """Bring back what is in use again. Earlier releases have left files there without a row."""
+    """Bring back what is in use again. Up to 0.3.0, nodes left files there without a row."""
     names = list(filter(is_hash, folder.list_names("trash")))
     for start in range(0, len(names), BATCH_ROWS):
         if stopping.is_stopping():
