@@ -29,8 +29,9 @@ STALE_SECONDS = 5.0
 # SQLite uses the partial index on sha256 only if a query repeats its condition word for word.
 _FACTS = (
     "SELECT column1, "
-    "EXISTS (SELECT 1 FROM storage_objectversion WHERE sha256 = column1 AND NOT (sha256 = '')) "
-    "OR EXISTS (SELECT 1 FROM storage_partreference WHERE sha256 = column1), "
+    "COALESCE((SELECT CAST(size_bytes AS bigint) FROM storage_objectversion "
+    "WHERE sha256 = column1 AND NOT (sha256 = '') LIMIT 1), "
+    "(SELECT 0 FROM storage_partreference WHERE sha256 = column1 LIMIT 1)), "
     "EXISTS (SELECT 1 FROM storage_uploadpart WHERE sha256 = column1), "
     "EXISTS (SELECT 1 FROM storage_keptbody WHERE sha256 = column1), "
     "EXISTS (SELECT 1 FROM replication_dropmark WHERE sha256 = column1), "
@@ -151,10 +152,11 @@ def read(names: Sequence[str], view: View, reported: Reported | None = None) -> 
 
 
 def _known(row: Sequence[Any], view: View, reported: Mapping[str, int]) -> Known:
-    sha256, has_object, has_upload, is_kept, is_marked, has_classes = row[:6]
+    sha256, object_bytes, has_upload, is_kept, is_marked, has_classes = row[:6]
     inline_bytes, disk, file_bytes, counted_bytes = row[6:10]
     count = None if counted_bytes is None else Count(*row[9:17])
     item = None if row[17] is None else Item(*row[17:])
+    has_object = object_bytes is not None
     is_named = has_object or has_upload
     place = Place.NOWHERE if inline_bytes is None else Place.DATABASE
     if disk is not None:
@@ -168,6 +170,9 @@ def _known(row: Sequence[Any], view: View, reported: Mapping[str, int]) -> Known
     size_bytes = (
         file_bytes or inline_bytes or max(reported.values(), default=0) or counted_bytes or 0
     )
+    if not size_bytes and has_object and object_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES:
+        # Near enough until a member reports it: encryption adds little.
+        size_bytes = object_bytes
     state = BodyState(
         size_bytes=size_bytes,
         use=use,
@@ -177,9 +182,7 @@ def _known(row: Sequence[Any], view: View, reported: Mapping[str, int]) -> Known
         was_protected=bool(count and count.was_protected),
         requested=Step(item.kind) if item and item.is_requested else None,
     )
-    return Known(
-        sha256, state, disk or DATA_DIRECTORY_ID, bool(is_marked), bool(has_object), count, item
-    )
+    return Known(sha256, state, disk or DATA_DIRECTORY_ID, bool(is_marked), has_object, count, item)
 
 
 def still_wanted(items: Sequence[HealingItem], view: View) -> dict[HealingItem, BodyState]:

@@ -3,7 +3,6 @@
 import secrets
 from collections import defaultdict
 from collections.abc import Mapping
-from dataclasses import replace
 from datetime import timedelta
 from functools import cached_property
 from typing import Any
@@ -77,7 +76,7 @@ def look_at(
         changes = _Changes(view)
         for body in body_states.read(names, view, reported):
             if wanted := _request_for(body, requested):
-                body.state = replace(body.state, requested=wanted)
+                body.state.requested = wanted
             changes.count(body)
             changes.queue(body, jobs[body.sha256])
         changes.save()
@@ -108,7 +107,7 @@ class _Changes:
 
     def count(self, body: Known) -> None:
         if not body.state.was_protected and body_steps.is_protected(body.state, self._region):
-            body.state = replace(body.state, was_protected=True)
+            body.state.was_protected = True
         old, new = body.count, self._new_count(body)
         if new == old:
             return
@@ -137,12 +136,13 @@ class _Changes:
         if old and old.is_needed == is_needed:
             stays_short = nodes == old.nodes or len(old.nodes.split()) < wanted
             since_ms = old.since_ms if stays_short else since_ms
+        is_settled = body_steps.is_settled(state, self._region)
         return Count(
             size_bytes=state.size_bytes,
             nodes=nodes,
             is_needed=is_needed,
-            is_settled=body_steps.is_settled(state, self._region),
-            has_right_count=body_steps.has_right_count(state, self._region),
+            is_settled=is_settled,
+            has_right_count=is_settled or body_steps.has_right_count(state, self._region),
             was_protected=state.was_protected,
             since_ms=since_ms,
             had_object=body.has_object or bool(old and old.had_object),

@@ -74,7 +74,8 @@ class RegionState:
     factor: int
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+# Not frozen: the census makes several for each write.
+@dataclass(slots=True, kw_only=True)
 class BodyState:
     """What a node knows about a body.
 
@@ -143,6 +144,8 @@ def _step_with_copy(body: BodyState, region: RegionState) -> Step:
 
 
 def _step_without_copy(body: BodyState, region: RegionState) -> Step:
+    if is_settled(body, region) and body.requested is not Step.FETCH:
+        return Step.KEEP
     has_failed, copies = body.place in _FAILED_PLACES, live_copies(body, region)
     is_loss_certain = has_failed or body.requested is Step.FETCH
     if is_loss_certain and not copies:

@@ -13,14 +13,17 @@ from replication.models import (
     DeliveryState,
     DestinationKind,
     Lane,
-    ReplicationEventRecord,
 )
-from rs3gw.common import clock
+from rs3gw.common import clock, database
 from rs3gw.common.cache import Expiring
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.models import ClockShard
 
 REFRESH_SECONDS = 1.0
+_NEXT_EVENT = (
+    "SELECT created_at FROM replication_replicationeventrecord "
+    "WHERE shard = %s AND position > %s ORDER BY position LIMIT 1"
+)
 _positions = prepared(ClockShard.objects.values_list("shard", "position"))
 _cursors = prepared(
     Lane.objects.filter(destination_kind=DestinationKind.MEMBER).values_list(
@@ -66,9 +69,8 @@ def read_backlog() -> Backlog:
 
 
 def _age_seconds(shard: int, cursor: int) -> float:
-    waiting = ReplicationEventRecord.objects.filter(shard=shard, position__gt=cursor)
-    first = waiting.order_by("position").values_list("created_at", flat=True).first()
-    return max(0.0, (clock.utcnow() - first).total_seconds()) if first else 0.0
+    first = database.fetch_one(_NEXT_EVENT, (shard, cursor))
+    return max(0.0, clock.now() - database.to_datetime(first[0]).timestamp()) if first else 0.0
 
 
 cached = Expiring(read_backlog, REFRESH_SECONDS)
