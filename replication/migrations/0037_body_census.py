@@ -4,6 +4,19 @@ import replication.models.healing
 from django.db import migrations, models
 
 
+def drop_triggers(apps, schema_editor):
+    is_sqlite = schema_editor.connection.vendor == "sqlite"
+    drop = "DROP TRIGGER IF EXISTS {}" if is_sqlite else "DROP FUNCTION IF EXISTS {} CASCADE"
+    referring = ("objectversion", "partreference", "uploadpart", "keptbody")
+    for table in (*referring, "bodylocation", "versionattribute"):
+        for event in ("insert", "delete", "update"):
+            schema_editor.execute(drop.format(f"storage_{table}_body_{event}"))
+
+
+def expect_triggers(apps, schema_editor):
+    """The worker will count the copies of all objects in the background."""
+
+
 class Migration(migrations.Migration):
     dependencies = [
         ("replication", "0036_link_wrong_clock"),
@@ -158,4 +171,5 @@ class Migration(migrations.Migration):
                 name="replication_short_or_spare",
             ),
         ),
+        migrations.RunPython(expect_triggers, drop_triggers),
     ]

@@ -1,4 +1,8 @@
-"""Database triggers that note each body whose references or files change."""
+"""Database triggers that note each body whose references or files change.
+
+SQLite cannot rebuild a table that the trigger of another one reads. Such a migration drops these
+triggers first.
+"""
 
 from collections.abc import Iterator
 

@@ -5,6 +5,7 @@ import hashlib
 import json
 import os
 import shutil
+import threading
 from dataclasses import replace
 from datetime import timedelta
 from itertools import count
@@ -25,7 +26,7 @@ from replication.log.core.body_copies import choose_keepers
 from replication.log.errors import WriteRefused
 from replication.log.receiving import wanted_bodies
 from replication.log.sending import link_breakers
-from replication.log.writes import body_spool, new_bodies
+from replication.log.writes import body_handover, body_spool, new_bodies
 from replication.models import DropMark
 from rs3gw.common import clock, identity
 from rs3gw.common.releases import CURRENT, Level
@@ -128,6 +129,22 @@ def test_node_that_is_no_holder_keeps_no_file(members, size_bytes):
 def test_next_member_stands_in_for_one_that_refuses(members, size_bytes):
     members.full = {"first"}
     assert members.write(QUORUM, size_bytes) == {"second", "third"}
+
+
+def test_copy_that_goes_during_a_long_handover_is_made_elsewhere(members, monkeypatch):
+    monkeypatch.setattr(body_handover, "RENEW_SECONDS", 0.02)
+    request, was_asked = members.request, threading.Event()
+
+    def first_forgets_while_second_is_slow(name, method, path, **options):
+        if name == "first" and path != STORE_BODY.path:
+            members.stored.pop(name, None)
+            was_asked.set()
+        if name == "second":
+            assert was_asked.wait(10)
+        return request(name, method, path, **options)
+
+    members.request = first_forgets_while_second_is_slow
+    assert members.write(QUORUM) == {"second", members.own}
 
 
 def test_stand_in_comes_from_a_zone_without_a_copy():

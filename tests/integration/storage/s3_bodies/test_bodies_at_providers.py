@@ -68,7 +68,7 @@ def test_bodies_of_any_size_are_stored_at_every_provider(keep, monkeypatch, name
     assert set(stored_bodies(server)) == {
         entry.sha256 or hashlib.sha256(large).hexdigest() for entry in entries.values()
     }
-    assert not any(body_locations.confirm(entry.sha256) for entry in entries.values())
+    assert not any(blobs.file_path(entry.sha256).exists() for entry in entries.values())
     assert endpoint_features.read(server.url).sha256 == (name != "B2")
     asked = server.asked.count("PutObject")
     put("next", DATA[1:])

@@ -1,4 +1,4 @@
-"""A body stays while its write may still be completed, or may have been completed elsewhere."""
+"""A body stays while its write may have been completed on a node that is down."""
 
 import os
 
