@@ -100,7 +100,8 @@ def start_local(
     job = HealingJob.objects.create(
         kind=kind, reason=reason, changed_by=author, started_at=clock.utcnow(), **fields or {}
     )
-    prune_finished_jobs(HealingJob.objects.all(), JOBS_KEPT)
+    # By kind: the last scrub says when the next one is due.
+    prune_finished_jobs(HealingJob.objects.filter(kind=kind), JOBS_KEPT)
     return job
 
 

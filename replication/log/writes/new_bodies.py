@@ -2,15 +2,18 @@
 
 from collections.abc import Collection, Iterable
 from contextlib import suppress
+from functools import partial
 
 from cluster import round_trips, transport
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
+from cluster.core.node import NodeInfo
+from cluster.rpc import peer_threads
 from replication.bodies import body_holders, body_reads, member_room, write_room
 from replication.bodies.body_endpoints import MODEST_BYTES_MAX
 from replication.bodies.transfers import body_offers
 from replication.log.errors import WriteRefused
-from replication.log.writes import bucket_consistency
+from replication.log.writes import bucket_consistency, write_modes
 from replication.log.writes.body_forwarding import Forwarding
 from replication.log.writes.body_handover import Handover
 from replication.log.writes.body_spool import Spool, SpooledBody
@@ -19,7 +22,7 @@ from rs3gw.common.releases import Level
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.disks import blobs
 from rs3gw.storage.disks.blobs import StagedBody
-from rs3gw.storage.errors import StorageFull
+from rs3gw.storage.errors import StorageError, StorageFull
 from rs3gw.storage.models import Bucket
 
 # Over a longer line, a spare copy here costs less than a further round trip.
@@ -83,9 +86,24 @@ def place(bucket: Bucket, body: StagedBody) -> frozenset[str]:
     try:
         if mode != ReplicationMode.ASYNCHRONOUS or not _stays_here(body, mode):
             _hand_over(body, mode)
+        else:
+            _start_sending(body.sha256_hex, body.spool.size_bytes)
     finally:
         body.discard()
     return frozenset(body.keepers)
+
+
+def _start_sending(sha256: str, size_bytes: int) -> None:
+    """Send a body to the holders that are near. The others fetch it, as do all after a failure."""
+
+    def send(node: NodeInfo) -> None:
+        with suppress(transport.PeerError, StorageError):
+            body_offers.send_for_write(transport.client(node), [(sha256, size_bytes)], [sha256])
+
+    holders = write_modes.reachable_member_ids().intersection(body_holders.holder_ids(sha256))
+    for node in cluster_selectors.routable():
+        if node.node_id in holders and not node.is_self and _is_near(node.node_id):
+            peer_threads.threads.submit((node.node_id, "PUT", "part"), partial(send, node))
 
 
 def keep_anywhere(body: StagedBody) -> None:

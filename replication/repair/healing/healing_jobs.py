@@ -180,7 +180,7 @@ def transfer_round(seconds_max: float = HEAL_SECONDS_MAX) -> None:
             items = body_queue.due(list(_STEPS), limit=batch_pacing.ITEMS_MAX)
             if not items:
                 return
-            if items[0].kind == ItemKind.FETCH and items[0].job == body_queue.NO_JOB:
+            if queue_jobs.needs_repair_job(items):
                 queue_jobs.start_repair()
             else:
                 _carry_out(items)

@@ -1,6 +1,6 @@
 """The jobs that stand for work in the queue: a reason, a progress bar, and a switch to pause it."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from functools import partial
 
@@ -9,6 +9,7 @@ from django.db.models import F, QuerySet
 from replication.bodies import body_queue
 from replication.bodies.body_queue import ATTEMPTS_MAX, NO_JOB
 from replication.bodies.census import member_tables
+from replication.bodies.census.table_reports import OLDER_MS
 from replication.bodies.core.body_placement import Load
 from replication.jobs.controls import start_local
 from replication.models import (
@@ -19,6 +20,7 @@ from replication.models import (
     ItemKind,
     JobKind,
     JobState,
+    RegionBody,
 )
 from rs3gw.common import clock
 from rs3gw.common.prepared_query import prepared
@@ -54,6 +56,15 @@ def adopt(items: QuerySet[HealingItem], job: int) -> int:
     if sizes:
         commit.run(write)
     return len(sizes)
+
+
+def needs_repair_job(items: Sequence[HealingItem]) -> bool:
+    """Return whether these are fetches without a job, other than first attempts at new writes."""
+    if (items[0].kind, items[0].job) != (ItemKind.FETCH, NO_JOB):
+        return False
+    new = RegionBody.objects.filter(was_protected=False, since_ms__gt=clock.now_ms() - OLDER_MS)
+    first_attempts = [item.sha256 for item in items if not item.attempts]
+    return new.filter(sha256__in=first_attempts).count() < len(items)
 
 
 def start_repair() -> None:

@@ -35,6 +35,7 @@ from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import RegionFull
 from tests.collector import collect
 from tests.integration.replication.member_nodes import node
+from tests.servers import wait_until
 
 MIB = 2**20
 PEERS = ["first", "second", "third"]
@@ -145,6 +146,14 @@ def test_copy_that_goes_during_a_long_handover_is_made_elsewhere(members, monkey
 
     members.request = first_forgets_while_second_is_slow
     assert members.write(QUORUM) == {"second", members.own}
+
+
+def test_asynchronous_part_goes_to_its_holders_at_once(members, monkeypatch):
+    monkeypatch.setattr(new_bodies.bucket_consistency, "write_mode", lambda _: ASYNC)
+    body = new_bodies.receive([os.urandom(50_000)])
+    assert new_bodies.place(None, body) == {members.own}
+    holders = set(body_holders.holder_ids(body.sha256_hex)) - {members.own}
+    wait_until(lambda: members.stored.keys() == holders, seconds=10, what="the holders have it")
 
 
 def test_stand_in_comes_from_a_zone_without_a_copy():

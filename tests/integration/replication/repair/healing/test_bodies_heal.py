@@ -97,6 +97,17 @@ def test_lost_body_is_fetched_when_a_member_reports_it(region, put):
     assert blobs.file_path(sha256).read_bytes() == data
 
 
+def test_first_copy_of_a_new_write_is_no_repair(region, put):
+    (other,) = region.add("node-2")
+    region.settle()
+    sha256, data, _ = put("a")
+    other.take((sha256, data))
+    lose_and_notice(sha256)
+    region.settle()
+    assert blobs.file_path(sha256).read_bytes() == data
+    assert not HealingJob.objects.filter(kind=JobKind.REPAIR).exists()
+
+
 def test_only_copy_is_found_again_when_the_table_has_lost_its_row(region, put):
     put("a")
     region.settle()
