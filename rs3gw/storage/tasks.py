@@ -7,7 +7,15 @@ from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
-from rs3gw.storage import commit, conflicts, keyring_check, usage, versions, write_health
+from rs3gw.storage import (
+    commit,
+    conflicts,
+    keyring_check,
+    quota_usage,
+    usage,
+    versions,
+    write_health,
+)
 from rs3gw.storage.disks import (
     body_locations,
     disk_list,
@@ -77,9 +85,10 @@ def _delete_old_conflicts() -> None:
 )
 def measure_buckets(**_: object) -> NextRun:
     """Count the objects and bytes of buckets."""
-    usage.measure()
+    later = usage.postponed(quota_usage.account_quotas())
+    usage.measure(skipped=later)
     # A run that leaves work has committed its progress.
-    return IDLE
+    return next_run.at(min(later.values(), default=None))
 
 
 @background_task(

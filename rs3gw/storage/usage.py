@@ -8,14 +8,16 @@ before `RECOUNT_AFTER`. A row gets its id before its commit, so a count only rel
 the ids up to the newest one of the previous run.
 """
 
+from collections.abc import Collection
 from dataclasses import astuple, dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import partial
 
 from django.conf import settings
 from django.db.models import Count, F, Min, Q, Sum
 
 from rs3gw.common import clock, database, process_state
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import commit
 from rs3gw.storage.core.copy_wanted import STAND_IN
 from rs3gw.storage.core.key_order import successor
@@ -29,6 +31,11 @@ TURN_SECONDS = 2.0
 BUCKETS_PER_COMMIT = 100
 # A new conflict strategy can change the figures without adding a row.
 RECOUNT_AFTER = timedelta(days=1)
+# A large bucket is counted again when a thousandth of it may have changed, or after a pause that
+# grows with its size. Under a quota it is not put off, because a delete has to free room.
+LARGE_VERSIONS = 20_000
+VERSIONS_PER_CHANGE = 1000
+PAUSE_PER_VERSION, PAUSE_MAX = timedelta(milliseconds=3), timedelta(hours=1)
 _NEWEST = "SELECT COALESCE(MAX(id), 0) FROM storage_objectversion"
 _CHANGED = "SELECT DISTINCT +bucket_id FROM storage_objectversion WHERE id > %s"
 _SHOWN = "bucket_id = %s AND state <> 'tombstone' AND key >= %s"
@@ -72,6 +79,11 @@ _UNCOUNTED_LOCAL = (
     f"WHERE v.id > COALESCE(u.counted_to_id, 0) AND state <> 'tombstone' AND {IS_VERSION} "
     f"AND {_IS_LOCAL} GROUP BY v.bucket_id"
 )
+_large_buckets = prepared(
+    BucketUsage.objects.filter(
+        version_count__gt=LARGE_VERSIONS, next_key="", bucket__quota=""
+    ).values_list("bucket", "bucket__owner", "version_count", "counted_to_id", "measured_at")
+)
 
 
 @dataclass(slots=True)
@@ -96,18 +108,30 @@ def _fetch_numbers(statement: str, *arguments: object) -> list[int]:
     return [int(value) for value in row]
 
 
-def measure(*, seconds_max: float = TURN_SECONDS) -> int:
+def measure(*, seconds_max: float = TURN_SECONDS, skipped: Collection[int] = ()) -> int:
     """Count buckets, the least recently counted first; return how many were finished."""
     ends_at, done = clock.monotonic() + seconds_max, 0
     _newest.before, _newest.now = _newest.now, newest_row_id()
     _mark_changed()
-    stale = _stale_bucket_ids()
+    stale = [pk for pk in _stale_bucket_ids() if pk not in skipped]
     for start in range(0, len(stale), BUCKETS_PER_COMMIT):
         page = stale[start : start + BUCKETS_PER_COMMIT]
         done += _count_buckets(page, ends_at)
         if done < start + len(page):
             break
     return done
+
+
+def postponed(owners_with_quota: Collection[str]) -> dict[int, datetime]:
+    """Return the large buckets that are not worth counting again yet, and when they will be."""
+    moments = {}
+    for pk, owner, versions, counted_to_id, measured_at in _large_buckets():
+        has_few_changes = (newest_row_id() - counted_to_id) * VERSIONS_PER_CHANGE < versions
+        if measured_at and has_few_changes and owner not in owners_with_quota:
+            due_at = measured_at + min(PAUSE_MAX, versions * PAUSE_PER_VERSION)
+            if measured_at <= clock.utcnow() < due_at:
+                moments[pk] = due_at
+    return moments
 
 
 def _count_buckets(bucket_ids: list[int], ends_at: float) -> int:
