@@ -58,6 +58,8 @@ ELSEWHERE = {
     "storage_class:",
 }
 SCOPES_WITHOUT_BUCKETS = {
+    "node_maintenance:",
+    "placement_map:",
     "delete-undo:",
     "dismissed-conflict:",
     "alert:",

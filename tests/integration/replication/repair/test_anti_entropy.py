@@ -37,7 +37,7 @@ from replication.repair.anti_entropy import (
     missing_events,
 )
 from replication.repair.healing import scrub
-from replication.repair.healing.healing_jobs import start_scrub
+from replication.repair.healing.scrub_jobs import start_scrub
 from rs3gw.common import clock, identity
 from rs3gw.storage import clock_shards, selectors
 from rs3gw.storage.core.attribute_merging import TAGGING

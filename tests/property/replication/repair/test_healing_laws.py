@@ -62,7 +62,7 @@ def test_rebalancing_moves_every_shard_to_its_new_holders(nodes, factor):
                      if m.taker == node_id)  # fmt: skip
         if any(held[name].bodies for name in held):
             assert held[node_id].bodies + gained >= load.bodies
-    assert wanted[nodes[0].node_id] == Load()
+    assert nodes[0].node_id not in wanted
 
 
 @given(regions(), st.integers(0, 4))
