@@ -18,9 +18,9 @@ def lasting_memory(monkeypatch):
     """Keep what a switch between nodes otherwise resets: the counted rows."""
     newest, measure = {}, usage.measure
 
-    def measure_on_node():
+    def measure_on_node(**options):
         usage._newest.now = newest.get(Node.running, 0)
-        measure()
+        measure(**options)
         newest[Node.running] = usage._newest.now
 
     monkeypatch.setattr(usage, "measure", measure_on_node)

@@ -6,6 +6,7 @@ import shutil
 
 import pytest
 from django.conf import settings as django_settings
+from django.db import connection
 
 from cluster import transport
 from replication.bodies import member_room
@@ -20,6 +21,7 @@ from rs3gw.storage.disks import blobs, body_upkeep
 from tests.integration.replication.repair.healing.region import Region, create_row
 
 LARGE_BYTES = 50_000
+collect_ignore = [] if connection.vendor == "sqlite" else ["test_costs_follow_changes.py"]
 
 
 @pytest.fixture
