@@ -8,6 +8,7 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
+from cluster.core.placement import Member
 from replication.bodies import body_holders, body_queue, indexed_sizes, member_room, tiered_bodies
 from replication.bodies.census import member_tables
 from replication.bodies.core import body_steps
@@ -39,7 +40,7 @@ _FACTS = (
     "(SELECT length(data) FROM storage_inlinebody WHERE sha256 = column1), l.disk, l.size_bytes, "
     "r.size_bytes, r.nodes, r.is_needed, r.is_settled, r.has_right_count, r.was_protected, "
     "r.since_ms, r.had_object, "
-    "i.id, i.kind, i.is_requested, i.disk, i.job, i.live_copies, i.size_bytes "
+    "i.id, i.kind, i.is_requested, i.disk, i.job, i.live_copies "
     "FROM {keys} wanted "
     "LEFT JOIN storage_bodylocation l ON l.sha256 = column1 "
     "LEFT JOIN replication_regionbody r ON r.sha256 = column1 "
@@ -74,7 +75,6 @@ class Item(NamedTuple):
     disk: str
     job: int
     live_copies: int
-    size_bytes: int
 
 
 @dataclass(slots=True)
@@ -122,10 +122,10 @@ def _region_state(plan: Plan) -> RegionState:
     for name in tables.keys() & nodes:
         if tables[name].is_whole and member_tables.is_trusted(tables[name], nodes[name]):
             known.add(name)
-    zones = {own: ""} | {member.node_id: member.zone for member in plan.members}
+    zones = {member.node_id: member.failure_domain for member in (Member(own), *plan.members)}
     members = {
         name: MemberState(
-            zone=zone or f"\0{name}",
+            zone=zone,
             room=member_room.room_of(name),
             is_up=name in up,
             is_known=name in known,

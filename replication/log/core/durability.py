@@ -56,11 +56,6 @@ class Promise:
     zone_without_refusing_writes: bool | None
 
 
-def zone_of(member: Member) -> str:
-    """Return the failure domain of a member; without a zone, it is one of its own."""
-    return member.zone or f"\0{member.node_id}"
-
-
 @lru_cache(maxsize=4)
 def copy_rule(mode: ReplicationMode, layout: Layout) -> CopyRule:
     """Return the rule that makes a body as safe as its entry, as far as the factor allows."""
@@ -106,4 +101,4 @@ def advice(mode: ReplicationMode, layout: Layout) -> str:
 
 
 def _largest_zone(members: Iterable[Member]) -> int:
-    return max(Counter(map(zone_of, members)).values(), default=0)
+    return max(Counter(member.failure_domain for member in members).values(), default=0)

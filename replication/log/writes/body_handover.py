@@ -15,7 +15,7 @@ from replication.bodies import write_room
 from replication.bodies.body_endpoints import STORE_BODY
 from replication.bodies.transfers import body_offers
 from replication.log.core.body_copies import choose_keepers, missing_copies
-from replication.log.core.durability import copy_rule, zone_of
+from replication.log.core.durability import copy_rule
 from replication.log.errors import WriteRefused
 from replication.log.receiving.wanted_bodies import lasting_copies
 from replication.log.writes import quorum_writes, write_modes
@@ -40,7 +40,7 @@ class Handover:
         self._own = identity.load().node_id
         self._copies, self._rule = layout.copies, copy_rule(mode, layout)
         self._order = layout.plan.holders(body.sha256_hex, 0)
-        self._zones = {member.node_id: zone_of(member) for member in layout.plan.members}
+        self._zones = {member.node_id: member.failure_domain for member in layout.plan.members}
         others = set(self._order) - body.keepers - {self._own}
         self._full = write_room.without_room(others, self._size_bytes)
         self._failed = others - write_modes.reachable_member_ids()

@@ -15,7 +15,7 @@ from replication.core.events import ReplicationEvent
 from replication.log import event_log
 from replication.log.core.body_copies import BodyCopies
 from replication.log.core.consistency_and_quorum_sizes import AckTracker, acks_needed
-from replication.log.core.durability import Layout, copy_rule, zone_of
+from replication.log.core.durability import Layout, copy_rule
 from replication.log.entry_conversion import bodies_for_members
 from replication.log.errors import ControlError, WriteIndeterminate, WriteRefused
 from replication.log.receiving import wanted_bodies
@@ -241,7 +241,7 @@ def _body_copies(
     reachable = placed or reachable_member_ids()
     here = set() if body else wanted_bodies.lasting_copies(large)
     rule = copy_rule(mode, layout)
-    zones = {member.node_id: zone_of(member) for member in layout.plan.members}
+    zones = {member.node_id: member.failure_domain for member in layout.plan.members}
     return {
         sha256: BodyCopies(
             size_bytes=size_bytes,

@@ -10,7 +10,7 @@ from cluster.core.config import ReplicationMode
 from cluster.core.placement import Member
 from replication.bodies.core.body_placement import Plan
 from replication.log.core.body_copies import BodyCopies
-from replication.log.core.durability import Layout, advice, copy_rule, promise, zone_of
+from replication.log.core.durability import Layout, advice, copy_rule, promise
 
 QUORUM = ReplicationMode.QUORUM
 
@@ -29,7 +29,7 @@ def body_in(layout, mode=QUORUM, asked="", stored=""):
         size_bytes=1,
         rule=copy_rule(mode, layout),
         candidates=[member.node_id for member in layout.storing],
-        zones={member.node_id: zone_of(member) for member in layout.plan.members},
+        zones={member.node_id: member.failure_domain for member in layout.plan.members},
         asked=set(asked),
         stored=set(stored),
     )
