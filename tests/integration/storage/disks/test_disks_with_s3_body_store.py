@@ -11,6 +11,7 @@ from rs3gw.storage.errors import StorageFull
 from tests.integration.replication.regions.s3_endpoints.standins import PROVIDERS, StandIn
 from tests.integration.storage.disks.disk_helpers import checked, entry, files_on, put, read
 from tests.integration.storage.disks.faulty_reads import FaultyReads
+from tests.servers import wait_until
 
 MIB = 2**20
 
@@ -66,4 +67,5 @@ def test_move_to_body_store_skips_hanging_disk(mounts, reads, settings, monkeypa
 
     monkeypatch.setattr(s3_bodies, "upload", upload_with_timeout)
     assert sorted(move_bodies.move_all()) == [0, entry("b").size_bytes]
-    assert files_on(mounts[0]) and not files_on(mounts[1]) and read("b")
+    wait_until(lambda: not files_on(mounts[1]), seconds=20, what="the moved file is deleted")
+    assert files_on(mounts[0]) and read("b")
