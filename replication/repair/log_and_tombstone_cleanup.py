@@ -92,6 +92,11 @@ _ORPHANS = (
     "(SELECT 1 FROM storage_objectversion v WHERE v.actor = a.actor AND v.seq = a.seq) "
     "ORDER BY a.id LIMIT %s"
 )
+# The plus makes SQLite use the index of the times, and so leave the young events unread.
+_LAST_OLD = (
+    "SELECT +shard, MAX(position) FROM replication_replicationeventrecord "
+    "WHERE created_at < %s GROUP BY 1"
+)
 # Where the last run stopped: (hlc, row id).
 _cursor: list[tuple[int, int]] = [(-1, 0)]
 ENTRIES_PER_BATCH = 500
@@ -336,14 +341,14 @@ def trim_log(*, before: datetime) -> int:
     for shard, floor in paused_rules.retention_floors().items():
         cursors[shard] = min(cursors.get(shard, floor), floor)
     stable = member_progress.region_progress().common.stable
-    deleted = 0
+    deleted, last_old = 0, {row[0]: row[1] for row in database.fetch_all(_LAST_OLD, (before,))}
     for shard, actor in list(ClockShard.objects.values_list("shard", "actor")):
         # For events of remote regions that this node passes on, only the lanes count: a remote
         # writer sends this region only some of its events, so its frontiers have gaps.
         applied = Q(seq__lte=stable.get(actor, 0)) | ~Q(actor=actor)
         events = ReplicationEventRecord.objects.filter(applied, shard=shard, created_at__lt=before)
-        if shard in cursors:
-            events = events.filter(position__lte=cursors[shard])
+        last = last_old.get(shard, -1)
+        events = events.filter(position__lte=min(last, cursors.get(shard, last)))
         open_ids = Delivery.objects.filter(
             state__in=OPEN_STATES, lane__in=active.filter(shard=shard)
         ).values("event_id")

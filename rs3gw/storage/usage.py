@@ -38,7 +38,8 @@ VERSIONS_PER_CHANGE = 1000
 PAUSE_PER_VERSION, PAUSE_MAX = timedelta(milliseconds=3), timedelta(hours=1)
 _NEWEST = "SELECT COALESCE(MAX(id), 0) FROM storage_objectversion"
 _CHANGED = "SELECT DISTINCT +bucket_id FROM storage_objectversion WHERE id > %s"
-_SHOWN = "bucket_id = %s AND state <> 'tombstone' AND key >= %s"
+# SQLite uses a partial index only if a query repeats its condition word for word.
+_SHOWN = "bucket_id = %s AND NOT (state = 'tombstone') AND key >= %s"
 _END_OF_STEP = (
     f"SELECT key FROM storage_objectversion WHERE {_SHOWN} "  # noqa: S608  (our own columns)
     "ORDER BY bucket_id, key LIMIT 1 OFFSET %s"

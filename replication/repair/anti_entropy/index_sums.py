@@ -28,7 +28,7 @@ START: Range = (0, 0)
 FOLD_ROWS = 2000
 RECOUNT_ROWS = 10_000
 # Each comparison recounts about this many entries: all of a small index, a part of a large one.
-COMPARISON_ROWS = 100_000
+COMPARISON_ROWS = 10_000
 TURN_SECONDS = 3.0
 _LAST_SPAN = 2**63 // SPAN_ENTRIES - 1
 

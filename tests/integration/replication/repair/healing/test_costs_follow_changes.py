@@ -11,6 +11,7 @@ import pytest
 from replication import tasks
 from replication.bodies import copy_counts
 from replication.log.writes import object_writes
+from replication.models import ReplicationEventRecord
 from replication.repair.healing import audits
 from rs3gw.common import clock, database, hlc
 from rs3gw.storage import rows
@@ -24,6 +25,7 @@ CHANGES = 100
 HOLE = bytes(20_000)
 TASKS = (
     tasks.update_map,
+    tasks.trim_log,
     storage_tasks.record_files,
     storage_tasks.collect_unused_blobs,
     storage_tasks.free_disk_space,
@@ -38,6 +40,10 @@ def add_bodies(bucket, member, numbers):
     entries = (Entry(key=name, sha256=name, seq=n + 1, **fields) for n, name in names.items())
     database.execute_many(
         rows.INSERT_ENTRY, [rows.entry_values(e, is_latest=True) for e in entries]
+    )
+    event = {"shard": 0, "actor": 7, "hlc": stamp, "created_at": clock.utcnow()}
+    ReplicationEventRecord.objects.bulk_create(
+        ReplicationEventRecord(position=10**6 + n, seq=n + 1, **event) for n in numbers
     )
     for path in map(data_folder().file_path, names.values()):
         path.parent.mkdir(parents=True, exist_ok=True)
