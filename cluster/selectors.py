@@ -15,6 +15,7 @@ from cluster import conf, signing_keys
 from cluster.core import region_wide_settings, tls_policy
 from cluster.core.membership import MemberRecord, Membership, NodeAttributes, Status
 from cluster.core.node import (
+    LABEL_REFUSES_WRITES,
     LABEL_SETTINGS,
     LABEL_TLS,
     NOT_ACTIVE_YET,
@@ -92,6 +93,11 @@ class Snapshot:
         """This node's removal record under its current writer id; None if there is none."""
         return self.removals.find(self.own.node_id, self.own.actor)
 
+    @property
+    def is_closed_by_leave(self) -> bool:
+        """Whether a write would come too late to be handed over to the nodes that stay."""
+        return LABEL_REFUSES_WRITES in self.own.metadata
+
     @cached_property
     def closed_because(self) -> str:
         """Why this node accepts no writes now; "" if it does."""
@@ -102,6 +108,11 @@ class Snapshot:
                 f"{removal.epoch}) while it was unreachable. It keeps its data and refuses "
                 "writes. Run `rs3gw join` on that node to make it a member again. Nothing was "
                 "stored."
+            )
+        if self.is_closed_by_leave:
+            return (
+                f"{own.node_id} {'is leaving' if own.is_member else 'has left'} its region and "
+                "refuses writes. Nothing was stored. Use another node."
             )
         if self.is_apart:
             return (

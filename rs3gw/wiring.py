@@ -168,6 +168,7 @@ def _connect_membership() -> None:
     conf.capacity_bytes.connect(disk_reports.capacity_bytes)
     unused_bodies.absent_writer_may_need.connect(absent_writers.may_need)
     disk_reserve.others_have_room.connect(write_room.others_have_room)
+    disk_reserve.has_stand_ins.connect(write_room.has_stand_ins)
     relaying.receiver_with_room.connect(wanted_bodies.receiver_with_room)
     disk_space.space_of_disks.connect(disk_reports.body_space)
     disk_space.own_room_bytes.connect(lambda: member_room.own_room().free_bytes)
@@ -189,6 +190,9 @@ def _connect_membership() -> None:
             # Members keep the body of a part only if they have its record.
             upload_sharing.hand_over,
             leave_handover.drain_and_wait,
+            # By now the node refuses writes.
+            drain.flush_member_lanes,
+            missing_events.wait_for_handover,
             upload_sharing.hand_over,
             queue_sync.hand_over_queues,
         ]

@@ -9,17 +9,20 @@ import threading
 from django.db import connection, transaction
 
 from cluster import conf, selectors
-from cluster.core.node import Lifecycle, Liveness, NodeInfo
+from cluster.core.node import LABEL_REFUSES_WRITES, LABEL_SET, Lifecycle, Liveness, NodeInfo
 from cluster.models import LeaveRun, LeaveState
 from cluster.rpc.membership_endpoints import LEAVE
 from cluster.services import broadcast, hooks, leave_progress, member_table, removal, shutting_out
 from cluster.services.errors import ClusterConflict, require_enabled
 from cluster.services.leave_progress import LeaveCancelled, LeaveInterrupted, LeaveProgress
 from cluster.services.worker_memory import WorkerMemory
+from rs3gw.common import clock
 from rs3gw.common.commit_detection import cached_while_quiet
 
 logger = logging.getLogger(__name__)
 LAST_STEP = "informing the other nodes"
+# For the commit of a write that was accepted at the last moment.
+LAST_COMMIT_SECONDS = 0.5
 
 
 def request_leave(requested_by: str = "") -> LeaveRun:
@@ -76,6 +79,7 @@ def _leave_and_store_result(progress: LeaveProgress) -> list[str]:
         raise
     except Exception as error:
         leave_progress.finish(progress.run, LeaveState.FAILED, error=str(error))
+        _accept_writes()
         raise
     leave_progress.finish(progress.run, LeaveState.DONE, notified=notified)
     return notified
@@ -93,8 +97,9 @@ def _leave(progress: LeaveProgress) -> list[str]:
         hand_over(progress)
     peers = selectors.read_fresh_snapshot().peers
     progress.report(LAST_STEP, 0, len(peers), is_urgent=True)
+    labels = shutting_out.leave_labels() | ({LABEL_REFUSES_WRITES: LABEL_SET} if peers else {})
     member_table.update_own_state(
-        Lifecycle.LEFT, is_member=False, reason="asked to leave", labels=shutting_out.leave_labels()
+        Lifecycle.LEFT, is_member=False, reason="asked to leave", labels=labels
     )
     notified = _send_own_record(peers)
     if not notified and any(peer.liveness == Liveness.ALIVE for peer in peers):
@@ -103,6 +108,27 @@ def _leave(progress: LeaveProgress) -> list[str]:
         )
         raise ClusterConflict("No other node could be informed. Try again when one can be reached.")
     return notified
+
+
+def refuse_writes() -> None:
+    """Refuse writes for the rest of the leave; return when all processes of this node do."""
+    now = selectors.read_fresh_snapshot()
+    if now.own.lifecycle == Lifecycle.LEAVING and now.peers and not now.is_closed_by_leave:
+        member_table.update_own_state(
+            Lifecycle.LEAVING,
+            is_member=now.own.is_member,
+            reason="handing over the last writes",
+            labels={LABEL_REFUSES_WRITES: LABEL_SET},
+        )
+        clock.sleep(selectors.SNAPSHOT_SECONDS + LAST_COMMIT_SECONDS)
+
+
+def _accept_writes() -> None:
+    now = selectors.read_fresh_snapshot()
+    if now.own.lifecycle == Lifecycle.LEAVING and now.is_closed_by_leave:
+        member_table.update_own_state(
+            Lifecycle.LEAVING, is_member=now.own.is_member, reason="the leave failed", labels={}
+        )
 
 
 def _stop_leaving() -> bool:

@@ -29,6 +29,7 @@ from cluster.core.node import (
     LABEL_COUNTED,
     LABEL_FOUNDED,
     LABEL_LEFT_AT,
+    LABEL_REFUSES_WRITES,
     LABEL_SET,
     LABEL_STOPPING,
     Lifecycle,
@@ -296,6 +297,8 @@ def retained_labels(row: Node, lifecycle: Lifecycle, *, is_member: bool) -> dict
         wanted.append(LABEL_AWAITS)
     if lifecycle == Lifecycle.LEFT:
         wanted.append(LABEL_LEFT_AT)
+    if lifecycle in (Lifecycle.LEAVING, Lifecycle.LEFT):
+        wanted.append(LABEL_REFUSES_WRITES)
     return {name: row.metadata[name] for name in wanted if name in row.metadata}
 
 

@@ -12,10 +12,10 @@ from cluster.rpc import Endpoint, call, json_of
 from replication.bodies import body_queue, body_requests
 from replication.bodies.body_endpoints import OfferedBodies
 from replication.bodies.body_requests import EMPTY_INVENTORY, BodyInventory
-from replication.bodies.core.body_spans import is_hash
 from replication.models import DropMark, HealingItem, ItemKind
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import rows
+from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.disks import blobs, body_locations, body_references, body_upkeep
 from rs3gw.storage.disks.body_folders import BYTES_PER_SECOND_MIN, Wait
 from rs3gw.storage.disks.body_locations import Body

@@ -29,6 +29,7 @@ def own_room() -> Room:
     disks = disk_list.all_disks()
     if not disks:
         free_bytes, total_bytes = disk_space.measure()
+        free_bytes -= disk_reserve.index_room_bytes(total_bytes)
         has_inodes = disk_reserve.has_free_inodes(settings.RS3GW_DATA_DIR)
         return Room(_above_reserve(free_bytes, total_bytes) if has_inodes else 0, total_bytes)
     in_use = [disk for disk in disks if disk.is_working and disk.use == DiskUse.IN_USE]

@@ -86,3 +86,9 @@ def others_have_room() -> bool:
     others = takers - {identity.load().node_id}
     full = without_room(others, settings.RS3GW_INLINE_BODY_MAX_BYTES + 1)
     return len(others - full) >= max(1, copies_needed(takers))
+
+
+def has_stand_ins() -> bool:
+    return bool(
+        0 < settings.RS3GW_REPLICATION_FACTOR < len(cluster_selectors.snapshot().registered)
+    )

@@ -28,7 +28,9 @@ def room_findings() -> Iterator[Finding]:
     if free_bytes:
         yield from _forecast_findings(free_bytes)
     elif room_left.capacity_bytes():
-        yield declared.REGION_FULL.finding(buttons=[OPEN_NODES])
+        down = ", ".join(n.node_id for n in cluster.registered_peers() if not n.is_routable)
+        detail = f"Aborted uploads free their room only when you start or remove {down}."
+        yield declared.REGION_FULL.finding(detail=detail if down else "", buttons=[OPEN_NODES])
 
 
 def _forecast_findings(free_bytes: int) -> Iterator[Finding]:
@@ -73,4 +75,7 @@ def _has_index_room() -> bool:
     free_bytes, total_bytes = disk_space.measure_data_directory()
     if disk_list.all_disks():
         return 100 * disk_space.used_fraction(free_bytes, total_bytes) <= DISK_FULL_PERCENT
-    return free_bytes >= INDEX_RESERVES_MIN * disk_reserve.reserve_bytes(total_bytes)
+    kept_bytes = disk_reserve.reserve_bytes(total_bytes) + disk_reserve.index_room_bytes(
+        total_bytes
+    )
+    return free_bytes >= INDEX_RESERVES_MIN * kept_bytes

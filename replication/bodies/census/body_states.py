@@ -13,11 +13,11 @@ from replication.bodies import body_holders, body_queue, indexed_sizes, member_r
 from replication.bodies.census import member_tables
 from replication.bodies.core import body_steps
 from replication.bodies.core.body_placement import Plan
-from replication.bodies.core.body_spans import is_hash
 from replication.bodies.core.body_steps import BodyState, MemberState, Place, RegionState, Step, Use
 from replication.models import OPEN_STATES, HealingItem, HealingJob, JobKind
-from rs3gw.common import database
+from rs3gw.common import clock, database
 from rs3gw.common.prepared_query import prepared
+from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import body_locations, disk_list
 from rs3gw.storage.disks.blobs import EMPTY_SHA256
@@ -26,6 +26,8 @@ from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
 # The size of a body at each member that has reported on it, 0 if it is gone; by the body's hash.
 Reported = Mapping[str, Mapping[str, int]]
 STALE_SECONDS = 5.0
+# A body that has lacked a copy for longer is no new write, even if this node never saw that copy.
+NEW_BODY_MS_MAX = 600_000
 
 # SQLite uses the partial index on sha256 only if a query repeats its condition word for word.
 _FACTS = (
@@ -179,10 +181,15 @@ def _known(row: Sequence[Any], view: View, reported: Mapping[str, int]) -> Known
         place=place,
         nodes=frozenset(node for node, has in has_copy.items() if has),
         order=view.plan.holders(sha256, 0),
-        was_protected=bool(count and count.was_protected),
+        was_protected=count is not None and _was_protected(count),
         requested=Step(item.kind) if item and item.is_requested else None,
     )
     return Known(sha256, state, disk or DATA_DIRECTORY_ID, bool(is_marked), has_object, count, item)
+
+
+def _was_protected(count: Count) -> bool:
+    is_old = count.is_needed and clock.now_ms() - count.since_ms > NEW_BODY_MS_MAX
+    return bool(count.was_protected or is_old)
 
 
 def still_wanted(items: Sequence[HealingItem], view: View) -> dict[HealingItem, BodyState]:

@@ -31,7 +31,7 @@ _PAGE = (
 )
 OLDER_MS = 60_000
 _BACKDATE = (
-    "UPDATE replication_regionbody SET since_ms = %s "
+    "UPDATE replication_regionbody SET since_ms = %s, was_protected = TRUE "
     "WHERE sha256 = %s AND since_ms > %s AND NOT was_protected"
 )
 _SAVE = (

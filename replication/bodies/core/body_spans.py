@@ -75,7 +75,3 @@ def parse_spans(text: str) -> list[Span]:
             raise ValueError(f"Name up to {SPANS_MAX} spans as sha256.size.start.length.")
         spans.append(span)
     return spans
-
-
-def is_hash(name: object) -> bool:
-    return isinstance(name, str) and len(name) == 64 and not name.strip("0123456789abcdef")

@@ -299,7 +299,9 @@ def complete_upload(*, upload: MultipartUpload, completion: Completion) -> Entry
         checksum_type=checksum_type,
     )
     part_writes.require_bodies(upload, chosen)
-    is_placed = part_writes.are_placed(upload, [gathered.parts[part.number] for part in chosen])
+    records = [gathered.parts[part.number] for part in chosen]
+    part_writes.fetch_from_older_members(upload, records)
+    is_placed = part_writes.are_placed(upload, records)
     members = [node.node_id for node in cluster_selectors.registered_peers()]
     digest = _part_list_digest(completion.parts)
 

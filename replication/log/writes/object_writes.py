@@ -482,6 +482,7 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
         return stored, _append_to_log(stored, current, shard, position, is_placed=is_placed)
 
     bucket_consistency.fetch_key_before_write(bucket, key)
+    write_modes.require_not_closed_by_leave()
     if mode == ReplicationMode.ASYNCHRONOUS:
         with key_claims.lock_key_at_live_members(bucket, key) if is_exclusive else nullcontext():
             stored, event = commit.run(

@@ -1,6 +1,7 @@
 """Begins multipart uploads and stores their parts, as safely as the bucket's write mode says."""
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 
 from cluster import selectors as cluster_selectors
 from cluster.rpc import call_many
@@ -65,6 +66,7 @@ def put_part(upload: MultipartUpload, number: int, body: StagedBody) -> PartReco
     keepers = new_bodies.place(upload.bucket, body) - upload_sharing.members_without_records()
     if not keepers and body.inline is None:
         raise StorageFull
+    write_modes.require_not_closed_by_leave()
     part = PartRecord.of(
         multipart_parts.put_part(upload=upload, number=number, body=body, copies=len(keepers))
     )
@@ -115,6 +117,16 @@ def _renew_at_older_members(bodies: list[Body]) -> None:
     """Such a member may delete an old part as soon as its upload ends; an offer renews its age."""
     if older := [one for one in cluster_selectors.registered_peers() if one.level < Level.V0_4_0]:
         call_many(upload_ends.answering(older), WANTED_BODIES, OfferedBodies(bodies=bodies))
+
+
+@fallback_for(Level.V0_3_0)
+def fetch_from_older_members(upload: MultipartUpload, parts: Sequence[PartRecord]) -> None:
+    """Such a member would delete its parts if this node failed before it had sent their object."""
+    for part in parts if upload_sharing.members_without_records() else ():
+        body = multipart_parts.stored_body(upload, part.info)
+        if part.copies is None and not _is_here(body):
+            with suppress(StorageFull):
+                body_reads.fetch_body(*body)
 
 
 def _is_here(body: Body) -> bool:

@@ -75,6 +75,12 @@ def require_writable() -> None:
         raise WriteRefused(reason)
 
 
+def require_not_closed_by_leave() -> None:
+    """Call this just before a commit: a leave may have ended while the body arrived."""
+    if cluster_selectors.snapshot().is_closed_by_leave:
+        require_writable()
+
+
 def reachable_member_ids() -> set[str]:
     """Return the members that can be written to now, this node included."""
     own = identity.load().node_id

@@ -10,6 +10,7 @@ from django.db.models import Exists, OuterRef
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
+from cluster.services import leave_progress
 from replication.bodies import body_queue, copy_counts
 from replication.bodies.census import body_states, member_tables, rounds, sweeps
 from replication.bodies.census.body_states import View
@@ -130,6 +131,9 @@ def _has_leave_sweep(job: int) -> bool:
 
 
 def _may_bring_sends() -> bool:
+    now = cluster_selectors.snapshot()
+    if leave_progress.unfinished_run() and now.peers and not now.is_closed_by_leave:
+        return True
     is_here = Exists(BodyLocation.objects.filter(sha256=OuterRef("sha256")))
     checks = HealingItem.objects.filter(kind=ItemKind.CHECK)
     return checks.filter(is_here).exists() or BodyChange.objects.filter(is_here).exists()

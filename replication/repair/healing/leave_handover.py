@@ -4,12 +4,12 @@ A leaving node has no weight, so all of its bodies belong to other nodes. Both t
 leave itself work on the job. A second attempt to leave continues where the first one stopped.
 """
 
-from cluster.services import LeaveProgress
+from cluster.services import LeaveProgress, leaving
 from replication.bodies.body_holders import current_plan
-from replication.bodies.census import body_states
+from replication.bodies.census import body_states, member_tables, rounds, sweeps
 from replication.jobs.controls import start_local
 from replication.log.errors import ControlError
-from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
+from replication.models import OPEN_STATES, HealingItem, HealingJob, JobKind, JobState
 from replication.repair.healing import healing_jobs
 from rs3gw.common import clock, identity
 from rs3gw.storage.disks import body_locations
@@ -17,10 +17,14 @@ from rs3gw.storage.disks import body_locations
 STALL_SECONDS_MAX = 600.0
 PAUSE_SECONDS = 0.2
 TURN_SECONDS = 2.0
+# With no more than this left to send, the node refuses writes: else it might never finish.
+LAST_BODIES, LAST_BYTES = 2000, 2**30
 
 
 def drain_and_wait(progress: LeaveProgress) -> None:
     """Wait until enough of the remaining nodes have every body of this node.
+
+    Towards the end, the node begins to refuse writes.
 
     Raises:
         ControlError: Nothing was copied for `STALL_SECONDS_MAX`, or an operator stopped the job.
@@ -28,6 +32,7 @@ def drain_and_wait(progress: LeaveProgress) -> None:
         LeaveCancelled: An operator cancelled the leave.
     """
     if not _remaining_nodes():
+        leaving.refuse_writes()
         return
     job = HealingJob.objects.filter(kind=JobKind.DRAIN, state__in=OPEN_STATES).first()
     here = [body_locations.contents_of(disk) for disk in body_states.current_view().places]
@@ -39,6 +44,7 @@ def drain_and_wait(progress: LeaveProgress) -> None:
     deadline, seen = clock.monotonic() + STALL_SECONDS_MAX, -1
     while job.state == JobState.RUNNING:
         healing_jobs.transfer_round(TURN_SECONDS)
+        _refuse_writes_near_end(job)
         healing_jobs.count_round(TURN_SECONDS)
         job.refresh_from_db()
         progress.report("copying objects to other nodes", job.done_bodies, job.total_bodies)
@@ -57,6 +63,17 @@ def drain_and_wait(progress: LeaveProgress) -> None:
             f"Copying objects to other nodes was {job.get_state_display().lower()}; the node "
             "stays. Resume that job, or leave again to start a new one."
         )
+
+
+def _refuse_writes_near_end(job: HealingJob) -> None:
+    ended = {(name, of) for name, _, is_open, of in member_tables.all_sweeps() if not is_open}
+    items = HealingItem.objects.filter(job=job.pk).order_by()
+    sizes = items.values_list("size_bytes", flat=True)[:LAST_BODIES]
+    if (sweeps.LEAVE, job.pk) in ended and len(sizes) < LAST_BODIES and sum(sizes) < LAST_BYTES:
+        # The census must not end the job before the last write is committed.
+        with rounds.try_lock() as is_ours:
+            if is_ours:
+                leaving.refuse_writes()
 
 
 def _remaining_nodes() -> list[str]:

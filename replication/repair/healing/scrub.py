@@ -10,7 +10,6 @@ from django.conf import settings
 from django.db.models.functions import Length
 
 from replication.bodies import body_queue
-from replication.bodies.core.body_spans import is_hash
 from replication.bodies.steps import checks
 from replication.jobs.turns import Turn
 from replication.models import DamagedBody, HealingJob
@@ -20,6 +19,7 @@ from replication.repair.healing import file_scrub
 from rs3gw.common import clock, database
 from rs3gw.common.slots import Slot
 from rs3gw.storage import row_checks
+from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.disks import blobs, body_locations, body_upkeep, unused_bodies
 from rs3gw.storage.disks.body_folders import working_folders
 from rs3gw.storage.disks.body_locations import DiskContents

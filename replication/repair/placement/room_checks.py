@@ -1,9 +1,11 @@
 """Looks at the room before a node leaves, is removed or is rebuilt."""
 
 from collections.abc import Collection, Mapping
+from dataclasses import replace
 
 from django.conf import settings
 
+from cluster import selectors as cluster
 from cluster.services.errors import ClusterConflict
 from replication.bodies import copy_counts
 from replication.bodies.body_holders import current_plan
@@ -23,6 +25,10 @@ def room_without(node_ids: Collection[str], *, is_leave: bool = False) -> RoomCh
     theirs = {nodes: load for nodes, load in groups.items() if not nodes.isdisjoint(node_ids)}
     if is_leave and not _check(theirs, node_ids, is_leave=True).needed_bytes:
         return RoomCheck()
+    down = [node.node_id for node in cluster.registered_peers() if not node.is_routable]
+    # A leaving node waits for nobody, so those that are up take all copies of its bodies.
+    if is_leave and down and not (check := _check(theirs, [*node_ids, *down], is_leave=True)).fits:
+        return replace(check, sentence=f"{check.sentence} Down: {', '.join(down)}.")
     # Copies that are missing already compete for the same room.
     return _check(groups, node_ids, is_leave=is_leave)
 

@@ -24,6 +24,7 @@ from replication.repair.protection import object_counts, repair_progress
 from rs3gw.common import clock, database
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared_exists
+from rs3gw.storage.selectors import total_usage
 
 # Until a repair has measured its own rate.
 ASSUMED_BYTES_PER_SECOND = 50 * 2**20
@@ -70,6 +71,12 @@ def current() -> Protection:
         new_bodies=total_of(tally.under_way.values()).bodies,
     )
     degraded = object_counts.below(tally, wanted)
+    if (
+        len(tally.live | tally.unknown) < wanted
+        and (versions := total_usage()[0]) > degraded.objects
+    ):
+        # Then even the small objects, which are on every node, have too few copies.
+        degraded = object_counts.ObjectCount(versions, is_exact=False)
     if not degraded.objects:
         return whole
     unreadable = degraded if wanted == 1 else object_counts.below(tally, 1)
@@ -128,6 +135,8 @@ def _since(tally: Tally, down: dict[str, datetime]) -> datetime:
         failures = sorted(silent.get(name, oldest) for name in nodes - tally.live)
         spare = len(nodes) - tally.wanted_copies
         moments.append(oldest if spare < 0 else max(oldest, failures[spare]))
+    if len(tally.live) < tally.wanted_copies:
+        moments += sorted(silent.values())[-1:]
     return min(moments)
 
 

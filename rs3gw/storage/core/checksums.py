@@ -115,3 +115,8 @@ def multipart_etag(part_md5s_hex: Sequence[str]) -> str:
     joined = b"".join(bytes.fromhex(md5_hex) for md5_hex in part_md5s_hex)
     digest = hashlib.md5(joined, usedforsecurity=False).hexdigest()
     return f"{digest}-{len(part_md5s_hex)}"
+
+
+def is_hash(name: object) -> bool:
+    """Return whether this can be the name of a body: a SHA-256 in hexadecimal digits."""
+    return isinstance(name, str) and len(name) == 64 and not name.strip("0123456789abcdef")

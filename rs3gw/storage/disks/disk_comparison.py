@@ -1,11 +1,11 @@
 """Compares one directory of one disk with the table, for the scrub and for `location_fill`."""
 
 import os
-import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 
+from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.disks import (
     blind_periods,
     blobs,
@@ -20,7 +20,6 @@ from rs3gw.storage.disks.unknown_files import Found
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable
 
 BATCH_FILES = 200
-is_hash = re.compile("[0-9a-f]{64}").fullmatch
 # The time that a call for many files may take before its disk counts as slow.
 _LONG_CALL_BYTES = int(LISTING_SECONDS * BYTES_PER_SECOND_MIN)
 

@@ -20,6 +20,10 @@ RESERVE_INODES = 100
 FULL_BYTES = 2 * 2**20
 # Whether the other nodes of the region take the bodies for which this one has no room.
 others_have_room: Slot[[], bool] = Slot()
+# Whether the region has more nodes than copies. A full node then still gets all entries and small
+# objects, so bodies leave it this part of its data directory.
+has_stand_ins: Slot[[], bool] = Slot()
+INDEX_FRACTION = 0.01
 _UNUSED = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size"
 
 
@@ -31,14 +35,16 @@ def reserve_bytes(total_bytes: int) -> float:
     return min(RESERVE_BYTES, RESERVE_FRACTION * total_bytes)
 
 
-def _spare_bytes(directory: Path | str, reserves: float = 1) -> float:
-    disk = shutil.disk_usage(directory)
-    return disk.free - reserves * reserve_bytes(disk.total)
+def index_room_bytes(total_bytes: int) -> int:
+    """Return what bodies in the data directory leave to the database, besides the reserve."""
+    more_bytes = int(INDEX_FRACTION * total_bytes) - RESERVE_BYTES
+    return more_bytes if more_bytes > 0 and connection.vendor == "sqlite" and has_stand_ins() else 0
 
 
 def has_free_space(reserves: float = 1, *, more_bytes: int = 0) -> bool:
     """Return whether the disk of the data directory has `reserves` times its reserve free."""
-    return _spare_bytes(settings.RS3GW_DATA_DIR, reserves) + more_bytes >= 0
+    disk = shutil.disk_usage(settings.RS3GW_DATA_DIR)
+    return disk.free + more_bytes >= reserves * reserve_bytes(disk.total)
 
 
 def has_free_inodes(directory: Path | str, reserves: float = 1) -> bool:
@@ -51,7 +57,11 @@ def has_free_inodes(directory: Path | str, reserves: float = 1) -> bool:
 
 def require_space(directory: str, size_bytes: int = 0) -> None:
     """Raise `OSError` unless so many more bytes leave the reserve of a directory's disk free."""
-    spare_bytes = _spare_bytes(directory)
+    disk = shutil.disk_usage(directory)
+    spare_bytes = disk.free - reserve_bytes(disk.total)
+    is_tight = disk.free - size_bytes < INDEX_FRACTION * disk.total
+    if is_tight and directory == str(settings.RS3GW_DATA_DIR):
+        spare_bytes -= index_room_bytes(disk.total)
     if spare_bytes < min(size_bytes, FULL_BYTES):
         raise disk_full_error()
     # Half of them, so that the disk counts as full before uploads are refused.

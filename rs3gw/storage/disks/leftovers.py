@@ -6,6 +6,7 @@ from functools import partial
 from django.conf import settings
 
 from rs3gw.common import stopping
+from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.core.disk_states import DiskState
 from rs3gw.storage.disks import (
     abandoned_files,
@@ -19,7 +20,6 @@ from rs3gw.storage.disks.body_folders import Folder, working_folders
 from rs3gw.storage.disks.body_locations import BATCH_ROWS, ENDPOINT_ID
 from rs3gw.storage.disks.body_references import is_referenced
 from rs3gw.storage.disks.collector_lock import try_collector_lock
-from rs3gw.storage.disks.disk_comparison import is_hash
 from rs3gw.storage.errors import BodyStoreDown
 
 

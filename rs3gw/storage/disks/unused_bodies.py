@@ -9,6 +9,7 @@ it. `unknown_files` are never deleted.
 import logging
 import math
 import os
+import shutil
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
@@ -237,7 +238,9 @@ def grace_on(folder: Folder, grace_seconds: float) -> float:
 def is_nearly_full(folder: Folder) -> bool:
     if folder.disk is None:
         has_inodes = disk_reserve.has_free_inodes(settings.RS3GW_DATA_DIR, FULL_DISK_RESERVES)
-        return not (has_inodes and disk_reserve.has_free_space(FULL_DISK_RESERVES))
+        kept_bytes = disk_reserve.index_room_bytes(shutil.disk_usage(folder.root).total)
+        has_space = disk_reserve.has_free_space(FULL_DISK_RESERVES, more_bytes=-kept_bytes)
+        return not (has_inodes and has_space)
     reserve_bytes = disk_reserve.reserve_bytes(folder.disk.total_bytes)
     is_full = folder.disk.state == DiskState.FULL
     return is_full or folder.disk.free_bytes < FULL_DISK_RESERVES * reserve_bytes

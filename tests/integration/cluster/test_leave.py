@@ -41,15 +41,21 @@ def test_failing_leave_hook_blocks_leave(seeded, hooks):
     seeded("node-2")
 
     def fail(_):
+        leaving.refuse_writes()
+        assert "is leaving" in selectors.write_refusal_reason()
         raise ClusterConflict("5 events are not delivered yet.")
 
     hooks.on_leaving.append(fail)
     with pytest.raises(ClusterConflict, match="5 events"):
         leaving.leave()
     assert selectors.read_fresh_snapshot().own.state is NodeState.LEAVING
+    assert not selectors.write_refusal_reason()
     hooks.on_leaving.clear()
 
     assert leaving.leave() == ["node-2"]
+    assert "has left" in selectors.write_refusal_reason()
+    joining.start()
+    assert not selectors.read_fresh_snapshot().is_closed_by_leave
 
 
 def test_only_node_leaves_without_notifying_peers():

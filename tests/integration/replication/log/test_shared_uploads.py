@@ -12,6 +12,7 @@ import pytest
 
 from cluster import selectors as cluster_selectors
 from cluster.models import Node
+from replication.bodies import body_reads
 from replication.bodies.body_endpoints import HELD_BODIES
 from replication.core.events import ReplicationEvent
 from replication.log import bucket_state, entry_conversion, event_log
@@ -257,6 +258,18 @@ def test_parts_from_a_weaker_mode_or_an_older_release_still_need_copies(
 ):
     settings.RS3GW_REPLICATION_MODE = "quorum"
     assert part_writes.are_placed(upload, [record(copies=copies)]) == is_placed
+
+
+def test_completion_fetches_the_parts_that_an_older_member_would_delete(
+    members, upload, monkeypatch
+):
+    parts, fetched = [record(1, copies=None), record(2)], []
+    arrive(upload, *parts)
+    members.present = [part.info.sha256 for part in parts]
+    monkeypatch.setattr(body_reads, "fetch_body", lambda name, _: fetched.append(name))
+    change_member("third", version="0.3.0", metadata={})
+    complete(upload)
+    assert fetched == members.present[:1]
 
 
 def test_completion_is_refused_when_the_file_of_a_part_is_gone(members, upload):

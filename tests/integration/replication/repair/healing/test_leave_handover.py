@@ -1,12 +1,16 @@
 """A leaving node stays until enough others have read their copies of its bodies."""
 
+from contextlib import suppress
+from types import SimpleNamespace
+
 import pytest
 
+from cluster.services import leave_progress
 from replication.bodies import (
     body_holders,
     copy_proofs,
 )
-from replication.log.errors import ControlError
+from replication.log.errors import ControlError, WriteRefused
 from replication.models import (
     HealingJob,
     JobKind,
@@ -91,3 +95,18 @@ def test_leave_hands_over_to_a_member_without_a_table(region, put):
     leave_handover.drain_and_wait(Progress([]))
     assert other.bodies[sha256] == data
     assert copy_proofs.PROVE_BODIES.path not in other.asked
+
+
+def test_leaving_node_hands_over_each_write_that_it_accepts(region, put):
+    others, accepted = region.add("node-2", "node-3"), []
+    leave_progress.get_or_create_run("")
+    region.change("node-1", state="leaving")
+
+    def write(*_):
+        with suppress(WriteRefused):
+            accepted.append(put(f"{len(accepted)}")[0])
+
+    leave_handover.drain_and_wait(SimpleNamespace(report=write))
+    assert accepted and all(member.bodies.keys() >= set(accepted) for member in others)
+    with pytest.raises(WriteRefused, match="is leaving its region"):
+        put("late")

@@ -1,8 +1,10 @@
 """The stored map, the members' room, the checks before a node goes, and maintenance."""
 
+import shutil
 from dataclasses import replace
 from datetime import timedelta
 from io import StringIO
+from types import SimpleNamespace
 
 import pytest
 from django.contrib.auth import get_user_model
@@ -23,7 +25,8 @@ from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock
 from rs3gw.console.placement_findings import placement_findings
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
-from rs3gw.storage.disks import disk_list, disk_reserve
+from rs3gw.storage.disks import blobs, disk_list, disk_reserve, incoming_files, unused_bodies
+from rs3gw.storage.disks.body_folders import data_folder
 from tests.command_lines import CommandFailed, call_rs3gw
 
 GIB = 2**30
@@ -64,7 +67,7 @@ def crowded(four, monkeypatch):
     whole = replace(copy_counts.coverage(), incomplete=())
     monkeypatch.setattr(copy_counts, "groups", lambda: groups)
     monkeypatch.setattr(copy_counts, "coverage", lambda: whole)
-    space = 12 * GIB + disk_reserve.RESERVE_BYTES, 40 * GIB
+    space = 12 * GIB + int(disk_reserve.INDEX_FRACTION * 40 * GIB), 40 * GIB
     monkeypatch.setattr(disk_space, "measure", lambda: space)
     for name in ("node-2", "node-3"):
         four.change(name, room_bytes=12 * GIB, disk_total_bytes=40 * GIB)
@@ -151,6 +154,24 @@ def test_leave_is_refused_until_nodes_that_lack_its_bodies_have_room(crowded, cl
     assert not LeaveRun.objects.exists()
     crowded.change("node-2", room_bytes=23 * GIB)
     assert client.post("/api/cluster/nodes/node-1/leave").status_code == 202
+
+
+def test_leave_counts_on_no_node_that_is_down(crowded):
+    crowded.change("node-2", room_bytes=23 * GIB)
+    crowded.change("node-4", liveness="failed")
+    with pytest.raises(CommandFailed, match=r"need 60.0 GiB.*Down: node-4"):
+        run("leave")
+
+
+def test_bodies_leave_room_for_the_index_where_others_can_stand_in(region, monkeypatch):
+    usage = SimpleNamespace(free=9 * GIB, used=991 * GIB, total=1000 * GIB)
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage)
+    region.add("node-2")
+    assert room_of("node-1").free_bytes > 8 * GIB and incoming_files.has_room(GIB)
+    region.add("node-3")
+    assert room_of("node-1").free_bytes == 0 and incoming_files.is_full(20_000)
+    assert unused_bodies.is_nearly_full(data_folder())
+    assert blobs.stage([b"small"]).inline
 
 
 def test_rebuild_and_removal_say_what_does_not_fit(crowded):

@@ -8,6 +8,7 @@ from django.contrib.auth import get_user_model
 
 from replication.bodies import body_queue, copy_counts, table_answers
 from replication.bodies.census import member_tables, table_reports
+from replication.bodies.core.node_room import Room
 from replication.models import HealingJob, JobState
 from replication.regions.outages import node_removal, simulator
 from replication.regions.outages.core.removal_effects import Step
@@ -22,6 +23,7 @@ from replication.repair.protection import (
 from replication.repair.protection.protection_status import current
 from rs3gw.common import clock
 from rs3gw.console.assessment import own_findings
+from rs3gw.storage import usage
 from rs3gw.storage.disks import blobs, body_locations, disk_probes, location_fill
 from tests.command_lines import call_rs3gw
 from tests.integration import healing_rounds
@@ -96,6 +98,32 @@ def test_objects_of_a_dead_node_wait_for_it_and_are_then_rebuilt(region, written
     region.members["node-3:9001"].take(*(one[:2] for one in written))
     count(region)
     assert (current().degraded_objects, current().since, warnings()) == (0, None, [])
+
+
+def test_small_objects_lack_copies_when_too_few_nodes_are_up(region, put):
+    put("small", 10)
+    region.add("node-2")
+    count(region)
+    usage.measure()
+    assert current().degraded_objects == 0
+    failed_at, found = fail(region, "node-2"), current()
+    assert (found.degraded_objects, found.since, found.repair) == (1, failed_at, "needs_node")
+
+
+def test_node_that_never_saw_both_copies_leaves_room_to_clients(region, put, place, rooms):
+    name, data, _ = put("a")
+    remove_here(name)
+    region.add("node-2")[0].take((name, data))
+    place(1, 2)
+    rooms["node-1"] = Room(GIB // 100, GIB)
+    count(region)
+    healing_rounds.skip_backoff()
+    region.settle()
+    assert not blobs.is_on_disk(name)
+    rooms["node-1"] = Room(GIB // 2, GIB)
+    healing_rounds.skip_backoff()
+    region.settle()
+    assert blobs.is_on_disk(name)
 
 
 def test_each_obstacle_to_the_repair_is_named(region, written):
