@@ -12,6 +12,7 @@ from cluster.core.discovery import StartupState, StartupStep, next_step
 from cluster.core.membership import Status
 from cluster.core.node import (
     LABEL_COUNTED,
+    LABEL_REFUSES_WRITES,
     LABEL_SET,
     LABEL_STOPPING,
     SAME_DISK,
@@ -95,11 +96,11 @@ def announce_stop() -> None:
     row = member_table.own_row()
     if not conf.is_enabled() or row is None or row.state == Lifecycle.LEFT:
         return
+    labels = _own_labels(row, is_member=row.is_member) | {LABEL_STOPPING: LABEL_SET}
+    if LABEL_REFUSES_WRITES in row.metadata:
+        labels[LABEL_REFUSES_WRITES] = LABEL_SET
     member_table.update_own_state(
-        Lifecycle(row.state),
-        is_member=row.is_member,
-        reason="is stopping",
-        labels={**_own_labels(row, is_member=row.is_member), LABEL_STOPPING: LABEL_SET},
+        Lifecycle(row.state), is_member=row.is_member, reason="is stopping", labels=labels
     )
     broadcast_record()
 

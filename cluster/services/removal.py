@@ -14,7 +14,7 @@ from django.db import transaction
 from cluster import selectors
 from cluster.core.former_writers import founded_ms
 from cluster.core.membership import MalformedMessage
-from cluster.core.node import LABEL_FOUNDED
+from cluster.core.node import LABEL_FOUNDED, LABEL_REFUSES_WRITES
 from cluster.core.removed_nodes import (
     BY_RESTORE,
     Removal,
@@ -62,6 +62,7 @@ def remove_original() -> None:
             at_ms=max(clock.now_ms(), latest_ms + 1),
         )
         labels = {**row.metadata, LABEL_FOUNDED: str(removal.at_ms)}
+        labels.pop(LABEL_REFUSES_WRITES, None)
         Node.objects.filter(is_self=True).update(actor=identity.load().actor, metadata=labels)
         _store(removal)
 

@@ -8,7 +8,7 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.errors import PeerRefused
 from replication.bodies import body_holders, member_room
-from rs3gw.common import clock, identity, process_state
+from rs3gw.common import clock, identity, node_confirmation, process_state
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage.errors import RegionFull
 
@@ -89,6 +89,6 @@ def others_have_room() -> bool:
 
 
 def has_stand_ins() -> bool:
-    return bool(
-        0 < settings.RS3GW_REPLICATION_FACTOR < len(cluster_selectors.snapshot().registered)
-    )
+    # A restore writes files before the node has a table of members.
+    count = len(cluster_selectors.registered_members()) if node_confirmation.is_confirmed() else 1
+    return bool(0 < settings.RS3GW_REPLICATION_FACTOR < count)

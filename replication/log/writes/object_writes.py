@@ -236,6 +236,7 @@ def write_entries(bucket: Bucket, key: str, make: EntriesFactory, inline: bytes 
         return events
 
     is_pushed = bucket_consistency.requires_acks(bucket)
+    write_modes.require_not_closed_by_leave()
     for event in commit.run(change):
         # Members that were passed its body keep that only once they have the entry.
         if not is_pushed and event.body_sha256 and not body_reads.has_body(event.body_sha256):
@@ -482,9 +483,9 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
         return stored, _append_to_log(stored, current, shard, position, is_placed=is_placed)
 
     bucket_consistency.fetch_key_before_write(bucket, key)
-    write_modes.require_not_closed_by_leave()
     if mode == ReplicationMode.ASYNCHRONOUS:
         with key_claims.lock_key_at_live_members(bucket, key) if is_exclusive else nullcontext():
+            write_modes.require_not_closed_by_leave()
             stored, event = commit.run(
                 change, then=worker_wakeup.notify_callback(shard), may_wait=True
             )
@@ -494,6 +495,7 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
             _keep_unconfirmed(body, event)
         return stored
     with key_claims.lock_key(bucket, key) if is_exclusive else nullcontext():
+        write_modes.require_not_closed_by_leave()
         stored, event = commit.run(change, may_wait=True)
         write = _UnconfirmedWrite(bucket, shard, stored, is_placed)
         # A write that beats one under a claim is concurrent with it, so their order is free.
@@ -610,6 +612,7 @@ def set_attribute(
         return commit.run(lambda: change(newer.hlc))[1]
 
     bucket_consistency.fetch_key_before_write(bucket, key)
+    write_modes.require_not_closed_by_leave()
     entry, event = commit.run(change)
     write_modes.replicate_and_wait(
         event, shard=shard, mode=bucket_consistency.write_mode(bucket), restamp=restamp

@@ -115,7 +115,7 @@ def follow_regions() -> bool:
 
 def _own_members() -> MemberList | None:
     """Return None on a node that cannot speak for its region."""
-    if cluster.self_info().lifecycle not in _SERVING:
+    if cluster.self_info().lifecycle not in _SERVING or cluster.snapshot().is_closed_by_leave:
         return None
     found = MemberList(members=[], left=[])
     if mode := cluster.enforced_tls_mode():

@@ -42,6 +42,7 @@ def test_failing_leave_hook_blocks_leave(seeded, hooks):
 
     def fail(_):
         leaving.refuse_writes()
+        joining.announce_stop()
         assert "is leaving" in selectors.write_refusal_reason()
         raise ClusterConflict("5 events are not delivered yet.")
 

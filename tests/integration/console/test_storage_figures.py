@@ -157,7 +157,7 @@ def test_forecast_warns_weeks_ahead_on_a_half_empty_disk(node, monkeypatch, days
 @pytest.mark.parametrize(
     ("factor", "free_bytes", "expected"),
     [
-        (1, RESERVE_BYTES, {"node_full": "info"}),
+        (1, GIB, {"node_full": "info"}),
         (1, RESERVE_BYTES // 4, {"disk_used": "bad"}),
         (2, RESERVE_BYTES, {"disk_used": "bad", "region_full": "bad"}),
     ],

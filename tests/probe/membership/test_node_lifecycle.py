@@ -197,9 +197,13 @@ def test_no_write_is_lost_across_leave_rejoin_and_disk_replacement(region, nodes
     wait_until(lambda: _knows_bucket(region, others[1], "set"), 10, "the bucket is known")
     with Writers([region.s3(node) for node in others], "set") as writers:
         writers.write_more(20)
-        region.api(mover, "POST", f"/api/cluster/nodes/{node_id}/leave", {})
-        wait_until(lambda: node_id not in region.members_seen(others[0]), 90, "the node has left")
-        writers.write_more(20)
+        region.s3(mover).create_bucket(Bucket="direct")
+        with Writers([region.s3(mover)], "direct") as direct:
+            direct.write_more(5)
+            region.api(mover, "POST", f"/api/cluster/nodes/{node_id}/leave", {})
+            wait_until(lambda: node_id not in region.members_seen(others[0]), 90, "it has left")
+            writers.write_more(20)
+        wait_for_bodies(region.s3(others[0]), "direct", direct.acknowledged, 30, "after the leave")
         region.manage(node_id, "join")
         region.wait_healthy()
         writers.write_more(20)

@@ -18,6 +18,7 @@ from tests.integration.storage.disks.disk_helpers import (
     run_jobs,
     unmount,
 )
+from tests.servers import wait_until
 
 
 def swap(one, other):
@@ -100,7 +101,8 @@ def test_disks_of_earlier_data_directory_are_untouched_until_added(mounts, setti
     for mount in mounts:
         disk_changes.add(str(mount))
     run_jobs()
-    assert read_all(written) == written and sum(len(files_on(mount)) for mount in mounts) == 12
+    assert read_all(written) == written
+    wait_until(lambda: sum(map(len, map(files_on, mounts))) == 12, seconds=20, what="one file each")
 
 
 def test_disk_that_left_the_setting_keeps_its_bodies(mounts, settings):

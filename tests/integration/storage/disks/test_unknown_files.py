@@ -100,7 +100,7 @@ def test_full_disk_does_not_delete_what_a_new_index_does_not_know(node, settings
     put_many(2)
     lose_entries()
     unconfirmed_start.detect_restore_or_copy()
-    monkeypatch.setattr(disk_reserve, "has_free_space", lambda *_: False)
+    monkeypatch.setattr(disk_reserve, "has_free_space", lambda *_, **__: False)
     collector.collect(now=clock.now() + 3600, grace_seconds=3600)
     assert len(files_on(settings.RS3GW_DATA_DIR)) == 2
 
