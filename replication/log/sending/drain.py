@@ -582,16 +582,16 @@ def _back_off(lane: Lane, error: cluster_transport.PeerError) -> None:
 
 
 def flush_member_lanes(progress: LeaveProgress) -> None:
-    """Deliver all changes that only this node has to the members, before it leaves.
+    """Deliver the changes that this node has made so far to the members, before it leaves.
 
     Raises:
         ControlError: Nothing could be delivered for `FINISH_STALL_SECONDS_MAX`.
         LeaveCancelled: An operator cancelled the leave.
     """
-    total, least = 0, None
+    total, least, through = 0, None, lanes.log_positions()
     deadline = clock.monotonic() + FINISH_STALL_SECONDS_MAX
     while True:
-        waiting = lanes.unfinished_member_lanes()
+        waiting = lanes.unfinished_member_lanes(through)
         left = sum(waiting.values())
         total = max(total, left)
         progress.report("delivering changes to the other nodes", total - left, total)

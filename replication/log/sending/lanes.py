@@ -7,7 +7,7 @@ from typing import Any
 from uuid import uuid4
 
 from django.conf import settings
-from django.db.models import Count, Exists, F, OuterRef, Q, QuerySet
+from django.db.models import Case, Count, Exists, F, OuterRef, Q, QuerySet, When
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
@@ -333,17 +333,26 @@ def confirm_frontiers(node_id: str, frontiers: Mapping[int, int], *, peer_actor:
             _update_where('id = %s AND "cursor" = %s', [lane_id, cursor], fields)
 
 
-def unfinished_member_lanes() -> dict[Lane, int]:
+def log_positions() -> dict[int, int]:
+    return dict(ClockShard.objects.values_list("shard", "position"))
+
+
+def unfinished_member_lanes(through: dict[int, int] | None = None) -> dict[Lane, int]:
     """Return the lanes to members that have not delivered everything, with the number of events.
 
     Retries count, parked events do not.
+
+    Args:
+        through: Earlier `log_positions`, after which no event counts.
     """
-    positions = dict(ClockShard.objects.values_list("shard", "position"))
-    retrying = Count("deliveries", filter=Q(deliveries__state=DeliveryState.RETRY))
+    positions, is_retry = through or log_positions(), Q(deliveries__state=DeliveryState.RETRY)
+    if through:
+        ends = [When(shard=shard, then=position) for shard, position in through.items()]
+        is_retry &= Q(deliveries__event__position__lte=Case(*ends))
     members = Lane.objects.filter(destination_kind=DestinationKind.MEMBER)
     return {
         lane: left
-        for lane in members.annotate(retrying=retrying)
+        for lane in members.annotate(retrying=Count("deliveries", filter=is_retry))
         if (left := max(0, positions.get(lane.shard, 0) - lane.cursor) + lane.retrying)
     }
 

@@ -1,5 +1,7 @@
 """A leaving node delivers its pending changes to the members and reports its progress."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from cluster.services.leave_progress import LeaveCancelled
@@ -58,6 +60,21 @@ def test_drain_before_leaving_reports_progress():
 def test_drain_before_leaving_can_be_cancelled():
     with pytest.raises(LeaveCancelled):
         drain.flush_member_lanes(Reports(limit=2))
+
+
+@pytest.mark.usefixtures("hands_over")
+def test_drain_before_leaving_ends_although_clients_keep_writing(lane):
+    reports = Reports(limit=10)
+
+    def write(*figures):
+        reports.report(*figures)
+        bucket_writes.create_bucket(name=f"late-{len(reports.said)}", owner="root")
+        event = ReplicationEventRecord.objects.latest("position")
+        lane.deliveries.create(event=event, state=DeliveryState.RETRY, created_at=clock.utcnow())
+
+    drain.flush_member_lanes(SimpleNamespace(report=write))
+
+    assert reports.said[-1] == (3, 3)
 
 
 def test_retries_count_as_unfinished_but_parked_events_do_not(lane):
