@@ -26,7 +26,7 @@ from replication.bodies.core.body_placement import (
     violations,
     write_targets,
 )
-from replication.bodies.core.stored_map import StoredMap, apply_map, resized
+from replication.bodies.core.stored_map import StoredMap, apply_map, backdate_given_up, resized
 from rs3gw.common import cache, clock
 from rs3gw.common.environment import env
 from rs3gw.common.slots import Slot
@@ -50,7 +50,8 @@ class PlanInputs:
 
     def plan(self) -> Plan:
         wait_seconds = settings.RS3GW_REBUILD_AFTER_SECONDS
-        ranked = make_plan(self.nodes, now=clock.now(), rebuild_after_seconds=wait_seconds)
+        nodes = backdate_given_up(self.nodes, self.stored, clock.now() - wait_seconds - 1)
+        ranked = make_plan(nodes, now=clock.now(), rebuild_after_seconds=wait_seconds)
         return apply_map(ranked, self.nodes, self.stored, self.factor)
 
     def by_size(self) -> "PlanInputs":

@@ -90,5 +90,6 @@ def others_have_room() -> bool:
 
 def has_stand_ins() -> bool:
     # A restore writes files before the node has a table of members.
-    count = len(cluster_selectors.registered_members()) if node_confirmation.is_confirmed() else 1
-    return bool(0 < settings.RS3GW_REPLICATION_FACTOR < count)
+    if not settings.RS3GW_CLUSTER_ENABLED or not node_confirmation.is_confirmed():
+        return False
+    return bool(0 < settings.RS3GW_REPLICATION_FACTOR < len(cluster_selectors.registered_members()))

@@ -44,6 +44,19 @@ def outranks(one: StoredMap | None, other: StoredMap | None) -> bool:
     return (one.is_by_size, one.version) > (other.is_by_size, other.version)
 
 
+def backdate_given_up(
+    nodes: Sequence[NodeView], stored: StoredMap, latest: float
+) -> list[NodeView]:
+    """Date the failures that the map has dealt with `latest` at most: a new node must not wait."""
+    absent = stored.sizes.keys() - {m.node_id for m in stored.takers} if stored.takers else set()
+    return [
+        replace(node, failed_since=min(node.failed_since, latest))
+        if node.failed_since and node.node_id in absent and node.weight and not node.is_leaving
+        else node
+        for node in nodes
+    ]
+
+
 def apply_map(ranked: Plan, nodes: Sequence[NodeView], stored: StoredMap, factor: int) -> Plan:
     """Return the plan of `make_plan` with the weights and slots that follow from a stored map."""
     if not stored.is_by_size or not factor:
