@@ -35,7 +35,7 @@ RECOUNT_AFTER = timedelta(days=1)
 # grows with its size. Under a quota it is not put off, because a delete has to free room.
 LARGE_VERSIONS = 20_000
 VERSIONS_PER_CHANGE = 1000
-PAUSE_PER_VERSION, PAUSE_MAX = timedelta(milliseconds=3), timedelta(hours=1)
+PAUSE_PER_VERSION, PAUSE_MAX = timedelta(milliseconds=9), timedelta(hours=1)
 _NEWEST = "SELECT COALESCE(MAX(id), 0) FROM storage_objectversion"
 _CHANGED = "SELECT DISTINCT +bucket_id FROM storage_objectversion WHERE id > %s"
 # SQLite uses a partial index only if a query repeats its condition word for word.

@@ -12,7 +12,7 @@ from tests.large_data import add_buckets, add_objects
 
 @pytest.mark.parametrize(
     ("changes", "minutes", "quotas", "is_counted"),
-    [(1, 1, {}, False), (200, 1, {}, True), (1, 6, {}, True), (1, 1, {"root": "{}"}, True)],
+    [(1, 1, {}, False), (200, 1, {}, True), (1, 16, {}, True), (1, 1, {"root": "{}"}, True)],
 )
 def test_large_bucket_waits_for_changes_or_time_unless_it_has_a_quota(
     db, monkeypatch, changes, minutes, quotas, is_counted
@@ -27,4 +27,4 @@ def test_large_bucket_waits_for_changes_or_time_unless_it_has_a_quota(
     add_objects(bucket, map(str, range(changes)))
     next_run = tasks.measure_buckets.run()
     assert BucketUsage.objects.get(bucket=bucket).object_count == 1 + changes * is_counted
-    assert is_counted or next_run.idle_seconds <= 240
+    assert is_counted or next_run.idle_seconds <= 840
