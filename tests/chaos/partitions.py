@@ -4,6 +4,7 @@ import time
 
 from tests.chaos import checkers, faults
 from tests.chaos.durations import CALM_SECONDS, FAULT_SECONDS
+from tests.chaos.region import COPIES
 
 
 def expect_sides(experiment, majority, minority, begin, end):
@@ -14,9 +15,10 @@ def expect_sides(experiment, majority, minority, begin, end):
     if majority:
         experiment.require(on_majority(told, majority, begin, end))
     experiment.require(on_minority(told, minority, begin, end))
+    # All copies of a large body may be on the other side.
     if majority:
-        experiment.require(checkers.all_read(told, majority, begin, end))
-    # Two copies of a large body may both be on the other side.
+        may_lack = len(minority) >= COPIES
+        experiment.require(checkers.all_read(told, majority, begin, end, lacks_bodies=may_lack))
     experiment.require(checkers.all_read(told, minority, begin, end, lacks_bodies=True))
 
 

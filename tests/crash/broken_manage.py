@@ -83,7 +83,7 @@ def event_apart():
 
 def body_in_place():
     """A body is written where it will be read, not to a temporary file that is renamed."""
-    from rs3gw.storage.disks import blobs
+    from rs3gw.storage.disks import blobs, body_locations
 
     stage = blobs._stage_file
 
@@ -97,6 +97,7 @@ def body_in_place():
                 file.write(data[start : start + 65536])
                 time.sleep(WINDOW_SECONDS / 10)
         staged.discard()
+        body_locations.record_if_present(staged.folder, staged.sha256_hex)
         return staged
 
     blobs._stage_file = stage_file
