@@ -38,7 +38,7 @@ def reserve_bytes(total_bytes: int) -> float:
 def index_room_bytes(total_bytes: int) -> int:
     """Return what bodies in the data directory leave to the database, besides the reserve."""
     more_bytes = int(INDEX_FRACTION * total_bytes) - RESERVE_BYTES
-    return more_bytes if more_bytes > 0 and connection.vendor == "sqlite" and has_stand_ins() else 0
+    return more_bytes if more_bytes > 0 and has_stand_ins() else 0
 
 
 def has_free_space(reserves: float = 1, *, more_bytes: int = 0) -> bool:
