@@ -6,8 +6,10 @@ frame that is changed, repeated, reordered or sent back is refused.
 """
 
 import hmac
+import io
 import json
 import struct
+from collections.abc import Callable
 from itertools import count
 from typing import Any
 
@@ -40,7 +42,9 @@ class Frames:
     def __init__(self, secret: bytes, own: tuple[str, bytes], other: tuple[str, bytes]) -> None:
         self._sending, self._receiving = _key(secret, own, other), _key(secret, other, own)
         self._sent, self._received = count(), count()
-        self._start, self._pieces, self._body_bytes = b"", list[bytes](), 0
+        self._start, self._sealed, self._body = b"", b"", io.BytesIO()
+        # Of a body that has begun to arrive.
+        self.missing_bytes = 0
 
     def encode(self, head: object, body: bytes = b"") -> list[bytes]:
         """Return the next frame, in one or two pieces."""
@@ -49,29 +53,48 @@ class Frames:
         start = _LENGTHS.pack(len(sealed), len(body)) + sealed
         return [start + body] if len(body) <= JOINED_BYTES_MAX else [start, body]
 
-    def feed(self, data: bytes) -> Frame | None:
+    def feed(self, data: bytes | memoryview) -> Frame | None:
         """Take received bytes; return the frame that they complete, or raise `BadFrame`."""
-        if not self._pieces:
-            self._start += data
-        if len(self._start) < _LENGTHS.size:
+        if self.missing_bytes:
+            return self._count(self._body.write(data))
+        start = self._start = self._start + data
+        if len(start) < _LENGTHS.size:
             return None
-        head_bytes, body_bytes = _LENGTHS.unpack_from(self._start)
+        head_bytes, body_bytes = _LENGTHS.unpack_from(start)
         if head_bytes > HEAD_BYTES_MAX or body_bytes > BODY_BYTES_MAX:
             raise BadFrame("a frame is too long")
-        if len(self._start) < (head_end := _LENGTHS.size + head_bytes):
+        if len(start) < (head_end := _LENGTHS.size + head_bytes):
             return None
-        self._pieces.append(data if self._pieces else self._start[head_end:])
-        self._body_bytes += len(self._pieces[-1])
-        if self._body_bytes < body_bytes:
-            return None
+        self._start, self._sealed = b"", start[_LENGTHS.size : head_end]
+        if len(start) == head_end + body_bytes:
+            return self._open(start[head_end:])
+        # Unlike a `bytearray`, this becomes `bytes` without a copy.
+        self._body, self.missing_bytes = io.BytesIO(bytes(body_bytes)), body_bytes
+        return self._count(self._body.write(memoryview(start)[head_end:]))
+
+    def feed_from(self, receive_into: Callable[[memoryview], int]) -> Frame | None:
+        """Like `feed`, but without a copy; only while there are `missing_bytes`."""
+        with self._body.getbuffer() as whole, whole[-self.missing_bytes :] as rest:
+            size_bytes = receive_into(rest)
+        if not size_bytes:
+            raise BadFrame("a frame is shorter than it says")
+        self._body.seek(size_bytes, io.SEEK_CUR)
+        return self._count(size_bytes)
+
+    def _count(self, size_bytes: int) -> Frame | None:
         # The two ends take turns, so nothing follows a frame before it is answered.
-        if self._body_bytes > body_bytes:
+        if size_bytes > self.missing_bytes:
             raise BadFrame("a frame is longer than it says")
-        sealed, body = self._start[_LENGTHS.size : head_end], b"".join(self._pieces)
-        self._start, self._pieces, self._body_bytes = b"", [], 0
+        self.missing_bytes -= size_bytes
+        if self.missing_bytes:
+            return None
+        with self._body:
+            return self._open(self._body.getvalue())
+
+    def _open(self, body: bytes) -> Frame:
         number = next(self._received).to_bytes(_NUMBER_BYTES)
         try:
-            return json.loads(self._receiving.decrypt(number, sealed, body).decode()), body
+            return json.loads(self._receiving.decrypt(number, self._sealed, body).decode()), body
         except (InvalidTag, ValueError):
             raise BadFrame("a frame was changed, repeated or reordered") from None
 

@@ -107,7 +107,7 @@ def _receive(line: TakenConnection, frames: Frames, ends_at: float) -> Frame | N
             continue
         if not data:
             break
-        if frame := frames.feed(bytes(data)):
+        if frame := frames.feed(data):
             return frame
     return None
 

@@ -17,7 +17,7 @@ from django.db import OperationalError
 from prometheus_client import Counter
 
 from cluster import round_trips
-from cluster.core.stream_frames import NONCE_BYTES, Frames
+from cluster.core.stream_frames import NONCE_BYTES, Frame, Frames
 from cluster.errors import PeerError
 from cluster.rpc.peer_threads import threads
 from cluster.transport import SEND_BYTES, PeerClient, PeerResponse
@@ -65,12 +65,18 @@ class Stream:
     def receive(self, timeout_seconds: float) -> PeerResponse:
         """Return the answer, and leave the stream to others. It can go on after `TimeoutError`."""
         self._set_timeout(timeout_seconds)
-        while data := self._socket.recv(RECEIVE_BYTES):
-            if frame := self._frames.feed(data):
-                (status, headers), body = frame
-                round_trips.record(self._pool.address, self._sent_at)
-                self._pool.put(self)
-                return PeerResponse(status, headers, body)
+        while (frame := self._receive_more()) is None:
+            pass
+        (status, headers), body = frame
+        round_trips.record(self._pool.address, self._sent_at)
+        self._pool.put(self)
+        return PeerResponse(status, headers, body)
+
+    def _receive_more(self) -> Frame | None:
+        if self._frames.missing_bytes:
+            return self._frames.feed_from(self._socket.recv_into)
+        if data := self._socket.recv(RECEIVE_BYTES):
+            return self._frames.feed(data)
         raise ConnectionResetError("it closed the stream")
 
     def close(self) -> None:

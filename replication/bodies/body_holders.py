@@ -77,6 +77,12 @@ def holder_ids(sha256: str) -> list[str]:
     return current_plan().holders(sha256, settings.RS3GW_REPLICATION_FACTOR)
 
 
+def is_holder(sha256: str) -> bool:
+    """Return whether this node should keep a body."""
+    snapshot = cluster_selectors.snapshot()
+    return not snapshot.peers or snapshot.own.node_id in holder_ids(sha256)
+
+
 def is_every_member_a_holder() -> bool:
     """Return whether all bodies have the same holders, whatever their hash."""
     factor = settings.RS3GW_REPLICATION_FACTOR

@@ -6,6 +6,7 @@ from functools import partial
 
 from django.conf import settings
 
+from replication.bodies import body_holders
 from replication.bodies.body_endpoints import MODEST_BYTES_MAX
 from replication.bodies.core.body_spans import Span
 from replication.bodies.hot_bodies import hot_bodies
@@ -67,6 +68,8 @@ def local_file(entry: Entry, start: int, length: int) -> BodyFile | None:
     """
     is_one = entry.sha256 and not entry.parts and not entry.headers.encryption
     if not is_one or is_inline(entry.size_bytes) or length > VERIFY_UPFRONT_BYTES_MAX:
+        return None
+    if not body_holders.is_holder(entry.sha256) and not body_locations.row_of(entry.sha256)[0]:
         return None
     try:
         return own_copies.open_file(entry.sha256, entry.size_bytes, start, Wait.BRIEFLY, length)

@@ -19,6 +19,8 @@ from rs3gw.storage.disks.body_folders import BodyFile
 
 ATTRIBUTE = "user.rs3gw.sums"
 READ_BYTES = 512 * 1024
+# A range up to this size is read in one piece, so that nobody has to join two.
+ONE_PIECE_BYTES_MAX = 2**20
 STEP_BYTES = 4 * 2**20
 # Blocks that were just checked come from the page cache, so they need no second check.
 FRESH_SECONDS = 60.0
@@ -74,6 +76,7 @@ def read_range(file: BodyFile, sha256: str, start: int, length: int) -> Iterator
     Raises:
         OSError: As for `verify_range`; all earlier chunks were intact.
     """
+    piece_bytes = length if length <= ONE_PIECE_BYTES_MAX else READ_BYTES
     with file:
         while length > 0:
             # Send the first blocks before the last ones are checked.
@@ -81,7 +84,7 @@ def read_range(file: BodyFile, sha256: str, start: int, length: int) -> Iterator
             verify_range(file, sha256, start, step)
             length -= step
             while step > 0:
-                size_bytes = min(crowd.piece_bytes(READ_BYTES), step)
+                size_bytes = min(crowd.piece_bytes(piece_bytes), step)
                 chunk = file.run(partial(_read_at, file, size_bytes, start))
                 if not chunk:
                     raise OSError(errno.EIO, "it is shorter than it was")

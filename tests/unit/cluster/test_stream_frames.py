@@ -1,5 +1,7 @@
 """Only the next frame of the other end of the same stream is accepted."""
 
+import io
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -20,6 +22,27 @@ def test_frames_arrive_whole_in_pieces_of_any_size(bodies, step):
         data = sender.encode(["line\nbreak"], body)[0]
         *early, last = [receiver.feed(data[at : at + step]) for at in range(0, len(data), step)]
         assert (any(early), last) == (False, (["line\nbreak"], body))
+
+
+def test_rest_of_a_body_is_received_in_place_even_after_a_timeout():
+    def time_out(_):
+        raise TimeoutError
+
+    sender, receiver = ends()
+    data = sender.encode("head", b"0123456789")[0]
+    assert receiver.feed(data[:-8]) is None
+    assert receiver.feed_from(io.BytesIO(data[-8:-3]).readinto) is None
+    with pytest.raises(TimeoutError):
+        receiver.feed_from(time_out)
+    assert receiver.feed_from(io.BytesIO(data[-3:]).readinto) == ("head", b"0123456789")
+
+
+@pytest.mark.parametrize("rest", [b"", b"dX"], ids=["cut off", "changed"])
+def test_wrong_rest_of_a_body_is_refused(rest):
+    sender, receiver = ends()
+    receiver.feed(sender.encode("head", b"body")[0][:-2])
+    with pytest.raises(BadFrame):
+        receiver.feed_from(io.BytesIO(rest).readinto)
 
 
 def test_no_changed_byte_is_accepted():
