@@ -67,6 +67,8 @@ def require_room(size_bytes: int) -> None:
 
 
 def require_enough(takers: Collection[str], full: set[str]) -> None:
+    if not full:
+        return
     needed, full = copies_needed(takers), set(filter(_has_its_disks, full.intersection(takers)))
     if len(takers) - len(full) < needed:
         raise RegionFull.of(needed=needed, with_room=len(takers) - len(full))

@@ -158,11 +158,13 @@ def _refetch_with_surrogates(
         raw.text_factory = str
 
 
-def execute(statement: str, parameters: Sequence[Any]) -> None:
-    """Run a statement that returns nothing."""
-    if _run(statement, parameters) is None:
-        with thread_connection().cursor() as slow:
-            slow.execute(statement, parameters)
+def execute(statement: str, parameters: Sequence[Any]) -> int:
+    """Run a statement without a result; return how many rows it has changed."""
+    if (cursor := _run(statement, parameters)) is not None:
+        return cursor.rowcount
+    with thread_connection().cursor() as slow:
+        slow.execute(statement, parameters)
+        return int(slow.rowcount)
 
 
 def insert(statement: str, parameters: Sequence[Any]) -> int:

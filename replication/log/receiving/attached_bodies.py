@@ -53,8 +53,8 @@ class Arrivals:
 
     def store_all(self, bodies: Mapping[str, bytes]) -> set[str]:
         """Store bodies at once, so that the disk syncs them together; return those stored."""
-        if not bodies:
-            return set()
+        if len(bodies) <= 1:
+            return {sha256 for sha256, data in bodies.items() if self._try(sha256, data)}
         first, *others = bodies.items()
         started = {peer_threads.start(_THREADS, partial(self._try, *one)): one[0] for one in others}
         stored = {first[0]} if self._try(*first) else set()

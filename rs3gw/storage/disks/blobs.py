@@ -18,7 +18,7 @@ from pathlib import Path
 
 from django.conf import settings
 
-from rs3gw.common import clock
+from rs3gw.common import clock, database
 from rs3gw.common.private_file import sync_directory
 from rs3gw.storage import rows
 from rs3gw.storage.core import encrypted_bodies
@@ -71,6 +71,7 @@ class StagedBody:
     plain_sha256_hex: str = ""
     folder: Folder | None = None
     _unrecorded: Unrecorded = field(default=None, init=False)
+    _is_recorded: bool = field(default=False, init=False)
 
     def install(self, *, records_later: bool = False) -> None:
         """Move the body into place; call this before a row refers to it.
@@ -99,12 +100,18 @@ class StagedBody:
 
     def record_disk(self) -> None:
         """Record the disk of the body, if `install` has left that to the caller's transaction."""
-        if self._unrecorded is not None:
-            body_locations.record_first(self._unrecorded[0], self.sha256_hex, self._unrecorded[1])
+        if self._unrecorded is None:
+            return
+        disk_id, size_bytes = self._unrecorded
+        if body_locations.record_first(disk_id, self.sha256_hex, size_bytes):
+            database.thread_connection().on_commit(self._mark_recorded)
+
+    def _mark_recorded(self) -> None:
+        self._is_recorded = True
 
     def ensure_recorded(self) -> None:
         """Leave no file without a row, which only the scrub would find."""
-        if self._unrecorded is None:
+        if self._unrecorded is None or self._is_recorded:
             return
         disk_id, size_bytes = self._unrecorded
         with body_locations.if_possible():

@@ -256,12 +256,13 @@ def record_if_present(folder: Folder, sha256: str) -> None:
             record(folder.id, sha256, status.st_size)
 
 
-def record_first(disk_id: str, sha256: str, size_bytes: int) -> None:
-    """Record a body unless it is recorded for another disk; runs in the caller's transaction.
+def record_first(disk_id: str, sha256: str, size_bytes: int) -> bool:
+    """Record a body unless it has a row; return whether it has written one.
 
-    It needs no lock. The file counts as a spare copy only once another row exists, and that stays.
+    It runs in the caller's transaction, and needs no lock. The file counts as a spare copy only
+    once the row of another disk exists, and that stays.
     """
-    database.execute(_INSERT_IF_NEW, (sha256, disk_id, size_bytes))
+    return database.execute(_INSERT_IF_NEW, (sha256, disk_id, size_bytes)) > 0
 
 
 def record_found(disk_id: str, bodies: Sequence[Body]) -> None:
