@@ -260,6 +260,11 @@ def registered_peers() -> list[NodeInfo]:
     return [node for node in snapshot().registered if not node.is_self]
 
 
+def absent_peers() -> list[NodeInfo]:
+    """Return the other registered members that are down, or do not work."""
+    return [node for node in registered_peers() if not node.is_routable]
+
+
 def routable() -> list[NodeInfo]:
     """Return the registered members that are up and working, this node included."""
     return list(snapshot().routable)

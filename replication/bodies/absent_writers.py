@@ -16,7 +16,7 @@ BYTES_PER_SECOND_MIN = 2**20
 
 def may_need(sha256: str, written_at: float, size_bytes: int) -> bool:
     """Return whether a member that is down now may know of an object with this unused body."""
-    absent = [node for node in cluster_selectors.registered_peers() if not node.is_routable]
+    absent = cluster_selectors.absent_peers()
     until = written_at + MARGIN_SECONDS + size_bytes / BYTES_PER_SECOND_MIN
     if absent and (row := RegionBody.objects.filter(pk=sha256, had_object=False).first()):
         # An upload takes any time, a crash blurs the last contact, and a move renews the file.

@@ -28,7 +28,7 @@ def room_findings() -> Iterator[Finding]:
     if free_bytes:
         yield from _forecast_findings(free_bytes)
     elif room_left.capacity_bytes():
-        down = ", ".join(n.node_id for n in cluster.registered_peers() if not n.is_routable)
+        down = ", ".join(n.node_id for n in cluster.absent_peers())
         detail = f"Aborted uploads free their room only when you start or remove {down}."
         yield declared.REGION_FULL.finding(detail=detail if down else "", buttons=[OPEN_NODES])
 

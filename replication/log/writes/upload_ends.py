@@ -59,7 +59,7 @@ def record(upload_id: str, report: UploadOutcomeReport) -> None:
 
 
 def absent_member_ids() -> list[str]:
-    return [node.node_id for node in cluster_selectors.registered_peers() if not node.is_routable]
+    return [node.node_id for node in cluster_selectors.absent_peers()]
 
 
 def _has_arrived(actor: int, seq: int) -> bool:

@@ -25,7 +25,7 @@ def room_without(node_ids: Collection[str], *, is_leave: bool = False) -> RoomCh
     theirs = {nodes: load for nodes, load in groups.items() if not nodes.isdisjoint(node_ids)}
     if is_leave and not _check(theirs, node_ids, is_leave=True).needed_bytes:
         return RoomCheck()
-    down = [node.node_id for node in cluster.registered_peers() if not node.is_routable]
+    down = [node.node_id for node in cluster.absent_peers()]
     # A leaving node waits for nobody, so those that are up take all copies of its bodies.
     if is_leave and down and not (check := _check(theirs, [*node_ids, *down], is_leave=True)).fits:
         return replace(check, sentence=f"{check.sentence} Down: {', '.join(down)}.")
