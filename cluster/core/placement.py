@@ -10,8 +10,7 @@ if there are fewer zones than copies.
 
 import hashlib
 import math
-from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import cache, lru_cache, partial
 
@@ -56,21 +55,22 @@ def holders(sha256: str, members: Sequence[Member], replication_factor: int) -> 
 @lru_cache(maxsize=_RANKINGS_MAX)
 def _ranking(members: tuple[Member, ...]) -> Callable[[int], tuple[str, ...]]:
     """Return a function that ranks these members on a shard, and remembers each result."""
-    return cache(partial(_rank, [member for member in members if member.weight > 0]))
+    return cache(partial(rank, [member for member in members if member.weight > 0]))
 
 
-def _rank(members: Sequence[Member], shard: int) -> tuple[str, ...]:
-    by_score = sorted(
-        members, key=lambda m: (_score(m.node_id, m.weight, shard), m.node_id), reverse=True
-    )
-    # The k-th best of every zone comes before the k+1-th of any.
-    seen_in_zone: Counter[str] = Counter()
-    keyed: list[tuple[int, int, str]] = []
-    for place, member in enumerate(by_score):
-        zone = member.failure_domain
-        keyed.append((seen_in_zone[zone], place, member.node_id))
-        seen_in_zone[zone] += 1
-    return tuple(node_id for _, _, node_id in sorted(keyed))
+def rank(members: Sequence[Member], shard: int) -> tuple[str, ...]:
+    """Return members that have a weight, best first."""
+    scored = [(_score(m.node_id, m.weight, shard), m.node_id, m.zone) for m in members]
+    return spread_over_zones([one[1:] for one in sorted(scored, reverse=True)])
+
+
+def spread_over_zones(ranked: Iterable[tuple[str, str]]) -> tuple[str, ...]:
+    """Order members, given with their zones: the k-th of every zone before the k+1-th of any."""
+    seen: dict[str, int] = {}
+    rounds: dict[str, int] = {}
+    for node_id, zone in ranked:
+        rounds[node_id] = seen[zone] = seen.get(zone, -1) + 1 if zone else 0
+    return tuple(sorted(rounds, key=rounds.__getitem__))
 
 
 def _score(node_id: str, weight: float, shard: int) -> float:

@@ -125,9 +125,9 @@ def measure(*, seconds_max: float = TURN_SECONDS, skipped: Collection[int] = ())
 
 def postponed(owners_with_quota: Collection[str]) -> dict[int, datetime]:
     """Return the large buckets that are not worth counting again yet, and when they will be."""
-    moments = {}
+    moments, newest_id = {}, newest_row_id()
     for pk, owner, versions, counted_to_id, measured_at in _large_buckets():
-        has_few_changes = (newest_row_id() - counted_to_id) * VERSIONS_PER_CHANGE < versions
+        has_few_changes = (newest_id - counted_to_id) * VERSIONS_PER_CHANGE < versions
         if measured_at and has_few_changes and owner not in owners_with_quota:
             due_at = measured_at + min(PAUSE_MAX, versions * PAUSE_PER_VERSION)
             if measured_at <= clock.utcnow() < due_at:

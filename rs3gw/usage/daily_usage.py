@@ -104,10 +104,6 @@ def _is_up_to_date(today: date, mark: object | None) -> bool:
     return mark is not None and mark in marks and not spool.has_batches(spool.TRAFFIC)
 
 
-def _matching_local_rows(row: dict[str, Any]) -> Any:
-    return UsageDay.objects.filter(**{name: row[name] for name in KEY_FIELDS})
-
-
 def _replace_rows(rows: list[dict[str, Any]]) -> None:
     def replace(some: list[dict[str, Any]]) -> None:
         for row in some:
@@ -219,7 +215,8 @@ def _fetch_from_peer(peer: NodeInfo, today: date) -> None:
 
 
 def _is_newer_than_local(row: dict[str, Any], today: date) -> bool:
+    local = database.fetch_one(_READ_TRAFFIC, [row[name] for name in KEY_FIELDS])
     if row["source"] == SIZES:
         # Each node measures sizes itself, and takes those of days that it has missed.
-        return row["day"] < today.isoformat() and not _matching_local_rows(row).exists()
-    return not _matching_local_rows(row).filter(requests__gte=row["requests"]).exists()
+        return local is None and bool(row["day"] < today.isoformat())
+    return local is None or bool(local[1] < row["requests"])

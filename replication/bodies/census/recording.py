@@ -132,8 +132,8 @@ class _Changes:
         if (is_inline and state.nodes <= {self._region.own}) or not (is_needed or state.nodes):
             return None
         nodes, since_ms = " ".join(sorted(state.nodes)), self._now_ms
-        wanted = body_steps.wanted_copies(state, self._region)
         if old and old.is_needed == is_needed:
+            wanted = body_steps.wanted_copies(state, self._region)
             stays_short = nodes == old.nodes or len(old.nodes.split()) < wanted
             since_ms = old.since_ms if stays_short else since_ms
         is_settled = body_steps.is_settled(state, self._region)
@@ -154,6 +154,8 @@ class _Changes:
         is_queued = step not in (Step.KEEP, Step.WATCH) and (step is not Step.WAIT or job != NO_JOB)
         for ended in {for_job, item.job if item else NO_JOB} - {NO_JOB, job if is_queued else 0}:
             self._done[ended] = self._done[ended].plus(Load(1, body.state.size_bytes))
+        if not item and not is_queued:
+            return
         disk = body.disk if step.value in body_queue.DISK_KINDS else ""
         is_requested = step is body.state.requested
         copies = min(body_queue.COPIES_MAX, body_steps.live_copies(body.state, self._region))

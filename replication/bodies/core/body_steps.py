@@ -9,6 +9,7 @@ theirs and never will. So enough copies stay, whatever each node believes.
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, StrEnum, auto
+from functools import cached_property
 
 from replication.bodies.core.node_room import Room
 
@@ -65,13 +66,17 @@ class MemberState:
     is_under_maintenance: bool = False
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class RegionState:
     """The region as the node `own` sees it; a `factor` of 0 wants a copy on every member."""
 
     own: str
     members: Mapping[str, MemberState]
     factor: int
+
+    @cached_property
+    def up(self) -> frozenset[str]:
+        return frozenset(name for name, state in self.members.items() if state.is_up)
 
 
 # Not frozen: the census makes several for each write.
@@ -188,7 +193,7 @@ def has_right_count(body: BodyState, region: RegionState) -> bool:
 
 
 def live_copies(body: BodyState, region: RegionState) -> int:
-    return sum(node in region.members and region.members[node].is_up for node in body.nodes)
+    return len(body.nodes & region.up)
 
 
 def is_protected(body: BodyState, region: RegionState) -> bool:

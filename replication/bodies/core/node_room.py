@@ -1,6 +1,7 @@
 """What a node's free space may be used for."""
 
 from dataclasses import dataclass
+from functools import cached_property
 
 # Rebuilds and moves leave this part of a node to clients.
 CLIENT_SHARE = 0.05
@@ -8,18 +9,18 @@ UNREPORTED_SHARE = 0.005
 UNREPORTED_BYTES_MIN = 128 * 1024
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Room:
     """The space of one node; `free_bytes` is what it still takes, so without its reserve."""
 
     free_bytes: int
     total_bytes: int
 
-    @property
+    @cached_property
     def rebuild_bytes(self) -> int:
         return max(0, self.free_bytes - int(CLIENT_SHARE * self.total_bytes))
 
-    @property
+    @cached_property
     def certain_bytes(self) -> int:
         """What another node can count on: small changes are not reported, and start no sweep."""
         unreported_bytes = max(UNREPORTED_BYTES_MIN, int(UNREPORTED_SHARE * self.total_bytes))

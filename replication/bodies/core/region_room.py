@@ -1,7 +1,8 @@
 """How much clients can still write to a region."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Mapping
+from functools import lru_cache
 
 from cluster.core.placement import SHARDS
 from replication.bodies.core.body_placement import Plan
@@ -37,30 +38,38 @@ def writable_bytes(
     copies = min(replication_factor or len(takers), len(takers))
     pool_of = {name: (file_systems or {}).get(name) or f"\0{name}" for name in takers}
     free = {pool_of[name]: float(rooms[name].free_bytes) for name in takers if name in rooms}
-    sample = _SAMPLE if copies < len(takers) else _SAMPLE[:1]
-    orders = Counter(tuple(plan.holders(shard, 0)) for shard in sample)
     written = 0.0
     while len(with_room := {n for n in takers if free.get(pool_of[n], 0) >= 1}) >= max(1, copies):
-        states = {
-            member.node_id: MemberState(
-                zone=member.failure_domain,
-                room=UNLIMITED if member.node_id in with_room else Room(0, 0),
-            )
-            for member in plan.members
-        }
-        region = RegionState(own="", members=states, factor=copies)
-        rates: Counter[str] = Counter()
-        for order, shards in orders.items():
-            body = BodyState(
-                size_bytes=1, use=Use.NEEDED, place=Place.NOWHERE, nodes=frozenset(), order=order
-            )
-            for name in targets(body, region):
-                rates[pool_of[name]] += shards
+        rates: dict[str, float] = defaultdict(float)
+        for name, share in _shares(plan, copies, frozenset(with_room)).items():
+            rates[pool_of[name]] += share
         step, filled = min((free[pool] / rate, pool) for pool, rate in rates.items())
         if free[filled] > UNLIMITED.free_bytes / 2:
             return None
-        written += step * len(sample)
+        written += step
         for pool, rate in rates.items():
             free[pool] -= step * rate
         free[filled] = 0
     return round(written)
+
+
+@lru_cache(maxsize=64)
+def _shares(plan: Plan, copies: int, with_room: frozenset[str]) -> Mapping[str, float]:
+    """Return the part of all new bodies that each member gets while only some have room."""
+    states = {
+        member.node_id: MemberState(
+            zone=member.failure_domain,
+            room=UNLIMITED if member.node_id in with_room else Room(0, 0),
+        )
+        for member in plan.members
+    }
+    region = RegionState(own="", members=states, factor=copies)
+    sample = _SAMPLE if copies < len(with_room) else _SAMPLE[:1]
+    shares: dict[str, float] = defaultdict(float)
+    for order, shards in Counter(tuple(plan.holders(shard, 0)) for shard in sample).items():
+        body = BodyState(
+            size_bytes=1, use=Use.NEEDED, place=Place.NOWHERE, nodes=frozenset(), order=order
+        )
+        for name in targets(body, region):
+            shares[name] += shards / len(sample)
+    return shares

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
 
-from cluster.core.placement import SHARDS, Member, holders
+from cluster.core.placement import SHARDS, Member, holders, rank, spread_over_zones
 from replication.bodies.core.slot_shares import Zones, slot_shares
 
 # No bodies move for a member that has only this much more than its share.
@@ -45,14 +45,16 @@ class ShardMap:
         """Return the holders of a shard, then its stand-ins: those in other zones first."""
         if shard not in self._orders:
             own = [name for name in self.rows[shard] if name]
-            zone_of = {member.node_id: member.failure_domain for member in self.takers}
-            seen, rounds = Counter(zone_of[name] for name in own), {}
-            for name in holders(f"{shard:03x}", self.takers, 0):
-                if name not in own:
-                    rounds[name] = seen[zone_of[name]]
-                    seen[zone_of[name]] += 1
-            self._orders[shard] = (*own, *sorted(rounds, key=rounds.__getitem__))
+            self._orders[shard] = (*own, *self._stand_ins(shard, own))
         return self._orders[shard]
+
+    def _stand_ins(self, shard: int, own: Sequence[str]) -> Sequence[str]:
+        zones = {member.node_id: member.zone for member in self.takers}
+        if not any(zones.values()):
+            return rank([member for member in self.takers if member.node_id not in own], shard)
+        names = dict.fromkeys([*own, *rank(self.takers, shard)])
+        spread = spread_over_zones((name, zones[name]) for name in names)
+        return [name for name in spread if name not in own]
 
     @cached_property
     def _orders(self) -> dict[int, Row]:

@@ -20,6 +20,7 @@ from replication.repair.core.sum_arithmetic import (
 )
 from rs3gw.common import clock, stopping
 from rs3gw.common.database import Row, execute_many, fetch_all
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import commit
 from rs3gw.storage.models import Bucket
 
@@ -180,8 +181,11 @@ def _incarnations(changes: Iterable[Row]) -> dict[int, str]:
     return {0: ""} | {pk: value.hex for pk, value in buckets.values_list("pk", "incarnation")}
 
 
+_stored_state = prepared(IndexSumState.objects.filter(pk=1))
+
+
 def _state_row() -> IndexSumState:
-    return IndexSumState.objects.get_or_create(pk=1)[0]
+    return next(iter(_stored_state()), None) or IndexSumState.objects.get_or_create(pk=1)[0]
 
 
 def _has_time_left(ends_at: float) -> bool:
