@@ -30,8 +30,8 @@ _MODELS = {
 }
 TABLES = frozenset(f"{app}_{model}" for app, models in _MODELS.items() for model in models.split())
 # Clients change this column of a table with settings.
-_LAST_USE = "last_used_at"
-_SETS_LAST_USE = f'UPDATE "s3_accesskey" SET "{_LAST_USE}" = %s WHERE'  # noqa: S608
+_KEYS, _LAST_USE = "s3_accesskey", "last_used_at"
+_SETS_LAST_USE = f'UPDATE "{_KEYS}" SET "{_LAST_USE}" = %s WHERE'  # noqa: S608
 _WORD = re.compile(r"\w+")
 _TARGET = re.compile(r'\s*(?:INSERT(?: OR \w+)? INTO|UPDATE|DELETE FROM) "?(\w+)')
 # Statements with many rows are long and differ, so they are not worth keeping.
@@ -82,4 +82,5 @@ def record_use() -> None:
 
 @lru_cache(maxsize=256)
 def _names_table(statement: str) -> bool:
-    return _LAST_USE in statement or not TABLES.isdisjoint(_WORD.findall(statement))
+    names_last_use = _LAST_USE in statement and _KEYS in statement
+    return names_last_use or not TABLES.isdisjoint(_WORD.findall(statement))

@@ -29,6 +29,7 @@ from rs3gw.alerts import selectors as alerts
 from rs3gw.common import clock, identity, node_confirmation, shared_state
 from rs3gw.common.background_tasks import task_states
 from rs3gw.common.background_tasks.task_states import TaskStatus
+from rs3gw.common.prepared_query import prepared
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
@@ -57,6 +58,7 @@ EVENTS_READ_MAX = 10_000
 IDLE_AFTER = timedelta(minutes=3)
 WORKER_START_TIMEOUTS = 2
 _started_at = clock.monotonic()
+_all_regions = prepared(ReplicationRegion.objects.all())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -163,7 +165,7 @@ def read_facts(tasks: Sequence[TaskStatus], watch: WatchReport) -> Facts:
         at=clock.utcnow(),
         nodes=nodes,
         links=sorted(links, key=_worst_first),
-        regions=list(ReplicationRegion.objects.all()),
+        regions=_all_regions(),
         reports=reports,
         watch=watch,
         copies=remote_copies.summary(),

@@ -8,6 +8,7 @@ from replication.core.failure_causes import Cause
 from replication.log.status import failures, link_samples
 from replication.models import LinkState, RefusedBucket
 from rs3gw.common import clock
+from rs3gw.common.prepared_query import prepared
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button, changelist_button, retry_parked
 from rs3gw.conditions.core import declared
@@ -21,6 +22,7 @@ from rs3gw.monitoring.core.state_facts import LinkFacts, NodeFacts
 
 PARKED_GROUPS_MAX = 5
 REASON_CHARS_MAX = 200
+_refused_buckets = prepared(RefusedBucket.objects.all())
 
 
 def backlog_findings(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> list[Finding]:
@@ -43,7 +45,7 @@ def _link_readings(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> It
 
 def _refusal_findings() -> list[Finding]:
     """Return the findings about this region's buckets and changes that destinations refuse."""
-    buckets = list(RefusedBucket.objects.all())
+    buckets = _refused_buckets()
     explained = {("region", one.region, Cause.NOT_ALLOWED.value) for one in buckets}
     parked = [
         one

@@ -27,7 +27,7 @@ from replication.regions.standby import held_changes
 from replication.repair.healing import body_health
 from rs3gw.alerts import measuring
 from rs3gw.backup_status import node_backups
-from rs3gw.common.prepared_query import prepared_for_arguments
+from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 from rs3gw.common.units import format_exact_duration
 from rs3gw.common.web.buttons import OPEN_NODES, Button, changelist_button, resume_regions
 from rs3gw.conditions.core import declared
@@ -46,6 +46,7 @@ from rs3gw.storage import quota_usage
 
 OPEN_WORK = Button("Open running work", "admin:work")
 MIRROR_PERMISSION = "replication.change_replicationregion"
+_failing_classes = prepared(StorageClass.objects.exclude(problem="").values_list("name", flat=True))
 
 
 def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> list[Finding]:
@@ -272,7 +273,7 @@ def _readings() -> Iterator[Finding]:
     """Yield what the overview shows only when it has lasted long enough for an alert."""
     yield declared.NO_QUORUM.reading(not cluster.is_quorum_available())
     yield declared.TOMBSTONES_HELD.reading(bool(failures.tombstone_retention_reason()))
-    for name in StorageClass.objects.exclude(problem="").values_list("name", flat=True):
+    for name in _failing_classes():
         yield declared.CLASS_FAILS.reading(about=name)
     for name in measuring.failing_channels():
         yield declared.CHANNEL_FAILS.reading(about=name)

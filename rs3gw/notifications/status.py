@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from rs3gw.common import clock, hlc
+from rs3gw.common.prepared_query import prepared
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
 from rs3gw.notifications import queue
@@ -18,6 +19,7 @@ from rs3gw.storage.selectors import SERVED_STATES
 DROP_ALERT_SECONDS = 3600
 LATE_SECONDS = 60
 METRIC_LABELS = ("target",)
+_all_targets = prepared(NotificationTarget.objects.all())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,14 +91,14 @@ def _status(target: NotificationTarget, buckets: list[tuple[str, str]]) -> Targe
 
 
 def all_target_statuses() -> list[TargetStatus]:
-    targets = list(NotificationTarget.objects.all())
+    targets = _all_targets()
     buckets = _buckets_by_target() if targets else {}
     return [_status(target, buckets.get(target.name, [])) for target in targets]
 
 
 def readings() -> Iterator[Finding]:
     """Yield the values that alert rules watch."""
-    for target in NotificationTarget.objects.all():
+    for target in _all_targets():
         state, name = target_status(target), target.name
         yield declared.NOTIFICATION_FAILS.reading(bool(state.error), about=name)
         yield declared.NOTIFICATION_LAG.reading(state.lag_seconds, about=name)

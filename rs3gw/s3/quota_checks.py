@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from rs3gw.common import clock, process_state
+from rs3gw.common.prepared_query import prepared
 from rs3gw.common.units import format_bytes
 from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.core.errors import S3Error
@@ -26,6 +27,7 @@ from rs3gw.storage.quota_usage import QuotaUsage
 CACHE_SECONDS = 1.0
 CACHE_ENTRIES_MAX = 10_000
 _NOTHING = Amount()
+_quotas_of_accounts = prepared(S3User.objects.exclude(quota="").values_list("user_id", "quota"))
 
 
 @dataclass(slots=True)
@@ -236,4 +238,4 @@ def _replaced_amount(bucket: Bucket, key: str) -> Amount:
 
 def account_quotas() -> dict[str, str]:
     """Return the accounts that have a quota, with its text."""
-    return dict(S3User.objects.exclude(quota="").values_list("user_id", "quota"))
+    return dict(_quotas_of_accounts())

@@ -7,6 +7,7 @@ from typing import Literal
 
 from django.db.models import Sum
 
+from rs3gw.common.prepared_query import prepared
 from rs3gw.common.slots import Slot
 from rs3gw.conditions.core import declared
 from rs3gw.storage.core.quotas import Amount, Quota, parse_quota
@@ -15,6 +16,8 @@ from rs3gw.storage.selectors import SERVED_STATES, open_parts
 
 # The quota of each account that has one.
 account_quotas: Slot[[], Mapping[str, str]] = Slot()
+_served = BucketUsage.objects.filter(bucket__state__in=SERVED_STATES)
+_with_quota = prepared(_served.exclude(bucket__quota="").select_related("bucket"))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -37,8 +40,7 @@ class QuotaUsage:
 
 def all_quotas() -> list[QuotaUsage]:
     """Return all buckets and accounts that have a quota, with their unfinished uploads."""
-    served = BucketUsage.objects.filter(bucket__state__in=SERVED_STATES)
-    limited = list(served.exclude(bucket__quota="").select_related("bucket"))
+    limited = _with_quota()
     accounts = list(account_quotas().items())
     if not limited and not accounts:
         return []
@@ -52,7 +54,7 @@ def all_quotas() -> list[QuotaUsage]:
         )
         for usage in limited
     ]
-    sums = served.values_list("bucket__owner").annotate(Sum("object_count"), Sum("size_bytes"))
+    sums = _served.values_list("bucket__owner").annotate(Sum("object_count"), Sum("size_bytes"))
     counted = {owner: Amount(int(objects), int(size)) for owner, objects, size in sums.order_by()}
     for name, text in accounts:
         held = counted.get(name, Amount()) + Amount(0, of_account[name])

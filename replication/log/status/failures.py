@@ -58,6 +58,7 @@ _breaker_states = prepared(PeerLink.objects.values_list("kind", "destination", "
 _held_counts = prepared(
     DeleteHold.objects.filter(state=HoldState.HELD).values_list("held", flat=True)
 )
+_last_comparison = prepared(Comparison.objects.filter(state=JobState.DONE, bucket="")[:1])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -317,7 +318,7 @@ def pending_decision_counts() -> dict[str, int]:
 
 def divergent_peer() -> str:
     """Return the node whose last comparison with this one left differences, "" for none."""
-    last = Comparison.objects.filter(state=JobState.DONE, bucket="").first()
+    last = next(iter(_last_comparison()), None)
     return "" if last is None or last.is_clean else last.peer
 
 

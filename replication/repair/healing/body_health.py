@@ -22,6 +22,7 @@ from replication.repair.healing import disk_reports
 from rs3gw.common import database
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.prepared_query import prepared
 
 COUNTS = ("fetched", "sent", "dropped", "scrubbed", "damaged")
 # A longer queue is counted once a minute.
@@ -40,6 +41,11 @@ _QUEUED = (
 _DAMAGED = (
     "SELECT COUNT(*) - COUNT(entry_row), COUNT(entry_row) FROM replication_damagedbody "
     "WHERE repaired_at IS NULL AND is_needed"
+)
+_last_scrub_end = prepared(
+    HealingJob.objects.filter(kind=JobKind.SCRUB, state=JobState.DONE)
+    .order_by("-id")
+    .values_list("finished_at", flat=True)[:1]
 )
 
 
@@ -136,6 +142,5 @@ def open_job_counts() -> dict[tuple[str, str], int]:
 
 def last_scrub_at() -> float:
     """Return when the last complete scrub ended, in seconds since 1970; 0 when none did."""
-    done = HealingJob.objects.filter(kind=JobKind.SCRUB, state=JobState.DONE)
-    ended = done.order_by("-id").values_list("finished_at", flat=True).first()
+    ended = next(iter(_last_scrub_end()), None)
     return ended.timestamp() if ended is not None else 0.0

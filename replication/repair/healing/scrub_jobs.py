@@ -15,10 +15,12 @@ from replication.repair.healing.file_scrub import REGULAR_SCRUB
 from rs3gw.common import check_hours, clock
 from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.disks import body_locations
 
 REGULAR_TRANSITIONS = "lifecycle rules"
 QUICK_SECONDS = 5.0
+_last_scrub = prepared(HealingJob.objects.filter(kind=JobKind.SCRUB).order_by("-id")[:1])
 
 
 def _open_jobs(*kinds: str) -> Any:
@@ -64,7 +66,7 @@ def _scrub_jobs_to_run() -> Any:
 
 
 def _seconds_until_scrub() -> float:
-    last = HealingJob.objects.filter(kind=JobKind.SCRUB).order_by("-id").first()
+    last = next(iter(_last_scrub()), None)
     if last is None:
         return 0.0
     age_seconds = (clock.utcnow() - last.started_at).total_seconds()

@@ -1,6 +1,7 @@
 """On SQLite, commits of traffic are told from those of settings."""
 
 import pytest
+from allauth.mfa.models import Authenticator
 from django.apps import apps
 from django.db import connection
 
@@ -8,6 +9,7 @@ from cluster.models import SeedContact
 from replication.models import Lane
 from rs3gw.common import clock, commit_detection, database, traffic_tables
 from rs3gw.common.cache import Expiring
+from rs3gw.s3.models import AccessKey
 from rs3gw.storage import commit
 
 
@@ -42,6 +44,13 @@ def test_traffic_repeats_only_the_reads_of_traffic(quiet_sqlite):
 
     assert contacts() is before
     assert [count() for count in lanes] == [1] * 4
+
+
+@pytest.mark.parametrize(("model", "is_traffic"), [(AccessKey, True), (Authenticator, False)])
+def test_last_use_is_traffic_only_for_access_keys(quiet_sqlite, model, is_traffic):
+    rows = model.objects.values_list("last_used_at")
+
+    assert traffic_tables.run_and_watch(lambda: list(rows)) == ([], is_traffic)
 
 
 @pytest.mark.parametrize("run", [commit.run, lambda change: change()])
