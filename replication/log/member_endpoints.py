@@ -45,7 +45,7 @@ EVENTS = Endpoint(
 CODED_EVENTS = replace(EVENTS, request=bytes_of(FRAMES_CONTENT_TYPE), is_frequent=False)
 # A canary of this size asks only whether it could be written.
 CANARY_PROBE_BYTES = 17
-#: Writes the bytes to disk and database, reads them back, and answers their hash. For 17 bytes it
+#: Commits a row, writes the bytes to disk, reads them back, and answers their hash. For 17 bytes it
 #: only checks that its disk is writable.
 CANARY = Endpoint(
     "POST",

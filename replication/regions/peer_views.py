@@ -8,7 +8,6 @@ from django.conf import settings
 
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
 from cluster.services import disk_space
-from replication.bodies import body_queue
 from replication.log.errors import ControlError
 from replication.log.member_endpoints import CANARY, CANARY_PROBE_BYTES
 from replication.log.peer_views import UnknownBucket
@@ -40,9 +39,8 @@ from replication.regions.sync_status import topology
 from replication.regions.sync_status.core.rule_loops import edges_visible_to
 from replication.regions.tracing import key_trace
 from rs3gw.common.errors import SealError
-from rs3gw.storage import commit, rows, selectors, write_health
-from rs3gw.storage.disks import blobs, disk_reserve
-from rs3gw.storage.disks.blobs import open_local
+from rs3gw.storage import selectors, write_health
+from rs3gw.storage.disks import disk_reserve
 
 CANARY_BYTES_MAX = 512 * 1024
 
@@ -115,10 +113,9 @@ def space(_: Caller, __: None) -> int | None:
 
 @serve(CANARY)
 def canary(_: Caller, data: bytes) -> str:
-    """Write bytes to disk and into the database, and return the hash of the bytes read back.
+    """Test a write to disk and database, and return the hash of the bytes.
 
-    No entry refers to them, so garbage collection removes them. For `CANARY_PROBE_BYTES` it only
-    checks that they could be written, so that an idle disk sleeps on.
+    For `CANARY_PROBE_BYTES` it only checks that it could write, so that an idle disk sleeps on.
     """
     if len(data) > CANARY_BYTES_MAX:
         raise CanaryTooLarge
@@ -128,16 +125,9 @@ def canary(_: Caller, data: bytes) -> str:
             return hashlib.sha256(data).hexdigest()
     if write_health.passes_bodies_on() and not write_health.problem():
         return hashlib.sha256(data).hexdigest()
-    staged = blobs.stage([data])
-    staged.install()
-    small = data[: settings.RS3GW_INLINE_BODY_MAX_BYTES]
-    name = hashlib.sha256(small).hexdigest()
-    commit.run(lambda: rows.upsert_inline(name, small))
-    body_queue.note_changes([name])
-    body = open_local(staged.sha256_hex)
-    if rows.read_inline(name) != small or body is None:
+    if not write_health.write_and_read_back(data):
         raise CanaryLost
-    return hashlib.sha256(b"".join(body.read(0, body.size_bytes))).hexdigest()
+    return hashlib.sha256(data).hexdigest()
 
 
 @serve(RULES)

@@ -8,6 +8,7 @@ counted in `rs3gw.common.write_failures`.
 import errno
 import hashlib
 import math
+import secrets
 from typing import NamedTuple
 
 from django.conf import settings
@@ -68,10 +69,43 @@ def _last_test() -> tuple[float, Problem | None]:
     return tested_at, Problem(*found) if found else None
 
 
-def _try_write() -> Problem | None:
-    """Write a row and a file. The row is always the same, and nothing refers to it."""
+def _write_row() -> None:
+    """The row is always the same, and nothing refers to it."""
+    commit.run(lambda: rows.upsert_inline(hashlib.sha256(_TEST_BYTES).hexdigest(), _TEST_BYTES))
+
+
+def write_and_read_back(data: bytes) -> bool:
+    """Write a row and a body like this one; return whether the body reads back as it was written.
+
+    Raises:
+        StorageError: The disk or the endpoint is full or fails.
+    """
+    # No object can have this body, so it is safe to delete.
+    unique = secrets.token_bytes(16) + data
+    _write_row()
+    body = blobs.stage([unique])
+    folder, temporary = body.folder, body.temporary
+    if folder is None or temporary is None:
+        return True
+    if settings.RS3GW_BODY_STORE == "s3":
+        body.install()
+        stored = blobs.open_local(body.sha256_hex)
+        return stored is not None and b"".join(stored.read(0, stored.size_bytes)) == unique
+    # It gets no row, or every member would count it.
+    path = folder.file_path(body.sha256_hex)
     try:
-        commit.run(lambda: rows.upsert_inline(hashlib.sha256(_TEST_BYTES).hexdigest(), _TEST_BYTES))
+        blobs.move_into_place(folder, temporary, body.sha256_hex)
+        return folder.run(path.read_bytes) == unique
+    except OSError as error:
+        body.discard()
+        raise StorageFull.because("The body cannot be moved into place", error) from error
+    finally:
+        folder.run_later(path.unlink)
+
+
+def _try_write() -> Problem | None:
+    try:
+        _write_row()
     except (DatabaseError, OSError, NotSynced) as error:
         return Problem(describe(error), is_broken=disk_reserve.has_free_space())
     try:

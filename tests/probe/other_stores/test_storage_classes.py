@@ -20,7 +20,7 @@ QUICK = {
     "RS3GW_BLOB_GRACE": "2s",
     "RS3GW_HEAL_INTERVAL": "2s",
     "RS3GW_COMPARE_MARGIN": "0s",
-    # Canaries leave files on the disks.
+    # A canary is a file on the disks for a moment.
     "RS3GW_CANARY_INTERVAL": "1h",
 }
 B = {"Bucket": "old-photos"}

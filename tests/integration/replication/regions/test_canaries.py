@@ -13,6 +13,10 @@ from replication.models import Comparison, JobState, LinkCanary
 from replication.regions.sync_status import canaries
 from replication.regions.sync_status.core.in_sync import Evidence, EvidenceAgeLimits, evaluate_sync
 from rs3gw.common import clock
+from rs3gw.storage import write_health
+from rs3gw.storage.disks import blobs
+from rs3gw.storage.errors import StorageFull
+from rs3gw.storage.models import BodyLocation
 from tests.integration.cluster.peer_caller import PeerCaller
 
 
@@ -95,3 +99,20 @@ def test_canary_endpoint_returns_hash_of_data_read_back(region, settings, size_b
 
     assert peer.send("POST", "/_cluster/canary", data).content.decode() == body_sha256(data)
     assert int(peer.send("GET", "/_cluster/space").content) > 0
+
+
+def test_canary_leaves_nothing_and_spares_a_body_with_its_bytes(region, settings):
+    data = b"c" * 40_000
+    blobs.stage([data]).install()
+
+    assert write_health.write_and_read_back(data)
+
+    assert [path.read_bytes() for path in settings.RS3GW_DATA_DIR.glob("blobs/*/*")] == [data]
+    assert BodyLocation.objects.count() == 1
+
+
+def test_canary_fails_if_no_body_can_be_moved_into_place(region, settings):
+    (settings.RS3GW_DATA_DIR / "blobs").write_text("not a folder")
+
+    with pytest.raises(StorageFull):
+        write_health.write_and_read_back(b"c" * 40_000)
