@@ -9,6 +9,8 @@ import errno
 import hashlib
 import math
 import secrets
+from functools import partial
+from pathlib import Path
 from typing import NamedTuple
 
 from django.conf import settings
@@ -17,7 +19,8 @@ from django.db import Error as DatabaseError
 
 from rs3gw.common import clock, disk_check, live_columns, write_failures
 from rs3gw.storage import commit, rows
-from rs3gw.storage.disks import blobs, collector_lock, disk_reserve, incoming_files
+from rs3gw.storage.disks import blobs, collector_lock, disk_reserve, disk_totals, incoming_files
+from rs3gw.storage.disks.body_folders import Folder
 from rs3gw.storage.errors import BodyStoreDown, NotSynced, RegionFull, StorageFull
 
 REASON_CHARS_MAX = 200
@@ -91,16 +94,22 @@ def write_and_read_back(data: bytes) -> bool:
         body.install()
         stored = blobs.open_local(body.sha256_hex)
         return stored is not None and b"".join(stored.read(0, stored.size_bytes)) == unique
-    # It gets no row, or every member would count it.
-    path = folder.file_path(body.sha256_hex)
+    return _read_in_place(folder, temporary, body.sha256_hex) == unique
+
+
+def _read_in_place(folder: Folder, temporary: Path, sha256: str) -> bytes:
+    """Move a file into place, read it and delete it. With a row, every member would count it."""
+    path = folder.file_path(sha256)
     try:
-        blobs.move_into_place(folder, temporary, body.sha256_hex)
-        return folder.run(path.read_bytes) == unique
+        blobs.move_into_place(folder, temporary, sha256)
+        data = folder.run(path.read_bytes)
+        folder.run(partial(path.unlink, missing_ok=True))
     except OSError as error:
-        body.discard()
-        raise StorageFull.because("The body cannot be moved into place", error) from error
-    finally:
+        folder.run_later(temporary.unlink)
         folder.run_later(path.unlink)
+        raise StorageFull.because("The body cannot be stored", error) from error
+    commit.run(partial(disk_totals.note_change, folder.id))
+    return data
 
 
 def _try_write() -> Problem | None:

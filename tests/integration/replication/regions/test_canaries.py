@@ -101,18 +101,20 @@ def test_canary_endpoint_returns_hash_of_data_read_back(region, settings, size_b
     assert int(peer.send("GET", "/_cluster/space").content) > 0
 
 
-def test_canary_leaves_nothing_and_spares_a_body_with_its_bytes(region, settings):
+def test_canary_leaves_nothing_and_spares_a_body_with_its_bytes(db, settings, tmp_path):
+    settings.RS3GW_DATA_DIR = tmp_path
     data = b"c" * 40_000
     blobs.stage([data]).install()
 
     assert write_health.write_and_read_back(data)
 
-    assert [path.read_bytes() for path in settings.RS3GW_DATA_DIR.glob("blobs/*/*")] == [data]
+    assert [path.read_bytes() for path in tmp_path.glob("blobs/*/*")] == [data]
     assert BodyLocation.objects.count() == 1
 
 
-def test_canary_fails_if_no_body_can_be_moved_into_place(region, settings):
-    (settings.RS3GW_DATA_DIR / "blobs").write_text("not a folder")
+def test_canary_fails_if_no_body_can_be_moved_into_place(db, settings, tmp_path):
+    settings.RS3GW_DATA_DIR = tmp_path
+    (tmp_path / "blobs").write_text("not a folder")
 
     with pytest.raises(StorageFull):
         write_health.write_and_read_back(b"c" * 40_000)
