@@ -99,3 +99,10 @@ class AuthorityError(Rs3gwError):
 
     code = "AuthorityError"
     default_message = "The certificate authority cannot be used."
+
+
+class NodeLeaves(Rs3gwError):
+    """This node's leave is ending or has ended, so another region must turn to another member."""
+
+    code = "NodeLeaves"
+    retryable = True

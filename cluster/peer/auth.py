@@ -27,6 +27,7 @@ from cluster.core.diagnoses import SignatureFault
 from cluster.core.node import Lifecycle
 from cluster.core.removed_nodes import Removal
 from cluster.core.tls_policy import TlsMode
+from cluster.errors import NodeLeaves
 from cluster.peer import instance_door, plain_requests, relaying
 from cluster.request_signing import BadSignature, NonceCache, PeerRequest, body_sha256
 from cluster.services import hooks, shutting_out
@@ -267,6 +268,11 @@ def prove_certificate(request: HttpRequest) -> HttpResponse:
     return _refusal(SecretReplaced())
 
 
+def require_not_leaving() -> None:
+    if selectors.snapshot().is_closed_by_leave:
+        raise NodeLeaves(selectors.write_refusal_reason())
+
+
 def _respond_at_receiver(
     request: SignedRequest, respond: Callable[[], HttpResponseBase]
 ) -> HttpResponseBase:
@@ -275,7 +281,10 @@ def _respond_at_receiver(
         return respond()
     node = relaying.other_receiver(request, request.peer_body)
     if node is None:
+        require_not_leaving()
         response = respond()
+        # What was stored after the leave's last hand-over must be sent to another member.
+        require_not_leaving()
     else:
         is_stream = request.peer.body_sha256 == request_signing.UNSIGNED_BODY
         content = None if is_stream else request.peer_body

@@ -4,15 +4,15 @@ If both tables are equal, which is the usual case, the response needs no databas
 """
 
 from django.conf import settings
-from django.http import HttpRequest, HttpResponse, JsonResponse
+from django.http import HttpResponse, JsonResponse
 from django.views.decorators.http import require_GET
 
-from cluster import selectors
+from cluster import conf, selectors
 from cluster.core.gossip import GossipMessage, GossipReply, build_reply
 from cluster.core.membership import INCARNATION_MAX, MalformedMessage, MemberRecord, parse_int_field
 from cluster.core.node import Lifecycle
 from cluster.models import Node
-from cluster.peer.auth import UNCONFIRMED, signed
+from cluster.peer.auth import UNCONFIRMED, SignedRequest, require_not_leaving, signed
 from cluster.peer.serving import Caller, serve
 from cluster.rpc.membership_endpoints import (
     GOSSIP,
@@ -161,13 +161,15 @@ def receive_vote(caller: Caller, request: VoteRequest) -> VoteAnswer:
 
 @signed(scopes=PING.scopes, needs_confirmation=False)
 @require_GET
-def ping(request: HttpRequest) -> HttpResponse:
+def ping(request: SignedRequest) -> HttpResponse:
     """Return this node's identity; paired regions also use it to test an endpoint."""
     answer, mark = (
         NodeIdentity(node_id=identity.load().node_id),
         node_confirmation.unconfirmed_mark(),
     )
     if mark is None:
+        if request.peer.scope != conf.cluster_id():
+            require_not_leaving()
         return JsonResponse(answer)
     # Senders must choose another endpoint, and members must not consider the original alive.
     refusal = {"code": node_confirmation.NodeUnconfirmed.code, "message": UNCONFIRMED}

@@ -154,8 +154,6 @@ def _apply_batch_request(request: SignedRequest) -> HttpResponse:
         )
     if not is_member:
         link_breakers.on_region_message(sender.region)
-        if cluster_selectors.snapshot().is_closed_by_leave:
-            return _error_response(503, "NodeLeaves", cluster_selectors.write_refusal_reason())
     started = clock.monotonic()
     frontiers: dict[int, int] = {}
     try:

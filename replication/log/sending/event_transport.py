@@ -18,7 +18,7 @@ from cluster import conf
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from cluster.core.instance_headers import InstanceTerms
-from cluster.errors import BrokenAnswer
+from cluster.errors import BrokenAnswer, NodeLeaves
 from cluster.rpc import Peer, PeerGroup, call, call_with_headers, peer_threads
 from cluster.rpc.body_formats import PARSE_ERRORS
 from cluster.rpc.membership_endpoints import PING
@@ -45,6 +45,7 @@ from replication.log.senders import OutgoingEvent, Send
 from replication.log.sending import throttling
 from replication.log.sending.deferral import Deferral
 from rs3gw.common import identity
+from rs3gw.common.node_confirmation import NodeUnconfirmed
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.models import Bucket
 
@@ -200,6 +201,10 @@ def reachable_client(destination: Destination) -> cluster_transport.PeerClient:
         try:
             call(client, PING, None)
         except (cluster_transport.PeerUnreachable, BrokenAnswer) as error:
+            failure = error
+        except cluster_transport.PeerRefused as error:
+            if error.peer_code not in (NodeLeaves.code, NodeUnconfirmed.code):
+                raise
             failure = error
         else:
             return client
