@@ -15,7 +15,8 @@ from replication.bodies.core.body_spans import Span
 from replication.bodies.core.encrypted_streams import BrokenStream, LinkKey
 from replication.bodies.transfers.stream_encoding import StreamEncoding
 from rs3gw.storage import commit, rows
-from rs3gw.storage.disks import blobs, body_pieces
+from rs3gw.storage.disks import blobs, body_pieces, disk_totals
+from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, BodyStoreDown
 
 # A body up to this size is checked by the request with its last piece, which saves a round trip.
@@ -63,20 +64,24 @@ def store(spans: Sequence[Span], stream: Iterable[bytes], keys: Sequence[LinkKey
         StorageError: This node cannot store bodies now.
     """
     results = SpanResults(stored=[], failed={})
-    inline: dict[str, bytes] = {}
+    arrived: list[blobs.StagedBody] = []
     runs = encrypted_streams.decode_each(stream, [span.name for span in spans], keys)
-    for span, frames in zip(spans, runs, strict=True):
-        chunks = _exactly(span.length, frames)
-        try:
-            if _store_span(span, chunks, inline):
-                results["stored"].append(span.sha256)
-            deque(chunks, maxlen=0)
-        except EOFError:
-            results["failed"][span.sha256] = UNREADABLE
-        except BodyMismatch:
-            deque(chunks, maxlen=0)
-            results["failed"][span.sha256] = WRONG_BYTES
-    _save_inline(inline)
+    try:
+        for span, frames in zip(spans, runs, strict=True):
+            chunks = _exactly(span.length, frames)
+            try:
+                if _store_span(span, chunks, arrived):
+                    results["stored"].append(span.sha256)
+                deque(chunks, maxlen=0)
+            except EOFError:
+                results["failed"][span.sha256] = UNREADABLE
+            except BodyMismatch:
+                deque(chunks, maxlen=0)
+                results["failed"][span.sha256] = WRONG_BYTES
+        _save_rows(arrived)
+    finally:
+        for body in arrived:
+            body.ensure_recorded()
     return results
 
 
@@ -90,12 +95,15 @@ def _exactly(length: int, chunks: Iterable[bytes]) -> Iterator[bytes]:
         raise EOFError
 
 
-def _store_span(span: Span, chunks: Iterable[bytes], inline: dict[str, bytes]) -> bool:
-    """Return whether the body is complete now. A small one is left in `inline`."""
+def _store_span(span: Span, chunks: Iterable[bytes], arrived: list[blobs.StagedBody]) -> bool:
+    """Return whether the body is complete now. Add it to `arrived` if it still needs a row."""
     if span.is_whole:
         staged = _checked(span.sha256, blobs.stage_raw(chunks, expected_bytes=span.size_bytes))
-        staged.install()
-        inline |= {} if staged.inline is None else {span.sha256: staged.inline}
+        # Only in the data directory is a file found without its row.
+        records_later = staged.folder is None or staged.folder.disk is None
+        staged.install(records_later=records_later)
+        if records_later:
+            arrived.append(staged)
         return True
     if not span.length:
         return body_pieces.finish(span.body)
@@ -121,16 +129,22 @@ def _checked(sha256: str, staged: blobs.StagedBody) -> blobs.StagedBody:
 
 
 def install(staged: blobs.StagedBody) -> None:
-    _save_inline({} if staged.inline is None else {staged.sha256_hex: staged.inline})
+    _save_rows([] if staged.inline is None else [staged])
     staged.install()
 
 
-def _save_inline(inline: dict[str, bytes]) -> None:
-    def save() -> None:
-        for sha256, data in inline.items():
-            rows.upsert_inline(sha256, data)
-        # Their events may never come.
-        body_queue.note_changes(inline)
+def _save_rows(bodies: Sequence[blobs.StagedBody]) -> None:
+    """Store the small bodies, and record the files of the others, in one commit."""
 
-    if inline:
+    def save() -> None:
+        for body in bodies:
+            if body.inline is not None:
+                rows.upsert_inline(body.sha256_hex, body.inline)
+            body.record_disk()
+        # Their events may never come.
+        body_queue.note_changes(body.sha256_hex for body in bodies)
+        if any(body.folder for body in bodies):
+            disk_totals.note_change(DATA_DIRECTORY_ID)
+
+    if bodies:
         commit.run(save)

@@ -10,13 +10,12 @@ from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
 from cluster.rpc import recent_failures
 from cluster.rpc.body_formats import PARSE_ERRORS, json_of
-from replication.bodies import body_holders, copy_proofs, write_room
+from replication.bodies import body_holders, body_reads, copy_proofs, write_room
 from replication.bodies.body_endpoints import SPANS_PATH, WANTED_BODIES, OfferedBodies
 from replication.bodies.core import body_spans
 from rs3gw.common import identity
 from rs3gw.common.releases import Level
 from rs3gw.storage.disks import blobs, incoming_files
-from rs3gw.storage.disks.blobs import is_on_disk
 
 _OFFER = json_of(OfferedBodies)
 
@@ -28,12 +27,21 @@ def is_wanted(sha256: str, size_bytes: int, *, from_member: bool) -> bool:
     room takes the event alone; the queue of the next member with room then fetches the body.
     """
     if not from_member:
-        return not is_on_disk(sha256)
+        return not _is_here(sha256, size_bytes)
     return (
         identity.load().node_id in body_holders.holder_ids(sha256)
-        and not is_on_disk(sha256)
+        and not _is_here(sha256, size_bytes)
         and incoming_files.has_room(size_bytes)
     )
+
+
+def _is_here(sha256: str, size_bytes: int) -> bool:
+    """A file is looked for in its usual place only: at worst, it is sent once more."""
+    if body_reads.is_inline(size_bytes) or settings.RS3GW_BODY_ENDPOINT is not None:
+        return blobs.is_on_disk(sha256)
+    with suppress(OSError):
+        return blobs.file_status(sha256) is not None
+    return False
 
 
 def lasting_copies(names: Collection[str]) -> set[str]:
@@ -48,7 +56,7 @@ def lasting_copies(names: Collection[str]) -> set[str]:
 
 def receiver_with_room(request: HttpRequest, content: bytes, node_id: str) -> NodeInfo | None:
     """Return the member that takes another region's request in place of one that lacks room."""
-    size_bytes = _announced_bytes(request, content)
+    size_bytes = _announced_bytes(request, content) if cluster_selectors.peers() else 0
     if size_bytes <= settings.RS3GW_INLINE_BODY_MAX_BYTES:
         return None
     takers = write_room.taker_ids()

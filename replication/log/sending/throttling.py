@@ -13,9 +13,10 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from django.conf import settings
+from django.db.models import QuerySet
 
 from cluster.rpc import peer_threads
 from replication.bodies.errors import TransferInterrupted as TransferInterrupted
@@ -45,7 +46,7 @@ from replication.models import (
 )
 from rs3gw.common import clock, process_state, stopping
 from rs3gw.common.cache import Expiring
-from rs3gw.common.prepared_query import prepared
+from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 
 REFRESH_SECONDS = 1.0
 logger = logging.getLogger(__name__)
@@ -357,11 +358,19 @@ def throttle_chunks(chunks: Iterable[bytes], *, is_whole: bool = False) -> Itera
     return chunks if flow is None else flow.paced(chunks, is_whole=is_whole)
 
 
+@prepared_for_arguments
+def _running_lane(lane_id: int) -> QuerySet[Lane, Any]:
+    return Lane.objects.filter(pk=lane_id, state=LaneState.RUNNING).values_list("pk")
+
+
+@prepared_for_arguments
+def _paused_rule(name: str) -> QuerySet[BucketReplicationConfig, Any]:
+    return BucketReplicationConfig.objects.filter(name=name, is_paused=True).values_list("pk")
+
+
 def is_paused(lane_id: int, rule_name: str) -> bool:
     """Return whether an operator has paused a lane or a rule."""
-    is_running = Lane.objects.filter(pk=lane_id, state=LaneState.RUNNING).exists()
-    rule = BucketReplicationConfig.objects.filter(name=rule_name, is_paused=True)
-    return not is_running or (bool(rule_name) and rule.exists())
+    return not _running_lane(lane_id) or bool(rule_name and _paused_rule(rule_name))
 
 
 def active_limits(lane: Lane, rule: Rule | None) -> tuple[ActiveLimit, ...]:

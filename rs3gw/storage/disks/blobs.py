@@ -118,7 +118,11 @@ class StagedBody:
             recorded_id = body_locations.row_of(self.sha256_hex)[0]
             if not recorded_id:
                 body_locations.record_found(disk_id, [(self.sha256_hex, size_bytes)])
-            elif recorded_id != disk_id and body_locations.confirm(self.sha256_hex) == size_bytes:
+            elif (
+                recorded_id != disk_id
+                and body_locations.confirm(self.sha256_hex) == size_bytes
+                and recorded_id in body_locations.working_ids()
+            ):
                 # The same bytes have arrived on two disks at once.
                 _delete_former_copy(disk_id, self.sha256_hex)
 
@@ -308,7 +312,8 @@ def install_file(
 
 
 def _is_only_copy(disk_id: str, sha256: str) -> bool:
-    return body_locations.row_of(sha256)[0] in {"", disk_id}
+    has_one_place = settings.RS3GW_BODY_ENDPOINT is None and not disk_list.all_disks()
+    return has_one_place or body_locations.row_of(sha256)[0] in {"", disk_id}
 
 
 def _takes_writes(folder: Folder) -> bool:

@@ -108,6 +108,17 @@ def test_modest_bodies_share_requests_and_are_sent_once(line, coding):
     assert len(line.paths) < 10
 
 
+@pytest.mark.parametrize("cut_at_bytes", [150_000, float("inf")])
+def test_each_file_that_has_arrived_has_its_row(line, cut_at_bytes):
+    photos, line.cut_at_bytes = [line.add(40_000) for _ in range(10)], cut_at_bytes
+
+    with contextlib.suppress(PeerUnreachable):
+        send_bodies(line, photos, Pacing())
+
+    arrived = [body for body in photos if blobs.file_path(body[0]).exists()]
+    assert arrived and body_locations.bodies_on("data") == sorted(arrived)
+
+
 @pytest.mark.parametrize("size_bytes", [7 * MIB + 1, 65 * MIB])
 def test_large_body_is_split_among_requests(line, size_bytes):
     film = line.add(size_bytes)

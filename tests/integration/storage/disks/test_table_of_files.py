@@ -183,3 +183,21 @@ def test_start_after_a_crash_compares_only_the_directory_of_the_last_write(any_l
     # The last repair may fall into the millisecond of its row.
     assert len(compared) <= 2
     assert counted() == 11
+
+
+@pytest.mark.parametrize("can_record", [True, False])
+def test_new_file_stays_although_its_row_names_a_removed_disk(node, monkeypatch, can_record):
+    def refuse(*_):
+        raise body_locations.BodyLocked
+
+    body = blobs.stage([os.urandom(SIZE_BYTES)])
+    BodyLocation.objects.create(sha256=body.sha256_hex, disk="removed", size_bytes=SIZE_BYTES)
+    if not can_record:
+        monkeypatch.setattr(body_locations, "record_if_present", refuse)
+
+    body.install(records_later=True)
+    commit.run(body.record_disk)
+    body.ensure_recorded()
+
+    assert blobs.file_path(body.sha256_hex).exists()
+    assert BodyLocation.objects.get().disk == ("data" if can_record else "removed")
