@@ -99,7 +99,7 @@ def _store_span(span: Span, chunks: Iterable[bytes], arrived: list[blobs.StagedB
     """Return whether the body is complete now. Add it to `arrived` if it still needs a row."""
     if span.is_whole:
         staged = _checked(span.sha256, blobs.stage_raw(chunks, expected_bytes=span.size_bytes))
-        # Only in the data directory is a file found without its row.
+        # On one of several disks, a file is not found without its row.
         records_later = staged.folder is None or staged.folder.disk is None
         staged.install(records_later=records_later)
         if records_later:
@@ -137,11 +137,12 @@ def _save_rows(bodies: Sequence[blobs.StagedBody]) -> None:
     """Store the small bodies, and record the files of the others, in one commit."""
 
     def save() -> None:
-        for body in bodies:
+        # In one order, so that two transfers cannot deadlock.
+        for body in sorted(bodies, key=lambda one: one.sha256_hex):
             if body.inline is not None:
                 rows.upsert_inline(body.sha256_hex, body.inline)
             body.record_disk()
-        # Their events may never come.
+        # No trigger notes a small body, or a file that replaces a damaged one.
         body_queue.note_changes(body.sha256_hex for body in bodies)
         if any(body.folder for body in bodies):
             disk_totals.note_change(DATA_DIRECTORY_ID)

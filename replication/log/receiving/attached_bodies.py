@@ -33,7 +33,7 @@ class Arrivals:
             body.ensure_recorded()
 
     def record(self) -> None:
-        for body in self._installed:
+        for body in sorted(self._installed, key=lambda one: one.sha256_hex):
             body.record_disk()
 
     def store(self, sha256: str, data: bytes) -> bool:

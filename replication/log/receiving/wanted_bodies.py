@@ -15,7 +15,7 @@ from replication.bodies.body_endpoints import SPANS_PATH, WANTED_BODIES, Offered
 from replication.bodies.core import body_spans
 from rs3gw.common import identity
 from rs3gw.common.releases import Level
-from rs3gw.storage.disks import blobs, incoming_files
+from rs3gw.storage.disks import blobs, body_locations, incoming_files
 
 _OFFER = json_of(OfferedBodies)
 
@@ -40,7 +40,8 @@ def _is_here(sha256: str, size_bytes: int) -> bool:
     if body_reads.is_inline(size_bytes) or settings.RS3GW_BODY_ENDPOINT is not None:
         return blobs.is_on_disk(sha256)
     with suppress(OSError):
-        return blobs.file_status(sha256) is not None
+        # A crash may have left the file without its row, which `confirm` adds.
+        return bool(blobs.file_status(sha256) and body_locations.confirm(sha256, searches=False))
     return False
 
 

@@ -119,6 +119,15 @@ def test_each_file_that_has_arrived_has_its_row(line, cut_at_bytes):
     assert arrived and body_locations.bodies_on("data") == sorted(arrived)
 
 
+def test_file_that_a_crash_left_without_a_row_gets_it_at_the_next_offer(line):
+    name, size_bytes = photo = line.add(40_000)
+    blobs.stage([line.held[name]]).install(records_later=True)
+
+    send_bodies(line, [photo], Pacing())
+
+    assert (line.paths, body_locations.row_of(name)) == ([], ("data", size_bytes))
+
+
 @pytest.mark.parametrize("size_bytes", [7 * MIB + 1, 65 * MIB])
 def test_large_body_is_split_among_requests(line, size_bytes):
     film = line.add(size_bytes)
