@@ -5,10 +5,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property
+from typing import Any
 
 from django.conf import settings
 from django.core.signals import setting_changed
-from django.db import connection
+from django.db import DatabaseError, connection
 from django.dispatch import receiver
 
 from cluster import conf, signing_keys
@@ -54,7 +55,8 @@ REPORTED_FIELDS = (
     "admin_url",
     "metadata",
 )
-_nodes = prepared(Node.objects.annotate(has_secrets=signing_keys.HAS_SECRETS))
+_with_secrets = Node.objects.annotate(has_secrets=signing_keys.HAS_SECRETS)
+_nodes = prepared(_with_secrets)
 _removed = prepared(RemovedNode.objects.all())
 LAST_SEEN = LiveColumns(Node, "last_seen", subject=["node_id"])
 ROUND_TRIPS = LiveColumns(PeerView, "told_at", "rtt_ms", subject=["observer", "node_id"])
@@ -410,8 +412,18 @@ def own_attributes(
     )
 
 
+def _node_rows() -> list[Any]:
+    """`rs3gw check --upgrade` reads the tables before their migration, without the last column."""
+    try:
+        return _nodes()
+    except DatabaseError as error:
+        if "room_bytes" not in str(error):
+            raise
+        return list(_with_secrets.defer("room_bytes"))
+
+
 def _read_snapshot(now: float) -> Snapshot:
-    rows = {row.node_id: row for row in _nodes()}
+    rows = {row.node_id: row for row in _node_rows()}
     signing_keys.refresh_keys(is_any=any(row.has_secrets for row in rows.values()))
     own = _own_info(rows.get(identity.load().node_id))
     others: list[NodeInfo] = []
