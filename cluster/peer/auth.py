@@ -268,7 +268,7 @@ def prove_certificate(request: HttpRequest) -> HttpResponse:
     return _refusal(SecretReplaced())
 
 
-def require_not_leaving() -> None:
+def require_open_to_regions() -> None:
     if selectors.snapshot().is_closed_by_leave:
         raise NodeLeaves(selectors.write_refusal_reason())
 
@@ -281,10 +281,10 @@ def _respond_at_receiver(
         return respond()
     node = relaying.other_receiver(request, request.peer_body)
     if node is None:
-        require_not_leaving()
+        require_open_to_regions()
         response = respond()
         # What was stored after the leave's last hand-over must be sent to another member.
-        require_not_leaving()
+        require_open_to_regions()
     else:
         is_stream = request.peer.body_sha256 == request_signing.UNSIGNED_BODY
         content = None if is_stream else request.peer_body

@@ -12,7 +12,7 @@ from cluster.core.gossip import GossipMessage, GossipReply, build_reply
 from cluster.core.membership import INCARNATION_MAX, MalformedMessage, MemberRecord, parse_int_field
 from cluster.core.node import Lifecycle
 from cluster.models import Node
-from cluster.peer.auth import UNCONFIRMED, SignedRequest, require_not_leaving, signed
+from cluster.peer.auth import UNCONFIRMED, SignedRequest, require_open_to_regions, signed
 from cluster.peer.serving import Caller, serve
 from cluster.rpc.membership_endpoints import (
     GOSSIP,
@@ -169,7 +169,7 @@ def ping(request: SignedRequest) -> HttpResponse:
     )
     if mark is None:
         if request.peer.scope != conf.cluster_id():
-            require_not_leaving()
+            require_open_to_regions()
         return JsonResponse(answer)
     # Senders must choose another endpoint, and members must not consider the original alive.
     refusal = {"code": node_confirmation.NodeUnconfirmed.code, "message": UNCONFIRMED}

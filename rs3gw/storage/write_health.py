@@ -29,6 +29,7 @@ RESULT_KEPT_SECONDS = 120.0
 _RESULT = "test write"
 _FILE_ERRORS = (errno.EIO, errno.EROFS, errno.ENOSPC, errno.EDQUOT, errno.EACCES, errno.EMFILE)
 _TEST_BYTES = b"rs3gw tests whether it can write."
+_TEST_SHA256 = hashlib.sha256(_TEST_BYTES).hexdigest()
 
 
 class Problem(NamedTuple):
@@ -74,11 +75,11 @@ def _last_test() -> tuple[float, Problem | None]:
 
 def _write_row() -> None:
     """The row is always the same, and nothing refers to it."""
-    commit.run(lambda: rows.upsert_inline(hashlib.sha256(_TEST_BYTES).hexdigest(), _TEST_BYTES))
+    commit.run(lambda: rows.upsert_inline(_TEST_SHA256, _TEST_BYTES))
 
 
 def write_and_read_back(data: bytes) -> bool:
-    """Write a row and a body like this one; return whether the body reads back as it was written.
+    """Write a row and a body like this one; return whether both read back as they were written.
 
     Raises:
         StorageError: The disk or the endpoint is full or fails.
@@ -86,6 +87,8 @@ def write_and_read_back(data: bytes) -> bool:
     # No object can have this body, so it is safe to delete.
     unique = secrets.token_bytes(16) + data
     _write_row()
+    if rows.read_inline(_TEST_SHA256) != _TEST_BYTES:
+        return False
     body = blobs.stage([unique])
     folder, temporary = body.folder, body.temporary
     if folder is None or temporary is None:

@@ -76,7 +76,7 @@ def read_range(file: BodyFile, sha256: str, start: int, length: int) -> Iterator
     Raises:
         OSError: As for `verify_range`; all earlier chunks were intact.
     """
-    piece_bytes = length if length <= ONE_PIECE_BYTES_MAX else READ_BYTES
+    is_one_piece = length <= ONE_PIECE_BYTES_MAX and not crowd.is_present()
     with file:
         while length > 0:
             # Send the first blocks before the last ones are checked.
@@ -84,7 +84,7 @@ def read_range(file: BodyFile, sha256: str, start: int, length: int) -> Iterator
             verify_range(file, sha256, start, step)
             length -= step
             while step > 0:
-                size_bytes = min(crowd.piece_bytes(piece_bytes), step)
+                size_bytes = step if is_one_piece else min(crowd.piece_bytes(READ_BYTES), step)
                 chunk = file.run(partial(_read_at, file, size_bytes, start))
                 if not chunk:
                     raise OSError(errno.EIO, "it is shorter than it was")
