@@ -3,8 +3,9 @@
 from django.urls import path
 
 from cluster.peer.serving import routes
-from replication.bodies import copy_proofs
+from replication.bodies import awaited_objects, copy_proofs
 from replication.bodies.census import table_reports
+from replication.bodies.sources import member_disks
 from replication.clocks import peer_clocks
 from replication.log import peer_views as log
 from replication.log.visibility import peer_views as visibility
@@ -28,7 +29,12 @@ urlpatterns = [
     path("bodies", log.spans),
     path("blobs/forwarded", log.forwarded_blob),
     path("shared/bodies", body_answers.send_spans),
-    *routes(copy_proofs.handle_proof_request, table_reports.handle_table_request),
+    *routes(
+        awaited_objects.handle_reference_request,
+        copy_proofs.handle_proof_request,
+        member_disks.handle_locate_request,
+        table_reports.handle_table_request,
+    ),
     *routes(body_answers.handle_search),
     *routes(log.blobs_wanted, log.read_body, log.store_body),
     *routes(log.read_upload, log.merge_upload, log.end_upload, log.list_uploads),

@@ -17,7 +17,7 @@ from replication.log.sending import (
     large_transfers,
     link_breakers,
 )
-from replication.log.sending.worker_wakeup import TASK_CARRY, TASK_DRAIN_LANE, TASK_HEAL, notifier
+from replication.log.sending.worker_wakeup import TASK_CARRY, TASK_DRAIN_LANE, notifier
 from replication.log.status import member_progress
 from replication.log.writes import multipart_uploads, upload_sharing
 from replication.repair import eviction, log_and_tombstone_cleanup
@@ -201,16 +201,16 @@ def delete_obsolete_rows(**_: object) -> NextRun:
 def count_copies(**_: object) -> NextRun:
     """Count the copies of objects that have changed, and queue what has to be done about them."""
     healing_jobs.count_round()
-    if healing_jobs.has_due_transfers():
-        healing_jobs.request_round()
     return healing_jobs.next_count()
 
 
 @background_task(
-    TASK_HEAL, Every(settings.RS3GW_HEAL_INTERVAL_SECONDS, "heal"), hangs_after_seconds=3600
+    "replication.tasks.heal",
+    Every(settings.RS3GW_HEAL_INTERVAL_SECONDS, "heal"),
+    hangs_after_seconds=3600,
 )
 def heal(**_: object) -> NextRun:
-    """Fetch missing copies of objects, and hand objects over before leaving."""
+    """Repair damaged rows of the index, and look for lost objects in paired regions."""
     healing_jobs.heal_round()
     return healing_jobs.next_healing()
 

@@ -23,7 +23,7 @@ from rs3gw.storage.errors import StorageError
 
 logger = logging.getLogger(__name__)
 
-# These are for the worker of the file's disk. The others have no `disk`.
+# These are for the worker of the file's disk. A fetch gets its `disk` from `fetches`.
 DISK_KINDS: tuple[str, ...] = (
     ItemKind.CHECK,
     ItemKind.DROP,
@@ -47,6 +47,8 @@ _DUE = (
     "AND next_attempt_at <= %s ORDER BY next_attempt_at LIMIT %s"
 )
 _HAS_ANY = "SELECT 1 FROM replication_healingitem WHERE kind = %s AND disk = %s LIMIT 1"
+_NEXT_SOURCE = "SELECT MIN(disk) FROM replication_healingitem WHERE kind = 'fetch' AND disk > %s"
+_ASSIGN = "UPDATE replication_healingitem SET disk = %s WHERE id = %s AND kind = %s"
 _DISKS = "SELECT sha256, disk FROM storage_bodylocation WHERE sha256 IN"
 _NOTE = "INSERT INTO replication_bodychange (sha256) VALUES (%s)"
 _ITEM = "replication_healingitem WHERE id = %s AND kind = %s"
@@ -135,15 +137,29 @@ def running_jobs() -> list[int]:
     return [NO_JOB, *sorted(row[0] for row in found)]
 
 
-def due(kinds: Sequence[ItemKind], disk: str = "", limit: int = BATCH_ROWS) -> list[HealingItem]:
-    """Return the most urgent items of a disk that are due; all have one kind and one job."""
-    queued = [kind for kind in kinds if database.fetch_one(_HAS_ANY, (kind.value, disk))]
-    now, jobs = clock.utcnow(), running_jobs() if queued else []
-    for copies, kind, job in itertools.product(range(COPIES_MAX + 1), queued, jobs):
+def due(kind: ItemKind, disk: str, limit: int = BATCH_ROWS) -> list[HealingItem]:
+    """Return the most urgent items of a kind and a disk that are due; all have one job."""
+    now = clock.utcnow()
+    jobs = running_jobs() if database.fetch_one(_HAS_ANY, (kind.value, disk)) else []
+    for copies, job in itertools.product(range(COPIES_MAX + 1), jobs):
         if rows := database.fetch_all(_DUE, (kind.value, disk, job, copies, now, limit)):
             fields = (dict(zip(_COLUMNS.split(", "), row, strict=True)) for row in rows)
             return [HealingItem(kind=kind, disk=disk, job=job, **one) for one in fields]
     return []
+
+
+def fetch_sources() -> list[str]:
+    """Return "" and each other `disk` that fetches have, however many those are."""
+    found = [""]
+    while following := database.fetch_all(_NEXT_SOURCE, (found[-1],))[0][0]:
+        found.append(following)
+    return found
+
+
+def assign_disks(disks: Mapping[HealingItem, str]) -> None:
+    """Pass items on to the workers of other disks."""
+    if rows := [(disk, item.pk, str(item.kind)) for item, disk in disks.items()]:
+        commit.run(partial(database.execute_many, _ASSIGN, rows))
 
 
 def due_times(kinds: Sequence[ItemKind], disks: Sequence[str]) -> dict[tuple[str, str], datetime]:

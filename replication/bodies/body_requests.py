@@ -10,7 +10,7 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
-from cluster.rpc import call
+from cluster.rpc import call, peer_threads
 from replication.bodies.body_endpoints import HELD_BODIES, OfferedBodies, WantedBodies
 from replication.bodies.core.transfer_window import REQUEST_BYTES_MAX
 from replication.bodies.transfers import body_offers
@@ -61,6 +61,7 @@ def fetch_inventory(node: NodeInfo, bodies: Iterable[Body]) -> BodyInventory:
     held: set[str] = set()
     present: set[str] = set()
     for start in range(0, len(wanted), HELD_MAX):
+        peer_threads.release_database()
         try:
             answer = call(node, HELD_BODIES, OfferedBodies(bodies=wanted[start : start + HELD_MAX]))
         except transport.PeerError:

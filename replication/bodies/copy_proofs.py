@@ -13,11 +13,12 @@ from replication.bodies import body_queue, body_requests
 from replication.bodies.body_endpoints import OfferedBodies
 from replication.bodies.body_requests import EMPTY_INVENTORY, BodyInventory
 from replication.models import DropMark, HealingItem, ItemKind
+from rs3gw.common import clock
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import rows
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.disks import blobs, body_locations, body_references, body_upkeep
-from rs3gw.storage.disks.body_folders import BYTES_PER_SECOND_MIN, Wait
+from rs3gw.storage.disks.body_folders import BYTES_PER_SECOND_MIN, SLOW_SECONDS, Wait
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import StorageError
 
@@ -72,7 +73,7 @@ def handle_proof_request(_: Caller, request: OfferedBodies) -> ProvenBodies:
     sizes = dict(body for body in request["bodies"][:BODIES_MAX] if is_hash(body[0]))
     # Before the disk, or a copy could count that was marked, dropped and unmarked in between.
     doubtful = sizes.keys() if is_leaving else doubtful_among(list(sizes))
-    intact = [name for name in sizes if name not in doubtful and _is_intact(name, sizes[name])]
+    intact = _intact_among({name: size for name, size in sizes.items() if name not in doubtful})
     return ProvenBodies(intact=intact, needed=list(filter(body_references.is_referenced, intact)))
 
 
@@ -81,6 +82,18 @@ def doubtful_among(names: Sequence[str]) -> set[str]:
     marked = DropMark.objects.filter(sha256__in=names)
     suspects = HealingItem.objects.filter(sha256__in=names, kind=ItemKind.CHECK)
     return {name for some in (marked, suspects) for name in some.values_list("sha256", flat=True)}
+
+
+def _intact_among(sizes: Mapping[str, int]) -> list[str]:
+    """After one slow read, the other files of that disk wait for the next request."""
+    disks, slow, intact = body_locations.disks_of(list(sizes)), set[str | None](), []
+    for name in (name for name in sizes if disks.get(name) not in slow):
+        due_at = clock.monotonic() + SLOW_SECONDS + sizes[name] / BYTES_PER_SECOND_MIN
+        if _is_intact(name, sizes[name]):
+            intact.append(name)
+        if clock.monotonic() >= due_at:
+            slow.add(disks.get(name))
+    return intact
 
 
 def _is_intact(sha256: str, size_bytes: int) -> bool:

@@ -24,7 +24,7 @@ class HealingItem(models.Model):
 
     Attributes:
         is_requested: Whether an error or a job has asked for it; else it follows from the count.
-        disk: The disk whose worker carries it out; "" for a transfer.
+        disk: The disk whose worker carries it out; for a fetch, its source. It may be "".
         job: The `HealingJob` that shows and pauses it; 0 for none.
         live_copies: Those with the fewest come first. It is 0 for known damage.
     """

@@ -163,7 +163,7 @@ class _Changes:
             # Known damage comes before everything else.
             copies = 0
         if item and is_queued and item.kind == step:
-            self._update_item(body, (disk, job, copies))
+            self._update_item(body, (item.disk if step is Step.FETCH else disk, job, copies))
             return
         if item:
             self._delete_item(body, step)

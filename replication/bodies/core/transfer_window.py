@@ -26,9 +26,7 @@ QUICK_ROUND_TRIPS = 2.5
 VERY_SLOW_SECONDS = 8.0
 # Under a bandwidth limit, no more is under way than it allows in this time.
 LIMIT_SECONDS = 2.0
-# A repair within a region waits for disks, and not for the line. Its requests meet the disks by
-# chance, so each disk needs several; and a body costs far less whole than in small pieces.
-REPAIR_CONNECTIONS_PER_DISK = 4
+# A repair within a region waits for disks, and not for the line.
 REPAIR_QUICK_SECONDS = 3.0
 
 
@@ -39,20 +37,26 @@ class TransferWindow:
     size_bytes: int = START_BYTES
     round_trip_seconds: float = 0.0
     connections_min: int = CONNECTIONS_MIN
+    connections_max: int = CONNECTIONS_MAX
     bytes_in_flight: int = 0
     requests_in_flight: int = 0
     request_bytes_min: int = REQUEST_BYTES_MIN
     quick_seconds: float = QUICK_SECONDS
 
-    def suit_repair(self, disks: int, *, is_large: bool) -> None:
-        self.connections_min = max(CONNECTIONS_MIN, REPAIR_CONNECTIONS_PER_DISK * disks)
+    def suit_repair(self, disks: int, *, is_large: bool, has_limit: bool) -> None:
+        """Make this the window for one of a member's disks, which share its connections."""
+        self.connections_max = max(1, CONNECTIONS_MAX // disks)
+        if has_limit:
+            self.connections_min = max(1, CONNECTIONS_MIN // disks)
+            return
+        # A body costs far less whole than in small pieces.
         self.request_bytes_min = REQUEST_BYTES_MAX if is_large else REQUEST_BYTES_MIN
         self.quick_seconds = REPAIR_QUICK_SECONDS
 
     def next_request_bytes(self, limit_bytes_per_second: float) -> int:
         """Return the size of a request that may start now; 0 if none may."""
         for_distance = int(self.round_trip_seconds / ROUND_TRIP_SECONDS_PER_CONNECTION)
-        connections = min(CONNECTIONS_MAX, self.connections_min + for_distance)
+        connections = min(self.connections_max, self.connections_min + for_distance)
         allowed_bytes = max(BYTES_MIN, limit_bytes_per_second * LIMIT_SECONDS)
         size_bytes = int(min(self.size_bytes, allowed_bytes))
         if self.requests_in_flight >= connections or self.bytes_in_flight >= size_bytes:

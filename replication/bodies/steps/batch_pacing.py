@@ -22,7 +22,7 @@ from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import StorageError
 
 # A batch has fewer items if they are large, or if the limit allows little.
-ITEMS_MIN, ITEMS_MAX = 8, 2000
+ITEMS_MIN = 8
 BYTES_MAX = 2**30
 PROVEN_BYTES_MAX = 2**28
 SECONDS_MAX = 10
@@ -48,9 +48,10 @@ class Batch:
         if not self._is_halted and now - self._asked_at >= POLL_SECONDS:
             self._asked_at = now
             self._is_halted = first.job not in body_queue.running_jobs()
-            if now - self._began_at > 2 * SECONDS_MAX and not first.disk:
-                waiting = body_queue.due([ItemKind.FETCH], limit=1)
+            if now - self._began_at > 2 * SECONDS_MAX and first.kind == ItemKind.FETCH:
+                waiting = body_queue.due(ItemKind.FETCH, first.disk, limit=1)
                 self._is_halted |= any(one.live_copies < first.live_copies for one in waiting)
+        peer_threads.release_database()
         return self._is_halted or stopping.is_stopping()
 
     def run_side_by_side(

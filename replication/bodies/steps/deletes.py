@@ -8,7 +8,7 @@ from functools import partial
 
 from django.conf import settings
 
-from replication.bodies import body_queue
+from replication.bodies import awaited_objects, body_queue
 from replication.models import HealingItem, ItemKind
 from rs3gw.common import clock, database
 from rs3gw.storage import commit
@@ -20,6 +20,7 @@ _WAITING = (
     f"AND next_attempt_at > %s AND next_attempt_at <= %s LIMIT {body_queue.BATCH_ROWS}"
 )
 _WAKE = "UPDATE replication_healingitem SET next_attempt_at = %s WHERE id = %s"
+AWAITED_SECONDS = 30.0
 # Delays are rounded up.
 ROUNDING_SECONDS = 1.0
 # The worker may postpone woken deletes again meanwhile.
@@ -29,12 +30,14 @@ WAKE_SECONDS_MAX = 20.0
 def run(items: Sequence[HealingItem]) -> None:
     """Carry out items of one disk. Those for which time runs out stay due."""
     by_hash = {item.sha256: item for item in items}
+    awaited = awaited_objects.among(list(by_hash))
     delays = unused_bodies.delete_due(
         items[0].disk,
-        list(by_hash),
+        [name for name in by_hash if name not in awaited],
         now=clock.now(),
         grace_seconds=settings.RS3GW_BLOB_GRACE_SECONDS,
     )
+    delays |= dict.fromkeys(awaited, AWAITED_SECONDS)
     later = defaultdict(list)
     for name, seconds in delays.items():
         if seconds is not None:

@@ -1,26 +1,33 @@
-"""Fetches the bodies that this node should have, from the first source that has each."""
+"""Fetches the bodies that this node should have, from the first source that has each.
+
+A new item has no `disk`. It gets that of the member from which it will be read, or `OTHER_SOURCES`,
+and is then fetched by the worker of that name. So a slow source delays only its own files.
+"""
 
 import math
+import threading
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 
 from cluster import transport
+from cluster.core.node import NodeInfo
+from cluster.rpc import peer_threads
 from replication.bodies import (
     body_queue,
     body_requests,
     indexed_sizes,
-    member_room,
     region_bodies,
     tiered_bodies,
 )
 from replication.bodies.census import body_states
 from replication.bodies.core import body_steps
-from replication.bodies.core.body_steps import BodyState, Place
-from replication.bodies.core.node_room import Room
+from replication.bodies.core.body_steps import BodyState, Place, RegionState
 from replication.bodies.errors import TransferInterrupted
+from replication.bodies.sources import member_disks
+from replication.bodies.sources.member_disks import MemberDisk
 from replication.bodies.sources.source_order import Source
-from replication.bodies.steps import backup_fetches, failed_disk_files, moves
+from replication.bodies.steps import backup_fetches, failed_disk_files, fetch_room, moves
 from replication.bodies.steps.batch_pacing import Batch, error_text
 from replication.bodies.transfers import span_streams
 from replication.bodies.transfers.body_transfers import Pull
@@ -28,91 +35,103 @@ from replication.bodies.transfers.region_pulls import RegionPull
 from replication.models import DamagedBody, HealingItem, StorageClass
 from rs3gw.common import clock
 from rs3gw.storage import commit
-from rs3gw.storage.disks import body_locations, disk_probes
+from rs3gw.storage.disks import body_locations
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import BodyMismatch, StorageError
 
 NO_SOURCE = "no reachable node has it"
-NO_ROOM = "this node has no room for it. Add a disk or a node, or delete objects."
-NO_ROOM_SECONDS = 15.0
-TIGHT_ROOM_BYTES = 4 * 2**30
+OTHER_SOURCES = "other"
+# A large region has more disks than one node can keep busy.
+BATCHES_MAX = 32
+SLOT_WAIT_SECONDS = 10.0
+# By the number of copies, so that no batch waits for a less urgent one.
+_slots = [threading.BoundedSemaphore(BATCHES_MAX) for _ in range(body_queue.COPIES_MAX + 1)]
 
 
 def run(items: Sequence[HealingItem]) -> None:
-    if member_room.own_room().rebuild_bytes < TIGHT_ROOM_BYTES:
-        # The last probe of the disks may be older than the last batch.
-        disk_probes.check_all()
+    """Fetch the first items. They stay due while too many batches run."""
+    slots = _slots[items[0].live_copies]
+    peer_threads.release_database()
+    if not items[0].disk:
+        _run_batch(items)
+    elif slots.acquire(timeout=SLOT_WAIT_SECONDS):
+        try:
+            _run_batch(items)
+        finally:
+            slots.release()
+
+
+def _run_batch(items: Sequence[HealingItem]) -> None:
     batch, view = Batch(items), body_states.current_view()
-    states = body_states.still_wanted(batch.items, view)
-    indexed_sizes.correct(states)
-    fitting = _within_room(states, view.region.members[view.region.own].room)
-    fetch = _Fetch(batch, fitting)
-    attempts: Mapping[Source, Sequence[Callable[[], None]]] = {
-        # A search of disks costs seeks, so it comes after the members that the census names.
-        Source.MEMBERS: (
-            fetch.from_counted_members,
-            fetch.from_own_disks,
-            fetch.from_other_members,
-        ),
-        Source.STORAGE_CLASSES: (fetch.from_storage_classes,),
-        Source.BACKUPS: (fetch.from_backups,),
-        Source.REGIONS: (fetch.from_regions,),
-    }
-    with suppress(TransferInterrupted):
-        for attempt in (one for source in Source for one in attempts.get(source, ())):
-            if fetch.problems and not batch.is_halted():
-                attempt()
-    if not batch.is_halted():
-        counted = {i for i in fetch.problems if body_steps.live_copies(states[i], view.region)}
-        body_queue.record_failures({i: fetch.problems.pop(i) for i in counted}, gives_up=False)
-        body_queue.record_failures(fetch.problems)
-    body_queue.postpone(states.keys() - fitting.keys(), NO_ROOM_SECONDS, NO_ROOM)
-
-
-def _within_room(
-    states: Mapping[HealingItem, BodyState], room: Room
-) -> dict[HealingItem, BodyState]:
-    """Return the items that fit together."""
-    fitting, taken_bytes = {}, 0
-    for item, state in states.items():
-        if state.is_small or taken_bytes + item.size_bytes <= body_steps.room_for(state, room):
-            fitting[item] = state
-            taken_bytes += item.size_bytes
-    return fitting
+    states = body_states.still_wanted(batch.items if items[0].disk else items, view)
+    peers = body_requests.reachable_peers()
+    disks = member_disks.locate({item.sha256: one.nodes for item, one in states.items()}, peers)
+    best = {i: next((disk.key for disk in disks[i.sha256]), OTHER_SOURCES) for i in states}
+    body_queue.assign_disks({item: key for item, key in best.items() if key != item.disk})
+    if ours := {item: state for item, state in states.items() if best[item] == item.disk}:
+        indexed_sizes.correct(ours)
+        with fetch_room.reserve(ours) as fitting:
+            _Fetch(batch, fitting, peers, disks).run(view.region)
 
 
 class _Fetch:
     """One attempt at some items; `problems` has those that have not arrived."""
 
-    def __init__(self, batch: Batch, states: Mapping[HealingItem, BodyState]) -> None:
-        self._batch, self._states = batch, states
-        self._peers = {node.node_id: node for node in body_requests.reachable_peers()}
+    def __init__(
+        self,
+        batch: Batch,
+        states: Mapping[HealingItem, BodyState],
+        peers: Sequence[NodeInfo],
+        disks: Mapping[str, Sequence[MemberDisk]],
+    ) -> None:
+        self._batch, self._states, self._disks = batch, states, disks
+        self._peers = {node.node_id: node for node in peers}
         self.problems = dict.fromkeys(states, NO_SOURCE)
 
+    def run(self, region: RegionState) -> None:
+        attempts: Mapping[Source, Sequence[Callable[[], None]]] = {
+            # A search of disks costs seeks, so it comes after the members that the census names.
+            Source.MEMBERS: (
+                self.from_counted_members,
+                self.from_own_disks,
+                self.from_other_members,
+            ),
+            Source.STORAGE_CLASSES: (self.from_storage_classes,),
+            Source.BACKUPS: (self.from_backups,),
+            Source.REGIONS: (self.from_regions,),
+        }
+        with suppress(TransferInterrupted):
+            for attempt in (one for source in Source for one in attempts.get(source, ())):
+                if self.problems and not self._batch.is_halted():
+                    attempt()
+        if not self._batch.is_halted():
+            counted = {i for i in self.problems if body_steps.live_copies(self._states[i], region)}
+            body_queue.record_failures({i: self.problems.pop(i) for i in counted}, gives_up=False)
+            body_queue.record_failures(self.problems)
+
     def from_counted_members(self) -> None:
-        self._from_members({i: self._peers.keys() & self._states[i].nodes for i in self.problems})
+        self._from_members(self._disks)
 
     def from_other_members(self) -> None:
         """Tables may be wrong or incomplete, so the other members look on their disks."""
         peers = list(self._peers.values())
         answers = body_requests.fetch_inventories(peers, _bodies_of(self.problems))
-        self._from_members(
-            {
-                item: {name for name, answer in answers.items() if item.sha256 in answer.present}
-                - self._states[item].nodes
-                for item in self.problems
-            }
-        )
+        found = {
+            item.sha256: {name for name, one in answers.items() if item.sha256 in one.present}
+            - self._states[item].nodes
+            for item in self.problems
+        }
+        self._from_members(member_disks.locate(found, peers))
 
-    def _from_members(self, untried: Mapping[HealingItem, set[str]]) -> None:
-        while not self._batch.is_halted() and any(untried[item] for item in self.problems):
-            shares: dict[str, list[HealingItem]] = defaultdict(list)
-            for item in (item for item in self.problems if untried[item]):
-                source = min(sorted(untried[item]), key=lambda name: len(shares.get(name, ())))
-                untried[item].remove(source)
-                shares[source].append(item)
-            clients = {name: transport.client(self._peers[name]) for name in shares}
-            self._pull({Pull(clients[n], _bodies_of(some)): some for n, some in shares.items()})
+    def _from_members(self, disks: Mapping[str, Sequence[MemberDisk]]) -> None:
+        for rank in range(len(self._peers)):
+            shares: dict[MemberDisk, list[HealingItem]] = defaultdict(list)
+            for item in (item for item in self.problems if rank < len(disks[item.sha256])):
+                shares[disks[item.sha256][rank]].append(item)
+            if not shares or self._batch.is_halted():
+                return
+            clients = {disk: transport.client(self._peers[disk.node_id]) for disk in shares}
+            self._pull({Pull(clients[d], _bodies_of(some), d): some for d, some in shares.items()})
 
     def from_own_disks(self) -> None:
         """A failed disk may still be readable, and the table may lack a file."""

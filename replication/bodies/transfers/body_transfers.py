@@ -23,6 +23,7 @@ from replication.bodies.core import body_spans
 from replication.bodies.core.body_spans import Span
 from replication.bodies.core.encrypted_streams import BrokenStream
 from replication.bodies.core.transfer_window import MEDIUM_BYTES_MAX
+from replication.bodies.sources.member_disks import MemberDisk
 from replication.bodies.transfers import span_streams
 from replication.bodies.transfers.stream_encoding import StreamEncoding
 from rs3gw.storage.core.byte_ranges import ByteRange
@@ -139,10 +140,13 @@ class Push(Transfer):
 
 
 class Pull(Transfer):
-    """Fetches bodies from a member, and stores them here."""
+    """Fetches bodies from a peer, and stores them here; a member has them on `disk`."""
 
-    def __init__(self, client: PeerClient, wanted: Sequence[Body]) -> None:
+    def __init__(
+        self, client: PeerClient, wanted: Sequence[Body], disk: MemberDisk | None = None
+    ) -> None:
         super().__init__(client, wanted, body_pieces.missing_ranges(wanted))
+        self.disk = disk
 
     def move(self, spans: Sequence[Span], paced: Paced) -> SpanResults:
         try:

@@ -1,8 +1,9 @@
 """Carries out transfers with as many requests at once as the line to each peer needs.
 
 The transfers of a process share a window for each peer. Large bodies have one of their own, and so
-has what waits for a bandwidth limit, so neither delays the others. Within a window, the oldest
-transfer goes first: if all advanced together, they would end together and leave the line empty.
+have each disk that a repair reads and what waits for a bandwidth limit, so none delays the others.
+Within a window, the oldest transfer goes first: if all advanced together, they would end together
+and leave the line empty.
 """
 
 import itertools
@@ -60,8 +61,10 @@ _changed = threading.Condition()
 _tickets = itertools.count()
 
 
-def _window_key(address: str, *, is_large: bool, is_push: bool, limit: str) -> peer_threads.Key:
-    return address, "PUT" if is_push else "GET", f"{SPANS_PATH} {is_large} {limit}"
+def _window_key(
+    address: str, *, is_large: bool, is_push: bool, limit: str, disk_id: str = ""
+) -> peer_threads.Key:
+    return address, "PUT" if is_push else "GET", f"{SPANS_PATH} {is_large} {limit} {disk_id}"
 
 
 def window_bytes(address: str, *, is_large: bool) -> int:
@@ -95,20 +98,26 @@ class _Run:
     def __init__(self, transfer: Transfer, pacing: Pacing) -> None:
         self._transfer, self._pacing = transfer, pacing
         address = transfer.client.address
+        disk = transfer.disk if isinstance(transfer, Pull) else None
         self._key = _window_key(
             address,
             is_large=transfer.is_large,
             is_push=isinstance(transfer, Push),
             limit=pacing.name if pacing.bytes_per_second() < math.inf else "",
+            disk_id=disk.disk_id if disk else "",
         )
         shared = _windows.setdefault(self._key, _SharedWindow())
         self._window, self._waiting_tickets = shared.window, shared.tickets
         self._window.round_trip_seconds = round_trips.seconds_to(address)
-        # The peer probably has as many disks as this node.
-        disks = len(disk_list.all_disks())
-        self._window.connections_min = max(transfer_window.CONNECTIONS_MIN, disks)
-        if type(transfer) is Pull and pacing.bytes_per_second() == math.inf:
-            self._window.suit_repair(disks, is_large=transfer.is_large)
+        if disk is None:
+            # The peer probably has as many disks as this node.
+            disks = len(disk_list.all_disks())
+            self._window.connections_min = max(transfer_window.CONNECTIONS_MIN, disks)
+        else:
+            has_limit = pacing.bytes_per_second() < math.inf
+            self._window.suit_repair(
+                disk.disk_count, is_large=transfer.is_large, has_limit=has_limit
+            )
         self._ticket, self._bytes_on_ticket = next(_tickets), 0
         self._requests: dict[Future[tuple[SpanResults, int]], Sequence[Span]] = {}
         self._cut_at = math.inf

@@ -33,7 +33,6 @@ from rs3gw.common.environment.socket_directory import socket_directory
 
 TASK_DRAIN_LANE = "replication.tasks.drain_lane"
 TASK_CARRY = "replication.tasks.carry"
-TASK_HEAL = "replication.tasks.heal"
 logger = logging.getLogger(__name__)
 PAUSE_SECONDS = 0.02
 FAILURE_PAUSE_SECONDS = 1.0

@@ -116,8 +116,6 @@ def disk_round() -> bool:
     if not has_changed and not open_jobs().exists():
         return True
     healing_jobs.count_round(COUNT_SECONDS_MAX)
-    if healing_jobs.has_due_transfers():
-        healing_jobs.request_round()
     return not open_jobs().exists()
 
 

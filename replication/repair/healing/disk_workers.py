@@ -1,7 +1,8 @@
-"""The workers of this node's disks, which carry out the items of the queue that concern a file.
+"""The workers that carry out the items of the queue.
 
-A disk gets a thread for each kind of work that is due. So a slow disk delays only its own files,
-and neither a long read nor a speed limit delays another kind.
+A disk gets a thread for each kind of work that is due, and so does each disk of a member from which
+this node fetches. So a slow disk delays only its own files, and neither a long read nor a speed
+limit delays another kind.
 """
 
 import logging
@@ -10,11 +11,23 @@ from concurrent.futures import Future
 from datetime import datetime, timedelta
 from functools import partial
 
+from cluster import selectors as cluster_selectors
+from cluster.core.node import Lifecycle
 from cluster.rpc import peer_threads
 from replication.bodies import body_queue
 from replication.bodies.census.rounds import try_lock
-from replication.bodies.steps import checks, deletes, drops, moves
+from replication.bodies.sources import member_disks
+from replication.bodies.steps import (
+    checks,
+    deletes,
+    drops,
+    failed_disk_files,
+    fetches,
+    moves,
+    sends,
+)
 from replication.models import ItemKind
+from replication.repair.healing import queue_jobs
 from rs3gw.common import clock, process_state, stopping
 from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import background_thread
@@ -27,7 +40,7 @@ from rs3gw.storage.disks.body_folders import working_folders
 logger = logging.getLogger(__name__)
 WORKERS = background_thread(
     "replication.disk_workers",
-    "Check, move and delete the files of each disk.",
+    "Fetch, send, check, move and delete the files of each disk.",
     hangs_after_seconds=6 * 3600,
 )
 STEPS = {
@@ -36,7 +49,12 @@ STEPS = {
     ItemKind.DROP: drops.run,
     ItemKind.MOVE: moves.run,
     ItemKind.STAT: checks.stat,
+    ItemKind.FETCH: fetches.run,
+    ItemKind.SEND: sends.run,
+    ItemKind.FORGET: failed_disk_files.forget,
 }
+# These belong to no disk of this node.
+TRANSFER_KINDS = (ItemKind.FETCH, ItemKind.SEND, ItemKind.FORGET)
 RUN_SECONDS_MAX = 600.0
 RETRY_SECONDS = 30.0
 # Drops and deletes that are this late no longer step back: they must keep up with the writers.
@@ -49,14 +67,16 @@ def _disk_ids() -> tuple[str, ...]:
     return (*(folder.id for folder in working_folders()), body_locations.ENDPOINT_ID)
 
 
-@cached_while_quiet
-def _due_times(disks: tuple[str, ...]) -> dict[tuple[str, str], datetime]:
-    return body_queue.due_times(list(STEPS), disks)
+def _due_times(own_disks: tuple[str, ...]) -> dict[tuple[str, str], datetime]:
+    return body_queue.due_times(list(STEPS), [*own_disks, *body_queue.fetch_sources()])
+
+
+_cached_due_times = cached_while_quiet(_due_times)
 
 
 def start_due() -> datetime | None:
     """Start the workers that have work, without waiting; return when the first item is due."""
-    times, now = _due_times(_disk_ids()), clock.utcnow()
+    times, now = _cached_due_times(_disk_ids()), clock.utcnow()
     for (kind, disk), moment in times.items():
         if moment <= now:
             start(f"{kind} {disk}", partial(work_on, disk, ItemKind(kind)))
@@ -80,16 +100,24 @@ def start(name: str, work: Callable[[], object]) -> Future[None]:
 
 def work_on_all() -> None:
     """Carry out what is due on each disk, in this thread."""
-    for kind, disk in sorted(body_queue.due_times(list(STEPS), _disk_ids())):
+    for kind, disk in sorted(_due_times(_disk_ids())):
         work_on(disk, ItemKind(kind))
+    # Fetches have got their sources only now.
+    for source in body_queue.fetch_sources():
+        work_on(source, ItemKind.FETCH)
 
 
-def work_on(disk: str, kind: ItemKind) -> None:
-    ends_at = clock.monotonic() + RUN_SECONDS_MAX
+def work_on(disk: str, kind: ItemKind, seconds_max: float = RUN_SECONDS_MAX) -> None:
+    ends_at = clock.monotonic() + seconds_max
+    # Backups and regions may be far away.
+    limit = member_disks.BODIES_MAX if disk == fetches.OTHER_SOURCES else body_queue.BATCH_ROWS
     with try_lock(f"{kind} {disk}") as is_ours:
         while is_ours and clock.monotonic() < ends_at and _may_work(disk, kind):
-            if not (items := body_queue.due([kind], disk)):
+            if not (items := body_queue.due(kind, disk, limit)):
                 return
+            if queue_jobs.needs_repair_job(items):
+                queue_jobs.start_repair(disk)
+                continue
             try:
                 with disk_priority.behind_clients(applies=not _is_urgent(disk, kind)):
                     STEPS[kind](items)
@@ -99,10 +127,16 @@ def work_on(disk: str, kind: ItemKind) -> None:
                 raise
 
 
+def is_member() -> bool:
+    return cluster_selectors.self_info().lifecycle in {Lifecycle.ACTIVE, Lifecycle.LEAVING}
+
+
 def _may_work(disk: str, kind: ItemKind) -> bool:
-    if stopping.is_stopping() or disk not in _disk_ids():
+    if stopping.is_stopping():
         return False
-    return kind != ItemKind.MOVE or moves.may_move_from(disk)
+    if kind in TRANSFER_KINDS:
+        return is_member()
+    return disk in _disk_ids() and (kind != ItemKind.MOVE or moves.may_move_from(disk))
 
 
 def _is_urgent(disk: str, kind: ItemKind) -> bool:

@@ -9,8 +9,8 @@ from replication.bodies.body_holders import current_plan
 from replication.bodies.census import body_states, member_tables, rounds, sweeps
 from replication.jobs.controls import start_local
 from replication.log.errors import ControlError
-from replication.models import OPEN_STATES, HealingItem, HealingJob, JobKind, JobState
-from replication.repair.healing import healing_jobs
+from replication.models import OPEN_STATES, HealingItem, HealingJob, ItemKind, JobKind, JobState
+from replication.repair.healing import disk_workers, healing_jobs
 from rs3gw.common import clock, identity
 from rs3gw.storage.disks import body_locations
 
@@ -43,7 +43,7 @@ def drain_and_wait(progress: LeaveProgress) -> None:
     job = job or start_local(JobKind.DRAIN, "this node is leaving", fields=totals)
     deadline, seen = clock.monotonic() + STALL_SECONDS_MAX, -1
     while job.state == JobState.RUNNING:
-        healing_jobs.transfer_round(TURN_SECONDS)
+        disk_workers.work_on("", ItemKind.SEND, TURN_SECONDS)
         _refuse_writes_near_end(job)
         healing_jobs.count_round(TURN_SECONDS)
         job.refresh_from_db()

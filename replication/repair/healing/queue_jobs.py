@@ -1,11 +1,13 @@
 """The jobs that stand for work in the queue: a reason, a progress bar, and a switch to pause it."""
 
+import threading
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from functools import partial
 
 from django.db.models import F, QuerySet
 
+from cluster.rpc import peer_threads
 from replication.bodies import body_queue
 from replication.bodies.body_queue import ATTEMPTS_MAX, NO_JOB
 from replication.bodies.census import member_tables
@@ -32,6 +34,7 @@ KINDS = (JobKind.AUDIT, JobKind.REBUILD, JobKind.REPAIR, JobKind.DRAIN)
 ROUND_SECONDS_MAX = 60.0
 ADOPTED_ROWS = 2000
 
+_starting_repair = threading.Lock()
 open_jobs = prepared(HealingJob.objects.filter(kind__in=KINDS, state__in=OPEN_STATES))
 
 
@@ -67,19 +70,21 @@ def needs_repair_job(items: Sequence[HealingItem]) -> bool:
     return new.filter(sha256__in=first_attempts).count() < len(items)
 
 
-def start_repair() -> None:
-    """Show the fetches that are due, and belong to no job, as a repair."""
+def start_repair(disk: str) -> None:
+    """Show the due fetches from a disk that belong to no job as a repair."""
     soon = clock.utcnow() + timedelta(seconds=1)
     due = HealingItem.objects.filter(
-        kind=ItemKind.FETCH, disk="", job=NO_JOB, next_attempt_at__lte=soon
+        kind=ItemKind.FETCH, disk=disk, job=NO_JOB, next_attempt_at__lte=soon
     )
 
     def adopt_next() -> int:
         job = start_or_extend(JobKind.REPAIR, "objects are missing or damaged here", Load())
         return adopt(due, job)
 
-    while commit.run(adopt_next) == ADOPTED_ROWS:
-        pass
+    peer_threads.release_database()
+    with _starting_repair:
+        while commit.run(adopt_next) == ADOPTED_ROWS:
+            pass
 
 
 def has_work(job: HealingJob) -> bool:

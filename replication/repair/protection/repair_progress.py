@@ -5,13 +5,12 @@ from typing import TypedDict
 
 from django.db.models import Exists, OuterRef
 
-from replication.bodies import body_requests
+from replication.bodies import body_queue, body_requests
 from replication.models import HealingItem, HealingJob, ItemKind, JobState
 from rs3gw.common import identity, json_codec, live_columns
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.json_codec import Amount, Text
-from rs3gw.common.prepared_query import prepared
 
 logger = logging.getLogger(__name__)
 SECTION = "repairs"
@@ -25,12 +24,12 @@ class Progress(TypedDict):
     problem: Text
 
 
-_fetching_jobs = prepared(
-    HealingJob.objects.filter(
-        Exists(HealingItem.objects.filter(kind=ItemKind.FETCH, disk="", job=OuterRef("pk"))),
-        state__in=(JobState.RUNNING, JobState.PAUSED, JobState.CANCELLED),
-    )
-)
+def _fetching_jobs() -> list[HealingJob]:
+    # With their disks, the index finds them however long the queue is.
+    fetches = HealingItem.objects.filter(kind=ItemKind.FETCH, disk__in=body_queue.fetch_sources())
+    states = JobState.RUNNING, JobState.PAUSED, JobState.CANCELLED
+    has_fetches = Exists(fetches.filter(job=OuterRef("pk")))
+    return list(HealingJob.objects.filter(has_fetches, state__in=states))
 
 
 @cached_while_quiet

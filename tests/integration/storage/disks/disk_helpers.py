@@ -6,7 +6,7 @@ from pathlib import Path
 
 from replication.bodies import body_reads
 from replication.log.writes import object_writes
-from replication.repair.healing import disk_jobs, disk_workers, healing_jobs
+from replication.repair.healing import disk_jobs, disk_workers
 from rs3gw.common.background_tasks import run_records
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -70,7 +70,6 @@ def work_once():
     """Run the tasks that keep and carry out the jobs of the disks."""
     location_fill.finish()
     disk_jobs.disk_round()
-    healing_jobs.transfer_round()
     disk_workers.work_on_all()
     disk_jobs.disk_round()
 

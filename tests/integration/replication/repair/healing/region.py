@@ -10,8 +10,10 @@ from cluster import selectors
 from cluster.core import announced_levels
 from cluster.models import Node
 from cluster.transport import PeerRefused, PeerResponse, PeerUnreachable
+from replication.bodies.awaited_objects import REFERENCED_BODIES
 from replication.bodies.census import table_reports
 from replication.bodies.copy_proofs import PROVE_BODIES
+from replication.bodies.sources.member_disks import LOCATE_BODIES
 from rs3gw.common import clock
 from rs3gw.storage.disks import blobs
 from tests.integration import healing_rounds
@@ -27,6 +29,8 @@ class Member:
         self.node_id = node_id
         self.address = f"{node_id}:9001"
         self.bodies = {}
+        self.referenced = set()
+        self.disks, self.slow_disks = {}, []
         self.receiver = span_stand_in.Receiver()
         self.is_down = False
         self.holds_for_good = True
@@ -105,6 +109,10 @@ class Region:
         member = self._member(client)
         if path == table_reports.READ_TABLE.path:
             return respond(member.read_table(json.loads(body)))
+        if path == REFERENCED_BODIES.path:
+            return respond(list(member.referenced.intersection(json.loads(body))))
+        if path == LOCATE_BODIES.path:
+            return respond({"disks": member.disks, "slow": member.slow_disks, "disk_count": 2})
         member.asked.append(path)
         if member.on_ask is not None:
             member.on_ask()

@@ -12,7 +12,6 @@ from replication.bodies import (
 from replication.bodies.census import sweeps
 from replication.bodies.core.body_placement import Load
 from replication.bodies.core.node_room import UNLIMITED, Room
-from replication.bodies.steps import batch_pacing
 from replication.jobs import controls
 from replication.log.errors import ControlError
 from replication.models import (
@@ -116,10 +115,7 @@ def test_only_copy_is_found_again_when_the_table_has_lost_its_row(region, put):
     assert copy_counts.groups() == {frozenset({"node-1"}): Load(1, 50_000)}
 
 
-def test_known_damage_comes_first_and_then_the_least_protected(
-    region, put, place, settings, monkeypatch
-):
-    monkeypatch.setattr(batch_pacing, "ITEMS_MAX", 1)
+def test_known_damage_comes_first_and_then_the_least_protected(region, put, place, settings):
     settings.RS3GW_REPLICATION_FACTOR = 3
     one, two = region.add("node-2", "node-3")
     common, rare, damaged = put("common"), put("rare"), put("damaged")
@@ -130,7 +126,7 @@ def test_known_damage_comes_first_and_then_the_least_protected(
     lose_and_notice(rare[0])
     blobs.file_path(damaged[0]).write_bytes(b"cut")
     body_queue.report_damage(damaged[0], len(damaged[1]), "it is too short")
-    two.asked = one.asked
+    two.slow_disks = [""]
     region.settle()
     wanted = [damaged[0], rare[0], common[0]]
     assert [name for path in one.asked for name in wanted if name in path] == wanted

@@ -17,6 +17,7 @@ from replication.models import (
     JobState,
 )
 from replication.repair.healing import leave_handover
+from rs3gw.storage.disks import blobs
 from tests.integration.healing_rounds import skip_backoff
 
 
@@ -63,6 +64,19 @@ def test_leave_is_blocked_while_peers_are_unreachable(region, put, monkeypatch):
         region.change(node_id, liveness="suspect")
     with pytest.raises(ControlError, match=r"on 0 of the 2 nodes"):
         leave_handover.drain_and_wait(Progress([]))
+
+
+def test_leave_waits_for_the_event_of_a_body_that_only_this_node_has(region, monkeypatch):
+    monkeypatch.setattr(leave_handover, "STALL_SECONDS_MAX", 0.5)
+    (other, _), part = region.add("node-2", "node-3"), blobs.stage([bytes(50_000)])
+    part.install()
+    other.referenced = {part.sha256_hex}
+    region.change("node-1", state="leaving")
+    with pytest.raises(ControlError, match="leave again"):
+        leave_handover.drain_and_wait(Progress([]))
+    other.referenced = set()
+    leave_handover.drain_and_wait(Progress([]))
+    assert HealingJob.objects.get(kind=JobKind.DRAIN).state == JobState.DONE
 
 
 def test_leave_skips_failed_holder_if_others_can_take_replica(region, put):

@@ -149,7 +149,7 @@ def test_paused_repair_of_this_node_is_told_to_the_others(region, written):
     remove_here(written[0][0])
     count(region)
     healing_rounds.skip_backoff()
-    queue_jobs.start_repair()
+    queue_jobs.start_repair("")
     assert current().repair == "running"
     HealingJob.objects.filter(kind="repair").update(state=JobState.PAUSED)
     assert current().repair == "paused" and repair_progress.gossip_section()["is_paused"]

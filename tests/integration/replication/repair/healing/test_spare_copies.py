@@ -90,6 +90,14 @@ def test_node_confirms_its_copy_to_nobody_while_it_asks_the_holders(region, spar
     assert answers == [[sha256], []]
 
 
+def test_slow_disk_is_read_only_once_for_a_proof(region, put, monkeypatch):
+    monkeypatch.setattr(copy_proofs, "SLOW_SECONDS", -1.0)
+    files = [put("a"), put("b"), put("in the database", 100)]
+    offer = {"bodies": [(sha256, len(data)) for sha256, data, _ in files]}
+    answer = copy_proofs.handle_proof_request.function(None, offer)
+    assert answer["intact"] == [files[0][0], files[2][0]]
+
+
 def test_mark_that_a_crash_has_left_is_removed(region, put):
     sha256, data, _ = put("a")
     DropMark.objects.create(sha256=sha256, marked_at=clock.utcnow())
