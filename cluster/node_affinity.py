@@ -1,7 +1,7 @@
 """Keeps the transfers to another region at one of its nodes, even if the address is a balancer's.
 
-The pieces of a body and its event travel over different connections, and must meet. So a response
-names its node, and later requests name that node too. `cluster.peer.relaying` passes them on.
+The pieces of a body travel over different connections, and must meet. So a response names its node,
+and later requests name that node too. `cluster.peer.relaying` passes them on.
 """
 
 from collections.abc import Mapping
@@ -10,7 +10,8 @@ from http import HTTPStatus
 from rs3gw.common import process_state
 
 HEADER = "X-Rs3gw-Receiver"
-PATHS = ("/_cluster/events", "/_cluster/bodies", "/_cluster/blobs/wanted")
+EVENTS_PATH = "/_cluster/events"
+PATHS = (EVENTS_PATH, "/_cluster/bodies", "/_cluster/blobs/wanted")
 _receivers: dict[str, str] = process_state.resettable({})
 
 

@@ -8,6 +8,7 @@ connections are limited.
 """
 
 import contextlib
+import copy
 import http.client
 import logging
 import os
@@ -181,6 +182,13 @@ class PeerClient:
         self._scope = scope or conf.cluster_id()
         self._secret = secret
         self._node_id = node_id
+        self._receiver = ""
+
+    def for_receiver(self, node_id: str) -> "PeerClient":
+        """Return a client whose requests the other region passes on to this node of its own."""
+        client = copy.copy(self)
+        client._receiver = node_id
+        return client
 
     def request(
         self,
@@ -379,10 +387,10 @@ class PeerClient:
         headers |= _OWN_LEVEL
         if self._instances:
             headers |= self._instances.headers()
-        if not self._is_in_region:
+        if not self._is_in_region and not self._receiver:
             call.receiver = node_affinity.receiver_at(self.address, call.path)
-        if call.receiver:
-            headers[node_affinity.HEADER] = call.receiver
+        if receiver := self._receiver or call.receiver:
+            headers[node_affinity.HEADER] = receiver
         if trace_parent := request_ids.trace_parent():
             headers[request_ids.HEADER] = trace_parent
         # Servers refuse Content-Length together with Transfer-Encoding (request smuggling).

@@ -41,7 +41,7 @@ from replication.core.rules import Rule
 from replication.jobs import job_registers
 from replication.jobs.turns import JobHandler, Turn, kinds
 from replication.log import notification_hooks, region_hooks, registers, write_holds
-from replication.log.receiving import applier, wanted_bodies
+from replication.log.receiving import applier, body_receivers
 from replication.log.sending import drain, lane_routes
 from replication.log.status import link_reports, member_progress
 from replication.log.writes import bucket_consistency, bucket_writes, upload_sharing
@@ -169,7 +169,7 @@ def _connect_membership() -> None:
     unused_bodies.absent_writer_may_need.connect(absent_writers.may_need)
     disk_reserve.others_have_room.connect(write_room.others_have_room)
     disk_reserve.has_stand_ins.connect(write_room.has_stand_ins)
-    relaying.receiver_with_room.connect(wanted_bodies.receiver_with_room)
+    relaying.receiver_with_room.connect(body_receivers.batch_receiver)
     disk_space.space_of_disks.connect(disk_reports.body_space)
     disk_space.own_room_bytes.connect(lambda: member_room.own_room().free_bytes)
     body_holders.stored_map.connect(map_versions.stored)

@@ -20,16 +20,17 @@ SKIP_SECONDS = 10.0
 READ_BYTES = 256 * 1024
 _RECEIVER_KEY = "HTTP_" + node_affinity.HEADER.upper().replace("-", "_")
 _RELAYED, _RELAYED_KEY = "X-Rs3gw-Relayed", "HTTP_X_RS3GW_RELAYED"
-# The member that takes a request with this body, if the named one has no room for what it brings.
-receiver_with_room: Slot[[HttpRequest, bytes, str], NodeInfo | None] = Slot()
+# The member that takes a batch of this size, if the named one has no room for it.
+receiver_with_room: Slot[[int, str], NodeInfo | None] = Slot()
 
 
 def other_receiver(request: HttpRequest, content: bytes) -> NodeInfo | None:
     """Return the member that is to answer a request; None for this node."""
     if _RELAYED_KEY in request.META:
         return None
-    named = _named_receiver(request)
-    node = receiver_with_room(request, content, (named or identity.load()).node_id) or named
+    node = _named_receiver(request)
+    if request.path == node_affinity.EVENTS_PATH:
+        node = receiver_with_room(len(content), (node or identity.load()).node_id) or node
     return None if node is None or node.is_self else node
 
 

@@ -10,10 +10,14 @@ FRAMES_CONTENT_TYPE = "application/x-rs3gw-frames"
 
 
 class OfferedBodies(TypedDict):
-    """The SHA-256 and size of bodies; the receiver must keep those in `take`."""
+    """The SHA-256 and size of bodies; the receiver must keep those in `take`.
+
+    If one batch needs several offers, `other_bytes` has the size of those before and after this.
+    """
 
     bodies: list[tuple[str, int]]
     take: NotRequired[list[str]]
+    other_bytes: NotRequired[tuple[int, int]]
 
 
 class WantedBodies(TypedDict):
@@ -22,11 +26,15 @@ class WantedBodies(TypedDict):
     Attributes:
         missing: The ranges that are still needed of a body that comes in spans.
         full: Those of `take` that the receiver lacks, and has no room for.
+        receivers: For another region: the member to which a body is to go, if not this one.
+        missing_at: Like `missing`, for each of those members.
     """
 
     wanted: list[str]
     missing: NotRequired[dict[str, list[tuple[int, int]]]]
     full: NotRequired[list[str]]
+    receivers: NotRequired[dict[str, str]]
+    missing_at: NotRequired[dict[str, dict[str, list[tuple[int, int]]]]]
 
 
 class SpanResults(TypedDict):

@@ -1,7 +1,7 @@
 """Reads an object's bytes: joins its parts and decrypts them. `sources` finds each body."""
 
 import logging
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from functools import partial
 
 from django.conf import settings
@@ -194,9 +194,9 @@ def read_body_range(
         )
 
 
-def fetch_tiered_bodies(entry: Entry) -> None:
+def fetch_tiered_bodies(entry: Entry, skipped: Collection[str] = ()) -> None:
     """Put the files of a moved version on this node's disk, before a new version shares them."""
     for sha256, size_bytes in entry.bodies():
         blobs.reset_age(sha256)
-        if not is_inline(size_bytes) and not has_body(sha256):
+        if not is_inline(size_bytes) and sha256 not in skipped and not has_body(sha256):
             blobs.stage_raw(read_body_range(sha256, size_bytes, 0, size_bytes)).install()

@@ -15,6 +15,9 @@ from rs3gw.storage.errors import RegionFull
 # The code of a member's refusal. Its status is 503, because a 507 would open the link's breaker.
 NO_ROOM = "NoRoom"
 REFUSAL_KEPT_SECONDS = 3.0
+# With less room than either, a member may be full before this node hears of it.
+MARGIN_FRACTION = 0.01
+MARGIN_BYTES = 512 * 2**20
 # The size of the body that each member has last refused, and until when that counts.
 _refusals: dict[str, tuple[int, float]] = process_state.resettable({})
 

@@ -57,7 +57,7 @@ from replication.log.member_endpoints import (
     UploadPage,
     UploadQuery,
 )
-from replication.log.receiving import applier, early_bodies, wanted_bodies
+from replication.log.receiving import applier, body_receivers, early_bodies, wanted_bodies
 from replication.log.sending import deliveries, event_transport, link_breakers
 from replication.log.sending.event_transport import (
     APPLIED_HEADER,
@@ -231,7 +231,9 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     answer = WantedBodies(wanted=wanted, missing=missing)
     if full := [name for name in lacking if incoming_files.is_full(sizes[name])]:
         answer["full"] = full
-    return answer
+    if caller.is_member:
+        return answer
+    return body_receivers.share_out(sizes, answer, offer.get("other_bytes", (0, 0)))
 
 
 @serve(STORE_BODY)

@@ -2,11 +2,13 @@
 
 import contextlib
 import math
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
 from functools import partial
 
 from cluster import selectors as cluster_selectors
-from cluster.errors import ConnectionWasClosed, PeerRefused
+from cluster.errors import ConnectionWasClosed, PeerError, PeerRefused
 from cluster.rpc import call, peer_threads
 from cluster.transport import PeerClient
 from replication.bodies import body_reads, write_room
@@ -31,6 +33,8 @@ from rs3gw.storage.errors import BodyMissing
 OFFERED_MAX = 1000
 OFFER_SECONDS = 30.0
 NEW_SECONDS = 2.0
+# A nearly full node deletes a file that nothing refers to after a minute.
+RENEW_SECONDS = 20.0
 # Each lock is an open file.
 LOCKS_MAX = 32
 # While another transfer of a body is under way: how often to ask the member, and the lowest
@@ -55,9 +59,10 @@ def send_bodies(
         TransferInterrupted: The transfer had to end. The peer keeps what it has got.
     """
     files, sent = _distinct_files(offered), SentBytes()
+    pacing = _renewing(client, files, pacing) if len(files) > 1 else pacing
     locked = [body for body in files if _needs_lock(client, body)]
-    for group in _groups([body for body in files if not _needs_lock(client, body)], OFFERED_MAX):
-        sent = sent.plus(_push(client, group, pacing, coding))
+    for group, other_bytes in _offers([body for body in files if not _needs_lock(client, body)]):
+        sent = sent.plus(_push(client, group, pacing, coding, other_bytes))
     for group in _groups(locked, LOCKS_MAX):
         with contextlib.ExitStack() as locks:
             ours = [body for body in group if _try_lock(client, body, locks)]
@@ -68,8 +73,50 @@ def send_bodies(
     return sent
 
 
+def _renewing(client: PeerClient, files: Sequence[Body], pacing: Pacing) -> Pacing:
+    """Offer bodies again now and then, so that the first are kept until the last has arrived."""
+    due_at = clock.monotonic() + RENEW_SECONDS
+
+    def renew() -> None:
+        nonlocal due_at
+        for group, other_bytes in _offers(files):
+            with contextlib.suppress(PeerError):
+                _offer_group(client, group, other_bytes)
+        due_at = clock.monotonic() + RENEW_SECONDS
+
+    def must_end() -> bool:
+        nonlocal due_at
+        if clock.monotonic() >= due_at:
+            due_at = math.inf
+            peer_threads.start((client.address, "POST", "renew"), renew)
+        return pacing.must_end()
+
+    return replace(pacing, must_end=must_end)
+
+
+def _offers(files: Sequence[Body]) -> list[tuple[Sequence[Body], tuple[int, int]]]:
+    """Split bodies into groups, each with the bytes of those before and after it."""
+    groups = _groups(files, OFFERED_MAX)
+    totals = [sum(size_bytes for _, size_bytes in group) for group in groups]
+    return [(group, (sum(totals[:i]), sum(totals[i + 1 :]))) for i, group in enumerate(groups)]
+
+
+def _offer_group(
+    client: PeerClient, group: Sequence[Body], other_bytes: tuple[int, int]
+) -> WantedBodies:
+    question = OfferedBodies(bodies=list(group), take=[])
+    if any(other_bytes):
+        question["other_bytes"] = other_bytes
+    # The question may wait behind bodies on a slow line.
+    return call(client, WANTED_BODIES, question, timeout_seconds=OFFER_SECONDS)
+
+
 def _push(
-    client: PeerClient, offered: Sequence[Body], pacing: Pacing, coding: StreamEncoding | None
+    client: PeerClient,
+    offered: Sequence[Body],
+    pacing: Pacing,
+    coding: StreamEncoding | None,
+    other_bytes: tuple[int, int] = (0, 0),
 ) -> SentBytes:
     # What has no limit does not wait for what has one.
     peer, sent = (client.address, pacing.bytes_per_second() < math.inf), SentBytes()
@@ -77,7 +124,8 @@ def _push(
         peer_threads.release_database()
         with bodies_under_way.claim(peer, offered) as ours:
             if ours:
-                sent = sent.plus(_offer_and_push(client, ours, pacing, coding))
+                answer = _offer_group(client, ours, other_bytes)
+                sent = sent.plus(_run(_pushes(client, ours, answer, coding), pacing))
             elif pacing.must_end():
                 raise TransferInterrupted
         done = set(ours)
@@ -85,17 +133,28 @@ def _push(
     return sent
 
 
-def _offer_and_push(
-    client: PeerClient, offered: Sequence[Body], pacing: Pacing, coding: StreamEncoding | None
-) -> SentBytes:
-    # The question may wait behind bodies on a slow line.
-    answer = offer(client, offered, timeout_seconds=OFFER_SECONDS)
-    wanted = set(answer["wanted"])
-    push = Push(client, [body for body in offered if body[0] in wanted], answer, coding)
-    transfer_runs.run([push], pacing)
-    if push.error is not None:
-        raise push.error
-    return push.sent
+def _run(pushes: Sequence[Push], pacing: Pacing) -> SentBytes:
+    transfer_runs.run(pushes, pacing)
+    sent = SentBytes()
+    for push in pushes:
+        if push.error is not None:
+            raise push.error
+        sent = sent.plus(push.sent)
+    return sent
+
+
+def _pushes(
+    client: PeerClient, offered: Sequence[Body], answer: WantedBodies, coding: StreamEncoding | None
+) -> list[Push]:
+    """Return a transfer to the peer, and one to each other node that its answer names."""
+    wanted, shares = set(answer["wanted"]), defaultdict[str, list[Body]](list)
+    for body in (body for body in offered if body[0] in wanted):
+        shares[answer.get("receivers", {}).get(body[0], "")].append(body)
+    pushes = [Push(client, shares.pop("", []), answer, coding)]
+    for node_id, bodies in shares.items():
+        begun = WantedBodies(wanted=[], missing=answer.get("missing_at", {}).get(node_id, {}))
+        pushes.append(Push(client.for_receiver(node_id), bodies, begun, coding))
+    return pushes
 
 
 def send_for_write(
@@ -163,14 +222,10 @@ def _put_whole(client: PeerClient, sha256: str, size_bytes: int, read: Read) -> 
 
 
 def offer(
-    client: PeerClient,
-    offered: Sequence[Body],
-    must_take: Collection[str] = (),
-    *,
-    timeout_seconds: float | None = None,
+    client: PeerClient, offered: Sequence[Body], must_take: Collection[str] = ()
 ) -> WantedBodies:
     question = OfferedBodies(bodies=list(offered), take=sorted(must_take))
-    return call(client, WANTED_BODIES, question, timeout_seconds=timeout_seconds)
+    return call(client, WANTED_BODIES, question)
 
 
 def lacks_body(client: PeerClient, sha256: str, size_bytes: int) -> bool:

@@ -10,6 +10,8 @@ import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
+from functools import cache, partial
+from itertools import chain
 from typing import NamedTuple
 
 from django.conf import settings
@@ -44,6 +46,7 @@ from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.notification_hooks import NOTIFY
 from replication.log.receiving import future_changes, stand_ins, wanted_bodies
 from replication.log.receiving.attached_bodies import Arrivals
+from replication.log.receiving.body_receivers import found_at_members
 from replication.log.region_hooks import Gate
 from replication.log.sending.worker_wakeup import notifier
 from rs3gw.common import clock, database, hlc
@@ -257,6 +260,8 @@ def _validate_events(
     newest_hlc = future_changes.newest_hlc()
     # Those of another region wait until the gate has admitted their events.
     stored = files.store_all(batch.attached_bodies) if gate is None else None
+    bodies = chain.from_iterable(map(entry_conversion.event_bodies, batch.events))
+    elsewhere = set if gate is None else cache(partial(found_at_members, bodies))
     for arrived in batch.events:
         result = _check_register_scope(arrived) if arrived.kind in REGISTER_KINDS else None
         event = arrived if result or gate is None else gate.admit(arrived)
@@ -266,7 +271,7 @@ def _validate_events(
         if event.hlc > newest_hlc or PLACED in event.payload:
             result = result or _check_clock_skew(event)
         if event.kind == EventKind.PUT_OBJECT:
-            result = result or _check_bodies(event, batch, stored, files)
+            result = result or _check_bodies(event, batch, stored, files, elsewhere)
         if result is None:
             accepted.append(event)
         else:
@@ -299,12 +304,17 @@ def _check_register_scope(event: ReplicationEvent) -> ItemResult | None:
 
 
 def _check_bodies(
-    event: ReplicationEvent, batch: Batch, stored: set[str] | None, files: Arrivals
+    event: ReplicationEvent,
+    batch: Batch,
+    stored: set[str] | None,
+    files: Arrivals,
+    elsewhere: Callable[[], set[str]],
 ) -> ItemResult | None:
     """Return a refusal if a body is broken, or is not here and must be.
 
     Args:
         stored: The attached bodies of a member that are here now; None for another region.
+        elsewhere: Returns the bodies that other members have received in place of this node.
     """
     bodies_of = (
         entry_conversion.event_bodies if stored is None else entry_conversion.bodies_for_members
@@ -327,7 +337,7 @@ def _check_bodies(
             is_missing = not files.adopt(sha256) and wanted_bodies.is_wanted(
                 sha256, size_bytes, from_member=stored is not None
             )
-        if is_missing:
+        if is_missing and sha256 not in elsewhere():
             return None if _is_obsolete(event) else _item_result(event, "need_body", sha256)
     return None
 

@@ -14,6 +14,7 @@ from cluster.rpc import call, peer_threads
 from replication.bodies import write_room
 from replication.bodies.body_endpoints import STORE_BODY
 from replication.bodies.transfers import body_offers
+from replication.bodies.transfers.body_offers import RENEW_SECONDS
 from replication.log.core.body_copies import choose_keepers, missing_copies
 from replication.log.core.durability import copy_rule
 from replication.log.errors import WriteRefused
@@ -27,7 +28,6 @@ from rs3gw.storage.errors import BodyMissing, BodyStoreDown, RegionFull, Storage
 logger = logging.getLogger(__name__)
 # For so long, writes that have enough copies do not wait for a member that was overdue.
 SLOW_SECONDS = 10.0
-RENEW_SECONDS = 20.0
 _slow_until: dict[str, float] = process_state.resettable({})
 
 

@@ -12,6 +12,7 @@ from cluster.rpc import peer_threads
 from replication.bodies import body_holders, body_reads, member_room, write_room
 from replication.bodies.body_endpoints import MODEST_BYTES_MAX
 from replication.bodies.transfers import body_offers
+from replication.bodies.write_room import MARGIN_BYTES, MARGIN_FRACTION
 from replication.log.errors import WriteRefused
 from replication.log.writes import bucket_consistency, write_modes
 from replication.log.writes.body_forwarding import Forwarding
@@ -27,9 +28,6 @@ from rs3gw.storage.models import Bucket
 
 # Over a longer line, a spare copy here costs less than a further round trip.
 NEAR_SECONDS_MAX = 0.015
-# With less room than either, a member may be full before this node hears of it.
-MARGIN_FRACTION = 0.01
-MARGIN_BYTES = 512 * 2**20
 
 
 def receive(

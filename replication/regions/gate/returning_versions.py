@@ -19,6 +19,7 @@ from replication.core.setting_table import SETTINGS, Standby
 from replication.log import entry_conversion, readable_versions, registers
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.errors import ControlError, WriteIndeterminate
+from replication.log.receiving import body_receivers
 from replication.log.writes import bucket_writes, write_modes
 from replication.regions.agreed import lost_changes, mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
@@ -172,7 +173,8 @@ def _obstacle(bucket: Bucket, kept: Entry) -> str:
     if s3_rules.current_rules().denies(bucket, bucket.owner, "s3:ReplicateObject", facts.key):
         return f"The policy of {bucket.name} denies s3:ReplicateObject."
     try:
-        body_reads.fetch_tiered_bodies(kept)
+        lacking = [body for body in kept.bodies() if not body_reads.has_body(body[0])]
+        body_reads.fetch_tiered_bodies(kept, skipped=body_receivers.found_at_members(lacking))
     except StorageError as error:
         return error.message
     return _key_obstacle(bucket, kept, facts)

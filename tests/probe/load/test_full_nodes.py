@@ -118,6 +118,21 @@ def test_another_region_delivers_through_a_full_node(cluster, nodes):
     wait_for_bodies(cluster.s3(nodes[0]), "far", bodies, 90, "the full node")
 
 
+def test_another_region_delivers_an_object_that_fits_on_no_single_node(cluster, nodes):
+    [west] = cluster.in_region("eu-west-1")
+    for node in nodes:
+        leave_room(node, 90 * MIB)
+    cluster.s3(west).create_bucket(Bucket="films")
+    rule = {"name": "films", "bucket": "films", "region": "us-east-1"}
+    cluster.api(west, "POST", "/api/rules/", rule)
+    parts = [os.urandom(5 * MIB) for _ in range(20)]
+    config = TransferConfig(multipart_threshold=5 * MIB, multipart_chunksize=5 * MIB)
+    cluster.s3(west).upload_fileobj(io.BytesIO(b"".join(parts)), "films", "long", Config=config)
+
+    wait_for_bodies(cluster.s3(nodes[0]), "films", {"long": b"".join(parts)}, 90, "the small nodes")
+    wait_until(lambda: all(copies(nodes, one) == 2 for one in parts), 90, "two copies")
+
+
 def test_full_region_refuses_writes_until_it_has_room_again(cluster, nodes, bucket):
     clients, kept = [cluster.s3(node) for node in nodes], os.urandom(50_000)
 

@@ -12,7 +12,7 @@ from cluster.transport import PeerRefused, PeerResponse, PeerUnreachable
 from replication.bodies import body_reads
 from replication.bodies.core.body_spans import Span, format_spans
 from replication.bodies.errors import TransferInterrupted
-from replication.bodies.transfers import span_streams, transfer_runs
+from replication.bodies.transfers import body_offers, span_streams, transfer_runs
 from replication.bodies.transfers.body_offers import send_bodies
 from replication.bodies.transfers.body_transfers import Pull
 from replication.bodies.transfers.stream_encoding import StreamEncoding
@@ -136,6 +136,20 @@ def test_large_body_is_split_among_requests(line, size_bytes):
 
     assert line.has_arrived(film) and len(line.paths) > 2
     assert (sent.plain_bytes, sent.wire_bytes) == (size_bytes, line.sent_bytes)
+
+
+def test_first_parts_stay_young_while_the_last_are_sent(line, monkeypatch):
+    monkeypatch.setattr(body_offers, "RENEW_SECONDS", 0.0)
+    first, last = line.add(40_000), line.add(40_000)
+    send_bodies(line, [first], Pacing())
+
+    def for_long(chunks, _):
+        os.utime(blobs.file_path(first[0]), (1, 1))
+        return chunks
+
+    send_bodies(line, [first, last], Pacing(paced=for_long))
+
+    assert blobs.file_path(first[0]).stat().st_mtime > 1
 
 
 def test_transfer_resumes_after_the_line_was_cut(line):

@@ -1,11 +1,15 @@
-"""A body stays while its write may have been completed on a node that is down."""
+"""A body stays while its write may have been completed on another node."""
 
 import os
 
+import pytest
+
+from replication.log.receiving import wanted_bodies
 from replication.log.writes import object_writes
 from rs3gw.common import clock
 from rs3gw.storage.disks import blobs
 from tests.collector import collect
+from tests.integration.healing_rounds import skip_backoff
 
 
 def is_kept(sha256):
@@ -29,3 +33,29 @@ def test_body_that_no_object_had_waits_for_a_node_that_went_down_much_later(
     assert (is_kept(part.sha256_hex), is_kept(deleted)) == (True, False)
     region.change("node-3", liveness="alive")
     assert not is_kept(part.sha256_hex)
+
+
+@pytest.mark.parametrize("was_deleted", [False, True])
+def test_body_waits_for_the_event_that_a_running_member_has(
+    region, bucket, put, settings, was_deleted
+):
+    def stays():
+        settings.RS3GW_BLOB_GRACE_SECONDS = 0.0
+        for _ in range(2):
+            skip_backoff()
+            region.settle()
+        return blobs.file_path(name).exists()
+
+    settings.RS3GW_BLOB_GRACE_SECONDS = 3600.0
+    (other,) = region.add("node-2")
+    name = put("a")[0]
+    if was_deleted:
+        region.settle()
+    object_writes.delete_object(bucket=bucket, key="a")
+    region.settle()
+    other.referenced = wanted_bodies.lasting_copies([name])
+    assert stays()
+    other.referenced, other.is_down = set(), True
+    assert stays()
+    other.is_down = False
+    assert not stays()

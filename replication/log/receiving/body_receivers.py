@@ -1,0 +1,123 @@
+"""Chooses the members that receive the bodies of another region.
+
+The node that gets an event takes its bodies too while it has ample room. Otherwise each body goes
+to a member that will keep it, so an object may be larger than any node.
+"""
+
+from collections.abc import Iterable, Mapping
+
+from django.conf import settings
+
+from cluster import selectors as cluster_selectors
+from cluster.core.node import NodeInfo
+from cluster.rpc import call_many, recent_failures
+from replication.bodies import body_holders, body_queue, body_reads, write_room
+from replication.bodies.body_endpoints import WANTED_BODIES, OfferedBodies, WantedBodies
+from replication.log.core.body_copies import choose_keepers
+from rs3gw.common import database, identity
+from rs3gw.common.releases import Level
+from rs3gw.storage.disks.body_locations import Body
+
+# Many offers are under way at once, and spare copies stay for a while.
+AMPLE_FACTOR = 10
+SEEK_SECONDS = 0.015
+SKIP_SECONDS = 10.0
+
+
+def share_out(
+    sizes: Mapping[str, int], own_answer: WantedBodies, other_bytes: tuple[int, int]
+) -> WantedBodies:
+    """Return the region's answer to an offer, given that of this node.
+
+    Raises:
+        RegionFull: The copies of these bodies do not fit together.
+    """
+    own, total_bytes = identity.load().node_id, sum(sizes.values()) + sum(other_bytes)
+    ample_bytes = max(write_room.MARGIN_BYTES, AMPLE_FACTOR * total_bytes)
+    if not (own_answer["wanted"] and _other_takers()) or write_room.free_bytes(own) >= ample_bytes:
+        return own_answer
+    answers = _ask_members(sizes) | {own: own_answer}
+    receivers = _choose_receivers(sizes, answers, _room_beside(*other_bytes))
+    return WantedBodies(
+        wanted=list(receivers),
+        missing=own_answer.get("missing", {}),
+        receivers={name: node for name, node in receivers.items() if node != own},
+        missing_at={
+            node: answers[node].get("missing", {}) for node in {*receivers.values()} - {own}
+        },
+    )
+
+
+def _room_beside(sent_bytes: int, unsent_bytes: int) -> dict[str, int]:
+    """Return what each member has left for one offer of a batch; what was sent has one copy."""
+    free_bytes = {node: write_room.free_bytes(node) for node in write_room.taker_ids()}
+    due_bytes = write_room.copies_needed(free_bytes) * (sent_bytes + unsent_bytes) - sent_bytes
+    total_bytes = max(1, sum(free_bytes.values()))
+    return {node: free - due_bytes * free // total_bytes for node, free in free_bytes.items()}
+
+
+def _choose_receivers(
+    sizes: Mapping[str, int], answers: Mapping[str, WantedBodies], free_bytes: dict[str, int]
+) -> dict[str, str]:
+    """Return a member for each body that none has; the copies of those before it take room."""
+    own, plan, takers = identity.load().node_id, body_holders.current_plan(), list(free_bytes)
+    zones = {member.node_id: member.failure_domain for member in plan.members}
+    wanted = {node: set(answer["wanted"]) for node, answer in answers.items()}
+    refused = {node: set(answer.get("full", ())) for node, answer in answers.items()}
+    copies, receivers = settings.RS3GW_REPLICATION_FACTOR or len(takers), {}
+    for name, size_bytes in sizes.items():
+        having = {node for node in answers if name not in wanted[node]}
+        begun = [node for node in answers if name in answers[node].get("missing", ())]
+        full = {n for n in takers if free_bytes[n] < size_bytes or name in refused.get(n, ())}
+        full = full.difference(having, begun)
+        with_room = [node for node in plan.holders(name, 0) if node in free_bytes.keys() - full]
+        keepers = choose_keepers(with_room, zones, copies)
+        for node in set(keepers).difference(having, begun):
+            free_bytes[node] -= size_bytes
+        if not having:
+            write_room.require_enough(takers, full)
+            choices = (*begun, *{own}.intersection(keepers), *keepers, *with_room, own)
+            receivers[name] = next(node for node in choices if node in answers)
+    return receivers
+
+
+def found_at_members(bodies: Iterable[Body]) -> set[str]:
+    """Return those that are on the disk of another member, which keeps them for their event."""
+    sizes = {name: size for name, size in bodies if not body_reads.is_inline(size)}
+    found: set[str] = set()
+    for names in body_queue.batches(list(sizes)):
+        for answer in _ask_members({name: sizes[name] for name in names}).values():
+            found.update(set(names).difference(answer["wanted"]))
+    return found
+
+
+def _ask_members(sizes: Mapping[str, int]) -> dict[str, WantedBodies]:
+    """This also renews the age of their files, which nothing refers to yet."""
+    offer = OfferedBodies(bodies=list(sizes.items()), take=list(sizes))
+    members, seconds = _other_takers(), WANTED_BODIES.timeout_seconds + SEEK_SECONDS * len(sizes)
+    database.release_connections()
+    return dict(call_many(members, WANTED_BODIES, offer, timeout_seconds=seconds).answers)
+
+
+def _other_takers() -> list[NodeInfo]:
+    return [node for node in _answering_takers() if not node.is_self]
+
+
+def _answering_takers() -> list[NodeInfo]:
+    takers = write_room.taker_ids()
+    return [
+        node
+        for node in cluster_selectors.routable()
+        # An older member does not say when it is full, and may pass a request on again.
+        if node.node_id in takers and node.level >= Level.V0_4_0
+        if not recent_failures.is_failing(node.node_id, within_seconds=SKIP_SECONDS)
+    ]
+
+
+def batch_receiver(size_bytes: int, node_id: str) -> NodeInfo | None:
+    """Return the member that takes a batch in place of one that lacks room for its bodies."""
+    if size_bytes <= settings.RS3GW_INLINE_BODY_MAX_BYTES or not cluster_selectors.peers():
+        return None
+    if write_room.free_bytes(node_id) >= 2 * size_bytes:
+        return None
+    return max(_answering_takers(), key=lambda n: write_room.free_bytes(n.node_id), default=None)
