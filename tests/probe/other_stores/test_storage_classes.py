@@ -230,6 +230,16 @@ def test_objects_survive_node_freeze_during_transition(clusters, minio, copies):
     assert {key: get(s3, key) for key in objects} == objects
 
 
+def try_to_repair(cluster, node):
+    try:
+        cluster.manage(node["node_id"], "compare", "--region", "mirror", "--repair")
+    except AssertionError as error:
+        if "is already running" in str(error):
+            return False
+        raise
+    return True
+
+
 def test_transitioned_objects_can_be_replicated_copied_and_restored(clusters, minio):
     cluster = clusters.get(topology="us-east-1:1,eu-west-1:1", settings=QUICK)
     site, west = Site(cluster, minio), cluster.s3(cluster.in_region("eu-west-1")[0])
@@ -272,7 +282,7 @@ def test_transitioned_objects_can_be_replicated_copied_and_restored(clusters, mi
         wait_until(lambda: states() == {"done"}, 60, "the copy job has skipped what is moved")
         assert [one["Key"] for one in versions(mirror.s3)] == ["part"]
         minio.start()
-        cluster.manage(node["node_id"], "compare", "--region", "mirror", "--repair")
+        wait_until(lambda: try_to_repair(cluster, node), 120, "no other comparison runs")
         assert get(mirror.s3, "old/a") == new
 
     site.post(f"buckets/{bucket}/restore", as_of=then.isoformat())

@@ -358,7 +358,7 @@ def test_bodies_move_to_the_endpoint_and_back(node, put, place, settings, capsys
 
 def test_file_with_wrong_bytes_is_not_moved_to_endpoint(node, put, place, settings):
     put()
-    blobs.file_path(SHA256).write_bytes(DATA[:-1] + b"x")
+    blobs.file_path(SHA256).write_bytes(DATA[::-1])
     settings.RS3GW_BODY_ENDPOINT = place
     settings.RS3GW_BODY_STORE = "s3"
     call_command("move_bodies")
