@@ -8,7 +8,6 @@ from contextlib import suppress
 
 from django.db import connections
 
-from cluster.rpc import peer_threads
 from replication.bodies import backup_bodies
 from replication.bodies.core.body_spans import Span
 from replication.bodies.errors import TransferInterrupted
@@ -47,7 +46,6 @@ def fetch(batch: Batch, wanted: Sequence[Body]) -> dict[str, str]:
         finally:
             connections.close_all()
 
-    peer_threads.release_database()
     with ThreadPoolExecutor(READERS, "backup-fetch") as readers:
         running = [readers.submit(work) for _ in range(min(READERS, len(waiting)))]
         try:

@@ -16,6 +16,7 @@ from replication.bodies.body_endpoints import WANTED_BODIES, OfferedBodies, Want
 from replication.log.core.body_copies import choose_keepers
 from rs3gw.common import database, identity
 from rs3gw.common.releases import Level
+from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.disks.body_locations import Body
 
 # Many offers are under way at once, and spare copies stay for a while.
@@ -36,7 +37,7 @@ def share_out(
     ample_bytes = max(write_room.MARGIN_BYTES, AMPLE_FACTOR * total_bytes)
     if not (own_answer["wanted"] and _other_takers()) or write_room.free_bytes(own) >= ample_bytes:
         return own_answer
-    answers = _ask_members(sizes) | {own: own_answer}
+    answers = _offer_to_members(sizes) | {own: own_answer}
     receivers = _choose_receivers(sizes, answers, _room_beside(*other_bytes))
     return WantedBodies(
         wanted=list(receivers),
@@ -85,13 +86,13 @@ def found_at_members(bodies: Iterable[Body]) -> set[str]:
     """Return those that are on the disk of another member, which keeps them for their event."""
     sizes = {name: size for name, size in bodies if not body_reads.is_inline(size)}
     found: set[str] = set()
-    for names in body_queue.batches(list(sizes)):
-        for answer in _ask_members({name: sizes[name] for name in names}).values():
+    for names in body_queue.batches(list(filter(is_hash, sizes))):
+        for answer in _offer_to_members({name: sizes[name] for name in names}).values():
             found.update(set(names).difference(answer["wanted"]))
     return found
 
 
-def _ask_members(sizes: Mapping[str, int]) -> dict[str, WantedBodies]:
+def _offer_to_members(sizes: Mapping[str, int]) -> dict[str, WantedBodies]:
     """This also renews the age of their files, which nothing refers to yet."""
     offer = OfferedBodies(bodies=list(sizes.items()), take=list(sizes))
     members, seconds = _other_takers(), WANTED_BODIES.timeout_seconds + SEEK_SECONDS * len(sizes)

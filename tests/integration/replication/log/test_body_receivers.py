@@ -10,6 +10,7 @@ from cluster import selectors, transport
 from replication.bodies import member_room
 from replication.bodies.core.node_room import Room
 from replication.log.receiving import body_receivers
+from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.errors import RegionFull
 from tests.integration.replication.repair.healing.region import create_row, respond
 
@@ -31,7 +32,7 @@ class Members:
     def request(self, name, body):
         if name in self.down:
             raise transport.PeerUnreachable
-        wanted = set(json.loads(body)["take"]) - self.stored[name]
+        wanted = set(filter(is_hash, json.loads(body)["take"])) - self.stored[name]
         return respond({"wanted": list(wanted), "missing": self.begun[name]})
 
 
@@ -90,4 +91,4 @@ def test_event_counts_only_on_members_that_confirm_its_parts(members):
     first, second, _ = parts(3)
     members.stored |= {"node-2": {first}, "node-3": {second}}
     members.down = {"node-3"}
-    assert body_receivers.found_at_members(parts(3).items()) == {first}
+    assert body_receivers.found_at_members([*parts(3).items(), ("no hash", GIB)]) == {first}

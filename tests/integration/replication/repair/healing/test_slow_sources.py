@@ -11,10 +11,11 @@ from replication.repair.healing import disk_workers, healing_jobs
 from rs3gw.storage.disks import blobs, body_locations
 from tests.integration.healing_rounds import skip_backoff
 from tests.integration.replication import span_stand_in
-from tests.integration.replication.repair.healing.conftest import LARGE_BYTES
 from tests.integration.replication.repair.healing.region import lose
 from tests.integration.storage.disks.disk_helpers import wait_for_workers
 from tests.servers import wait_until
+
+SIZE_BYTES = 50_000
 
 
 def lose_all(names):
@@ -40,7 +41,7 @@ class TwoDisks:
     """A member has three bodies on a disk that is `healthy`, and three on one that is `hanging`."""
 
     def __init__(self, member, put):
-        member.take(*(put(str(number))[:2] for number in range(6)))
+        member.take(*(put(str(number), SIZE_BYTES)[:2] for number in range(6)))
         self.healthy, self.hanging = list(member.bodies)[::2], list(member.bodies)[1::2]
         member.disks = dict.fromkeys(self.healthy, "a") | dict.fromkeys(self.hanging, "b")
         self.hangs, self.answers = threading.Event(), threading.Event()
@@ -74,7 +75,7 @@ def test_other_disks_are_read_while_one_hangs(disks):
 
 
 def test_two_disks_do_not_both_get_the_last_room(disks, rooms):
-    rooms["node-1"] = Room(4 * LARGE_BYTES, 0)
+    rooms["node-1"] = Room(4 * SIZE_BYTES, 0)
     lose_all(disks.hanging)
     work_until(disks.hangs.is_set, "a read")
     lose_all(disks.healthy)
