@@ -317,7 +317,7 @@ def test_garbage_after_handshake_closes_connection(start, trust):
     listener = start(app)
     plain, encrypt = record_of(listener.port, trust)
     with plain, contextlib.suppress(ConnectionError):
-        plain.sendall(encrypt(GET)[:-1] + b"\x00")
+        plain.sendall(encrypt(GET)[:-8] + bytes(8))
         while plain.recv(65536):
             pass
     wait_until(lambda: not listener.open_count(), "the connection is forgotten")
