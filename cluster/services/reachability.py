@@ -107,7 +107,8 @@ def merge_gossip_section(observer: str, section: object) -> None:
         return
     with transaction.atomic():
         PeerView.objects.filter(observer=observer).delete()
-        PeerView.objects.bulk_create(views)
+        # On PostgreSQL, another message of that node may be stored at the same time.
+        PeerView.objects.bulk_create(views, ignore_conflicts=True)
 
 
 @cached_while_quiet
