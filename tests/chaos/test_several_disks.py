@@ -126,8 +126,9 @@ def test_acknowledged_objects_survive_all_disk_faults(regions, database):
             load.wait_for_writes(90)
             filled, frozen = cluster.body_disks[1][0], cluster.body_disks[2][0]
             filled.fill()
-            frozen.freeze()
             pull_and_replace(cluster, load)
+            # Only now: some objects had both their copies on these two disks.
+            frozen.freeze()
             wait_for_disk(cluster, 1, filled, state="full")
             wait_for_disk(cluster, 2, frozen, state="hanging", objects_at_risk=0)
             load.wait_for_writes(30)

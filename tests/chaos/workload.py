@@ -300,7 +300,18 @@ def differences(cluster, buckets, nodes):
             keys = sorted(dict(first[1].items() ^ listed.items()))
             if keys:
                 found.append(f"nodes {first[0]} and {node} list {keys} of {bucket} differently")
+        # An older version that was parked comes later, and does not count as waiting.
+        if (
+            bucket.endswith("-kept")
+            and not found
+            and not have_same_versions(cluster, bucket, nodes)
+        ):
+            found.append(f"the nodes have different versions in {bucket}")
     return found
+
+
+def have_same_versions(cluster, bucket, nodes):
+    return len({frozenset(versions(cluster, node, bucket)) for node in nodes}) == 1
 
 
 def unsent(cluster):
