@@ -99,11 +99,12 @@ class _Run:
         self._transfer, self._pacing = transfer, pacing
         address = transfer.client.address
         disk = transfer.disk if isinstance(transfer, Pull) else None
+        has_limit = pacing.bytes_per_second() < math.inf
         self._key = _window_key(
             address,
             is_large=transfer.is_large,
             is_push=isinstance(transfer, Push),
-            limit=pacing.name if pacing.bytes_per_second() < math.inf else "",
+            limit=pacing.name if has_limit else "",
             disk_id=disk.disk_id if disk else "",
         )
         shared = _windows.setdefault(self._key, _SharedWindow())
@@ -114,7 +115,6 @@ class _Run:
             disks = len(disk_list.all_disks())
             self._window.connections_min = max(transfer_window.CONNECTIONS_MIN, disks)
         else:
-            has_limit = pacing.bytes_per_second() < math.inf
             self._window.suit_repair(
                 disk.disk_count, is_large=transfer.is_large, has_limit=has_limit
             )

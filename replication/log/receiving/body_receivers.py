@@ -10,6 +10,7 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
+from cluster.peer.relaying import SKIP_SECONDS
 from cluster.rpc import call_many, recent_failures
 from replication.bodies import body_holders, body_queue, body_reads, write_room
 from replication.bodies.body_endpoints import WANTED_BODIES, OfferedBodies, WantedBodies
@@ -22,7 +23,6 @@ from rs3gw.storage.disks.body_locations import Body
 # Many offers are under way at once, and spare copies stay for a while.
 AMPLE_FACTOR = 10
 SEEK_SECONDS = 0.015
-SKIP_SECONDS = 10.0
 
 
 def share_out(
