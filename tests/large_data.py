@@ -1,10 +1,13 @@
 """Fills a node's database quickly, and counts the work of SQLite."""
 
+import hashlib
+import re
 import uuid
 from contextlib import contextmanager
+from datetime import timedelta
 from types import SimpleNamespace
 
-from django.db import connection
+from django.db import connection, transaction
 
 from rs3gw.common import clock, database, hlc, ids
 from rs3gw.common.vector_clock import VectorClock
@@ -17,23 +20,42 @@ from tests import cache_checks
 EMPTY_SHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 EMPTY_ETAG = "d41d8cd98f00b204e9800998ecf8427e"
 DAY_MS = 86_400_000
+# SQLite reads a whole table for this in a single instruction.
+_COUNT_OF_TABLE = re.compile(
+    r'SELECT COUNT\(\*\)(?: AS \S+)? FROM "?(\w+)"?\s*(?:$|\))', re.IGNORECASE
+)
+
+
+def tables_counted_by(statement):
+    return _COUNT_OF_TABLE.findall(statement)
+
+
+def row_count(sqlite, table):
+    return sqlite.execute(f"SELECT COUNT(*) FROM main.{table}").fetchone()[0]
 
 
 @contextmanager
 def sqlite_steps():
-    """Count the instructions that SQLite runs for this thread, in `count`."""
-    steps = SimpleNamespace(count=0)
+    """Count the instructions that SQLite runs for this thread, in `count`.
+
+    A `COUNT(*)` of a whole table adds one for each row, at the end of the block.
+    """
+    steps, counted = SimpleNamespace(count=0), []
 
     def step():
         steps.count += 1
 
     connection.ensure_connection()
-    connection.connection.set_progress_handler(step, 1)
+    sqlite = connection.connection
+    sqlite.set_progress_handler(step, 1)
+    sqlite.set_trace_callback(lambda statement: counted.extend(tables_counted_by(statement)))
     try:
         with cache_checks.unchecked():
             yield steps
     finally:
-        connection.connection.set_progress_handler(None, 1)
+        sqlite.set_progress_handler(None, 1)
+        sqlite.set_trace_callback(None)
+    steps.count += sum(row_count(sqlite, table) for table in counted)
 
 
 def _new_writer():
@@ -96,6 +118,30 @@ def add_objects(bucket, keys):
         rows.INSERT_ENTRY, [rows.entry_values(entry, is_latest=True) for entry in entries]
     )
     rows.upsert_inline(EMPTY_SHA256, b"")
+
+
+def add_small_objects(bucket, keys, *, age_days=30):
+    """Give each of these new keys an object that contains its key, in a body of its own."""
+    actor, stamp = _new_writer(), hlc.pack(clock.now_ms() - age_days * DAY_MS)
+    modified, bodies, entries = clock.utcnow() - timedelta(days=age_days), [], []
+    for number, key in enumerate(keys):
+        data = key.encode()
+        entry = Entry(
+            bucket_id=bucket.pk,
+            key=key,
+            actor=actor,
+            seq=number + 1,
+            hlc=stamp + number,
+            etag=hashlib.md5(data).hexdigest(),
+            sha256=hashlib.sha256(data).hexdigest(),
+            size_bytes=len(data),
+            last_modified=modified,
+        )
+        bodies.append((entry.sha256, data, modified))
+        entries.append(rows.entry_values(entry, is_latest=True))
+    with transaction.atomic():
+        database.execute_many(rows.INSERT_INLINE, bodies)
+        database.execute_many(rows.INSERT_ENTRY, entries)
 
 
 def add_buckets(names, *, owner="root"):
