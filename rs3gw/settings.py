@@ -593,6 +593,11 @@ RS3GW_AUDIT_INTERVAL_SECONDS = envduration(
 RS3GW_SCRUB_INTERVAL_SECONDS = envduration(
     "RS3GW_SCRUB_INTERVAL_SECONDS", 7 * 86_400, minimum=1, maximum=365 * 86_400
 )
+#: How many index rows a day are counted again to [check the usage](quotas.md#how-usage-is-kept)
+#: of buckets.
+RS3GW_USAGE_CHECK_ROWS_PER_DAY = envint(
+    "RS3GW_USAGE_CHECK_ROWS_PER_DAY", 100_000, minimum=1000, maximum=10**9
+)
 #: Hours in UTC in which [scheduled checks](disks.md#scheduled-checks) may use the disks, such as
 #: `2-5` or `22:30-06:00,12-13`.
 #: Default: all day

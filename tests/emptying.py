@@ -38,6 +38,7 @@ class Emptying:
             if roles != self._roles or not roles:
                 cursor.execute("DELETE FROM storage_bodylocation")
                 _empty_wholly(test_case)
+                cursor.execute("DELETE FROM storage_usagechange")
                 return
             if self._tables is None:
                 self._tables = set(connection.introspection.table_names(cursor)) - set(KEPT)
@@ -47,7 +48,7 @@ class Emptying:
             # Constraints are looked at when the transaction ends.
             with transaction.atomic():
                 # Deleting the others adds to the totals, by a trigger.
-                for name in (*filled, "storage_disktotal"):
+                for name in (*filled, "storage_disktotal", "storage_usagechange"):
                     cursor.execute(f"DELETE FROM {name}")
 
 

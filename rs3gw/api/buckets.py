@@ -38,14 +38,14 @@ _FIELDS_OF_NEW_BUCKET = ("name", "owner", "quota_bytes", "quota_objects")
 
 
 class UsageSerializer(Serializer):
-    """The size of a bucket when it was last counted."""
+    """The size of a bucket, at most half a minute old."""
 
     object_count = serializers.IntegerField()
     version_count = serializers.IntegerField(
         help_text="Includes older versions and delete markers."
     )
     size_bytes = serializers.IntegerField(help_text="Total size of all versions.")
-    measured_at = serializers.DateTimeField()
+    measured_at = serializers.DateTimeField(help_text="When it was last changed or checked.")
 
 
 class CopyStatusSerializer(Serializer):

@@ -36,6 +36,7 @@ _NOT_BACKED_UP = frozenset(
         "storage.disktotal",
         "storage.locationfill",
         "storage.unknownfile",
+        *(f"storage.usage{name}" for name in ("change", "state", "sum")),
         *(f"replication.index{name}" for name in ("change", "sum", "sumstate")),
         *(f"replication.body{name}" for name in ("change", "report", "sweep")),
         *(f"replication.{name}" for name in ("copygroup", "membertable", "regionbody")),

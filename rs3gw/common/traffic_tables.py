@@ -16,7 +16,7 @@ T = TypeVar("T")
 _MODELS = {
     "storage": """
         bodylocation bucketusage clockshard endedupload inlinebody multipartupload objectversion
-        disktotal partreference uploadpart versionattribute
+        disktotal partreference uploadpart usagechange usagestate usagesum versionattribute
     """,
     "replication": """
         appliedactor delivery dropmark healingcount healingjob indexchange indexsum indexsumstate

@@ -1,8 +1,8 @@
 """Refuse writes that would take a bucket or its account over its quota.
 
-A process reads the usage from the database at most once a second, and adds the writes it accepts.
-So writes that overlap or arrive within the same second may exceed a quota together. Copies from
-other nodes are never refused. Parts of unfinished uploads count once, on every node.
+A process reads the usage once a second and before it refuses, and adds the writes it accepts. So
+writes that overlap or arrive within the same second may exceed a quota together. Copies from other
+nodes are never refused. Parts of unfinished uploads count once, on every node.
 """
 
 from collections.abc import Collection, Iterator, Sequence
@@ -35,7 +35,9 @@ class _CachedUsage:
     stored: LiveUsage
     amount: Amount = field(default_factory=Amount)
     expires_at: float = float("-inf")
+    # Whether the writes since the last read were counted less what they replaced.
     is_exact: bool = False
+    mark: object = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,21 +54,13 @@ class _Scope:
 
     def bytes_of_parts(self) -> int:
         if self.kind == "bucket":
-            return multipart_parts.bytes_of_parts(upload__bucket__in=self.bucket_ids())
+            bucket = selectors.find_bucket(self.name)
+            return multipart_parts.bytes_of_parts(upload__bucket=bucket) if bucket else 0
         return multipart_parts.bytes_of_account_parts(self.name)
 
-    def read(self, stored: LiveUsage, *, is_exact: bool = False) -> Amount:
-        return stored.read(is_exact=is_exact) + Amount(0, self.bytes_of_parts())
-
     def usage(self) -> QuotaUsage:
-        held = self.read(LiveUsage(self.bucket_ids))
+        held = LiveUsage(self.kind, self.name).read() + Amount(0, self.bytes_of_parts())
         return QuotaUsage(kind=self.kind, name=self.name, quota=self.quota, held=held)
-
-    def bucket_ids(self) -> list[int]:
-        if self.kind == "bucket":
-            return [bucket.pk] if (bucket := selectors.find_bucket(self.name)) else []
-        owned = Bucket.objects.filter(owner=self.name, state__in=selectors.SERVED_STATES)
-        return list(owned.order_by().values_list("pk", flat=True))
 
 
 _usage_cache: dict[str, _CachedUsage] = process_state.resettable({})
@@ -165,6 +159,10 @@ def _check_quotas(
             held = _cached_usage(scope, is_exact=True)
             for key in keys:
                 added -= _replaced_amount(bucket, key)
+            # Only a delete is a reason to forget the accepted writes that are still under way.
+            if quota.problem(held.amount, added) and held.stored.mark() != held.mark:
+                held.expires_at = float("-inf")
+                held = _cached_usage(scope, is_exact=True)
             # Users know the size of their file, not that of the part that was refused.
             received = multipart_parts.bytes_of_parts(upload=upload) if upload else None
             if problem := quota.problem(held.amount, added, received_bytes=received):
@@ -220,9 +218,10 @@ def _cached_usage(scope: _Scope, *, is_exact: bool) -> _CachedUsage:
     if known is None:
         if len(_usage_cache) >= CACHE_ENTRIES_MAX:
             _usage_cache.clear()
-        known = _usage_cache[scope.label] = _CachedUsage(LiveUsage(scope.bucket_ids))
+        known = _usage_cache[scope.label] = _CachedUsage(LiveUsage(scope.kind, scope.name))
     if now > known.expires_at or is_exact > known.is_exact:
-        known.amount = scope.read(known.stored, is_exact=is_exact)
+        known.mark = known.stored.mark() if is_exact else None
+        known.amount = known.stored.read() + Amount(0, scope.bytes_of_parts())
         known.expires_at, known.is_exact = now + CACHE_SECONDS, is_exact
     return known
 

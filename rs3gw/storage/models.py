@@ -97,10 +97,8 @@ def _invalidate(**_: object) -> None:
 
 
 class BucketUsage(models.Model):
-    """The last count of a bucket's contents, and the running count up to `next_key`.
+    """What a bucket held when the worker last changed its `UsageSum`; see `rs3gw.storage.usage`.
 
-    No index row up to `through_id` changes the count; 0 asks for a recount. The last count includes
-    the rows up to `counted_to_id`, and the running one those up to `counting_to_id`.
     `local_version_count` versions were written in this region. `source_region` is another region
     whose writes the bucket had before any of those, or "".
     """
@@ -110,6 +108,9 @@ class BucketUsage(models.Model):
     version_count = models.BigIntegerField(default=0)
     size_bytes = models.BigIntegerField(default=0)
     measured_at = models.DateTimeField(null=True)
+    local_version_count = models.BigIntegerField(default=0, db_default=0)
+    source_region = models.TextField(blank=True, default="", db_default="")
+    # Only processes of the previous release use the rest, until an upgrade has restarted them.
     next_key = KeyField(default="")
     counted_objects = models.BigIntegerField(default=0)
     counted_versions = models.BigIntegerField(default=0)
@@ -117,8 +118,6 @@ class BucketUsage(models.Model):
     through_id = models.BigIntegerField(default=0)
     counted_to_id = models.BigIntegerField(default=0, db_default=0)
     counting_to_id = models.BigIntegerField(default=0, db_default=0)
-    local_version_count = models.BigIntegerField(default=0, db_default=0)
-    source_region = models.TextField(blank=True, default="", db_default="")
     counted_origins = models.JSONField(null=True, blank=True)
 
     def __str__(self) -> str:
@@ -214,6 +213,83 @@ class ObjectVersion(models.Model):
 
     def __str__(self) -> str:
         return str(self.key)
+
+
+class UsageChange(models.Model):
+    """What writes have added to a group of a `UsageSum` since the worker's last run.
+
+    It is declared after `ObjectVersion`, because a restore empties the tables in this order.
+    """
+
+    bucket_id = models.BigIntegerField()
+    span = models.BigIntegerField()
+    kind = models.IntegerField()
+    writer = models.IntegerField()
+    origin = models.TextField()
+    versions = models.BigIntegerField()
+    size_bytes = models.BigIntegerField()
+    first_hlc = models.BigIntegerField()
+    removals = models.BigIntegerField()
+
+    class Meta:
+        default_permissions = ()
+        constraints = [
+            models.UniqueConstraint(
+                fields=["bucket_id", "span", "kind", "writer", "origin"],
+                name="storage_one_usage_change",
+            )
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.versions:+} in {self.bucket_id}"
+
+
+class UsageSum(models.Model):
+    """The `Tally` of a bucket's index rows in one span of ids, or in all, as JSON."""
+
+    bucket = models.ForeignKey(
+        Bucket, on_delete=models.CASCADE, related_name="sums", db_index=False, db_constraint=False
+    )
+    span = models.BigIntegerField(db_index=True)
+    tally = models.TextField()
+
+    class Meta:
+        default_permissions = ()
+        constraints = [
+            models.UniqueConstraint(fields=["bucket", "span"], name="storage_one_usage_sum")
+        ]
+
+    def __str__(self) -> str:
+        return f"span {self.span} of {self.bucket_id}"
+
+
+class UsageState(models.Model):
+    """The only row: the revision of all `UsageSum`, and the cursor of their recount.
+
+    Attributes:
+        is_filling: Some index rows are older than the triggers, and have not been counted.
+        next_bucket: None until the pass has counted all spans.
+        turn_rows: How much of its budget the last turn has used.
+        ended_at: When the last pass ended.
+    """
+
+    revision = models.BigIntegerField(default=0)
+    is_filling = models.BooleanField(default=False)
+    next_span = models.BigIntegerField(default=0)
+    next_bucket = models.BigIntegerField(null=True)
+    turn_at = models.DateTimeField()
+    turn_rows = models.BigIntegerField(default=0)
+    ended_at = models.DateTimeField(null=True)
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return f"revision {self.revision}"
+
+    @property
+    def is_between_passes(self) -> bool:
+        return not self.next_span and self.next_bucket is None
 
 
 class VersionAttribute(models.Model):

@@ -11,8 +11,8 @@ from rs3gw.storage import (
     commit,
     conflicts,
     keyring_check,
-    quota_usage,
     usage,
+    usage_recount,
     versions,
     write_health,
 )
@@ -84,11 +84,16 @@ def _delete_old_conflicts() -> None:
     "rs3gw.storage.tasks.measure_buckets", Every(30.0, "measure-buckets"), runs_unconfirmed=True
 )
 def measure_buckets(**_: object) -> NextRun:
-    """Count the objects and bytes of buckets."""
-    later = usage.postponed(quota_usage.account_quotas())
-    usage.measure(skipped=later)
+    """Add the latest changes to the figures of buckets; after an upgrade, count them once."""
+    usage.measure()
     # A run that leaves work has committed its progress.
-    return next_run.at(min(later.values(), default=None))
+    return IDLE
+
+
+@background_task("rs3gw.storage.tasks.check_usage", Every(300.0, "check-usage", is_check=True))
+def check_usage(**_: object) -> NextRun:
+    """Count a part of the index again, and correct the figures of buckets if they differ."""
+    return next_run.for_check(usage_recount.check())
 
 
 @background_task(

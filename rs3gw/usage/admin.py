@@ -12,6 +12,7 @@ from rs3gw.common import clock
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.pages import page, respond
 from rs3gw.people import members
+from rs3gw.storage import usage_recount
 from rs3gw.usage import team_usage
 from rs3gw.usage.usage_report import Report
 
@@ -64,6 +65,7 @@ def usage_page(request: HttpRequest) -> HttpResponse:
         "hidden_count": max(0, len(rows) - ROWS_SHOWN),
         "totals": _table_cells({name: sum(row[name] for row in rows) for name in COLUMNS}),
         "chart": _bar_chart(report, column),
+        "recount": usage_recount.progress() if report.accounts is None else None,
         "csv_query": urlencode({k: v for k, v in asked.items() if v is not None}),
     }
     return respond(request, "usage/usage.html", context)

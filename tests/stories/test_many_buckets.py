@@ -2,28 +2,12 @@
 
 from collections import Counter
 
-import pytest
-
 from rs3gw.common import clock
-from rs3gw.storage import usage
 from tests.simulation.regions.mirror_life.readings import OWNERS, as_owner
-from tests.simulation.regions.mirror_life.scheduled_nodes import TICK_SECONDS, Node
+from tests.simulation.regions.mirror_life.scheduled_nodes import TICK_SECONDS
 from tests.simulation.regions.sites import EU, US, key_of
 
 UNUSED = [f"unused-{number}" for number in range(3)]
-
-
-@pytest.fixture
-def lasting_memory(monkeypatch):
-    """Keep what a switch between nodes otherwise resets: the counted rows."""
-    newest, measure = {}, usage.measure
-
-    def measure_on_node(**options):
-        usage._newest.now = newest.get(Node.running, 0)
-        measure(**options)
-        newest[Node.running] = usage._newest.now
-
-    monkeypatch.setattr(usage, "measure", measure_on_node)
 
 
 def trickle(life, seconds):
@@ -35,7 +19,7 @@ def trickle(life, seconds):
         life.at("standby").tick()
 
 
-def test_writes_to_one_bucket_read_no_row_of_the_others(new_life, lasting_memory):
+def test_writes_to_one_bucket_read_no_row_of_the_others(new_life):
     reads = Counter()
 
     def count_row(cursor, row):

@@ -99,12 +99,15 @@ class CopyLookup:
         return has_failed_over or (bucket.name, source) in self._rules
 
     def _local_writes(self, bucket: Bucket) -> int:
+        if bucket.pk in self.uncounted:
+            return self.uncounted[bucket.pk]
         counted = selectors.usage_of(bucket)
-        return self.uncounted.get(bucket.pk, 0) + (counted.local_version_count if counted else 0)
+        return counted.local_version_count if counted else 0
 
     @cached_property
     def uncounted(self) -> dict[int, int]:
-        return usage.uncounted_local_versions()
+        """The local versions of the buckets whose `usage` is out of date."""
+        return {pk: one.now.local_version_count for pk, one in usage.changed_buckets().items()}
 
     @cached_property
     def _paired_regions(self) -> frozenset[str]:

@@ -7,7 +7,7 @@ from replication.regions.failover import bucket_copies
 from replication.regions.rules import rule_writes
 from rs3gw.storage import local_writes, selectors, usage
 from rs3gw.storage.core.copy_wanted import STAND_IN
-from rs3gw.storage.models import Bucket, BucketUsage, ObjectVersion
+from rs3gw.storage.models import Bucket, ObjectVersion
 from tests.mirrors import activate_mirror, fail_over
 
 SOURCE = "eu-west-1"
@@ -38,7 +38,6 @@ def status():
 
 
 def recount():
-    BucketUsage.objects.update(through_id=0)
     usage.measure(seconds_max=60)
 
 

@@ -44,6 +44,7 @@ from rs3gw.storage import (
     listing,
     selectors,
     short_transactions,
+    usage,
     versions,
 )
 from rs3gw.storage.core.objects import Entry
@@ -155,6 +156,7 @@ def test_cost_of_a_quota_does_not_grow_with_the_buckets(s3, monkeypatch):
         for bucket in add_buckets(f"bucket-{number}" for number in range(count))[:50]:
             add_objects(bucket, ["a"])
         cache.invalidate()
+        usage.measure(seconds_max=60)
         write(1), write(1), write(1)
         with sqlite_steps() as accepted:
             write(1)

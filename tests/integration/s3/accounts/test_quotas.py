@@ -11,6 +11,7 @@ from django.test import RequestFactory
 from replication.log.status import link_samples
 from rs3gw.alerts import measuring
 from rs3gw.common import process_state
+from rs3gw.s3 import quota_checks
 from rs3gw.s3.models import S3User
 from rs3gw.s3.objects import moving
 from rs3gw.s3.views import endpoint
@@ -18,7 +19,6 @@ from rs3gw.storage import quota_usage, selectors, usage
 from rs3gw.storage.models import Bucket
 from tests.command_lines import CommandFailed, call_rs3gw
 from tests.integration.s3.in_process import client_of_views
-from tests.servers import wait_until
 
 
 @pytest.fixture
@@ -58,12 +58,16 @@ def test_write_over_byte_quota_is_refused(api, s3):
     assert fits(s3, "b", 400)
 
 
-def test_delete_frees_quota_within_seconds(api, s3):
-    patch(api, "buckets/photos", quota_bytes=1000)
-    assert fits(s3, "a", 1000)
-    assert not fits(s3, "b", 1)
-    s3.delete_object(Bucket="photos", Key="a")
-    wait_until(lambda: fits(s3, "b", 1000), seconds=5, what="there is room again")
+@pytest.mark.parametrize("limited", ["buckets/photos", "s3-users/root"])
+def test_delete_frees_quota_at_once(api, s3, limited, monkeypatch):
+    monkeypatch.setattr(quota_checks, "CACHE_SECONDS", 3600)
+    patch(api, limited, quota_bytes=1000)
+    for has_worker_run in (False, False, True, True, False):
+        assert fits(s3, "a", 1000)
+        assert not fits(s3, "b", 1)
+        s3.delete_object(Bucket="photos", Key="a")
+        if has_worker_run:
+            usage.measure()
 
 
 def test_full_bucket_accepts_overwrite_of_existing_key(api, s3):

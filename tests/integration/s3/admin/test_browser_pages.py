@@ -30,15 +30,14 @@ def versioned(bucket):
     return bucket
 
 
-def test_bucket_usage_is_counted_in_batches(bucket, put_object, monkeypatch, console):
-    monkeypatch.setattr(usage, "STEP_ROWS", 2)
+def test_bucket_usage_is_shown_by_rest_and_metrics(bucket, put_object, console):
     bucket_writes.put_bucket_setting(bucket=bucket, name="versioning", value="Enabled")
     bucket.refresh_from_db()
     for key in ("a", "b", "b", "b", "b", "c"):
         put_object(bucket, key, b"12345")
     object_writes.delete_object(bucket=bucket, key="c")
     assert "counting" in console.get(reverse("admin:buckets")).content.decode()
-    assert usage.measure() == 1 == usage.measure()
+    usage.measure()
     counted = BucketUsage.objects.get()
     assert (counted.object_count, counted.version_count, counted.size_bytes) == (2, 7, 30)
     assert console.get("/api/buckets/photos/").json()["usage"]["object_count"] == 2

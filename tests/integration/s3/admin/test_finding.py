@@ -223,10 +223,10 @@ def test_head_shows_size_endpoint_and_visibility(photos, reader, settings, monke
         page = reader.get(f"/admin/buckets/{name}/?bucket=photos").text
         assert "64 B with old versions, 9 objects<" in page
         assert "<code>http://127.0.0.1:9</code>" in page and "Private" in page
-    monkeypatch.setattr(usage, "STEP_ROWS", 5)
+    monkeypatch.setattr(usage, "is_exact", lambda: False)
     assert "not counted yet" in reader.get("/admin/buckets/browse/?bucket=photos").text
     usage.measure(seconds_max=600)
-    assert "9 objects, counted" in reader.get("/admin/buckets/browse/?bucket=photos").text
+    assert "9 objects<" in reader.get("/admin/buckets/browse/?bucket=photos").text
 
 
 def test_commands_take_all_steps(photos, api, monkeypatch):
