@@ -215,6 +215,11 @@ RS3GW_TEAM_KEEP_DAYS = envint("RS3GW_TEAM_KEEP_DAYS", 30, minimum=0, maximum=365
 RS3GW_LIFECYCLE_WAIT_MAX_SECONDS = envduration(
     "RS3GW_LIFECYCLE_WAIT_MAX", 7 * 86_400, minimum=0, maximum=10 * 365 * 86_400
 )
+#: How long each hourly [run of lifecycle rules](lifecycle.md) may work. Up to half of it goes to
+#: reading the buckets whose rules have changed. The next run continues.
+RS3GW_LIFECYCLE_RUN_MAX_SECONDS = envduration(
+    "RS3GW_LIFECYCLE_RUN_MAX", 600, minimum=2, maximum=3000
+)
 #: The keys that encrypted objects depend on, best as a file (`RS3GW_KEYRING_FILE`), one per line:
 #: `name = base64 of 32 bytes`. The first key encrypts new objects; the others still decrypt old
 #: ones. The same on every node of a region. Without it one key, `cluster`, is derived from the

@@ -104,6 +104,7 @@ from rs3gw.backup_status import backup_registers, node_backups
 from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.crypto import named_keys
 from rs3gw.conditions.core.condition import Finding
+from rs3gw.console import lifecycle_findings
 from rs3gw.console.checklist import dismissed_items
 from rs3gw.kms import key_registers
 from rs3gw.monitoring import member_findings, prometheus_metrics, task_list
@@ -129,6 +130,7 @@ from rs3gw.s3.accounts import (
     sessions,
     users,
 )
+from rs3gw.s3.lifecycle import due_keys
 from rs3gw.s3.objects import admin_actions, bulk_jobs, emptying, moving, restoring
 from rs3gw.s3.replication_rules import owner_changes
 from rs3gw.s3.tiers import classes, transition_job
@@ -322,6 +324,7 @@ def _connect_monitoring() -> None:
     measuring.current_findings.connect(_worker_findings)
     measuring.findings_in_memory.connect(_findings_in_memory)
     member_findings.own_findings.connect(_own_findings)
+    lifecycle_findings.unfinished_passes.connect(due_keys.unfinished_passes)
     sync_report.region_findings.connect(_region_findings)
     measuring.is_worker_down.connect(task_list.is_worker_down)
     region_watch.contact_changed.connect(_evaluate_alerts)

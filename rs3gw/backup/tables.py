@@ -32,6 +32,7 @@ _PLAIN_FIELDS = (
 _NOT_BACKED_UP = frozenset(
     {
         "sessions.session",
+        *(f"s3.{name}" for name in ("changedkey", "duekey", "lifecycleschedule")),
         "storage.bodylocation",
         "storage.disktotal",
         "storage.locationfill",

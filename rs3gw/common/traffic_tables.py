@@ -24,6 +24,7 @@ _MODELS = {
         toldarrival toldlinks upkeepcount
         bodychange bodyreport bodysweep copygroup membertable regionbody healingitem
     """,
+    "s3": "changedkey duekey lifecycleschedule",
     "usage": "peercursor usageday",
     "alerts": "reading",
     "notifications": "logscan notification stream",

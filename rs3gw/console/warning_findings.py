@@ -11,7 +11,6 @@ from replication.core.pause import Pause
 from replication.log.status import failures
 from replication.models import BucketReplicationConfig, StorageClass
 from replication.regions.core.drill_names import DRILL_PREFIX
-from replication.regions.expiry import expiry_waits
 from replication.regions.failover import (
     drills,
     main_sites,
@@ -28,7 +27,6 @@ from replication.repair.healing import body_health
 from rs3gw.alerts import measuring
 from rs3gw.backup_status import node_backups
 from rs3gw.common.prepared_query import prepared, prepared_for_arguments
-from rs3gw.common.units import format_exact_duration
 from rs3gw.common.web.buttons import OPEN_NODES, Button, changelist_button, resume_regions
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
@@ -37,6 +35,7 @@ from rs3gw.console.clock_findings import clock_findings
 from rs3gw.console.copy_findings import unreturned_write_findings
 from rs3gw.console.core.headline_and_findings import abbreviated_list, format_change_count
 from rs3gw.console.disk_findings import other_regions_text, unknown_file_findings
+from rs3gw.console.lifecycle_findings import lifecycle_findings
 from rs3gw.console.mirror_findings import incomplete_mirror_findings
 from rs3gw.console.placement_findings import placement_findings
 from rs3gw.console.running_work import JobSummary
@@ -74,7 +73,7 @@ def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> lis
         *_readings(),
         *_quorum_findings(),
         *unreturned_write_findings(),
-        *_lifecycle_findings(),
+        *lifecycle_findings(),
         *stuck,
     ]
 
@@ -145,21 +144,6 @@ def _failover_findings() -> Iterator[Finding]:
                 [button],
                 about=region,
             )
-
-
-def _lifecycle_findings() -> Iterator[Finding]:
-    if waits := expiry_waits.read_waits():
-        peers = abbreviated_list(sorted({peer for one in waits.values() for peer in one.peers}))
-        limit = format_exact_duration(settings.RS3GW_LIFECYCLE_WAIT_MAX_SECONDS)
-        detail = (
-            f"At their last run, changes of {peers} may not have arrived here. Expired objects "
-            f"stay until they have, for {limit} at most."
-        )
-        yield declared.LIFECYCLE_WAITS.finding(
-            f"Lifecycle rules wait in {abbreviated_list(sorted(waits))}",
-            advice=detail,
-            value=len(waits),
-        )
 
 
 def _mirror_offer_findings() -> Iterator[Finding]:

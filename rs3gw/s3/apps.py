@@ -1,6 +1,7 @@
 """Django application of the S3 endpoint."""
 
 from django.apps import AppConfig
+from django.db.models.signals import post_migrate
 
 
 class S3Config(AppConfig):
@@ -9,3 +10,8 @@ class S3Config(AppConfig):
     name = "rs3gw.s3"
     label = "s3"
     verbose_name = "S3"
+
+    def ready(self) -> None:
+        from rs3gw.s3.lifecycle import key_triggers
+
+        post_migrate.connect(key_triggers.install, sender=self)

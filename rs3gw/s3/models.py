@@ -1,10 +1,11 @@
-"""Users, their groups, policies and access keys."""
+"""Users, their groups, policies and access keys, and the work that lifecycle rules have ahead."""
 
 from datetime import datetime
 
 from django.db import models
 
 from rs3gw.storage.core.quotas import HasQuota
+from rs3gw.storage.fields import KeyField
 
 
 class S3User(HasQuota, models.Model):
@@ -110,3 +111,62 @@ class S3Session(models.Model):
 
     def __str__(self) -> str:
         return self.access_key_id
+
+
+class LifecycleAction(models.TextChoices):
+    EXPIRE = "expire"
+    MOVE = "move"
+
+
+class LifecycleSchedule(models.Model):
+    """Owns the `DueKey` rows of one bucket and action. All of it can be computed again.
+
+    Attributes:
+        bucket_id: None once it is outdated, until its rows are deleted.
+        basis: A digest of the settings that it was made for.
+        unread: The ranges of keys that its pass has yet to read, each as [after, last or None].
+    """
+
+    bucket_id = models.BigIntegerField(null=True)
+    action = models.CharField(max_length=8, choices=LifecycleAction.choices)
+    basis = models.CharField(max_length=64)
+    unread = models.JSONField(null=True)
+    read_keys = models.BigIntegerField(default=0)
+
+    class Meta:
+        default_permissions = ()
+        constraints = [
+            models.UniqueConstraint(fields=["bucket_id", "action"], name="s3_one_schedule")
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.action} in bucket {self.bucket_id}"
+
+
+class DueKey(models.Model):
+    """When rules next act on a key, unless it changes. A key that they leave alone has no row."""
+
+    schedule = models.BigIntegerField()
+    key = KeyField()
+    due_ms = models.BigIntegerField()
+
+    class Meta:
+        default_permissions = ()
+        constraints = [models.UniqueConstraint(fields=["schedule", "key"], name="s3_one_due_time")]
+        indexes = [models.Index(fields=["schedule", "due_ms", "key"], name="s3_due_keys")]
+
+    def __str__(self) -> str:
+        return str(self.key)
+
+
+class ChangedKey(models.Model):
+    """A key whose due time must be computed again; database triggers write these."""
+
+    bucket_id = models.BigIntegerField()
+    key = KeyField()
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return str(self.key)

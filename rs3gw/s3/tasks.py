@@ -5,13 +5,13 @@ from django.conf import settings
 from replication.jobs import turns
 from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, background_task
-from rs3gw.common.background_tasks.next_run import AGAIN, NextRun
+from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.crypto import named_keys
 from rs3gw.notifications import capture
 from rs3gw.s3 import traffic
-from rs3gw.s3.lifecycle import expiry_run
+from rs3gw.s3.lifecycle import expiry_run, schedule_updates
 from rs3gw.s3.lifecycle.core.expiry_decisions import DAY_SECONDS
 from rs3gw.s3.tiers import transition_job
 from rs3gw.usage import spool
@@ -52,6 +52,12 @@ _scan_unless_done = cached_while_quiet(lambda _day: _scan(), is_lasting=bool)
 def _start_transitions() -> None:
     if moving := transition_job.start():
         turns.run_time_slice(moving)
+
+
+@background_task("rs3gw.s3.tasks.schedule_lifecycle", Every(60.0, "schedule-lifecycle"))
+def schedule_lifecycle(**_: object) -> NextRun:
+    """Compute when lifecycle rules next act on the keys that have changed."""
+    return IDLE if schedule_updates.take_changes() else AGAIN
 
 
 @background_task("rs3gw.s3.tasks.deliver_access_logs", Every(60.0, "deliver-access-logs"))

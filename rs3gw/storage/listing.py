@@ -58,6 +58,16 @@ _OLDER = (
     "AND hlc <= %s AND (hlc, actor, seq) < (%s, %s, %s) "
     "ORDER BY hlc DESC, actor DESC, seq DESC LIMIT %s"
 )
+_OF_KEYS = (
+    f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
+    "WHERE bucket_id = %s AND NOT (state = 'tombstone') AND key IN ({marks}) "
+    "ORDER BY bucket_id, key, hlc DESC, actor DESC, seq DESC LIMIT %s"
+)
+_KEY_NAMES = (
+    "SELECT {columns} FROM storage_objectversion "
+    "WHERE bucket_id = %s AND NOT (state = 'tombstone') AND key {op} %s {upper} "
+    "ORDER BY bucket_id, key LIMIT %s"
+)
 _POSITION = (
     "SELECT hlc, actor, seq FROM storage_objectversion WHERE bucket_id = %s AND key = %s "
     "AND version_id = %s ORDER BY hlc DESC, actor DESC, seq DESC LIMIT 1"
@@ -134,6 +144,9 @@ class _Scan(Generic[E]):
     is_visible: Visible | None = None
 
     def read(self, position: str, limit: int, *, is_inclusive: bool) -> list[E]:
+        return self.convert(self.read_rows(position, limit, is_inclusive=is_inclusive))
+
+    def read_rows(self, position: str, limit: int, *, is_inclusive: bool) -> list[database.Row]:
         end = successor(self.prefix)
         upper = "" if end is None else "AND key < %s"
         bounds: list[str] = [position] if end is None else [position, end]
@@ -142,8 +155,7 @@ class _Scan(Generic[E]):
         with (
             _sqlite_read_lock if database.thread_connection().vendor == "sqlite" else nullcontext()
         ):
-            batch = database.fetch_all(statement, self.parameters(bounds, limit))
-        return self.convert(batch)
+            return database.fetch_all(statement, self.parameters(bounds, limit))
 
     def parameters(self, bounds: Sequence[str], limit: int) -> tuple[object, ...]:
         """Return the parameters of the template; `bounds` has the first key, and maybe the end."""
@@ -299,6 +311,37 @@ def all_versions(bucket: Bucket, prefix: str = "", *, after: str = "") -> Iterat
         if not page.is_truncated:
             return
         after, version_marker = page.next_key_marker, page.next_version_marker
+
+
+def next_keys(bucket: Bucket, prefix: str, *, after: str) -> list[str]:
+    """Return up to a page of the keys that have a version or delete marker; none at the end."""
+    position, is_inclusive = _first_position(prefix, "", after)
+    scan = _Scan(bucket.pk, prefix, _KEY_NAMES, _entries, "key")
+    found = scan.read_rows(position, PAGE_ROWS, is_inclusive=is_inclusive)
+    return list(filter(is_valid_key, dict.fromkeys(key for (key,) in found)))
+
+
+def is_valid_key(key: object) -> bool:
+    """Return False for the key of a damaged row that no query can name."""
+    return isinstance(key, str) and key.encode(errors="replace").decode() == key
+
+
+def versions_of_keys(bucket: Bucket, keys: Sequence[str]) -> Iterator[Entry]:
+    """Like `all_versions`, for up to a page of keys."""
+    while keys:
+        # Pad to a power of two, so that the driver caches only a few distinct statements.
+        padded = [*keys, *[keys[0]] * ((1 << (len(keys) - 1).bit_length()) - len(keys))]
+        statement = _OF_KEYS.format(marks=", ".join(["%s"] * len(padded)))
+        page = _entries(database.fetch_all(statement, (bucket.pk, *padded, BATCH_ROWS)))
+        yield from list(filter(_is_visible_in_listing, page))
+        if len(page) < BATCH_ROWS:
+            return
+        while len(page) >= BATCH_ROWS:
+            last = page[-1]
+            dot = (last.hlc, last.actor, last.seq)
+            page = _versions_older_than(bucket.pk, last.key, dot, BATCH_ROWS, None)
+            yield from page
+        keys = [key for key in keys if key > last.key]
 
 
 def _older_versions(

@@ -1,6 +1,6 @@
 """Splits long work into short transactions, because all other writes wait for each of them."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextvars import ContextVar
 from functools import partial
 from typing import Any, TypeVar
@@ -33,17 +33,25 @@ def run_each(items: Sequence[T], change: Callable[[T], R]) -> list[R]:
 
     If one raises an error, those of earlier transactions stay.
     """
+    return run_in_batches(items, partial(map, change))
+
+
+def run_in_batches(items: Sequence[T], changes: Callable[[Sequence[T]], Iterable[R]]) -> list[R]:
+    """Like `run_each`, for changes that share work within a transaction.
+
+    `changes` yields after each item, and may be left unfinished.
+    """
     results: list[R] = []
     while len(results) < len(items):
         some = items[len(results) : len(results) + ITEMS_MAX]
-        results += commit.run(partial(_run_until_late, some, change))
+        results += commit.run(partial(_run_until_late, some, changes))
     return results
 
 
-def _run_until_late(items: Sequence[T], change: Callable[[T], R]) -> list[R]:
+def _run_until_late(items: Sequence[T], changes: Callable[[Sequence[T]], Iterable[R]]) -> list[R]:
     results, ends_at = [], clock.monotonic() + SECONDS_MAX
-    for item in items:
-        results.append(change(item))
+    for result in changes(items):
+        results.append(result)
         if clock.monotonic() > ends_at:
             break
     return results

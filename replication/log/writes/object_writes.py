@@ -1,7 +1,7 @@
 """Local writes: storing, copying and deleting objects, and changing their tags and locks."""
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -348,11 +348,6 @@ def delete_object(
     return delete.result
 
 
-def expire_object(bucket: Bucket, delete: DeleteRequest) -> None:
-    """Store a delete that no client has asked for; raises as `delete_object` does."""
-    _write_and_replicate(bucket, delete.key, delete.make)
-
-
 def delete_objects(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> None:
     """Commit about a hundred deletes in few transactions, and wait for the members once.
 
@@ -370,7 +365,7 @@ def delete_objects(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> None:
             by_shard[clock_shards.shard_of(bucket.name, delete.key)].append(delete)
     sent = []
     for shard, some in by_shard.items():
-        done = short_transactions.run_each(some, partial(_store_delete, bucket, shard))
+        done = short_transactions.run_in_batches(some, partial(_store_deletes, bucket, shard))
         for delete, stored, event in filter(None, done):
             pushed = (
                 None
@@ -389,7 +384,7 @@ def delete_objects(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> None:
 
 def _skippable_deletes(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> list[DeleteRequest]:
     """Return the deletes that a single node need not store, because their keys do not exist."""
-    if bucket.versioning:
+    if bucket.versioning or all(one.condition for one in deletes):
         return []
     unknown = versions.keys_without_versions([(bucket.id, delete.key) for delete in deletes])
     # An import under way must not bring the object back.
@@ -398,11 +393,22 @@ def _skippable_deletes(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> list
     return [one for one in deletes if one.condition is None and (bucket.id, one.key) in unknown]
 
 
-def _store_delete(
-    bucket: Bucket, shard: int, delete: DeleteRequest
-) -> tuple[DeleteRequest, Entry, ReplicationEvent] | None:
+_StoredDelete = tuple[DeleteRequest, Entry, ReplicationEvent]
+
+
+def _store_deletes(
+    bucket: Bucket, shard: int, deletes: Sequence[DeleteRequest]
+) -> Iterator[_StoredDelete | None]:
     rows.observe_clock(shard, 0)
-    current = current_bucket(bucket)
+    current = None
+    for delete in deletes:
+        # A bucket that was deleted elsewhere may end with its last object.
+        if current is None or current.state != BucketState.LIVE:
+            current = current_bucket(bucket)
+        yield _store_delete(current, shard, delete)
+
+
+def _store_delete(current: Bucket, shard: int, delete: DeleteRequest) -> _StoredDelete | None:
     try:
         entry = delete.make(current)
         siblings = key_heads.read_heads(current.id, delete.key, [entry.version_id])

@@ -845,6 +845,13 @@ LIFECYCLE_WAITS = Condition(
     advice="Expired objects stay until the changes of other nodes and regions have arrived.",
     unit=Unit.COUNT,
 )
+LIFECYCLE_READS = Condition(
+    id="lifecycle_reads",
+    tone="info",
+    sentence="Buckets that are being read for their lifecycle rules: {value}",
+    advice="Objects expire or move once they were read. RS3GW_LIFECYCLE_RUN_MAX sets the pace.",
+    unit=Unit.COUNT,
+)
 JOB_STUCK = Condition(
     id="job_stuck",
     tone="warn",

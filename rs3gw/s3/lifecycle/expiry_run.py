@@ -1,11 +1,11 @@
 """Apply lifecycle rules: delete expired versions and abort old multipart uploads.
 
-A run does a limited amount of work and stores a checkpoint; the next run continues there.
+A run reads the keys that are due, for a limited time; the next run continues at its checkpoint.
 Deletes are replicated like those of clients, so one node of a region does them: the first by name
 of those that are reachable. Each node aborts its own uploads, which the others do not know.
 Of a mirror's regions, only the main region deletes; the other one gets its deletes.
 Nothing is deleted while others may have changes that are not here; see `expiry_waits`.
-An operator can also run the rules of one bucket at once, on any node.
+An operator can also run the rules of one bucket at once, on any node; that reads all their keys.
 """
 
 import contextlib
@@ -15,6 +15,8 @@ import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import datetime
+from functools import partial
+from itertools import islice
 from pathlib import Path
 
 from django.conf import settings
@@ -31,25 +33,30 @@ from replication.regions.expiry.expiry_waits import ChangesUnseen, ExpiryWaits
 from replication.regions.importing.import_jobs import is_exact_import_open
 from replication.regions.standby import held_changes
 from replication.regions.standby.lifecycle_limits import ExpiryLimit
-from rs3gw.common import clock, node_confirmation
+from rs3gw.common import clock, node_confirmation, stopping
+from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications import capture
 from rs3gw.s3.core import object_lock
 from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.lifecycle import due_keys, schedule_updates
 from rs3gw.s3.lifecycle.core.expiry_decisions import (
     Deletion,
     DeletionKind,
     LifecycleRule,
     RuleSet,
+    deleting_rules,
     should_abort_upload,
 )
+from rs3gw.s3.lifecycle.due_keys import UNKNOWN_MS, Position
 from rs3gw.s3.lifecycle.version_groups import (
     PAGE_ROWS,
-    VersionGroup,
+    groups_of_keys,
     history_expiry_rules,
+    key_pages,
     lifecycle_rules,
-    scan_version_groups,
 )
+from rs3gw.s3.models import LifecycleAction
 from rs3gw.storage import rows, selectors, version_attributes
 from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.objects import Entry
@@ -58,8 +65,7 @@ from rs3gw.storage.models import Bucket, MultipartUpload
 from rs3gw.storage.version_attributes import VersionDot
 
 logger = logging.getLogger(__name__)
-KEYS_PER_RUN_MAX = 1_000_000
-SECONDS_PER_RUN_MAX = 600.0
+BATCH_DELETES = 100
 # The caller waits. What is left after this time needs another call.
 MANUAL_RUN_SECONDS_MAX = 20.0
 _running = threading.Lock()
@@ -67,10 +73,11 @@ _running = threading.Lock()
 
 @dataclass(frozen=True, slots=True)
 class Checkpoint:
-    """The last bucket and key that were done; "" at the beginning."""
+    """The last bucket and key that were done, and when that key was due; "" at the beginning."""
 
     bucket: str = ""
     key: str = ""
+    due_ms: int = UNKNOWN_MS
 
 
 @dataclass(slots=True)
@@ -103,13 +110,13 @@ def run() -> bool:
     if not node_confirmation.is_confirmed() or not _running.acquire(blocking=False):
         return False
     try:
-        deadline = clock.monotonic() + SECONDS_PER_RUN_MAX
+        deadline = clock.monotonic() + settings.RS3GW_LIFECYCLE_RUN_MAX_SECONDS
         start = _load_checkpoint()
         walk = LifecycleScan(
             now=clock.utcnow(),
             day_seconds=settings.RS3GW_LIFECYCLE_DAY_SECONDS,
             start=start,
-            is_late=lambda: clock.monotonic() > deadline,
+            is_late=lambda: clock.monotonic() > deadline or stopping.is_stopping(),
         )
         try:
             walk.run(is_acting=is_lifecycle_leader())
@@ -171,7 +178,7 @@ def _checkpoint_path() -> Path:
 def _load_checkpoint() -> Checkpoint:
     try:
         value = json.loads(_checkpoint_path().read_text(encoding="utf-8"))
-        return Checkpoint(str(value["bucket"]), str(value["key"]))
+        return Checkpoint(str(value["bucket"]), str(value["key"]), int(value["due_ms"]))
     except (OSError, ValueError, KeyError, TypeError):
         # Missing or damaged: starting again from the beginning is harmless.
         return Checkpoint()
@@ -193,7 +200,6 @@ class LifecycleScan:
         now: datetime,
         day_seconds: float,
         start: Checkpoint,
-        keys_max: int = KEYS_PER_RUN_MAX,
         is_late: Callable[[], bool] = lambda: False,
         is_forced: bool = False,
     ) -> None:
@@ -201,7 +207,6 @@ class LifecycleScan:
         self.should_retry = False
         self._now = now
         self._day_seconds = day_seconds
-        self._keys_left = keys_max
         self._is_late = is_late
         self._result = RunResult()
         self._settings: tuple[object, ...] = ()
@@ -209,6 +214,14 @@ class LifecycleScan:
 
     def run(self, *, is_acting: bool) -> None:
         """Abort this node's old uploads, and delete expired versions if it `is_acting`."""
+        run_steps(self._update_schedules, partial(self._apply_rules, is_acting=is_acting))
+
+    def _update_schedules(self) -> None:
+        # The other half of the time is for the deletes.
+        seconds_max = settings.RS3GW_LIFECYCLE_RUN_MAX_SECONDS / 2
+        self.should_retry = not schedule_updates.update(self._day_seconds, seconds_max)
+
+    def _apply_rules(self, *, is_acting: bool) -> None:
         buckets, first = selectors.list_buckets(), self.position.bucket
         self._walk_buckets(buckets, is_acting=is_acting)
         last = self.position.bucket
@@ -228,7 +241,9 @@ class LifecycleScan:
             try:
                 self._abort_uploads(bucket, rules, selectors.list_uploads)
                 may_delete = is_acting and not bucket.writes_held_for
-                if may_delete and not self._walk_bucket(bucket, rules):
+                after = Position(self.position.due_ms, self.position.key)
+                pages = due_keys.pages(bucket, LifecycleAction.EXPIRE, self._now, after)
+                if may_delete and not self._expire(bucket, deleting_rules(rules), pages):
                     return
             except (ChangesUnseen, NodesUnreachable, _SettingsChanged) as reason:
                 logger.info("%s is left for the next run: %s", bucket.name, reason)
@@ -242,52 +257,59 @@ class LifecycleScan:
         """Apply the saved rules of one bucket, also to the uploads of other nodes."""
         self._settings = _deciding_settings(bucket)
         rules, result = lifecycle_rules(bucket), self._result
-        result.is_complete = self._walk_bucket(bucket, rules) and self._abort_uploads(
+        deleting = deleting_rules(rules)
+        pages = (
+            [Position(key=key) for key in keys]
+            for keys in key_pages(bucket, deleting, self.position.key)
+        )
+        result.is_complete = self._expire(bucket, deleting, pages) and self._abort_uploads(
             bucket, rules, multipart_uploads.gather_uploads
         )
         result.last_key = "" if result.is_complete else self.position.key
         return result
 
-    def _walk_bucket(self, bucket: Bucket, rules: tuple[LifecycleRule, ...]) -> bool:
+    def _expire(self, bucket: Bucket, rules: RuleSet, pages: Iterator[list[Position]]) -> bool:
         """Apply the rules to each key; return False when the time of this run is over."""
-        deleting = RuleSet(rule for rule in rules if rule.is_enabled and _has_expiration(rule))
-        if not deleting or not mirror_terms.is_main_for(bucket):
+        if not rules or not mirror_terms.is_main_for(bucket):
             return True
-        limit = ExpiryLimit(bucket)
-        deleted_before = self._result.older_versions
-        for group, deletions in self._decide(bucket, deleting):
-            if limit.is_stopped or not mirror_terms.is_main_for(bucket):
+        limit = None
+        for page in pages:
+            limit = limit or ExpiryLimit(bucket)
+            if limit.is_stopped:
                 return True
-            # A key may be left half done if that is progress: deleted versions are not read again.
-            may_stop = group.is_first or self._result.older_versions > deleted_before
-            if (group.is_first and self._keys_left <= 0) or (may_stop and self._is_late()):
+            if self._is_late():
                 return False
-            self._keys_left -= group.is_first
-            by_id = {entry.version_id: entry for entry in group.entries}
-            for deletion in deletions:
+            due = self._decide(bucket, rules, [one.key for one in page])
+            admitted = (self._request(bucket, *one, rules) for one in due if limit.admit(one[0]))
+            while batch := list(islice(admitted, BATCH_DELETES)):
                 self._catch_up(bucket)
-                if limit.admit(by_id[deletion.version_id]):
-                    self._delete(bucket, by_id[deletion.version_id], deletion, deleting)
-            if group.is_last:
-                self.position = Checkpoint(bucket.name, group.key)
-                deleted_before = self._result.older_versions
+                if not mirror_terms.is_main_for(bucket):
+                    return True
+                # A page may be left half done after progress: deleted versions are not read again.
+                if self._delete(bucket, batch) and self._is_late():
+                    return False
+            self.position = Checkpoint(bucket.name, page[-1].key, page[-1].due_ms)
         return True
 
     def _decide(
-        self, bucket: Bucket, rules: RuleSet
-    ) -> Iterator[tuple[VersionGroup, list[Deletion]]]:
-        """Yield the versions after `position`, with those that are due.
+        self, bucket: Bucket, rules: RuleSet, keys: Sequence[str]
+    ) -> Iterator[tuple[Entry, Deletion]]:
+        """Yield the versions of some keys that are due.
 
         Other nodes are asked only when something is due. Its key is then read again.
         """
         asked_for = None
         while True:
-            for group in scan_version_groups(bucket, rules, self._now, after=self.position.key):
+            for group in groups_of_keys(bucket, rules, self._now, keys, skipped=set()):
                 deletions = group.deletions(rules, self._now, self._day_seconds)
                 if deletions and group.key != asked_for and self._catch_up(bucket):
-                    asked_for = group.key
+                    asked_for, keys = group.key, [key for key in keys if key >= group.key]
                     break
-                yield group, deletions
+                if deletions:
+                    # Its first versions must not be yielded twice.
+                    asked_for = group.key
+                by_id = {entry.version_id: entry for entry in group.entries}
+                yield from ((by_id[one.version_id], one) for one in deletions)
             else:
                 return
 
@@ -309,34 +331,48 @@ class LifecycleScan:
         if current is None or _deciding_settings(current) != self._settings:
             raise _SettingsChanged
 
-    def _delete(self, bucket: Bucket, entry: Entry, deletion: Deletion, rules: RuleSet) -> None:
+    def _request(
+        self, bucket: Bucket, entry: Entry, deletion: Deletion, rules: RuleSet
+    ) -> DeleteRequest:
         is_current = deletion.kind == DeletionKind.EXPIRE_CURRENT
-        self._require_same_settings(bucket)
-        bucket_consistency.preflight(bucket)
-        delete = DeleteRequest(
+        return DeleteRequest(
             key=entry.key,
             version_id=None if is_current else entry.version_id,
-            condition=self._unchanged_condition(entry, is_current=is_current),
+            condition=self._unchanged_condition(bucket, entry, is_current=is_current),
             cause=_expiry_cause(entry, deletion, rules),
         )
+
+    def _delete(self, bucket: Bucket, batch: Sequence[DeleteRequest]) -> bool:
+        """Commit some deletes together; return whether any of them has succeeded."""
+        self._require_same_settings(bucket)
+        bucket_consistency.preflight(bucket)
         try:
-            object_writes.expire_object(bucket, delete)
-        except WriteRefused:
-            raise
+            object_writes.delete_objects(bucket, batch)
         except Rs3gwError as error:
-            logger.info("rule %r could not delete %r: %s", deletion.rule_id, entry.key, error)
-            self.should_retry |= error.retryable
-        else:
-            self._result.objects += is_current
-            self._result.older_versions += not is_current
+            self._record_failure(batch[0], error)
+            return False
+        for delete in batch:
+            if isinstance(delete.result, Rs3gwError):
+                self._record_failure(delete, delete.result)
+            else:
+                self._result.objects += delete.version_id is None
+                self._result.older_versions += delete.version_id is not None
+        return not all(isinstance(delete.result, Rs3gwError) for delete in batch)
+
+    def _record_failure(self, delete: DeleteRequest, error: Rs3gwError) -> None:
+        if isinstance(error, WriteRefused):
+            raise error
+        logger.info("lifecycle rules could not delete %r: %s", delete.key, error)
+        self.should_retry |= error.retryable
 
     def _unchanged_condition(
-        self, entry: Entry, *, is_current: bool
+        self, bucket: Bucket, entry: Entry, *, is_current: bool
     ) -> Callable[[Entry | None], None]:
         def condition(current: Entry | None) -> None:
             if current is None or (current.actor, current.seq) != (entry.actor, entry.seq):
                 raise _VersionChanged("It was written or deleted meanwhile.")
-            if current.is_latest != entry.is_latest or _own_tags(current) != entry.headers.tags:
+            tags = _own_tags(current) if bucket.resolution else current.headers.tags
+            if current.is_latest != entry.is_latest or tags != entry.headers.tags:
                 raise _VersionChanged("Its tags or its newer versions have changed meanwhile.")
             if not is_current:
                 object_lock.check_delete(current.headers.lock, self._now, bypasses=False)
@@ -382,7 +418,8 @@ def _deciding_settings(bucket: Bucket) -> tuple[object, ...]:
     rules = lifecycle_rules(bucket)
     has_work = bool(rules or bucket.history)
     deletion = held_changes.read(bucket, DELETION) if has_work else None
-    return bucket.pk, bucket.versioning, bucket.history, bucket.writes_held_for, rules, deletion
+    columns = (bucket.versioning, bucket.history, bucket.resolution, bucket.writes_held_for)
+    return bucket.pk, columns, rules, deletion
 
 
 def _own_tags(entry: Entry) -> Mapping[str, str]:
@@ -396,7 +433,3 @@ def _expiry_cause(entry: Entry, deletion: Deletion, rules: RuleSet) -> str:
     if not any(rule.effective_filter().tags for rule in used):
         return write_causes.EXPIRY
     return write_causes.expiry_by_tags(version_attributes.read(VersionDot(entry.actor, entry.seq)))
-
-
-def _has_expiration(rule: LifecycleRule) -> bool:
-    return rule.expiration is not None or rule.noncurrent_expiration is not None

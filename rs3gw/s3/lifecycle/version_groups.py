@@ -1,7 +1,8 @@
 """Groups the versions of each key for lifecycle rules, and adds their effects to responses."""
 
 import json
-from collections.abc import Iterator, Sequence
+import math
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
@@ -12,7 +13,6 @@ from replication.models import StorageClass
 from rs3gw.common import cache, clock
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core import object_lock
-from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.expiry_decisions import (
     Deletion,
     Expiration,
@@ -31,6 +31,7 @@ from rs3gw.storage import listing
 from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.version_at_time import History
+from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import Bucket
 
 PAGE_ROWS = 1000
@@ -58,6 +59,7 @@ class VersionGroup:
 
     Attributes:
         newer_noncurrent: Number of noncurrent versions that are newer than these.
+        newer_hlc: The timestamp of the version just before these; 0 if there is none.
         is_first: Whether these are the newest versions.
         is_last: Whether these are the oldest ones.
     """
@@ -65,6 +67,7 @@ class VersionGroup:
     entries: list[Entry] = field(default_factory=list)
     facts: list[VersionFacts] = field(default_factory=list)
     newer_noncurrent: int = 0
+    newer_hlc: int = 0
     is_first: bool = True
     is_last: bool = False
 
@@ -106,6 +109,45 @@ def scan_version_groups(
                 yield group
 
 
+def key_pages(bucket: Bucket, rules: RuleSet, after: str = "") -> Iterator[list[str]]:
+    """Yield the keys below the prefixes of some rules, beginning after a key."""
+    for prefix in rules.disjoint_prefixes():
+        is_passed = after > prefix and not after.startswith(prefix)
+        while not is_passed and (keys := listing.next_keys(bucket, prefix, after=after)):
+            yield keys
+            after = keys[-1]
+
+
+def groups_of_keys(
+    bucket: Bucket, rules: RuleSet, now: datetime, keys: Sequence[str], *, skipped: set[str]
+) -> Iterator[VersionGroup]:
+    """Like `scan_version_groups`, for up to a page of keys.
+
+    Args:
+        skipped: Gets the keys that have a damaged row. Add a key to skip the rest of its versions.
+    """
+    left, count = sorted(keys), len(keys)
+    while left:
+        some, done = left[:count], ""
+        try:
+            for group in group_by_key(listing.versions_of_keys(bucket, some), now=now):
+                is_cut = not group.is_last and not _acts_on_noncurrent(rules.for_key(group.key))
+                yield replace(group, is_last=True) if is_cut else group
+                if group.is_last:
+                    done = group.key
+                elif is_cut or group.key in skipped:
+                    done = group.key
+                    break
+            else:
+                done = some[-1]
+        except EntryDamaged:
+            if len(some) == 1:
+                skipped.add(done := some[0])
+            # Read them one by one, so that the damage holds up only its own key.
+            count = 1
+        left = [key for key in left if key > done]
+
+
 def _acts_on_noncurrent(rules: Sequence[LifecycleRule]) -> bool:
     return any(rule.noncurrent_expiration or rule.noncurrent_transitions for rule in rules)
 
@@ -129,7 +171,9 @@ def group_by_key(
         elif len(group.entries) >= versions_max:
             yield group
             noncurrent = group.newer_noncurrent + sum(not one.is_latest for one in group.facts)
-            group = VersionGroup(newer_noncurrent=noncurrent, is_first=False)
+            group = VersionGroup(
+                newer_noncurrent=noncurrent, newer_hlc=group.entries[-1].hlc, is_first=False
+            )
         group.entries.append(entry)
         if newer is None or not is_same_key:
             successor = None
@@ -150,6 +194,7 @@ def _has_lost_against(newer: Entry, entry: Entry) -> bool:
 
 
 def _version_facts(entry: Entry, newer: Entry | None, now: datetime) -> VersionFacts:
+    locked_until = _locked_until(entry.headers.lock)
     return VersionFacts(
         version_id=entry.version_id,
         is_latest=entry.is_latest,
@@ -158,16 +203,16 @@ def _version_facts(entry: Entry, newer: Entry | None, now: datetime) -> VersionF
         became_noncurrent_at=None if newer is None else newer.last_modified,
         size_bytes=entry.size_bytes,
         tags=entry.headers.tags,
-        is_locked=_is_locked(entry, now),
+        is_locked=locked_until > now.timestamp(),
+        protected_until=locked_until,
     )
 
 
-def _is_locked(entry: Entry, now: datetime) -> bool:
-    try:
-        object_lock.check_delete(entry.headers.lock, now, bypasses=False)
-    except S3Error:
-        return True
-    return False
+def _locked_until(lock: Mapping[str, str]) -> float:
+    if lock.get("hold") == "ON":
+        return math.inf
+    until = object_lock.parse_date(lock.get("until", "")) if lock.get("mode") else None
+    return until.timestamp() if until else 0.0
 
 
 def has_transitions(bucket: Bucket) -> bool:

@@ -12,8 +12,10 @@ from rs3gw.s3.lifecycle.core.expiry_decisions import (
     LifecycleFilter,
     LifecycleRule,
     NoncurrentExpiration,
+    RuleSet,
     VersionFacts,
     deletions_for_key,
+    first_deletion_time,
     should_abort_upload,
 )
 
@@ -80,6 +82,17 @@ def test_disabled_lifecycle_rule_has_no_effect(rules, history):
     )
     enabled = [rule for rule in rules if rule.is_enabled]
     assert decide(rules, history) == decide(enabled, history)
+
+
+@given(RULES, histories(), st.sampled_from([0.001, 5, float("inf")]))
+def test_key_is_due_exactly_when_rules_delete_one_of_its_versions(rules, history, lock_seconds):
+    versions, now, day_seconds = history
+    protected = [
+        replace(one, protected_until=now.timestamp() + (lock_seconds if one.is_locked else 0))
+        for one in versions
+    ]
+    due = first_deletion_time(RuleSet(rules).for_key("a/key"), protected, day_seconds=day_seconds)
+    assert (due <= now.timestamp()) == bool(decide(rules, history))
 
 
 def delayed_rule(rule, days):

@@ -144,6 +144,7 @@ class VersionFacts:
     Attributes:
         became_noncurrent_at: When the next newer version was written; None for the current one.
         is_locked: Whether a retention period or a legal hold protects it now.
+        protected_until: When that ends, in seconds since 1970; infinite for a legal hold.
     """
 
     version_id: str
@@ -154,6 +155,7 @@ class VersionFacts:
     size_bytes: int = 0
     tags: Mapping[str, str] = field(default_factory=dict)
     is_locked: bool = False
+    protected_until: float = 0.0
 
 
 class DeletionKind(StrEnum):
@@ -205,6 +207,30 @@ def deletions_for_key(  # noqa: PLR0913  (the facts of one decision)
     return deletions
 
 
+def first_deletion_time(
+    rules: Sequence[LifecycleRule],
+    versions: Sequence[VersionFacts],
+    *,
+    day_seconds: float,
+    newer_noncurrent: int = 0,
+    is_whole: bool = True,
+) -> float:
+    """Return from when `deletions_for_key` deletes any of these versions; infinite for never.
+
+    Args:
+        rules: The enabled rules whose prefix matches their key.
+    """
+    is_alone = is_whole and newer_noncurrent == 0 and len(versions) == 1
+    first = math.inf
+    for facts in versions:
+        is_permanent = _deletion_kind(facts) != DeletionKind.EXPIRE_CURRENT
+        for rule in _matching_rules(rules, facts):
+            due = _deletion_time(rule, facts, day_seconds, newer_noncurrent, is_alone=is_alone)
+            first = min(first, max(due, facts.protected_until) if is_permanent else due)
+        newer_noncurrent += not facts.is_latest
+    return first
+
+
 @dataclass(frozen=True, slots=True)
 class _Clock:
     now: float
@@ -228,19 +254,20 @@ def _decide_version(
     *,
     is_alone: bool,
 ) -> Deletion | None:
+    kind = _deletion_kind(facts)
+    if facts.is_locked and kind != DeletionKind.EXPIRE_CURRENT:
+        return None
     for rule in _matching_rules(rules, facts):
-        kind = None
-        if not facts.is_latest:
-            if _is_noncurrent_due(rule, facts, time, newer_noncurrent):
-                kind = DeletionKind.DELETE_NONCURRENT
-        elif facts.is_delete_marker:
-            if is_alone and _is_marker_due(rule, facts, time):
-                kind = DeletionKind.DELETE_MARKER
-        elif _is_current_due(rule, facts, time):
-            kind = DeletionKind.EXPIRE_CURRENT
-        if kind == DeletionKind.EXPIRE_CURRENT or (kind is not None and not facts.is_locked):
+        due = _deletion_time(rule, facts, time.day_seconds, newer_noncurrent, is_alone=is_alone)
+        if time.now >= due:
             return Deletion(kind=kind, version_id=facts.version_id, rule_id=rule.rule_id)
     return None
+
+
+def _deletion_kind(facts: VersionFacts) -> DeletionKind:
+    if not facts.is_latest:
+        return DeletionKind.DELETE_NONCURRENT
+    return DeletionKind.DELETE_MARKER if facts.is_delete_marker else DeletionKind.EXPIRE_CURRENT
 
 
 def _matching_rules(rules: Iterable[LifecycleRule], facts: VersionFacts) -> Iterator[LifecycleRule]:
@@ -254,30 +281,38 @@ def _matching_rules(rules: Iterable[LifecycleRule], facts: VersionFacts) -> Iter
             yield rule
 
 
-def _is_current_due(rule: LifecycleRule, facts: VersionFacts, time: _Clock) -> bool:
+def _deletion_time(
+    rule: LifecycleRule,
+    facts: VersionFacts,
+    day_seconds: float,
+    newer_noncurrent: int,
+    *,
+    is_alone: bool,
+) -> float:
+    """Return from when a rule deletes a version that it matches; infinite for never."""
+    if not facts.is_latest:
+        return _noncurrent_time(rule, facts, day_seconds, newer_noncurrent)
     expiration = rule.expiration
-    if expiration is None:
-        return False
+    if expiration is None or (facts.is_delete_marker and not is_alone):
+        return math.inf
+    if facts.is_delete_marker and expiration.expired_delete_marker:
+        return 0.0
     if expiration.date is not None:
-        return time.now >= expiration.date.timestamp()
-    return expiration.days is not None and time.is_days_old(facts.last_modified, expiration.days)
+        return expiration.date.timestamp()
+    if expiration.days is None:
+        return math.inf
+    return _due_time(facts.last_modified, expiration.days, day_seconds)
 
 
-def _is_marker_due(rule: LifecycleRule, facts: VersionFacts, time: _Clock) -> bool:
-    expiration = rule.expiration
-    is_cleaned = expiration is not None and expiration.expired_delete_marker is True
-    return is_cleaned or _is_current_due(rule, facts, time)
-
-
-def _is_noncurrent_due(
-    rule: LifecycleRule, facts: VersionFacts, time: _Clock, newer_noncurrent: int
-) -> bool:
+def _noncurrent_time(
+    rule: LifecycleRule, facts: VersionFacts, day_seconds: float, newer_noncurrent: int
+) -> float:
     expiration = rule.noncurrent_expiration
     if expiration is None or facts.became_noncurrent_at is None:
-        return False
+        return math.inf
     if newer_noncurrent < (expiration.newer_versions or 0):
-        return False
-    return time.is_days_old(facts.became_noncurrent_at, expiration.days or 0)
+        return math.inf
+    return _due_time(facts.became_noncurrent_at, expiration.days or 0, day_seconds)
 
 
 def should_abort_upload(
@@ -338,9 +373,25 @@ def transitioned_class(
     newer_noncurrent: int = 0,
 ) -> str:
     """Return the class that transitions have given to a version; "" for none."""
-    time = _Clock(now.timestamp(), day_seconds)
-    reached = []
-    for rule in _matching_rules(as_rule_set(rules).for_key(key), facts):
+    steps = transition_steps(
+        as_rule_set(rules).for_key(key),
+        facts,
+        day_seconds=day_seconds,
+        newer_noncurrent=newer_noncurrent,
+    )
+    return next((name for due, name in reversed(steps) if now.timestamp() >= due), "")
+
+
+def transition_steps(
+    rules: Sequence[LifecycleRule],
+    facts: VersionFacts,
+    *,
+    day_seconds: float,
+    newer_noncurrent: int,
+) -> list[tuple[float, str]]:
+    """Return the time and class of each transition that a key's rules give a version, in order."""
+    steps = []
+    for rule in () if facts.is_delete_marker else _matching_rules(rules, facts):
         since = facts.last_modified if facts.is_latest else facts.became_noncurrent_at
         for step in rule.transitions if facts.is_latest else rule.noncurrent_transitions:
             if since is None or newer_noncurrent < (step.newer_versions or 0):
@@ -349,17 +400,26 @@ def transitioned_class(
                 due = step.date.timestamp()
             else:
                 due = _due_time(since, step.days or 0, day_seconds)
-            if time.now >= due:
-                reached.append((due, step.days or 0, step.storage_class))
-    return max(reached)[2] if reached and not facts.is_delete_marker else ""
+            steps.append((due, step.days or 0, step.storage_class))
+    return [(due, name) for due, _, name in sorted(steps)]
+
+
+def deleting_rules(rules: Iterable[LifecycleRule]) -> RuleSet:
+    """Return the enabled rules that delete versions, without their other actions."""
+    return RuleSet(
+        replace(rule, abort_days=None, transitions=(), noncurrent_transitions=())
+        for rule in rules
+        if rule.is_enabled and (rule.expiration or rule.noncurrent_expiration)
+    )
 
 
 def rules_transitioning_to(rules: Iterable[LifecycleRule], names: Container[str]) -> RuleSet:
-    """Return the enabled rules with transitions to these classes, without their other ones."""
+    """Return the enabled rules with transitions to these classes, without their other actions."""
     moving = []
     for rule in rules:
         current = tuple(step for step in rule.transitions if step.storage_class in names)
         older = tuple(step for step in rule.noncurrent_transitions if step.storage_class in names)
         if rule.is_enabled and (current or older):
-            moving.append(replace(rule, transitions=current, noncurrent_transitions=older))
+            plain = LifecycleRule(rule_id=rule.rule_id, prefix=rule.prefix, filter=rule.filter)
+            moving.append(replace(plain, transitions=current, noncurrent_transitions=older))
     return RuleSet(moving)

@@ -1,6 +1,5 @@
 """Lifecycle rules carried out on the database of one node."""
 
-import json
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -12,30 +11,27 @@ from replication.log.errors import WriteRefused
 from replication.log.writes import bucket_consistency, bucket_writes, object_writes
 from rs3gw.common import clock
 from rs3gw.s3 import tasks
-from rs3gw.s3.lifecycle import expiry_run, version_groups
+from rs3gw.s3.lifecycle import due_keys, expiry_run, version_groups
 from rs3gw.s3.lifecycle.core.expiry_decisions import (
-    Expiration,
     LifecycleFilter,
     LifecycleRule,
-    NoncurrentExpiration,
     Transition,
 )
-from rs3gw.s3.lifecycle.core.lifecycle_xml import to_json
-from rs3gw.s3.lifecycle.expiry_run import Checkpoint, LifecycleScan
+from rs3gw.s3.lifecycle.expiry_run import Checkpoint
 from rs3gw.s3.lifecycle.version_groups import group_by_key
-from rs3gw.storage import clock_shards, listing, multipart_parts, selectors
+from rs3gw.storage import clock_shards, listing, multipart_parts
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
-from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import StorageBusy
 from rs3gw.storage.models import MultipartUpload
-
-EXPIRES = LifecycleRule(rule_id="e", filter=LifecycleFilter(), expiration=Expiration(days=1))
-ABORTS = LifecycleRule(rule_id="a", filter=LifecycleFilter(), abort_days=1)
-TIDIES = LifecycleRule(
-    rule_id="t",
-    filter=LifecycleFilter(),
-    expiration=Expiration(expired_delete_marker=True),
-    noncurrent_expiration=NoncurrentExpiration(days=1),
+from tests.integration.s3.lifecycle.ruled_buckets import (
+    ABORTS,
+    EXPIRES,
+    TIDIES,
+    keys,
+    make,
+    put,
+    versions,
+    walk,
 )
 
 
@@ -44,38 +40,6 @@ def _node(db):
     clock_shards.init_clock()
     yield
     expiry_run._checkpoint_path().unlink(missing_ok=True)
-
-
-def make(name, *rules, versioning=""):
-    bucket = bucket_writes.create_bucket(name=name)
-    if versioning:
-        bucket_writes.put_bucket_setting(bucket=bucket, name="versioning", value=versioning)
-    text = json.dumps({"rules": to_json(rules), "minimum": ""})
-    bucket_writes.put_bucket_setting(bucket=bucket, name="lifecycle", value=text)
-    return selectors.get_bucket(name)
-
-
-def put(bucket, key, **headers):
-    body = blobs.stage([b"data"])
-    return object_writes.put_object(
-        bucket=bucket, key=key, body=body, headers=ObjectHeaders(**headers)
-    )
-
-
-def walk(start=None, *, days=2.0, is_acting=True, **more):
-    now = clock.utcnow() + timedelta(seconds=10 * days)
-    walked = LifecycleScan(now=now, day_seconds=10, start=start or Checkpoint(), **more)
-    walked.run(is_acting=is_acting)
-    return walked.position
-
-
-def keys(bucket):
-    return [entry.key for entry in listing.list_keys(bucket=bucket).entries]
-
-
-def versions(bucket):
-    found = listing.list_versions(bucket=bucket).entries
-    return [(entry.key, entry.version_id, entry.is_delete_marker) for entry in found]
 
 
 def test_objects_expire_when_they_are_due_and_not_before():
@@ -114,7 +78,7 @@ def test_run_with_a_delete_that_may_succeed_later_does_not_count_as_done(monkeyp
     later = clock.utcnow() + timedelta(days=3)
     monkeypatch.setattr(clock, "utcnow", lambda: later)
     with monkeypatch.context() as patch:
-        patch.setattr(object_writes, "expire_object", refuse)
+        patch.setattr(object_writes, "delete_objects", refuse)
         assert not expiry_run.run()
     assert expiry_run.run()
     assert keys(bucket) == []
@@ -158,18 +122,19 @@ def test_locked_versions_do_not_expire():
     assert [version_id for _, version_id, _ in versions(bucket)] == [current, retained, held]
 
 
-def test_lifecycle_run_stops_at_key_limit_and_next_run_resumes():
+def test_lifecycle_run_stops_when_it_is_late_and_next_run_resumes(monkeypatch):
+    monkeypatch.setattr(due_keys, "PAGE_KEYS", 2)
     first, second = make("bucket-1", EXPIRES), make("bucket-2", EXPIRES)
     for bucket in (first, second):
         for key in ("a", "b", "c"):
             put(bucket, key)
-    position = walk(keys_max=2)
-    assert position == Checkpoint("bucket-1", "b")
+    position = walk(is_late=lambda: "a" not in keys(first))
+    assert position.bucket == "bucket-1"
     assert keys(first) == ["c"]
-    position = walk(position, keys_max=2)
-    assert position == Checkpoint("bucket-2", "a")
-    assert (keys(first), keys(second)) == ([], ["b", "c"])
-    assert walk(position, keys_max=2) == Checkpoint()
+    position = walk(position, is_late=lambda: "a" not in keys(second))
+    assert position.bucket == "bucket-2"
+    assert (keys(first), keys(second)) == ([], ["c"])
+    assert walk(position) == Checkpoint()
     assert keys(second) == []
 
 
@@ -239,13 +204,13 @@ def test_standalone_node_runs_lifecycle():
 
 def test_lifecycle_task_saves_and_resumes_checkpoint(monkeypatch):
     monkeypatch.setattr(settings, "RS3GW_LIFECYCLE_DAY_SECONDS", 0)
-    monkeypatch.setattr(expiry_run, "SECONDS_PER_RUN_MAX", -1.0)
+    monkeypatch.setattr(settings, "RS3GW_LIFECYCLE_RUN_MAX_SECONDS", -1.0)
     bucket = make("photos", EXPIRES)
     put(bucket, "a")
     tasks.expire_objects()
     assert expiry_run._load_checkpoint() == Checkpoint("photos")
     assert keys(bucket) == ["a"]
-    monkeypatch.setattr(expiry_run, "SECONDS_PER_RUN_MAX", 60.0)
+    monkeypatch.setattr(settings, "RS3GW_LIFECYCLE_RUN_MAX_SECONDS", 60.0)
     tasks.expire_objects()
     assert expiry_run._load_checkpoint() == Checkpoint()
     assert keys(bucket) == []
