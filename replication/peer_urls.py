@@ -11,7 +11,7 @@ from replication.log import peer_views as log
 from replication.log.visibility import peer_views as visibility
 from replication.regions import peer_views as regions
 from replication.regions.connections import instance_meetings, member_exchange
-from replication.regions.copying import mirror_digests
+from replication.regions.copying import mirror_digests, sum_answers
 from replication.regions.failover import peer_views as failover
 from replication.regions.gate import permission_queries, returning_versions
 from replication.regions.lost_bodies import body_answers
@@ -59,6 +59,7 @@ urlpatterns = [
         read_answers.handle_piece_request,
     ),
     *routes(unreadable_bodies.handle_missing_bodies),
+    *routes(sum_answers.handle_check, sum_answers.handle_question),
     *routes(instance_meetings.introduce),
     *routes(member_exchange.handle_exchange, member_exchange.handle_member_request),
     *routes(peer_clocks.handle_clock_request),

@@ -387,6 +387,9 @@ RS3GW_CANARY_INTERVAL_SECONDS = envduration("RS3GW_CANARY_INTERVAL", 60, minimum
 RS3GW_COMPARE_MARGIN_SECONDS = envduration("RS3GW_COMPARE_MARGIN", 120, minimum=0, maximum=86_400)
 #: How many keys one comparison repairs at most; the next one continues.
 RS3GW_COMPARE_REPAIRS_MAX = envint("RS3GW_COMPARE_REPAIRS_MAX", 10_000, minimum=0, maximum=10**9)
+#: How many versions a scheduled [comparison with a region](comparisons.md) reads one by one. The
+#: next one goes on from there.
+RS3GW_COMPARE_VERSIONS_MAX = envint("RS3GW_COMPARE_VERSIONS_MAX", 20_000, minimum=1, maximum=10**12)
 #: How often the worker looks for changes whose message was lost.
 RS3GW_SWEEP_INTERVAL_SECONDS = envduration("RS3GW_SWEEP_INTERVAL", 1, minimum=0.1, maximum=300)
 #: How long a quorum or sync write waits for confirmations.

@@ -64,7 +64,7 @@ from replication.regions.agreed import (
 from replication.regions.conflicts import dismissals
 from replication.regions.connections import instance_meetings, pairing
 from replication.regions.copying import copy_removal, single_object
-from replication.regions.copying.compare_and_copy import copy_or_compare
+from replication.regions.copying.copy_jobs import copy_or_compare
 from replication.regions.copying.job_scheduler import (
     require_rule,
     start_resync,

@@ -4,11 +4,13 @@ Each function returns the bodies for which disks must still be asked: those that
 for, and a sample. Over all bodies of the region, that sample has a fixed size.
 """
 
+import hashlib
 import zlib
 from collections.abc import Collection
 
 from replication.bodies import body_queue, copy_counts
 from replication.bodies.core.copy_tally import Tally, total_of
+from replication.models import RegionBody
 from rs3gw.common import clock, database
 from rs3gw.storage.disks import body_locations
 from rs3gw.storage.disks.body_locations import Body
@@ -38,6 +40,17 @@ def perhaps_not_elsewhere(bodies: Collection[Body]) -> set[Body]:
         return set()
     tally = copy_counts.tally()
     return _not_counted_elsewhere(bodies, tally) | _sample(bodies, tally)
+
+
+def sample_of_region() -> list[Body]:
+    """Return some bodies of objects from each of the disks' directories, other ones each day."""
+    needed = RegionBody.objects.filter(is_needed=True, had_object=True).order_by("sha256")
+    bodies = needed.values_list("sha256", "size_bytes")
+    if len(first := list(bodies[: SAMPLE_BODIES + 1])) <= SAMPLE_BODIES:
+        return first
+    offset = hashlib.sha256(str(clock.utcnow().date()).encode()).hexdigest()
+    runs = (bodies.filter(sha256__gte=f"{prefix:02x}{offset}") for prefix in range(256))
+    return [body for run in runs for body in run[: SAMPLE_BODIES // 256 + 1]]
 
 
 def _recorded_here(bodies: Collection[Body]) -> set[Body]:

@@ -11,6 +11,7 @@ from replication.models.census import (
     RegionBody,
 )
 from replication.models.clock_reading import ClockReading
+from replication.models.copy_comparisons import AcceptedDifference, ComparisonCursor
 from replication.models.grants import ClaimedBucket, ReplicationGrant, Unsent
 from replication.models.healing import (
     DamagedBody,
@@ -105,6 +106,8 @@ __all__ = [
     "HealingJob",
     "HeldDelete",
     "HoldState",
+    "AcceptedDifference",
+    "ComparisonCursor",
     "IndexChange",
     "IndexSum",
     "IndexSumState",

@@ -6,7 +6,8 @@ from django.db import models
 class IndexChange(models.Model):
     """A row that entered (`sign` 1) or left (-1) the index, and is not in the sums yet.
 
-    Database triggers write these. `bucket_id` is 0 for a changed attribute of a version.
+    Database triggers write these. `bucket_id` is 0 for a changed attribute of a version. One that
+    rules copy has a second row for the sums of its bucket, with the negated id of that.
     """
 
     sign = models.SmallIntegerField()
@@ -23,23 +24,28 @@ class IndexChange(models.Model):
 
 
 class IndexSum(models.Model):
-    """The sum of the entries in one span of a writer's sequence numbers."""
+    """The sum of the entries in a span or a section; `bucket_id` 0 stands for the whole index."""
 
+    bucket_id = models.BigIntegerField()
+    is_section = models.BooleanField()
     actor = models.BigIntegerField()
-    section = models.BigIntegerField()
-    span = models.BigIntegerField()
+    number = models.BigIntegerField()
     total = models.BigIntegerField()
 
     class Meta:
         default_permissions = ()
+        indexes = [
+            models.Index(fields=["actor", "is_section", "number"], name="replication_writer_sums"),
+            models.Index(fields=["total"], condition=models.Q(total=0), name="replication_no_sum"),
+        ]
         constraints = [
             models.UniqueConstraint(
-                fields=["actor", "section", "span"], name="replication_one_sum_a_span"
+                fields=["bucket_id", "is_section", "actor", "number"], name="replication_one_sum"
             ),
         ]
 
     def __str__(self) -> str:
-        return f"span {self.span} of {self.actor}"
+        return f"{'section' if self.is_section else 'span'} {self.number} of {self.actor}"
 
 
 class IndexSumState(models.Model):

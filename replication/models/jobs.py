@@ -280,6 +280,8 @@ class CopyKind(models.TextChoices):
 
 OBJECT_KINDS = (CopyKind.EMPTY, CopyKind.RESTORE, CopyKind.MOVE, CopyKind.DELETE)
 _COMPARING_KINDS = (CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.VERIFY)
+# Phases of a comparison that has gone through only a part of some bucket.
+FIRST_PASS, LATER_PASS = "first", "later"
 _RESTORE_NOTES = {
     "unchanged": "Already there: {:,}.",
     "changed": "Changed since, and not replaced: {:,}.",
@@ -296,8 +298,8 @@ class CopyJob(DifferingKeys, Job):
 
     `cursor_*` is the last bucket and key that was done. `differing` keys differed, `repaired` of
     them were settled, `left` could not be, or were only looked for. `former` are the rules whose
-    copies are removed, as they were before they were edited. `options` and `phase` belong to
-    imports. `compared_at` and `is_equal` stay from the last run that was completed.
+    copies are removed, as they were before they were edited. `options` and `phase` depend on the
+    kind. `compared_at` and `is_equal` stay from the last run that was completed.
     """
 
     # These are also sent to other nodes, which ignore those that they do not know.
@@ -387,7 +389,16 @@ class CopyJob(DifferingKeys, Job):
         has_tally = self.kind == CopyKind.RESTORE and self.outcome
         tally = self.tally if has_tally else {}
         notes = [text.format(tally[name]) for name, text in _RESTORE_NOTES.items() if name in tally]
+        if self._has_stopped_at_budget():
+            notes.append(
+                f"{self.done_objects:,} of {self.total_objects:,} versions are compared so far. "
+                "The next comparison goes on from there, within RS3GW_COMPARE_VERSIONS_MAX."
+            )
         return " ".join(filter(None, [self._problem(), *notes]))
+
+    def _has_stopped_at_budget(self) -> bool:
+        is_part = self.kind == CopyKind.VERIFY and self.phase and self.state == JobState.DONE
+        return bool(is_part) and self.done_objects < self.total_objects
 
     def _problem(self) -> str:
         if self.outcome == JobOutcome.NOTHING_DONE:
@@ -399,6 +410,8 @@ class CopyJob(DifferingKeys, Job):
     @property
     def percent(self) -> int:
         """An import that has left objects behind stays below 100."""
+        if self._has_stopped_at_budget():
+            return percent_done(self.done_objects, self.total_objects, is_over=False)
         is_incomplete = self.kind == CopyKind.IMPORT and self.left > 0
         return min(super().percent, 99) if is_incomplete else super().percent
 

@@ -135,6 +135,7 @@ _FREE_BYTES: Format[int | None] = text_of().converted(
 #: items that are current there. What was deleted with the bucket is `lacking` only if the question
 #: has `refills`. With `bodies`, a second list of items, it also answers which of those are
 #: `unreadable`, and which lacking items it has `never_applied`, and whether it `knows_bucket`.
+#: `keys` narrows the range to up to 500 keys.
 COPIES = Endpoint(
     "POST",
     "/_cluster/copies",
@@ -232,6 +233,49 @@ class TakeOverRequest(TypedDict):
     author: str
 
 
+class SumCheck(TypedDict):
+    bodies: bool
+
+
+class SumState(TypedDict):
+    is_ready: bool
+    is_usable: bool
+
+
+class SumQuestion(SumCheck):
+    bucket: str
+    incarnation: str
+    account: str
+    sections: list[tuple[int, int]]
+    spans: list[tuple[int, int]]
+
+
+class CopySums(SumState):
+    sums: list[tuple[int, int, int]]
+    addends: list[tuple[int, int, int, str]]
+
+
+#: Recounts some sums of the index, before a [comparison](#comparisons). With `bodies`, it also
+#: looks for a sample of the files, and the members send each other the versions that they lack.
+CHECK_SUMS = Endpoint(
+    "POST",
+    "/_cluster/copies/check",
+    request=json_of(SumCheck),
+    answer=json_of(SumState),
+    timeout_seconds=90.0,
+    scopes=MEMBERS_AND_REGIONS,
+)
+#: Answers the [sums](#comparisons) of the `bucket` that accepts the changes of a source.
+COPY_SUMS = Endpoint(
+    "POST",
+    "/_cluster/copies/sums",
+    request=json_of(SumQuestion),
+    answer=json_of(CopySums),
+    timeout_seconds=30.0,
+    scopes=_PAIRED,
+)
+
+
 class BucketDigests(TypedDict):
     """With `bodies`, a bucket is equal only if the region also has the bodies of its objects."""
 
@@ -243,7 +287,7 @@ class EqualBuckets(TypedDict):
     equal: list[str]
 
 
-#: Answers in `equal` which of up to 200 small buckets have the same `digests` here; with `bodies`,
+#: Answers in `equal` which of up to 200 buckets have the same `digests` here; with `bodies`,
 #: only those that have all their bodies.
 #: By: regions with a mirror
 BUCKET_DIGESTS = Endpoint(

@@ -33,6 +33,8 @@ _NOT_BACKED_UP = frozenset(
     {
         "sessions.session",
         *(f"s3.{name}" for name in ("changedkey", "duekey", "lifecycleschedule")),
+        "replication.accepteddifference",
+        "replication.comparisoncursor",
         "storage.bodylocation",
         "storage.disktotal",
         "storage.locationfill",

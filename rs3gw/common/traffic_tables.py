@@ -21,7 +21,7 @@ _MODELS = {
     "replication": """
         appliedactor delivery dropmark healingcount healingjob indexchange indexsum indexsumstate
         lane linkcanary linksample memberfrontier nodesample replicationeventrecord sitereport
-        toldarrival toldlinks upkeepcount
+        toldarrival toldlinks upkeepcount accepteddifference comparisoncursor
         bodychange bodyreport bodysweep copygroup membertable regionbody healingitem
     """,
     "s3": "changedkey duekey lifecycleschedule",

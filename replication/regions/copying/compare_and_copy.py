@@ -1,15 +1,12 @@
-"""Compares a bucket with its copy in another region, and sends the missing objects.
+"""Compares keys of a bucket with their copies in another region, and sends the missing objects.
 
-The job walks buckets and keys in sorted order, so its cursor is a bucket and a key. It compares a
-few hundred keys at a time by one checksum. Missing versions are sent with their original dot, clock
-and context, as a lane would send them.
+It compares a few hundred keys at a time by one checksum. Missing versions are sent with their
+original dot, clock and context, as a lane would send them.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 from functools import partial
-
-from django.db.models import Count, Sum
 
 from cluster import selectors as cluster_selectors
 from replication.core import failure_causes
@@ -20,7 +17,6 @@ from replication.log import bucket_state
 from replication.log.bucket_state import SHARD_MASK
 from replication.log.senders import Original, OutgoingEvent, Sender
 from replication.log.sending.batches_in_flight import client_for_overlap
-from replication.log.status import rule_index
 from replication.log.status.selectors import frontiers
 from replication.models import (
     CopyJob,
@@ -32,17 +28,14 @@ from replication.models.jobs import SAMPLE_MAX
 from replication.regions.agreed import lost_changes, mirror_terms
 from replication.regions.copying import (
     copy_removal,
-    coverage,
     local_versions,
-    mirror_digests,
     receipt_tally,
-    refill_rules,
     remote_index,
     resending,
     unsendable_gaps,
 )
 from replication.regions.copying.job_sender import send_events
-from replication.regions.copying.local_versions import Selection
+from replication.regions.copying.local_versions import Dot, Selection
 from replication.regions.copying.pages_ahead import PageQuestion, PagesAhead
 from replication.regions.core.copy_comparison import (
     ADVICE,
@@ -55,9 +48,7 @@ from replication.regions.core.copy_comparison import (
 )
 from replication.repair import absent_changes
 from rs3gw.common import clock
-from rs3gw.common.crypto import named_keys
-from rs3gw.storage import selectors
-from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
+from rs3gw.storage.models import ObjectState, ObjectVersion
 
 PAGE_ROWS = 500
 SENT_PAGES_MAX = 8
@@ -94,111 +85,63 @@ class _PageComparison:
         )
 
 
-def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
-    """Compare and copy until the turn ends or all keys are done.
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PageResult:
+    """What a job has found and done in some keys.
 
-    Raises:
-        PeerError: The region stopped answering; the next turn goes on at the same key.
+    Attributes:
+        until: The last of them; "" at the end of the selection.
+        unsettled: Those that differed, or have changes that may be in transit.
+        wanted_there: Their versions that rules send.
     """
+
+    until: str = ""
+    objects: int = 0
+    size_bytes: int = 0
+    repaired: int = 0
+    left: int = 0
+    unsettled: Set[str] = frozenset()
+    wanted_there: Set[Dot] = frozenset()
+
+
+def pages(
+    turn: Turn[CopyJob], sender: Sender, selection: Selection, after: str = ""
+) -> Iterator[PageResult]:
+    """Compare and repair the selected keys after one, page by page; raises `PeerError`."""
     job = turn.job
-    selections = list(_bucket_selections(job))
-    if _is_copy_removal_pending(job, selections):
-        # New objects go there already, so the bucket needs its settings now.
-        send_events(turn, sender, local_versions.bucket_setup_events(selections[0]))
-        turn.finish("It starts again when the former copies have been removed.")
-        return
-    if not job.total_objects:
-        _count_totals(job, selections)
-    for selection in mirror_digests.buckets_to_compare(turn, selections):
-        if job.cursor_bucket != selection.bucket.name:
-            job.cursor_bucket, job.cursor_key = selection.bucket.name, ""
-        receipt_tally.begin_or_continue(job, selection)
-        if not job.cursor_key and not job.is_dry_run:
-            send_events(turn, sender, local_versions.bucket_setup_events(selection))
-        if not _compare_bucket(turn, sender, selection):
+    ahead = PagesAhead(job.region, sender, partial(_read_question, job, selection))
+    while True:
+        page = _compare_next_page(turn, sender, selection, ahead, after)
+        job.repaired += page.repaired
+        job.left += page.left
+        yield page
+        if not (after := page.until):
             return
-        receipt_tally.finish(job)
-    if job.kind == CopyKind.VERIFY and not (job.bucket or job.rule) and named_keys.exist():
-        _compare_encryption_keys(job)
-    turn.finish()
 
 
-def _compare_encryption_keys(job: CopyJob) -> None:
-    """Equal objects are of no use in a region that lacks their key."""
-    compare = partial(named_keys.service().compare_with_region, job.region)
-    if not compare(repairs=False):
-        return
-    clock.sleep(RECHECK_DELAY_SECONDS)
-    for label in compare(repairs=not job.is_dry_run):
-        job.note_difference("the encryption key differs", "", label)
-        job.left += job.is_dry_run
-        job.repaired += not job.is_dry_run
-
-
-def _compare_bucket(turn: Turn[CopyJob], sender: Sender, selection: Selection) -> bool:
-    """Return whether the end of the bucket was reached within the turn."""
-    job = turn.job
-    pages = PagesAhead(job.region, sender, partial(_read_question, job, selection))
-    while turn.should_continue():
-        job.cursor_key = _compare_next_page(turn, sender, selection, pages)
-        if not job.cursor_key:
-            # `should_continue` saves often enough; a commit for each small bucket is slow.
-            return True
-        turn.save()
-    return False
-
-
-def _bucket_selections(job: CopyJob) -> Iterator[Selection]:
-    by_bucket = rule_index.rules_to_region(job.region).by_bucket
-    remote = local_versions.remote_writers()
-    served = Bucket.objects.filter(state__in=selectors.SERVED_STATES, name__gte=job.cursor_bucket)
-    for bucket in served.filter(name=job.bucket) if job.bucket else served.order_by("name"):
-        name = bucket.name
-        rules = [rule for rule in by_bucket.get(name, ()) if rule.owner in ("", bucket.owner)]
-        if job.kind == CopyKind.RESYNC:
-            rules = refill_rules.unsaved_rules(job.region, bucket, rules) or rules
-        if not rules:
-            continue
-        if job.rule in {"", *(rule.name for rule in rules)}:
-            yield Selection(bucket=bucket, ranked=rules, only_rule=job.rule, remote=remote)
-
-
-def _is_copy_removal_pending(job: CopyJob, selections: Sequence[Selection]) -> bool:
-    """Return whether a rule's copies are being removed first, so that they move with their dots."""
-    rules = [rule for one in selections for rule in one.ranked if rule.name == job.rule]
-    return any(map(coverage.is_relocating_copies, rules)) and not _targets_s3_endpoint(job)
-
-
-def _targets_s3_endpoint(job: CopyJob) -> bool:
+def targets_s3_endpoint(job: CopyJob) -> bool:
     return ReplicationRegion.objects.filter(name=job.region, kind=RegionKind.S3).exists()
 
 
-def _count_totals(job: CopyJob, selections: Sequence[Selection]) -> None:
-    versions = ObjectVersion.objects.filter(bucket__in=[one.bucket.pk for one in selections])
-    totals = versions.aggregate(objects=Count("pk"), size=Sum("size_bytes"))
-    job.total_objects, job.total_bytes = totals["objects"], int(totals["size"] or 0)
-
-
 def _compare_next_page(
-    turn: Turn[CopyJob], sender: Sender, selection: Selection, pages: PagesAhead
-) -> str:
-    """Compare and repair the next keys; return the last one, "" at the end of the bucket."""
+    turn: Turn[CopyJob], sender: Sender, selection: Selection, pages: PagesAhead, after: str
+) -> PageResult:
     job = turn.job
     if reason := resending.bucket_refusal_reason(selection.ranked[0]):
         # The job is started again for this bucket when the refusal ends.
         job.note_difference(Cause.REFUSED, selection.bucket.name, "")
-        job.left += 1
         receipt_tally.note_differing(job, 1)
         turn.set_error(f"{selection.bucket.name} was passed over. {reason}")
-        return ""
-    result = _compare_page(job, selection, pages, job.cursor_key)
+        return PageResult(left=1, unsettled=set(selection.keys))
+    settled_hlc = unsendable_gaps.settled_hlc()
+    result = first = _compare_page(job, selection, pages, after)
     if job.kind != CopyKind.VERIFY and client_for_overlap(sender):
         while _is_too_little_to_send(result) and turn.should_continue():
             result = result.followed_by(_compare_page(job, selection, pages, result.until))
     if result.differences and job.kind == CopyKind.VERIFY:
         # A difference that a second comparison does not find was only a change in transit.
         clock.sleep(RECHECK_DELAY_SECONDS)
-        again = _compare_page(job, selection, pages, job.cursor_key)
+        again = _compare_page(job, selection, pages, after)
         lasting = [one for one in again.differences if one in result.differences]
         result = replace(again, differences=lasting)
     repaired, failed = (0, {}) if job.is_dry_run else _repair(turn, sender, selection, result)
@@ -211,11 +154,19 @@ def _compare_next_page(
     result = replace(result, differences=[*gaps, *result.differences])
     _note_differences(turn, selection, result.differences)
     _add_to_tally(job, result, repaired, failed)
-    job.repaired += repaired
-    job.left += len(result.differences) - repaired
-    job.done_objects += len(done)
-    job.done_bytes += sum(entry.size_bytes for entry in done)
-    return result.until
+    return PageResult(
+        until=result.until,
+        objects=len(done),
+        size_bytes=sum(entry.size_bytes for entry in done),
+        repaired=repaired,
+        left=len(result.differences) - repaired,
+        unsettled={one.key for one in (*first.differences, *gaps)} | page.keys_since(settled_hlc),
+        wanted_there={
+            (one.item.actor, one.item.seq)
+            for one in result.expected
+            if one.item.kind != "tombstone"
+        },
+    )
 
 
 def _note_differences(
@@ -276,7 +227,7 @@ def _is_kept_by_lock(difference: Difference, failed: Mapping[str, str]) -> bool:
 def _read_question(job: CopyJob, selection: Selection, after: str) -> PageQuestion:
     # Read this before the page: what was applied by then and is not in the page was deleted.
     written = {a: seq for a, seq in frontiers().items() if a not in selection.remote}
-    page = local_versions.read_page(selection.bucket.pk, after, PAGE_ROWS)
+    page = local_versions.read_page(selection.bucket.pk, after, PAGE_ROWS, keys=selection.keys)
     has_margin = job.kind == CopyKind.VERIFY and receipt_tally.is_confirmed(job)
     through = unsendable_gaps.settled_hlc() if has_margin else NEWEST
     expected = local_versions.selected_source_events(selection, page, through)
@@ -287,6 +238,7 @@ def _read_question(job: CopyJob, selection: Selection, after: str) -> PageQuesti
         has_same_keys=selection.has_same_keys,
         since_hlc=bucket_state.served_since_hlc(selection.bucket),
         refills=_restores_deleted_copies(job),
+        keys=selection.keys,
     )
     destination = remote_index.destination_of(selection)
     return PageQuestion(
@@ -315,7 +267,7 @@ def _compare_page(
         if difference.cause != Cause.DELETED_HERE
         or any(copy_removal.replicates_delete(selection, item) for item in difference.only_there)
     ]
-    if job.kind == CopyKind.VERIFY and answer.others and not _targets_s3_endpoint(job):
+    if job.kind == CopyKind.VERIFY and answer.others and not targets_s3_endpoint(job):
         differences += unknown_writes(items, answer, is_known=_known_change_predicate(written))
     if differences and job.kind == CopyKind.VERIFY:
         pages.forget()
@@ -338,10 +290,10 @@ def _repair(
     deleted = [d for d in page.differences if d.cause == Cause.DELETED_HERE]
     lacking = {item for d in page.differences for item in d.only_here}
     parcels = [original.parcel for original in page.expected if original.item in lacking]
-    if _restores_deleted_copies(turn.job) and not _targets_s3_endpoint(turn.job):
+    if _restores_deleted_copies(turn.job) and not targets_s3_endpoint(turn.job):
         parcels = list(map(_with_refill_flag, parcels))
     failed = send_events(turn, sender, parcels)
-    if turn.job.kind != CopyKind.VERIFY and not _targets_s3_endpoint(turn.job):
+    if turn.job.kind != CopyKind.VERIFY and not targets_s3_endpoint(turn.job):
         # No lane has sent these, and the copy has just got the bucket's present policy.
         send_events(turn, sender, list(local_versions.delete_notices(selection, page.page)))
     repaired = sum(bool(d.only_here) for d in page.differences) - len(failed)

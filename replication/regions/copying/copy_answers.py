@@ -24,7 +24,7 @@ from replication.regions.core.copy_comparison import (
     item_to_json,
 )
 from replication.regions.gate import destination_buckets, lock_and_history_checks
-from replication.repair.anti_entropy import member_gaps
+from replication.repair.anti_entropy import index_queries, member_gaps
 from replication.repair.healing import unreadable_bodies
 from rs3gw.common import clock
 from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
@@ -73,6 +73,7 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
         has_same_keys=question["has_same_keys"] is True,
         since_hlc=int(question["since"]),
         refills=question["refills"] is True,
+        keys=index_queries.parse_keys(question.get("keys", ())),
     )
     total, count = int(str(question["sum"]), 16), int(question["count"])
     items = [item_from_json(values) for values in question.get("items", [])]
@@ -151,11 +152,13 @@ def _read_visible_page(
     Raises:
         ValueError: No such key was found in time.
     """
-    if not span.has_same_keys:
+    if not (span.has_same_keys or span.keys):
         return _NO_PAGE
     after, deadline = span.after, clock.monotonic() + SEARCH_SECONDS_MAX
     while clock.monotonic() < deadline:
-        page = local_versions.read_page(bucket.pk, after, ROWS_MAX, until=span.until)
+        page = local_versions.read_page(
+            bucket.pk, after, ROWS_MAX, until=span.until, keys=span.keys
+        )
         if asker.shares_bucket or not page.until:
             return page
         known = [entry.key for entry in page.entries if asker.wrote(entry)]

@@ -29,6 +29,7 @@ from replication.models import (
     Lane,
     LaneState,
 )
+from replication.models.jobs import FIRST_PASS
 from replication.regions.agreed import mirror_notices, mirror_terms, receipts
 from replication.regions.agreed.bucket_reads import bucket_marks
 from replication.regions.agreed.mirror_notices import Kind
@@ -209,6 +210,7 @@ def _rule_coverage(rule: Rule, jobs: Sequence[CopyJob]) -> Coverage:
         job
         for job in jobs
         if job.kind in (CopyKind.RESYNC, CopyKind.VERIFY) and job.started_at >= first.started_at
+        if job.phase != FIRST_PASS
     ]
     done = [job for job in (first, *later) if job.state == JobState.DONE]
     if any(not job.left for job in done):

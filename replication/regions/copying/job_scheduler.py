@@ -33,6 +33,7 @@ from replication.models import (
 )
 from replication.regions.agreed import receipts
 from replication.regions.copying import copy_removal, coverage, recounts, unchanged_copies
+from replication.regions.copying.unfinished_passes import SCHEDULED
 from replication.regions.delete_guard import held_deletes
 from replication.regions.sending import region_routes
 from rs3gw.common import check_hours, clock, database, identity, process_state, stopping
@@ -168,7 +169,7 @@ def _next_comparisons() -> Iterator[tuple[JobSpec, float]]:
     if not interval_seconds:
         return
     for name in _regions_to_compare():
-        order = JobSpec(kind=CopyKind.VERIFY, region=name)
+        order = JobSpec(kind=CopyKind.VERIFY, region=name, options={SCHEDULED: True})
         last = selectors.find_copy_job(order.name)
         if (last is None or not last.is_open) and is_assigned_to_this_node(order.name):
             checked_at = last and (unchanged_copies.confirmed_at(last) or last.started_at)

@@ -36,7 +36,7 @@ Dot = tuple[int, int]
 DOTS_PER_QUERY = 400
 _PAGE = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
-    "WHERE bucket_id = %s AND key > %s {upper} ORDER BY bucket_id, key, version_id LIMIT %s"
+    "WHERE bucket_id = %s AND {keys} ORDER BY bucket_id, key, version_id LIMIT %s"
 )
 _KEY = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608
@@ -46,7 +46,7 @@ _CHANGES = (
     "SELECT a.actor, a.seq, a.name, a.value, a.set_actor, a.set_seq, a.set_hlc "
     "FROM storage_objectversion v "
     "JOIN storage_versionattribute a ON a.actor = v.actor AND a.seq = v.seq "
-    "WHERE v.bucket_id = %s AND v.key > %s AND v.key <= %s AND a.name NOT IN ('tier', 'kept')"
+    "WHERE v.bucket_id = %s AND {keys} AND a.name NOT IN ('tier', 'kept')"
 )
 
 
@@ -63,29 +63,53 @@ class Page:
     until: str
     changes: Mapping[Dot, Sequence[Attribute]]
 
+    def keys_since(self, after_hlc: int) -> set[str]:
+        """Return the keys that were written or changed after a time."""
+        changed = {
+            dot for dot, some in self.changes.items() for one in some if one.stamp.hlc > after_hlc
+        }
+        return {e.key for e in self.entries if e.hlc > after_hlc or (e.actor, e.seq) in changed}
 
-def read_page(bucket_id: int, after: str, rows_max: int, *, until: str = "") -> Page:
-    """Return all versions of the keys in (`after`, `until`], about `rows_max` in total."""
-    statement = _PAGE.format(upper="AND key <= %s" if until else "")
-    bounds = (after, until) if until else (after,)
-    versions = _read_entries(statement, bucket_id, *bounds, rows_max)
+
+def read_page(
+    bucket_id: int, after: str, rows_max: int, *, until: str = "", keys: Sequence[str] = ()
+) -> Page:
+    """Return all versions of the keys in (`after`, `until`], about `rows_max` in total.
+
+    Args:
+        keys: Only these of them; none for all.
+    """
+    condition, values = _key_condition(after, until, keys)
+    versions = _read_entries(_PAGE.format(keys=condition), bucket_id, *values, rows_max)
     last_key = ""
     if len(versions) == rows_max:
         # The last key may have more versions: leave it for the next page, or read all of them.
         key = versions[-1].key
         versions = [e for e in versions if e.key != key] or _read_entries(_KEY, bucket_id, key)
         last_key = versions[-1].key
-    changes = _read_attribute_changes(bucket_id, after, versions[-1].key) if versions else {}
+    if not versions:
+        return Page(versions, "", {})
+    changes = _read_attribute_changes(bucket_id, *_key_condition(after, versions[-1].key, keys))
     return Page(versions, last_key, changes)
+
+
+def _key_condition(after: str, until: str, keys: Sequence[str]) -> tuple[str, list[str]]:
+    if not keys:
+        return ("key > %s AND key <= %s", [after, until]) if until else ("key > %s", [after])
+    named = [key for key in keys if after < key <= (until or key)]
+    return f"key IN ({', '.join(['%s'] * len(named)) or 'NULL'})", named
 
 
 def _read_entries(statement: str, *values: object) -> list[Entry]:
     return [rows.to_entry(row) for row in database.fetch_all(statement, values)]
 
 
-def _read_attribute_changes(bucket_id: int, after: str, until: str) -> dict[Dot, list[Attribute]]:
+def _read_attribute_changes(
+    bucket_id: int, condition: str, values: Sequence[str]
+) -> dict[Dot, list[Attribute]]:
     changes: dict[Dot, list[Attribute]] = {}
-    for actor, seq, name, value, *stamp in database.fetch_all(_CHANGES, (bucket_id, after, until)):
+    found = database.fetch_all(_CHANGES.format(keys=condition), (bucket_id, *values))
+    for actor, seq, name, value, *stamp in found:
         fields = dict(json.loads(value) if isinstance(value, str) else value)
         attribute = Attribute(str(name), fields, Stamp(*stamp))
         changes.setdefault((actor, seq), []).append(attribute)
@@ -159,12 +183,14 @@ class Selection:
         ranked: The bucket's enabled rules to that region, sorted by `by_rank`.
         only_rule: Select only the objects for which this rule wins; "" for all rules.
         remote: The result of `remote_writers`.
+        keys: Select only these keys; none for all.
     """
 
     bucket: Bucket
     ranked: Sequence[Rule]
     only_rule: str = ""
     remote: Mapping[int, str] = field(default_factory=dict)
+    keys: Sequence[str] = ()
 
     @property
     def has_same_keys(self) -> bool:

@@ -1,6 +1,6 @@
-"""Finds the small buckets of a mirror that are equal in both regions, many with one request.
+"""Finds the buckets of a mirror that are equal in both regions, many with one request.
 
-Equal digests let a comparison skip a bucket. Any other bucket is compared key by key.
+A digest covers a bucket's sums and settings. Equal digests let a comparison skip the bucket.
 """
 
 import hashlib
@@ -16,33 +16,23 @@ from replication.log import registers
 from replication.log.sending import event_transport
 from replication.models import CopyJob, RefusedBucket, ReplicationRegion
 from replication.regions.agreed import mirror_terms, receipts
-from replication.regions.copying import local_versions, receipt_tally
+from replication.regions.copying import receipt_tally, sum_answers, unfinished_passes
 from replication.regions.copying.local_versions import Selection
 from replication.regions.copying.unsendable_gaps import BODIES
 from replication.regions.region_endpoints import BUCKET_DIGESTS, BucketDigests, EqualBuckets
 from replication.regions.sending import region_routes
-from replication.repair.anti_entropy import member_gaps
-from replication.repair.healing import unreadable_bodies
-from rs3gw.common import clock, database
-from rs3gw.storage.core.copy_wanted import is_removed
-from rs3gw.storage.models import Bucket, ObjectVersion
+from replication.repair.anti_entropy import index_sums
+from rs3gw.storage import usage
+from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
 BUCKETS_MAX = 200
-ROWS_MAX = 10_000
-QUERIES_MAX = 20
-BODY_CHECK_SECONDS = 5.0
-BODY_CHECK_ROWS = 200
 _COPIED_SETTINGS = [name for name, one in SETTINGS.items() if one.standby is not Standby.OWN]
-_ATTRIBUTES = (
-    "SELECT v.bucket_id, a.actor, a.seq, a.name, a.set_actor, a.set_seq "
-    "FROM storage_objectversion v "
-    "JOIN storage_versionattribute a ON a.actor = v.actor AND a.seq = v.seq "
-    "WHERE v.bucket_id IN ({buckets}) AND a.name NOT IN ('tier', 'kept')"
-)
 
 
-def buckets_to_compare(turn: Turn[CopyJob], selections: Sequence[Selection]) -> Iterator[Selection]:
+def buckets_to_compare(
+    turn: Turn[CopyJob], selections: Sequence[Selection], *, by_sums: bool
+) -> Iterator[Selection]:
     """Yield the buckets of a job, except those of a mirror that are equal in both regions.
 
     The job of a mirror's fail-over also skips the buckets outside it, and the refused ones.
@@ -67,10 +57,14 @@ def buckets_to_compare(turn: Turn[CopyJob], selections: Sequence[Selection]) -> 
             if one.bucket.name not in refused
         }
         buckets, with_bodies = list(mirrored.values()), bool(job.options.get(BODIES))
-        equal = confirm_equal_buckets(job.region, buckets, with_bodies=with_bodies)
+        equal = confirm_equal_buckets(
+            job.region, buckets if by_sums else [], with_bodies=with_bodies
+        )
+        contents = usage.of_buckets(mirrored[name].pk for name in equal)
         for one in page:
             if one.bucket.name in equal:
-                job.done_objects += equal[one.bucket.name]
+                job.done_objects += contents[one.bucket.pk].version_count
+                job.done_bytes += contents[one.bucket.pk].size_bytes
             elif one.bucket.name in mirrored or not is_for_mirror:
                 yield one
         turn.save()
@@ -78,12 +72,13 @@ def buckets_to_compare(turn: Turn[CopyJob], selections: Sequence[Selection]) -> 
 
 def confirm_equal_buckets(
     region: str, buckets: Sequence[Bucket], *, with_bodies: bool = False
-) -> dict[str, int]:
-    """Give receipts to the buckets that are equal in a region; return their numbers of versions."""
-    receiver, (digests, counts) = receipts.receiver_id(region), bucket_digests(buckets)
+) -> set[str]:
+    """Give receipts to the buckets that are equal in a region; return their names."""
+    receiver, digests = receipts.receiver_id(region), bucket_digests(buckets)
     equal = fetch_equal_buckets(region, digests, with_bodies=with_bodies)
     receipt_tally.record_equal(region, receiver, (one for one in buckets if one.name in equal))
-    return {name: counts[name] for name in equal}
+    unfinished_passes.discard(region, equal)
+    return equal
 
 
 def fetch_equal_buckets(
@@ -105,59 +100,24 @@ def handle_digests(caller: Caller, request: BucketDigests) -> EqualBuckets:
         if len(theirs) > BUCKETS_MAX:
             raise ValueError(f"more than {BUCKETS_MAX} buckets")
         named = list(Bucket.objects.filter(name__in=list(theirs), state__in=SERVED_STATES))
-    ours, _ = bucket_digests(
+    ours = bucket_digests(
         [one for one in named if mirror and mirror_terms.includes_bucket(mirror, one)]
     )
     equal = [one for one in named if ours.get(one.name) == theirs[one.name]]
     if request.get("bodies"):
-        deadline = clock.monotonic() + BODY_CHECK_SECONDS
-        equal = [one for one in equal if _is_readable(one, deadline)]
+        equal = sum_answers.readable_buckets(equal)
     return {"equal": [one.name for one in equal]}
 
 
-def _is_readable(bucket: Bucket, deadline: float) -> bool:
-    """Also return False when the time is up: the bucket is then compared key by key."""
-    after = ""
-    while clock.monotonic() < deadline:
-        page = local_versions.read_page(bucket.pk, after, BODY_CHECK_ROWS)
-        if unreadable_bodies.find_and_queue(page.entries):
-            return False
-        if member_gaps.fill(bucket.name, page.entries):
-            return False
-        if not (after := page.until):
-            return True
-    return False
-
-
-def bucket_digests(buckets: Sequence[Bucket]) -> tuple[dict[str, str], dict[str, int]]:
-    """Return the digest and the number of versions of each small bucket, by name."""
-    facts = _version_lines(sorted(bucket.pk for bucket in buckets))
-    small = [bucket for bucket in buckets if bucket.pk in facts]
-    if not small:
-        return {}, {}
-    counts = {bucket.name: len(facts[bucket.pk]) for bucket in small}
-    statement = _ATTRIBUTES.format(buckets=", ".join(["%s"] * len(facts)))
-    for bucket_id, *values in database.fetch_all(statement, list(facts)):
-        facts[bucket_id].append(repr(values))
-    ids = {str(bucket.incarnation): bucket.pk for bucket in small}
-    for write in registers.settings_of(*small).current(name__in=_COPIED_SETTINGS):
-        facts[ids[write.part]].append(repr([write.name, write.actor, write.seq]))
-    texts = {one.name: repr((one.incarnation, sorted(facts[one.pk]))) for one in small}
-    return {name: hashlib.sha256(text.encode()).hexdigest() for name, text in texts.items()}, counts
-
-
-def _version_lines(bucket_ids: list[int]) -> dict[int, list[str]]:
-    """Return a line for each version, by bucket; leave out the buckets that have too many."""
-    complete: dict[int, list[str]] = {}
-    columns = ("bucket_id", "placing", "key", "version_id", "actor", "seq", "state")
-    for _ in range(QUERIES_MAX):
-        versions = ObjectVersion.objects.filter(bucket_id__in=bucket_ids).order_by("bucket_id")
-        rows, lines = list(versions.values_list(*columns)[:ROWS_MAX]), defaultdict(list)
-        for bucket_id, placing, *values in rows:
-            lines[bucket_id].append(repr([*values, is_removed(placing)]))
-        if len(rows) < ROWS_MAX:
-            return complete | {one: lines[one] for one in bucket_ids}
-        cut_off = rows[-1][0]
-        complete |= {one: lines[one] for one in bucket_ids if one < cut_off}
-        bucket_ids = [one for one in bucket_ids if one > cut_off]
-    return complete
+def bucket_digests(buckets: Sequence[Bucket]) -> dict[str, str]:
+    """Return the digest of each bucket by its name; none while the sums are being computed."""
+    if not (buckets and index_sums.update()):
+        return {}
+    sums, stamps = index_sums.section_sums_by_bucket([one.pk for one in buckets]), defaultdict(list)
+    for write in registers.settings_of(*buckets).current(name__in=_COPIED_SETTINGS):
+        stamps[write.part].append((write.name, write.actor, write.seq))
+    texts = {
+        one.name: repr((one.incarnation, sums[one.pk], sorted(stamps[str(one.incarnation)])))
+        for one in buckets
+    }
+    return {name: hashlib.sha256(text.encode()).hexdigest() for name, text in texts.items()}

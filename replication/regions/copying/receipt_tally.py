@@ -55,7 +55,7 @@ def begin_or_continue(job: CopyJob, selection: Selection) -> None:
             for rule in _rules_of(job.region, selection.bucket)
             if rule in selection.ranked and not rule.is_paused and job.rule in ("", rule.name)
         }
-    if job.cursor_key and job.tally and job.tally["bases"] == bases:
+    if has_begun(job) and job.tally and job.tally["bases"] == bases:
         return
     if bases:
         job.cursor_key = ""
@@ -68,6 +68,11 @@ def begin_or_continue(job: CopyJob, selection: Selection) -> None:
         "differing": 0,
         "keys": [],
     }
+
+
+def has_begun(job: CopyJob) -> bool:
+    """Return whether a job is in the middle of its current bucket."""
+    return bool(job.cursor_key) or "span" in job.tally
 
 
 def is_confirmed(job: CopyJob) -> bool:
@@ -89,6 +94,18 @@ def finish(job: CopyJob) -> None:
     if not (job.is_dry_run and result.differing) or is_confirmed(job):
         by_rule = {name: replace(result, basis=basis) for name, basis in tally["bases"].items()}
         receipts.save(_changed(by_rule))
+
+
+def report_differences_so_far(job: CopyJob) -> None:
+    """Add to the valid receipts what a job has found in a part of its bucket."""
+    worse = {}
+    for name, basis in job.tally["bases"].items():
+        stored = receipts.read(name)
+        new = [key for key in job.tally["keys"] if not stored.may_lack(key)]
+        differing = max(job.tally["differing"], stored.differing + len(new))
+        if stored.basis == basis and differing > stored.differing:
+            worse[name] = replace(stored, differing=differing, keys=(*stored.keys, *new)[:KEYS_MAX])
+    receipts.save(_changed(worse))
 
 
 def record_equal(region: str, receiver: str, buckets: Iterable[Bucket]) -> None:

@@ -88,10 +88,14 @@ def knows_bucket(sender: Sender, destination: Destination) -> bool:
 def _ask_by_name(
     sender: Sender, destination: Destination, items: Sequence[Item], bodies: Sequence[Item]
 ) -> dict[str, Any]:
-    peer = cast("PeerSender", sender.inner if isinstance(sender, GuardedSender) else sender)
     question = _question(destination, KeyRange(through_hlc=0, has_same_keys=False), ())
     named = {"items": list(map(item_to_json, items)), "bodies": list(map(item_to_json, bodies))}
-    return _request_comparison(peer, question | named)
+    return _request_comparison(peer_of(sender), question | named)
+
+
+def peer_of(sender: Sender) -> PeerSender:
+    """Return the connection of a sender that `is_rs3gw`."""
+    return cast("PeerSender", sender.inner if isinstance(sender, GuardedSender) else sender)
 
 
 def is_rs3gw(sender: Sender) -> bool:
@@ -130,7 +134,9 @@ def _question(destination: Destination, span: KeyRange, items: Sequence[Item]) -
         "after": span.after,
         "until": span.until,
         "through": span.through_hlc,
-        "has_same_keys": span.has_same_keys,
+        # A node that does not know `keys` must not answer about the whole range.
+        "has_same_keys": span.has_same_keys and not span.keys,
+        "keys": list(span.keys),
         "since": span.since_hlc,
         "refills": span.refills,
         "sum": f"{total:x}",

@@ -49,7 +49,7 @@ def copy_before_rules(region: str, planned: Sequence[tuple[Bucket, Rule]]) -> di
         if database.fetch_one(_HAS_MORE_VERSIONS, (bucket.pk, VERSIONS_MAX)) is None
     ]
     # The digests come first, so that `changed_since` notices each write that is not read below.
-    digests = mirror_digests.bucket_digests([bucket for bucket, _ in small])[0]
+    digests = mirror_digests.bucket_digests([bucket for bucket, _ in small])
     remote, now_ms = local_versions.remote_writers(), clock.now_ms()
     complete: set[str] = set()
     unsent: dict[str, _Contents] = {}
@@ -69,7 +69,7 @@ def copy_before_rules(region: str, planned: Sequence[tuple[Bucket, Rule]]) -> di
 
 def changed_since(buckets: Sequence[Bucket], digests: Mapping[str, str]) -> set[str]:
     """Return the names of the buckets that no longer have these digests."""
-    current = mirror_digests.bucket_digests(buckets)[0]
+    current = mirror_digests.bucket_digests(buckets)
     return {one.name for one in buckets if current.get(one.name) != digests[one.name]}
 
 

@@ -43,7 +43,8 @@ def confirmed_at(job: CopyJob) -> datetime | None:
 def _regions_with_rules() -> list[tuple[ReplicationRegion, int, CopyJob | None]]:
     """Return each paired region with rules, their last change, and its finished comparison."""
     rules = rule_index.enabled_rules()
-    done = CopyJob.objects.filter(kind=CopyKind.VERIFY, bucket="", state=JobState.DONE)
+    # One with a phase has compared only a part.
+    done = CopyJob.objects.filter(kind=CopyKind.VERIFY, bucket="", state=JobState.DONE, phase="")
     jobs = {job.region: job for job in done}
     paired = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW, is_enabled=True)
     return [

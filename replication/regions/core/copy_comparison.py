@@ -58,6 +58,7 @@ class KeyRange:
         since_hlc: When the bucket was created. Older objects are copies from an earlier bucket of
             that name, and stay.
         refills: Whether the objects that were deleted with the copy's bucket count as missing.
+        keys: Only these keys of the range; none for all.
     """
 
     after: str = ""
@@ -66,6 +67,7 @@ class KeyRange:
     has_same_keys: bool = True
     since_hlc: int = 0
     refills: bool = False
+    keys: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -16,6 +16,7 @@ from replication.core.job_state import JobSpec
 from replication.core.rules import Rule
 from replication.core.setting_table import SETTINGS, Standby
 from replication.jobs import controls
+from replication.jobs.job_registers import publish_progress
 from replication.log import job_owners, write_holds
 from replication.log.status import selectors
 from replication.log.status.selectors import find_copy_job
@@ -348,4 +349,9 @@ def start_comparison(region: str, report: BucketReport, author: str, *, for_ms: 
         options={**options, "mirror": True} if is_mirror else options,
         is_dry_run=not for_ms,
     )
-    controls.start(order, "comparison for a fail-over", author=author, restart=True)
+    job = controls.start(order, "comparison for a fail-over", author=author, restart=True)
+    regular = find_copy_job(JobSpec(kind=CopyKind.VERIFY, region=region).name)
+    if regular and regular.node and cluster.peers():
+        # That node knows the differences that comparisons have accepted.
+        job.node = regular.node
+        publish_progress(job, is_done=False)

@@ -11,6 +11,7 @@ from django.db import connection
 
 from replication.models import IndexChange, IndexSumState
 from rs3gw.common import triggers
+from rs3gw.storage.core.attribute_merging import REGIONAL
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,10 +22,10 @@ class Source:
     columns: tuple[str, ...]
     has_bucket: bool
 
-    def values(self, row: str) -> str:
+    def values(self, row: str, bucket: str = "") -> str:
         """Return SQL for bucket id, writer, sequence number and text of the row of that name."""
         text = " || ' ' || ".join(f"{row}.{column}" for column in self.columns)
-        bucket = f"{row}.bucket_id" if self.has_bucket else "0"
+        bucket = bucket or (f"{row}.bucket_id" if self.has_bucket else "0")
         # A damaged row may hold anything, and deleting it must still work.
         numbers = (
             f"COALESCE(CAST({n} AS bigint), 0)" for n in (bucket, f"{row}.actor", f"{row}.seq")
@@ -32,11 +33,22 @@ class Source:
         return f"{', '.join(numbers)}, COALESCE({text}, '')"
 
 
-SOURCES = (
-    Source("storage_objectversion", ("version_id", "state", "key"), has_bucket=True),
-    Source("storage_versionattribute", ("name", "set_actor", "set_seq"), has_bucket=False),
-)
-_INSERT = "INSERT INTO replication_indexchange (sign, bucket_id, actor, seq, text) VALUES "
+VERSIONS = Source("storage_objectversion", ("version_id", "state", "key"), has_bucket=True)
+ATTRIBUTES = Source("storage_versionattribute", ("name", "set_actor", "set_seq"), has_bucket=False)
+SOURCES = (VERSIONS, ATTRIBUTES)
+_INSERT = "INSERT INTO replication_indexchange (sign, bucket_id, actor, seq, text)"
+
+
+def _copied_attributes(version: str, attribute: str, tables: str) -> str:
+    """Return SQL for the values of the attributes that rules copy, in their version's bucket."""
+    return (
+        f"{ATTRIBUTES.values(attribute, f'-{version}.bucket_id')} FROM {tables} "
+        f"{version}.actor = {attribute}.actor AND {version}.seq = {attribute}.seq "
+        f"AND {attribute}.name NOT IN {tuple(sorted(REGIONAL))}"
+    )
+
+
+COPIED_ATTRIBUTES = _copied_attributes("t", "a", f"{ATTRIBUTES.table} a JOIN {VERSIONS.table} t ON")
 
 
 def install(**_: object) -> None:
@@ -50,8 +62,18 @@ def install(**_: object) -> None:
 
 def _definitions() -> Iterator[triggers.Trigger]:
     for source in SOURCES:
-        new, old = f"(1, {source.values('NEW')})", f"(-1, {source.values('OLD')})"
+        new, old = (1, "NEW"), (-1, "OLD")
         columns = ", ".join(["actor", "seq", *source.columns, *["bucket_id"] * source.has_bucket])
-        events = {"insert": new, "delete": old, f"update of {columns}": f"{old}, {new}"}
+        events = {"insert": [new], "delete": [old], f"update of {columns}": [old, new]}
         for event, rows in events.items():
-            yield triggers.Trigger(source.table, "sum", event, _INSERT + rows)
+            values = ", ".join(f"({sign}, {source.values(row)})" for sign, row in rows)
+            yield triggers.Trigger(source.table, "sum", event, f"{_INSERT} VALUES {values}")
+            actions = (f"{_INSERT} SELECT {sign}, {_joined(source, row)}" for sign, row in rows)
+            yield triggers.Trigger(source.table, "bucket_sum", event, "; ".join(actions))
+
+
+def _joined(source: Source, row: str) -> str:
+    """A version and its attributes come and go in any order; they count while both are there."""
+    if source is VERSIONS:
+        return _copied_attributes(row, "a", f"{ATTRIBUTES.table} a WHERE")
+    return _copied_attributes("t", row, f"{VERSIONS.table} t WHERE")

@@ -35,7 +35,7 @@ FINGERPRINT = Endpoint(
 def _read_entries_hash() -> str:
     if not index_sums.update():
         return ""
-    sums = sorted(index_sums.section_sums())
+    sums = index_sums.section_sums()
     return hashlib.sha256(repr(sums).encode()).hexdigest()[:32]
 
 

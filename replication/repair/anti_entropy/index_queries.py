@@ -47,23 +47,28 @@ class IndexQuery:
     @classmethod
     def from_json(cls, value: Mapping[str, Any]) -> "IndexQuery":
         """Parse a query; raises `ValueError`, `TypeError` or `KeyError` for a malformed one."""
-        through, keys = int(value["through"]), list(value.get("keys", ()))
+        through = int(value["through"])
         if abs(through) >= 2**63:
             raise ValueError("Send a 64-bit number as `through`.")
-        if len(keys) > KEYS_MAX or not all(map(is_valid_text, keys)):
-            raise ValueError(f"Send at most {KEYS_MAX} keys, as text.")
         return cls(
             through=through,
             bucket=str(value.get("bucket", "")),
             wants_revisions=bool(value.get("wants_revisions")),
             wants_sections=bool(value.get("wants_sections")),
-            sections=_parse_ranges(value.get("sections", ())),
-            spans=_parse_ranges(value.get("spans", ())),
-            keys=keys,
+            sections=parse_ranges(value.get("sections", ())),
+            spans=parse_ranges(value.get("spans", ())),
+            keys=parse_keys(value.get("keys", ())),
         )
 
 
-def _parse_ranges(pairs: Iterable[Sequence[int]]) -> list[Range]:
+def parse_keys(values: Iterable[Any]) -> list[str]:
+    keys = list(values)
+    if len(keys) > KEYS_MAX or not all(map(is_valid_text, keys)):
+        raise ValueError(f"Send at most {KEYS_MAX} keys, as text.")
+    return keys
+
+
+def parse_ranges(pairs: Iterable[Sequence[int]]) -> list[Range]:
     ranges = [(int(actor), int(number)) for actor, number in pairs]
     if len(ranges) > RANGES_MAX or any(max(abs(a), abs(n) * SPAN_ENTRIES) >> 63 for a, n in ranges):
         raise ValueError(f"Send at most {RANGES_MAX} pairs of writer and number.")

@@ -1,4 +1,4 @@
-"""Keeps sums of the index up to date, so that two nodes can compare without reading their entries.
+"""Keeps sums of the index and of each bucket, so that comparisons need not read the entries.
 
 `triggers` record each change for `apply_pending_changes`. `recount` computes sums from
 the index itself. That gives an old database its sums, and reveals rows that a disk lost or changed.
@@ -9,17 +9,20 @@ import uuid
 from collections.abc import Iterable, Mapping, Sequence
 
 from replication.models import IndexSumState
-from replication.repair.anti_entropy.database_triggers import SOURCES, install
+from replication.repair.anti_entropy.database_triggers import COPIED_ATTRIBUTES, SOURCES, install
 from replication.repair.core.sum_arithmetic import (
     MODULUS,
     SECTION_SPANS,
     SPAN_ENTRIES,
+    WHOLE_INDEX,
+    BucketSpan,
     Range,
     consecutive_runs,
     sum_by_span,
+    with_sections,
 )
 from rs3gw.common import clock, stopping
-from rs3gw.common.database import Row, execute_many, fetch_all
+from rs3gw.common.database import Row, execute, execute_many, fetch_all, fetch_where_in
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import commit
 from rs3gw.storage.models import Bucket
@@ -33,27 +36,24 @@ COMPARISON_ROWS = 10_000
 TURN_SECONDS = 3.0
 _LAST_SPAN = 2**63 // SPAN_ENTRIES - 1
 
-_COLUMNS = "bucket_id, actor, seq, text FROM replication_indexchange"
+_COLUMNS = "bucket_id, actor, seq, text FROM replication_indexchange t"
 _CHANGES = f"SELECT id, sign, {_COLUMNS} ORDER BY id LIMIT %s"
 _DELETE_CHANGES = "DELETE FROM replication_indexchange WHERE id BETWEEN %s AND %s"
 _ADD = (
-    "INSERT INTO replication_indexsum (actor, section, span, total) VALUES (%s, %s, %s, %s) "
-    "ON CONFLICT (actor, section, span) "
+    "INSERT INTO replication_indexsum (bucket_id, is_section, actor, number, total) "
+    "VALUES (%s, %s, %s, %s, %s) ON CONFLICT (bucket_id, is_section, actor, number) "
     "DO UPDATE SET total = (replication_indexsum.total + excluded.total) %% %s"
 )
-_DELETE_EMPTY = (
-    "DELETE FROM replication_indexsum WHERE actor = %s AND section = %s AND span = %s AND total = 0"
-)
-_SECTIONS = "SELECT actor, section, SUM(total) FROM replication_indexsum GROUP BY actor, section"
-_SPANS = (
-    "SELECT actor, span, total FROM replication_indexsum "
-    "WHERE actor = %s AND section BETWEEN %s AND %s"
-)
+_DELETE_EMPTY = "DELETE FROM replication_indexsum WHERE total = 0"
+_SUMS = "SELECT bucket_id, actor, number, total FROM replication_indexsum WHERE is_section ="
+_SECTIONS = f"{_SUMS} TRUE AND bucket_id IN"
+_SPANS = f"{_SUMS} FALSE AND actor = %s AND number BETWEEN %s AND %s"
 # The index minus the changes that wait. It is one statement, so it sees both at the same moment.
 _RECOUNT = " UNION ALL ".join(
-    f"{select} WHERE actor = %s AND seq BETWEEN %s AND %s"
+    f"{select} WHERE t.actor = %s AND t.seq BETWEEN %s AND %s"
     for select in (
         *(f"SELECT 1, {source.values('t')} FROM {source.table} t" for source in SOURCES),  # noqa: S608
+        f"SELECT 1, {COPIED_ATTRIBUTES}",
         f"SELECT -sign, {_COLUMNS}",
     )
 )
@@ -69,13 +69,22 @@ _NEXT_ACTORS = " UNION ALL ".join(
 
 def section_sums() -> list[Row]:
     """Return (writer, section, sum) of the whole index."""
-    return [(actor, n, int(total) % MODULUS) for actor, n, total in fetch_all(_SECTIONS, ())]
+    return section_sums_by_bucket([WHOLE_INDEX])[WHOLE_INDEX]
 
 
-def span_sums(sections: Iterable[Range]) -> list[Row]:
+def section_sums_by_bucket(bucket_ids: Sequence[int]) -> dict[int, list[Row]]:
+    """Return the sorted (writer, section, sum) of up to a few hundred buckets."""
+    found: dict[int, list[Row]] = {bucket_id: [] for bucket_id in bucket_ids}
+    for row in sorted(fetch_where_in(_SECTIONS, (), bucket_ids)):
+        found[row[0]].append(row[1:])
+    return found
+
+
+def span_sums(sections: Iterable[Range], bucket_id: int = WHOLE_INDEX) -> list[Row]:
     """Return the current (writer, span, sum) within some sections."""
     apply_pending_changes()
-    return [row for actor, n in sections for row in fetch_all(_SPANS, (actor, n, n))]
+    bounds = ((a, n * SECTION_SPANS, (n + 1) * SECTION_SPANS - 1, bucket_id) for a, n in sections)
+    return [row[1:] for one in bounds for row in fetch_all(f"{_SPANS} AND bucket_id = %s", one)]
 
 
 def update(*, recount_rows: int = 0) -> bool:
@@ -114,7 +123,8 @@ def apply_pending_changes() -> bool:
         ):
             continue
         # The hash of an entry cannot be computed any more once its bucket's row is gone.
-        for actor, span in {(c[2], c[3] // SPAN_ENTRIES) for c in changes if c[1] not in buckets}:
+        orphans = (one for one in changes if one[1] > 0 and one[1] not in buckets)
+        for actor, span in {(one[2], one[3] // SPAN_ENTRIES) for one in orphans}:
             _recount_spans(actor, span, span, warns=False)
         if len(records) < FOLD_ROWS:
             return True
@@ -138,11 +148,10 @@ def recount(start: Range) -> tuple[Range | None, int]:
 def _recount_spans(actor: int, first: int, last: int, *, warns: bool) -> int | None:
     """Correct sums; return the number of rows read, or None if another process interfered."""
     state = _state_row()
-    entries = fetch_all(_RECOUNT, (actor, first * SPAN_ENTRIES, (last + 1) * SPAN_ENTRIES - 1) * 3)
+    entries = fetch_all(_RECOUNT, (actor, first * SPAN_ENTRIES, (last + 1) * SPAN_ENTRIES - 1) * 4)
     errors = sum_by_span(entries, _incarnations(entries))
-    for _, span, total in fetch_all(_SPANS, (actor, first // SECTION_SPANS, last // SECTION_SPANS)):
-        if first <= span <= last:
-            errors[actor, span] = errors.get((actor, span), 0) - total
+    for row in fetch_all(_SPANS, (actor, first, last)):
+        errors[row[:3]] = errors.get(row[:3], 0) - row[3]
     if not any(errors.values()):
         return len(entries) if _state_row().revision == state.revision else None
     if not _add_to_sums(state, errors):
@@ -157,10 +166,10 @@ def _recount_spans(actor: int, first: int, last: int, *, warns: bool) -> int | N
 
 
 def _add_to_sums(
-    state: IndexSumState, amounts: Mapping[Range, int], change_ids: Sequence[int] = ()
+    state: IndexSumState, amounts: Mapping[BucketSpan, int], change_ids: Sequence[int] = ()
 ) -> bool:
     """Add to sums and delete the changes, unless another process has changed sums since `state`."""
-    values = [(a, span // SECTION_SPANS, span, n, MODULUS) for (a, span), n in amounts.items() if n]
+    values = [(*row, MODULUS) for row in with_sections(amounts)]
     # On PostgreSQL a gap between ids may be a change that is not committed yet.
     id_runs = consecutive_runs(change_ids)
 
@@ -169,7 +178,7 @@ def _add_to_sums(
         if not unchanged.update(revision=uuid.uuid4().hex):
             return False
         execute_many(_ADD, values)
-        execute_many(_DELETE_EMPTY, [row[:3] for row in values])
+        execute(_DELETE_EMPTY, ())
         execute_many(_DELETE_CHANGES, id_runs)
         return True
 
@@ -178,7 +187,7 @@ def _add_to_sums(
 
 def _incarnations(changes: Iterable[Row]) -> dict[int, str]:
     buckets = Bucket.objects.filter(pk__in={change[1] for change in changes})
-    return {0: ""} | {pk: value.hex for pk, value in buckets.values_list("pk", "incarnation")}
+    return {pk: value.hex for pk, value in buckets.values_list("pk", "incarnation")}
 
 
 _stored_state = prepared(IndexSumState.objects.filter(pk=1))

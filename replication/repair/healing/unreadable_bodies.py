@@ -9,7 +9,7 @@ from cluster.rpc import EMPTY, Endpoint, call_many, json_of
 from replication.bodies import body_queue, body_reads, body_requests, copy_counts, table_answers
 from replication.models import HealingItem, ItemKind
 from replication.repair.protection.group_bodies import Selection
-from rs3gw.common import traffic_tables
+from rs3gw.common import clock, traffic_tables
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.core.copy_wanted import is_removed
@@ -20,6 +20,7 @@ from rs3gw.storage.models import BodyLocation, Bucket, ObjectState, ObjectVersio
 from rs3gw.storage.selectors import SERVED_STATES
 
 KNOWN_MAX = 200
+SAMPLE_SECONDS_MAX = 15.0
 # The hashes of bodies by the ID of their bucket; None if they are too many to list.
 ByBucket = dict[int, list[str]] | None
 #: Answers the first bodies that this node has lost, has failed to fetch, or had on a failed disk.
@@ -41,12 +42,31 @@ def find_and_queue(entries: Sequence[Entry]) -> list[Entry]:
     """Return the versions that lack a body, and queue its repair. Tables answer for most."""
     stored = [one for one in entries if not (one.headers.tier or is_removed(one.placing))]
     bodies = {body for one in stored for body in one.bodies()}
-    doubtful = table_answers.perhaps_nowhere(bodies)
+    lost = _find_lost(table_answers.perhaps_nowhere(bodies))
+    return [one for one in stored if not lost.isdisjoint(one.bodies())]
+
+
+def check_sample() -> None:
+    """Look on the disks for a sample of all bodies; `known_by_bucket` then has the lost ones."""
+    deadline = clock.monotonic() + SAMPLE_SECONDS_MAX
+    sample = table_answers.sample_of_region()
+    for start in range(0, len(sample), KNOWN_MAX):
+        if clock.monotonic() < deadline:
+            _find_lost(sample[start : start + KNOWN_MAX])
+
+
+def are_all_known() -> bool:
+    """Return whether the census can name every body that has no copy on a running member."""
+    tally = copy_counts.tally()
+    return tally.is_counted and not tally.perhaps_below(1).bodies
+
+
+def _find_lost(doubtful: Collection[Body]) -> set[Body]:
     lost = _on_no_member([body for body in doubtful if not _is_here(body)])
     for kind, has_file in ((ItemKind.FETCH, False), (ItemKind.CHECK, True)):
         found = [body for body in lost if (blobs.file_status(body[0]) is not None) is has_file]
         body_queue.request(kind, found, why="a comparison found no complete copy")
-    return [one for one in stored if not lost.isdisjoint(one.bodies())]
+    return lost
 
 
 def known_by_bucket() -> ByBucket:

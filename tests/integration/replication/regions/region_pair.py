@@ -38,6 +38,8 @@ TABLES = (
     rows.Delivery,
     rows.RulePause,
     rows.CopyJob,
+    rows.AcceptedDifference,
+    rows.ComparisonCursor,
     rows.DeleteHold,
     rows.HeldDelete,
     rows.PeerLink,

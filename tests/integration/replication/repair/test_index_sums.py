@@ -13,7 +13,7 @@ from replication.repair.core.sum_arithmetic import consecutive_runs, sum_by_span
 from rs3gw.common import identity
 from rs3gw.storage import clock_shards
 from rs3gw.storage.core.attribute_merging import TAGGING
-from rs3gw.storage.models import ObjectVersion
+from rs3gw.storage.models import ObjectVersion, VersionAttribute
 from tests.integration.replication.index_rows import add_rows, put
 
 
@@ -30,7 +30,7 @@ def bucket(db):
 def stored_sums():
     assert any(index_sums.update() for _ in range(20))
     assert not IndexChange.objects.exists()
-    return set(IndexSum.objects.values_list("actor", "span", "total"))
+    return set(IndexSum.objects.values_list("bucket_id", "is_section", "actor", "number", "total"))
 
 
 def recomputed_sums():
@@ -40,7 +40,8 @@ def recomputed_sums():
 
 
 def test_index_range_checksums_match_known_values():
-    assert sum_by_span([(1, 7, 512, 300, "null live ü")], {7: "ab"}) == {(512, 1): 886338533108723}
+    sums = sum_by_span([(1, 7, 512, 300, "null live ü")], {7: "ab"})
+    assert sums == {(0, 512, 1): 886338533108723, (7, 512, 1): 4071782657992248}
     assert consecutive_runs([1, 2, 4, 6, 7]) == [[1, 2], [4, 4], [6, 7]]
 
 
@@ -75,6 +76,18 @@ def test_index_checksums_follow_moved_rows_and_are_deleted_with_bucket(bucket):
     assert before != stored_sums() == recomputed_sums()
     other.delete()
     assert stored_sums() == set()
+
+
+@pytest.mark.parametrize("first_to_go", [ObjectVersion, VersionAttribute])
+def test_attribute_counts_for_its_bucket_only_beside_its_version(bucket, first_to_go):
+    object_writes.set_attribute(
+        bucket=bucket, key="first", version_id=None, name=TAGGING, value=lambda _: {}
+    )
+    before, row = stored_sums(), first_to_go.objects.get()
+    first_to_go.objects.all().delete()
+    assert before != stored_sums() == recomputed_sums()
+    row.save()
+    assert stored_sums() == before
 
 
 def test_dropped_trigger_is_recreated_on_next_update(bucket):

@@ -238,6 +238,8 @@ def test_planned_fail_over_looks_at_each_node_of_the_standby(mirrored, monkeypat
             raise PeerUnreachable("It is down.")
         if endpoint is MERGE_ENTRIES:
             return sent.update(event.key for event in decode_batch(request).events)
+        if "keys" not in request:
+            return {"sums": [], "items": []}
         if sent and member == "takes it":
             return index_queries.run_query(index_queries.IndexQuery(**request))
         return {"items": [("a", "null", 512, 1, "live", "")] if member == "has a later one" else []}

@@ -1,0 +1,37 @@
+"""Reads the sums of single buckets, which `index_sums` keeps, and the entries behind them.
+
+They depend neither on the bucket's name nor on bodies, so a complete copy has the same sums.
+"""
+
+from collections.abc import Iterable, Sequence
+
+from replication.repair.anti_entropy import index_sums
+from replication.repair.anti_entropy.database_triggers import COPIED_ATTRIBUTES, VERSIONS
+from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Addend, Range, entry_hash
+from replication.repair.index_repair import is_valid_text
+from rs3gw.common.database import fetch_all
+
+# With `+ 0` the database reads the span, and not the whole bucket.
+_ENTRIES = " UNION ALL ".join(
+    f"SELECT t.key, {source} "
+    "WHERE t.actor = %s AND t.seq BETWEEN %s AND %s AND t.bucket_id + 0 = %s"
+    for source in (f"{VERSIONS.values('t')} FROM {VERSIONS.table} t", COPIED_ATTRIBUTES)
+)
+
+
+def of_sections(bucket_id: int) -> list[tuple[int, int, int]]:
+    """Return (writer, section, sum) as of the last `index_sums.update`."""
+    return index_sums.section_sums_by_bucket([bucket_id])[bucket_id]
+
+
+def addends(bucket_id: int, spans: Iterable[Range]) -> Sequence[Addend]:
+    """Return what the sums of some spans consist of. An unreadable key counts as missing."""
+    found = []
+    for actor, span in spans:
+        bounds = actor, span * SPAN_ENTRIES, (span + 1) * SPAN_ENTRIES - 1, bucket_id
+        found += [
+            Addend(actor, seq, entry_hash("", seq, text), key)
+            for key, _, _, seq, text in fetch_all(_ENTRIES, bounds * 2)
+            if is_valid_text(key)
+        ]
+    return found
