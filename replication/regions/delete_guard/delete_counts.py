@@ -19,7 +19,7 @@ from replication.models import DeleteHold, HeldDelete, HoldState, ReplicationEve
 from replication.regions.delete_guard import core
 from replication.regions.delete_guard.core import DeleteCounter, GuardLimits
 from rs3gw.common import clock, database, hlc, identity
-from rs3gw.storage import commit, selectors
+from rs3gw.storage import commit, selectors, usage
 from rs3gw.storage.core.copy_wanted import decided_hlc
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 
@@ -121,9 +121,8 @@ def _count_in_bucket(
     counted = of_old_objects(bucket, deletes, hlc.pack(int(counter.began_at * 1000)))
     if not counted:
         return set()
-    objects = ObjectVersion.objects.filter(bucket=bucket, is_latest=True, state=ObjectState.LIVE)
     counter, passes = core.admit_deletes(
-        counter, len(counted), limits, now=now, objects=objects.count
+        counter, len(counted), limits, now=now, objects=lambda: usage.of_bucket(bucket).object_count
     )
     if not passes:
         _add_to_hold(hold, counted)

@@ -26,7 +26,7 @@ from replication.regions.sending import region_routes
 from replication.repair.anti_entropy import index_sums
 from rs3gw.common import process_state
 from rs3gw.storage import selectors, usage
-from rs3gw.storage.models import ObjectVersion, VersionAttribute
+from rs3gw.storage.models import Bucket, ObjectVersion, VersionAttribute
 from tests.integration import healing_rounds
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
@@ -93,7 +93,7 @@ def settle(sites):
 def lose(site, key):
     with site.entered():
         assert ObjectVersion.objects.filter(
-            bucket=selectors.find_bucket("books"), key=key
+            bucket__in=list(Bucket.objects.all()), key=key
         ).delete()[0]
 
 
