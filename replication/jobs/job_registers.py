@@ -9,6 +9,7 @@ from replication.log import registers
 from replication.log.job_owners import ORDERS, JobValue
 from replication.log.writes.register_writes import write_register
 from replication.models import CopyJob, JobState
+from replication.models.jobs import FIRST_PASS
 from rs3gw.common import clock
 
 
@@ -90,7 +91,9 @@ def apply_progress(name: str, value: ProgressValue | None) -> None:
     fields = {field: progress[field] for field in CopyJob.PROGRESS if field in progress}
     if progress["is_done"]:
         fields |= {"finished_at": worked_at, "compared_at": worked_at}
-        fields["is_equal"] = not fields.get("left")
+        # A part of a bucket does not disprove what an earlier run has found in the rest.
+        is_doubtful = fields.get("phase") == FIRST_PASS and job.compared_at and not job.is_equal
+        fields["is_equal"] = not (fields.get("left") or is_doubtful)
     state = effective_state(job.wish, is_done=progress["is_done"])
     CopyJob.objects.filter(pk=job.pk).update(**fields, worked_at=worked_at, state=state)
 

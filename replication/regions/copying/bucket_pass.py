@@ -15,9 +15,10 @@ from replication.models import CopyJob, CopyKind
 from replication.regions.agreed import mirror_terms, receipts
 from replication.regions.copying import compare_and_copy, local_versions, receipt_tally, resending
 from replication.regions.copying.compare_and_copy import PageResult
-from replication.regions.copying.differing_spans import SpanSearch, SumsUnusable
+from replication.regions.copying.differing_spans import SpanSearch
 from replication.regions.copying.job_sender import send_events
 from replication.regions.copying.local_versions import Dot, Selection
+from replication.regions.copying.remote_index import SumsUnusable
 from replication.regions.copying.unfinished_passes import SCHEDULED, SavedPass
 from replication.regions.copying.unsendable_gaps import BODIES
 from replication.repair.anti_entropy.index_queries import KEYS_MAX
@@ -72,7 +73,7 @@ class BucketPass:
         """Return whether the end of the bucket was reached."""
         is_refused = resending.bucket_refusal_reason(self._selection.ranked[0])
         # A comparison gives up its walk once the other region has sums; a copy job goes on.
-        is_copying = self._job.cursor_key and SCHEDULED not in self._job.options
+        is_copying = self._job.cursor_key and not {SCHEDULED, "failover"} & self._job.options.keys()
         if by_sums and not (is_refused or is_copying):
             with suppress(SumsUnusable):
                 return self._compare_by_sums()
@@ -97,6 +98,11 @@ class BucketPass:
     def _compare_by_sums(self) -> bool:
         job = self._job
         versions, size_bytes = usage.versions_and_bytes([self._selection.bucket.pk])
+        if job.kind != CopyKind.VERIFY and versions <= SPAN_ENTRIES:
+            # One request compares all its keys.
+            raise SumsUnusable
+        if not self._should_continue():
+            return False
         search = SpanSearch(
             region=job.region,
             sender=self._sender,
@@ -111,8 +117,6 @@ class BucketPass:
         batches: Iterable[list[Range]] = search.batches(after=(actor, span))
         if job.kind != CopyKind.VERIFY and "span" not in job.tally:
             batches = _unless_most_differ(batches, versions)
-        if not self._should_continue():
-            return False
         for spans in batches:
             self._compare_spans(search, spans)
             job.cursor_key, job.tally["span"] = "", list(spans[-1])
@@ -159,9 +163,7 @@ class BucketPass:
 
 
 def _unless_most_differ(batches: Iterable[list[Range]], versions: int) -> list[list[Range]]:
-    """Raise `SumsUnusable` for a small bucket or a first copy: a walk needs fewer round trips."""
-    if versions <= SPAN_ENTRIES:
-        raise SumsUnusable
+    """Raise `SumsUnusable` for a first copy: a walk needs fewer round trips."""
     found, spans_left = [], versions / SPAN_ENTRIES / 2
     for spans in batches:
         found.append(spans)

@@ -91,7 +91,8 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
     page = _NO_PAGE if bucket is None else _read_visible_page(bucket, span, asker, items)
     their_writes = dict(_items_written_by(asker, page, span))
     if "items" not in question:
-        return {"is_equal": not page.until and checksum_of(their_writes) == (total, count)}
+        is_equal = not page.until and checksum_of(their_writes) == (total, count)
+        return {"knows_keys": True, "is_equal": is_equal}
     covered = [item for item in items if not page.until or item.key <= page.until]
     deleted = EMPTY_CLOCK if span.refills else _clock_of_deleted_copy(name, incarnation)
     missed = [item for item in covered if not deleted.covers(item.actor, item.seq)]
@@ -106,6 +107,7 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
     unreadable = _unreadable_items(bucket, with_bodies, asker) if bucket and with_bodies else set()
     never_applied = _never_applied(lacking) if "bodies" in question else set()
     return {
+        "knows_keys": True,
         "until": page.until,
         "lacking": [index for index, item in enumerate(items) if item in lacking],
         "others": [item_to_json(item) for item in others],
@@ -152,7 +154,7 @@ def _read_visible_page(
     Raises:
         ValueError: No such key was found in time.
     """
-    if not (span.has_same_keys or span.keys):
+    if not span.has_same_keys:
         return _NO_PAGE
     after, deadline = span.after, clock.monotonic() + SEARCH_SECONDS_MAX
     while clock.monotonic() < deadline:

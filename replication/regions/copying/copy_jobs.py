@@ -73,7 +73,8 @@ def _prepare_sums(job: CopyJob, sender: Sender) -> bool:
         # There may be thousands of them, and the next comparison checks their result.
         return True
     with_bodies = bool(job.options.get(unsendable_gaps.BODIES))
-    has_sums = differing_spans.check_sums(job.region, sender, with_bodies=with_bodies)
+    occasion = job.options.get("failover") or (job.name, job.run, job.started_at)
+    has_sums = differing_spans.check_sums(job.region, sender, occasion, with_bodies=with_bodies)
     if SCHEDULED in job.options and not job.cursor_bucket:
         differing_spans.expire_oldest_differences(job.region)
     return has_sums

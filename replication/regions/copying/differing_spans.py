@@ -19,6 +19,7 @@ from replication.log.senders import Sender
 from replication.models import AcceptedDifference
 from replication.regions.copying import remote_index
 from replication.regions.copying.local_versions import Selection
+from replication.regions.copying.remote_index import SumsUnusable
 from replication.regions.region_endpoints import (
     CHECK_SUMS,
     COPY_SUMS,
@@ -36,7 +37,7 @@ from replication.repair.core.sum_arithmetic import (
     Range,
     differing_ranges,
 )
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import commit
 
@@ -46,10 +47,10 @@ SECTIONS_PER_REQUEST = 8
 RECHECK_DELAY_SECONDS = 1.0
 # A reason may end while both sums stay the same, as when a lock expires.
 RECHECKED_SPANS = 8
-
-
-class SumsUnusable(Exception):
-    """The other region has no sums that describe the copy, so all keys must be compared."""
+PASSED_CHECK_SECONDS = 3600.0
+FAILED_CHECK_SECONDS = 120.0
+# By region and occasion: the result of `check_sums`, and until when it counts.
+_checks: dict[object, tuple[bool, float]] = process_state.resettable({})
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,18 +69,27 @@ class SpanDifference:
         return (here - there) % MODULUS
 
 
-def check_sums(region: str, sender: Sender, *, with_bodies: bool) -> bool:
+def check_sums(region: str, sender: Sender, occasion: object, *, with_bodies: bool) -> bool:
     """Have both regions check their sums against their data; return whether they can be used.
+
+    That may take longer than a turn, so all turns and jobs of one occasion share the result.
 
     Raises:
         PeerError, ControlError: The next turn must try again.
     """
+    for key, (_, ends_at) in list(_checks.items()):
+        if ends_at < clock.monotonic():
+            _checks.pop(key, None)
+    if known := _checks.get((region, occasion)):
+        return known[0]
     _update_own_sums(recount_rows=index_sums.COMPARISON_ROWS)
     try:
         _call(region, sender, CHECK_SUMS, SumCheck(bodies=with_bodies))
+        is_usable, seconds = True, PASSED_CHECK_SECONDS
     except SumsUnusable:
-        return False
-    return True
+        is_usable, seconds = False, FAILED_CHECK_SECONDS
+    _checks[region, occasion] = is_usable, clock.monotonic() + seconds
+    return is_usable
 
 
 def expire_oldest_differences(region: str) -> None:
@@ -107,6 +117,8 @@ class SpanSearch:
 
     def batches(self, after: Range) -> Iterator[list[Range]]:
         """Yield the differing spans after one, in order."""
+        if bucket_sums.has_stand_ins(self.selection.bucket.pk):
+            raise SumsUnusable
         there = self._ask(with_bodies=self.with_bodies)["sums"]
         here = bucket_sums.of_sections(self.selection.bucket.pk)
         accepted = self._skipped().values_list("actor", F("span") / SECTION_SPANS)

@@ -25,11 +25,16 @@ from replication.regions.core.copy_comparison import (
 from replication.regions.delete_guard.delete_counts import GuardedSender
 from replication.regions.region_endpoints import COPIES
 from replication.regions.transforms.core.event_rewriting import bucket_mapping
+from rs3gw.common.releases import Level, fallback_for
 
 if TYPE_CHECKING:
     from replication.regions.s3_endpoints.sender import S3Sender
 
 LOOKUP_ITEMS_MAX = 500
+
+
+class SumsUnusable(Exception):
+    """No sums describe the copy, so all its keys must be compared."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -134,8 +139,7 @@ def _question(destination: Destination, span: KeyRange, items: Sequence[Item]) -
         "after": span.after,
         "until": span.until,
         "through": span.through_hlc,
-        # A node that does not know `keys` must not answer about the whole range.
-        "has_same_keys": span.has_same_keys and not span.keys,
+        "has_same_keys": span.has_same_keys,
         "keys": list(span.keys),
         "since": span.since_hlc,
         "refills": span.refills,
@@ -169,4 +173,13 @@ def _compare_with_region(
 
 
 def _request_comparison(sender: PeerSender, question: Mapping[str, object]) -> dict[str, Any]:
-    return call(sender.client, COPIES, dict(question))
+    reply = call(sender.client, COPIES, dict(question))
+    if question["keys"] and _ignores_keys(reply):
+        raise SumsUnusable
+    return reply
+
+
+@fallback_for(Level.V0_3_0)
+def _ignores_keys(reply: Mapping[str, object]) -> bool:
+    """One address may lead to nodes of both releases."""
+    return not reply.get("knows_keys")

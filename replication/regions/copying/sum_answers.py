@@ -53,7 +53,9 @@ def handle_question(caller: Caller, question: SumQuestion) -> CopySums:
             caller.region, question["bucket"], incarnation, question["account"]
         )
     answer = CopySums(is_ready=index_sums.update(), is_usable=False, sums=[], addends=[])
-    if bucket is None or (question["bodies"] and not readable_buckets([bucket])):
+    if bucket is None or bucket_sums.has_stand_ins(bucket.pk):
+        return answer
+    if question["bodies"] and not readable_buckets([bucket]):
         return answer
     writers = local_versions.region_writer_ids(caller.region)
     is_shared = copy_answers.is_shared_with(caller.region, bucket, incarnation)

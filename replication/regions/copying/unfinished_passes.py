@@ -6,6 +6,7 @@ from django.db.models import QuerySet
 
 from replication.models import ComparisonCursor, CopyJob, CopyKind, JobState
 from replication.models.jobs import FIRST_PASS, LATER_PASS
+from replication.regions.agreed import receipts
 from replication.regions.copying import receipt_tally
 from rs3gw.common import clock
 from rs3gw.storage.models import Bucket
@@ -56,7 +57,9 @@ class SavedPass:
     def finish(self) -> None:
         rows = self._rows()
         if rows.exists():
-            rows.update(key="", tally={}, left_before=self.job.tally["left"])
+            rows.update(
+                key="", tally={}, left_before=self.job.tally["left"], saved_at=clock.utcnow()
+            )
 
     def _count_earlier_differences(self, count: int) -> None:
         self.job.differing += count
@@ -68,17 +71,19 @@ class SavedPass:
 
     def _load(self) -> ComparisonCursor | None:
         saved = self._rows().first()
-        if saved and self._was_found_equal_since(saved):
-            saved.tally, saved.left_before = {}, 0
+        if saved and (left := self._left_by_later_jobs(saved)):
+            saved.tally, saved.left_before = {}, max(left)
         return saved
 
-    def _was_found_equal_since(self, saved: ComparisonCursor) -> bool:
-        """Another job, perhaps on another node, may have gone through the whole bucket."""
-        return CopyJob.objects.filter(
+    def _left_by_later_jobs(self, saved: ComparisonCursor) -> list[int]:
+        """Others may have gone through the whole bucket since, which outdates the saved counts."""
+        jobs = CopyJob.objects.filter(
             kind__in=[CopyKind.VERIFY, CopyKind.RESYNC],
             region=self.job.region,
             bucket=self.bucket.name,
             state=JobState.DONE,
-            left=0,
-            started_at__gt=saved.saved_at,
-        ).exists()
+            finished_at__gt=saved.saved_at,
+        )
+        stored = map(receipts.read, self.job.tally["bases"])
+        later = [one.differing for one in stored if clock.from_ms(one.at_ms) > saved.saved_at]
+        return [*jobs.values_list("left", flat=True), *later]

@@ -10,6 +10,7 @@ from replication.repair.anti_entropy.database_triggers import COPIED_ATTRIBUTES,
 from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Addend, Range, entry_hash
 from replication.repair.index_repair import is_valid_text
 from rs3gw.common.database import fetch_all
+from rs3gw.storage.core.copy_wanted import STAND_IN
 
 # With `+ 0` the database reads the span, and not the whole bucket.
 _ENTRIES = " UNION ALL ".join(
@@ -17,6 +18,15 @@ _ENTRIES = " UNION ALL ".join(
     "WHERE t.actor = %s AND t.seq BETWEEN %s AND %s AND t.bucket_id + 0 = %s"
     for source in (f"{VERSIONS.values('t')} FROM {VERSIONS.table} t", COPIED_ATTRIBUTES)
 )
+_STAND_IN = (
+    "SELECT 1 FROM storage_objectversion "  # noqa: S608  (our own number)
+    f'WHERE "placing" >= {STAND_IN} AND bucket_id = %s LIMIT 1'
+)
+
+
+def has_stand_ins(bucket_id: int) -> bool:
+    """Such a version has another dot than its original, so sums cannot tell that both are one."""
+    return bool(fetch_all(_STAND_IN, (bucket_id,)))
 
 
 def of_sections(bucket_id: int) -> list[tuple[int, int, int]]:

@@ -165,6 +165,13 @@ def test_recreated_destination_is_refilled(regions, photos, compare):
     assert there(regions, "first") == photos
 
 
+def test_missed_delete_is_found_in_a_second_destination(regions, photos, lead_to, compare):
+    lead_to("second")
+    assert compare().differing == 0
+    ObjectVersion.objects.filter(key="b").delete()
+    assert compare(is_dry_run=True).causes == {"deleted_here": 1}
+
+
 def test_members_rebuild_new_destination_bucket_from_event_log(regions, photos, lead_to):
     lead_to("second")
     change("a", TAGGING, {"late": "yes"})

@@ -66,6 +66,12 @@ def compare(sites, settings):
     return run
 
 
+@pytest.fixture
+def small_budget(settings, monkeypatch):
+    settings.RS3GW_COMPARE_VERSIONS_MAX = 20
+    monkeypatch.setattr(compare_and_copy, "PAGE_ROWS", 11)
+
+
 def fill(site, start, stop):
     with site.entered():
         add_small_objects(selectors.find_bucket("books"), [f"k{n:05}" for n in range(start, stop)])
@@ -191,15 +197,11 @@ def test_version_is_sent_again_when_the_write_that_replaced_its_copy_is_lost(sit
     assert (compare().repaired, sites[1].get("books/k00z")) == (1, "text")
 
 
-def test_walk_keeps_to_its_budget_and_goes_on_after_a_restart(
-    sites, compare, settings, monkeypatch
-):
+def test_walk_keeps_to_its_budget_and_goes_on_after_a_restart(sites, compare, small_budget):
     us, eu = sites
     fill(us, 0, 49)
     copy(sites, RENAMED)
     lose(eu, "old/k00z")
-    settings.RS3GW_COMPARE_VERSIONS_MAX = 20
-    monkeypatch.setattr(compare_and_copy, "PAGE_ROWS", 11)
     for done in (20, 40):
         compare()
         job = us.api("GET", f"jobs/verify:{EU}/")
@@ -211,15 +213,11 @@ def test_walk_keeps_to_its_budget_and_goes_on_after_a_restart(
     assert compare().done_objects == 20
 
 
-def test_difference_counts_during_the_whole_pass_and_the_next(
-    sites, compare, settings, monkeypatch
-):
+def test_difference_counts_during_the_whole_pass_and_the_next(sites, compare, small_budget):
     us, eu = sites
     fill(us, 0, 49)
     copy(sites, RENAMED)
     lose(eu, "old/k00025")
-    settings.RS3GW_COMPARE_VERSIONS_MAX = 20
-    monkeypatch.setattr(compare_and_copy, "PAGE_ROWS", 11)
 
     def results(count):
         return [
@@ -227,11 +225,22 @@ def test_difference_counts_during_the_whole_pass_and_the_next(
             for _ in range(count)
         ]
 
-    with monkeypatch.context() as patch:
+    with pytest.MonkeyPatch.context() as patch:
         refuse = lambda _, __, parcels: {one.event.key: "refused" for one in parcels}  # noqa: E731
         patch.setattr(compare_and_copy, "send_events", refuse)
         assert results(4) == [(0, True), (1, False), (1, False), (1, False)]
     assert results(2)[-1] == (0, True)
+
+
+def test_pass_begins_again_after_another_job_has_found_a_difference(sites, compare, small_budget):
+    us, eu = sites
+    fill(us, 0, 29)
+    copy(sites, RENAMED)
+    compare()
+    lose(eu, "old/k00001")
+    us.api("POST", "jobs/", {"kind": "verify", "region": EU, "bucket": "books", "is_dry_run": True})
+    work(us)
+    assert (compare().repaired, compare().is_equal) == (1, True)
 
 
 def test_comparison_waits_for_sums_that_are_being_computed(sites, compare, monkeypatch):
