@@ -288,7 +288,7 @@ def _connect_log() -> None:
 
 def _connect_backups() -> None:
     waiting_deletes.wake.connect(deletes.wake)
-    backup_holds.is_region_backup_running.connect(node_backups.is_region_backup_running)
+    backup_holds.holds_all_bodies.connect(node_backups.holds_all_bodies)
     backup_bodies.exist.connect(node_backups.has_sources)
     backup_bodies.find.connect(_find_in_backups)
     backup_bodies.read.connect(_read_from_backups)

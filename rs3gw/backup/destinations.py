@@ -41,8 +41,11 @@ class Destination(Protocol):
     def prepare(self) -> None:
         """Check that this node can keep backups there."""
 
-    def sizes(self, folder: str = "") -> dict[str, int]:
+    def sizes(self, folder: str = "", suffix: str = "") -> dict[str, int]:
         """Return the size of each file at the top or in `folder/`, by its whole name."""
+
+    def walk(self, folder: str, after: str = "") -> Iterator[tuple[str, int]]:
+        """Yield the files in `folder/` and below it with their sizes, sorted by name."""
 
     def deleted_sizes(self, folder: str = "") -> dict[str, int]:
         """Like `sizes`, for the files behind delete markers. `read` still yields them."""
@@ -89,16 +92,28 @@ class FolderDestination:
             self._path.mkdir(mode=0o700, exist_ok=True)
             tempfile.TemporaryFile(dir=self._path).close()
 
-    def sizes(self, folder: str = "") -> dict[str, int]:
+    def sizes(self, folder: str = "", suffix: str = "") -> dict[str, int]:
         found = {}
         unless_new = suppress(FileNotFoundError) if folder else nullcontext()
         with self._explained(), unless_new, os.scandir(self._path / folder) as entries:
             for entry in entries:
                 # Other nodes delete their files in a shared folder.
                 with suppress(FileNotFoundError):
-                    if entry.is_file(follow_symlinks=False):
+                    if entry.name.endswith(suffix) and entry.is_file(follow_symlinks=False):
                         found[folder + entry.name] = entry.stat().st_size
         return found
+
+    def walk(self, folder: str, after: str = "") -> Iterator[tuple[str, int]]:
+        names = []
+        with self._explained():
+            with suppress(FileNotFoundError), os.scandir(self._path / folder) as entries:
+                names = [folder + e.name + "/" * e.is_dir(follow_symlinks=False) for e in entries]
+            for name in sorted(names):
+                if name.endswith("/") and (name > after or after.startswith(name)):
+                    yield from self.walk(name, after)
+                elif name > after:
+                    with suppress(FileNotFoundError):
+                        yield name, os.lstat(f"{self._path}/{name}").st_size
 
     def deleted_sizes(self, folder: str = "") -> dict[str, int]:
         return {}
@@ -113,9 +128,10 @@ class FolderDestination:
         self._write(name, chunks, next_check=0)
 
     def put(self, name: str, data: bytes, *, may_use_reserve: bool = False) -> None:
-        with self._explained(), suppress(FileExistsError):
-            (self._path / name).parent.mkdir(mode=0o700)
-            sync_directory(self._path)
+        for folder in reversed(Path(name).parents[:-1] or [Path()]):
+            with self._explained(), suppress(FileExistsError):
+                (self._path / folder).mkdir(mode=0o700)
+                sync_directory(self._path / folder.parent)
         self._write(name, [data], next_check=math.inf if may_use_reserve else 0)
 
     def read(self, name: str, start: int = 0, end: int | None = None) -> Iterator[bytes]:
@@ -135,6 +151,10 @@ class FolderDestination:
     def delete(self, name: str) -> None:
         with self._explained():
             (self._path / name).unlink(missing_ok=True)
+        # The subfolders of packs go with their last file.
+        with suppress(OSError):
+            for folder in Path(name).parents[:-2]:
+                (self._path / folder).rmdir()
 
     def discard_unfinished(self, name: str) -> None:
         self.delete(f"{name}{UNFINISHED}")

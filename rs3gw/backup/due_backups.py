@@ -54,7 +54,7 @@ def _supervise(runs: dict[str, Run]) -> None:
         with suppress(Rs3gwError, DatabaseError):
             for run in (runs[schedule_id] for schedule_id in runs.keys() & schedules):
                 if is_time or not run.report.is_running:
-                    _publish(run.schedule, run.report)
+                    run.publish()
         for schedule_id in schedules.keys() - runs:
             if started := _start_if_due(schedules[schedule_id]):
                 runs[schedule_id] = started
@@ -69,7 +69,7 @@ def _end_runs(runs: dict[str, Run], schedules: dict[str, Schedule]) -> None:
         if not run.is_alive():
             del runs[schedule_id]
             if schedule_id in schedules:
-                _publish(run.schedule, run.report)
+                run.publish()
         elif _is_called_off(run, schedules.get(schedule_id)):
             run.must_stop.set()
         else:
@@ -77,19 +77,13 @@ def _end_runs(runs: dict[str, Run], schedules: dict[str, Schedule]) -> None:
 
 
 def _is_called_off(run: Run, schedule: Schedule | None) -> bool:
-    if schedule is None or schedule.target != run.schedule.target or _is_taken_over(schedule):
+    if schedule is None or schedule.target != run.schedule.target or run.is_taken_over():
         return True
     order = ORDERS.read(_own_key(schedule))
     if order is None or order.id == run.report.order_id:
         return False
     # A trial restore makes way for a backup that a person waits for.
     return order.is_stop or not run.report.is_running
-
-
-def _is_taken_over(schedule: Schedule) -> bool:
-    """Return whether another member has reported since this one began the region's backup."""
-    report = REPORTS.read(_own_key(schedule)) if schedule.is_regional else None
-    return report is not None and report.node_id != identity.load().node_id
 
 
 def _start_if_due(schedule: Schedule) -> Run | None:
@@ -108,11 +102,6 @@ def _start_if_due(schedule: Schedule) -> Run | None:
     write_register(REPORTS, key, run.report)
     run.start()
     return run
-
-
-def _publish(schedule: Schedule, report: Report) -> None:
-    if report != REPORTS.read(_own_key(schedule)) and not _is_taken_over(schedule):
-        write_register(REPORTS, _own_key(schedule), report)
 
 
 def _own_key(schedule: Schedule) -> str:

@@ -31,9 +31,10 @@ def backups_in(destination: Destination, place: str) -> list[Listed]:
     def problem_of(folder: str) -> str:
         if not folder:
             return "it opens only under the name that it was written with"
-        for sizes in (destination.sizes, destination.deleted_sizes):
-            if any(name.endswith(PACK_SUFFIX) for name in sizes(folder)):
-                return ""
+        if any(name.endswith(PACK_SUFFIX) for name, _ in destination.walk(folder)) or any(
+            name.endswith(PACK_SUFFIX) for name in destination.deleted_sizes(folder)
+        ):
+            return ""
         return f"its packs are missing. Copy the folder {folder} too"
 
     found, there = [], destination.sizes()

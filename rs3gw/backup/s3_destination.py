@@ -25,7 +25,7 @@ from rs3gw.common.s3_client.multipart_upload import MultipartUpload, upload_in_p
 T = TypeVar("T")
 PATIENCE_SECONDS = 300.0
 TIMEOUT_SECONDS, SHORT_TIMEOUT_SECONDS = 120.0, 8.0
-LISTED_PAGES_MAX = 20_000
+LISTED_PAGES_MAX, WALKED_PAGES_MAX = 20_000, 200_000
 CONNECTIONS = 16
 # Alibaba's and Tencent's answers to a bucket's name in the path.
 _PATH_REFUSALS = frozenset({"SecondLevelDomainForbidden", "PathStyleDomainForbidden"})
@@ -84,9 +84,23 @@ class S3Destination:
             # An object would stay in a bucket that locks them.
             MultipartUpload.begin(self._client, self._location("rs3gw-write-test")).abort()
 
-    def sizes(self, folder: str = "") -> dict[str, int]:
+    def sizes(self, folder: str = "", suffix: str = "") -> dict[str, int]:
         with self._explained():
-            return self._in_either_style(lambda: self._list_sizes(folder))
+            return self._in_either_style(lambda: self._list_sizes(folder, suffix))
+
+    def walk(self, folder: str, after: str = "") -> Iterator[tuple[str, int]]:
+        where = {"Bucket": self._bucket, "Prefix": self._prefix + folder}
+        start = {"StartAfter": self._prefix + after} if after else {}
+        with self._explained():
+            for _ in range(WALKED_PAGES_MAX):
+                page = self._send("list_objects_v2", **where, **start)
+                for one in page.get("Contents", []):
+                    if (name := one["Key"].removeprefix(self._prefix)) > after:
+                        yield name, one["Size"]
+                if not page.get("IsTruncated"):
+                    return
+                start = {"ContinuationToken": page["NextContinuationToken"]}
+        raise BackupError(f"The listing of {self._description} does not end. Check the endpoint.")
 
     def deleted_sizes(self, folder: str = "") -> dict[str, int]:
         with self._explained():
@@ -217,9 +231,13 @@ class S3Destination:
         self._client = self._new_client()
         return request()
 
-    def _list_sizes(self, folder: str) -> dict[str, int]:
+    def _list_sizes(self, folder: str, suffix: str) -> dict[str, int]:
         found = self._listed("list_objects_v2", "Contents", folder)
-        return {one["Key"].removeprefix(self._prefix): one["Size"] for one in found}
+        return {
+            one["Key"].removeprefix(self._prefix): one["Size"]
+            for one in found
+            if one["Key"].endswith(suffix)
+        }
 
     def _listed(self, operation: str, field: str, start: str) -> Iterator[Any]:
         pages = self._client.get_paginator(operation).paginate(

@@ -47,7 +47,9 @@ serializer_of(
     scope="With `region`, the schedule has one entry, for the node that is in charge.",
     last_sent_bytes="What that backup has added to the destination.",
     needed_keys="The encryption keys that objects needed at the last trial restore.",
-    trial_passed_at="When the index of a region's backup was last restored as a trial.",
+    trial_passed_at="When a sample of a region's backup was last restored as a trial.",
+    monthly_check_bytes="About what checks download of older files in 30 days.",
+    full_check_seconds="How long they take to read all of the last backup; 0 if they read nothing.",
 )
 serializer_of(
     KeptBackup,
@@ -98,6 +100,10 @@ class SaveBackupScheduleSerializer(BackupScheduleNameSerializer):
         help_text="`region` by default; `node` for a full file of each node, or other contents.",
     )
     limit_bytes_per_second = serializers.IntegerField(required=False, help_text="0 for none.")
+    monthly_read_back_bytes = serializers.IntegerField(
+        required=False,
+        help_text="What checks may read of older files in 30 days; by default 1 GiB.",
+    )
     endpoint = _text("The address of the S3 endpoint.")
     signing_region = _text("By default `us-east-1`.")
     access_key = _text("For the S3 endpoint.")

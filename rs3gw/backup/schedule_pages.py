@@ -28,7 +28,13 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_exact_duration, format_exact_rate
 from rs3gw.common.web.admin import secret_page
 from rs3gw.common.web.buttons import Button
-from rs3gw.common.web.form_fields import CountField, DurationField, PastedKeyField, RateField
+from rs3gw.common.web.form_fields import (
+    CountField,
+    DurationField,
+    PastedKeyField,
+    RateField,
+    SizeField,
+)
 from rs3gw.common.web.pages import errors_as_messages, page, redirect_back, respond
 from rs3gw.s3.admin.addresses import require_permission
 
@@ -84,6 +90,12 @@ class ScheduleForm(forms.Form):
     keep_days = CountField(label="Days to keep a daily backup", required=False)
     keep_weeks = CountField(label="Weeks to keep a weekly backup", required=False)
     keep_months = CountField(label="Months to keep a monthly backup", required=False)
+    monthly_read_back_bytes = SizeField(
+        label="Read back each month",
+        required=False,
+        help_text="Checks download so much of the older files, in turn, to find damage. A provider "
+        "may charge for it.",
+    )
     limit_bytes_per_second = RateField(
         label="Bandwidth limit", required=False, help_text="Such as 20 MB/s."
     )
@@ -113,6 +125,8 @@ class ScheduleForm(forms.Form):
 
     def clean(self) -> dict[str, Any]:
         given, amounts = self.cleaned_data, (*KEPT_PERIODS, "limit_bytes_per_second")
+        if given.get("monthly_read_back_bytes") is None:
+            given.pop("monthly_read_back_bytes", None)
         scope = given.get("scope") or self.initial["scope"]
         return given | {name: given.get(name) or 0 for name in amounts} | {"scope": scope}
 

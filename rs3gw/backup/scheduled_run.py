@@ -11,9 +11,11 @@ from django.db import connections
 
 from replication.bodies.errors import TransferInterrupted
 from replication.bodies.transfers.rate_limiter import RateLimiter
+from replication.log.writes.register_writes import write_register
 from rs3gw.backup import folder_mounts, scheduling
 from rs3gw.backup.destinations import Destination
 from rs3gw.backup_status import node_backups, other_instances
+from rs3gw.backup_status.backup_registers import REPORTS, key_of
 from rs3gw.backup_status.core import backup_lines, backup_states
 from rs3gw.backup_status.core.backup_plans import Schedule
 from rs3gw.backup_status.core.backup_states import SAME_DISK, BackupState, Checked, Report
@@ -38,6 +40,8 @@ class Run(threading.Thread, ABC):
         self.schedule, self.must_stop = schedule, threading.Event()
         self._limit = RateLimiter(lambda: self.schedule.limit_bytes_per_second)
         self._done_bytes = 0
+        self._report_key = key_of(schedule, identity.load().node_id)
+        self._publishing = threading.Lock()
         self._report = replace(
             backup_states.begun_at(schedule, before, clock.now()),
             state=BackupState.WRITING,
@@ -51,6 +55,16 @@ class Run(threading.Thread, ABC):
     def report(self) -> Report:
         """How far it is; other threads read it."""
         return replace(self._report, done_bytes=self._done_bytes)
+
+    def is_taken_over(self) -> bool:
+        """Return whether another member has reported since this one began the region's backup."""
+        report = REPORTS.read(self._report_key) if self.schedule.is_regional else None
+        return report is not None and report.node_id != self._report.node_id
+
+    def publish(self) -> None:
+        with self._publishing:
+            if self.report != REPORTS.read(self._report_key) and not self.is_taken_over():
+                write_register(REPORTS, self._report_key, self.report)
 
     def run(self) -> None:
         try:

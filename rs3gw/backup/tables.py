@@ -6,7 +6,7 @@ import uuid
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import date, datetime
-from functools import partial
+from functools import cache, partial
 from typing import Any
 
 from django.apps import apps
@@ -18,6 +18,7 @@ from django.db import DEFAULT_DB_ALIAS, connection, connections, models, transac
 from django.db.migrations.executor import MigrationExecutor
 
 from rs3gw.backup.core.backup_format import ROWS_BYTES, BackupDamaged, Writer
+from rs3gw.common import process_state
 
 CHUNK_ROWS = 1000
 LOAD_CACHE_KIB = 256 * 1024
@@ -38,6 +39,8 @@ _NOT_BACKED_UP = frozenset(
         "storage.bodylocation",
         "storage.disktotal",
         "storage.locationfill",
+        "storage.rowchange",
+        "storage.rowfollower",
         "storage.unknownfile",
         *(f"storage.usage{name}" for name in ("change", "state", "sum")),
         *(f"replication.index{name}" for name in ("change", "sum", "sumstate")),
@@ -125,9 +128,13 @@ def has_pending_migrations() -> bool:
 
 def last_migrations() -> list[list[str]]:
     """Return the last migration of each app; rows can only be restored into the same tables."""
-    return sorted(
-        [app, name] for app, name in MigrationExecutor(connection).loader.graph.leaf_nodes()
-    )
+    return sorted([app, name] for app, name in _leaf_migrations())
+
+
+@process_state.resettable
+@cache
+def _leaf_migrations() -> list[tuple[str, str]]:
+    return list(MigrationExecutor(connection).loader.graph.leaf_nodes())
 
 
 def are_migrations_known(migrations: object) -> bool:
@@ -191,7 +198,7 @@ def read_rows(model: Model) -> Iterator[tuple[Any, ...]]:
 def as_json(rows: Iterable[Sequence[Any]], batch_bytes: int) -> Iterator[list[str]]:
     """Yield each row as a JSON array, in batches of about this size."""
     texts, size_bytes = [], 0
-    for text in map(json.JSONEncoder(default=_to_json_text).encode, rows):
+    for text in map(to_json, rows):
         texts.append(text)
         size_bytes += len(text)
         if size_bytes >= batch_bytes:
@@ -210,6 +217,9 @@ def _to_json_text(value: object) -> str:
     if isinstance(value, uuid.UUID):
         return str(value)
     raise TypeError(f"a backup cannot store a {type(value).__name__}")
+
+
+to_json = json.JSONEncoder(default=_to_json_text).encode
 
 
 class Loader:

@@ -3,13 +3,13 @@
 import math
 
 from cluster import selectors as cluster
-from rs3gw.backup import backup_turns, restored_versions
+from rs3gw.backup import backup_turns, restored_versions, row_changes
 from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.backup_registers import SCHEDULES
 from rs3gw.backup_status.core.backup_plans import Contents
 from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, background_task
-from rs3gw.common.background_tasks.next_run import NextRun
+from rs3gw.common.background_tasks.next_run import IDLE, NextRun
 from rs3gw.storage.disks import backup_holds
 
 
@@ -39,3 +39,10 @@ def back_up(**_: object) -> NextRun:
         if not source_upkeep.look_at_sources():
             first = min(first, now + source_upkeep.RETRY_SECONDS)
     return NextRun(0.0 if is_restored else max(0.0, first - now))
+
+
+@background_task("rs3gw.backup.tasks.trim_row_changes", Every(600.0, "trim-row-changes"))
+def trim_row_changes(**_: object) -> NextRun:
+    """Delete the notes of changed rows that no backup needs any more."""
+    row_changes.keep_only([one.id for one in SCHEDULES.read_all().values() if one.is_regional])
+    return IDLE

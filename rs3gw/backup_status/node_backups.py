@@ -5,7 +5,7 @@ from datetime import datetime
 
 from cluster import selectors as cluster
 from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, SOURCES, key_of
-from rs3gw.backup_status.core import backup_states
+from rs3gw.backup_status.core import backup_states, read_budget
 from rs3gw.backup_status.core.backup_plans import Contents, Schedule, Scope, Source
 from rs3gw.backup_status.core.backup_states import SAME_DISK, BackupState, Order, Report
 from rs3gw.common import clock, identity, node_confirmation
@@ -38,6 +38,8 @@ class NodeBackup:
     last_sent_bytes: int
     trial_passed_at: datetime | None
     needed_keys: list[str]
+    monthly_check_bytes: int
+    full_check_seconds: int
 
     @property
     def is_running(self) -> bool:
@@ -85,6 +87,11 @@ def of_region() -> list[NodeBackup]:
 
 def is_region_backup_running() -> bool:
     return any(one.is_running for one in of_region())
+
+
+def holds_all_bodies() -> bool:
+    running = (schedules().get(one.schedule) for one in of_region() if one.is_running)
+    return any(report.holds_bodies for one in running if one for report in reports_of(one))
 
 
 def schedule_to_switch() -> str:
@@ -162,6 +169,7 @@ def _status(
     is_up = node_confirmation.is_confirmed() and node_id in {n.node_id for n in cluster.routable()}
     is_waiting = not is_up if report.is_running else backup_states.is_ordered(report, order)
     reworded = {SAME_DISK: REGION_ON_SAME_DISK} if schedule.is_regional else {}
+    reads = read_budget.estimate(schedule, last.size_bytes if last and schedule.is_regional else 0)
     return NodeBackup(
         schedule=name,
         node_id=node_id,
@@ -180,6 +188,8 @@ def _status(
         scope=schedule.scope,
         last_sent_bytes=last.sent_bytes if last else 0,
         needed_keys=list(report.needed_keys),
+        monthly_check_bytes=reads.month_bytes,
+        full_check_seconds=reads.pass_seconds,
         trial_passed_at=_moment(report.trial_passed_at) if report.trial_passed_at else None,
     )
 

@@ -10,7 +10,6 @@ from django.db.models import Max
 from replication.regions.failover import key_checks
 from rs3gw.backup_status import kept_backups
 from rs3gw.common import clock
-from rs3gw.common.crypto.named_keys import ALGORITHM
 from rs3gw.kms import services, stored_keys
 from rs3gw.kms.stored_keys import Key
 from rs3gw.s3 import encryption
@@ -118,11 +117,8 @@ def _backups_with(key: Key) -> list[ProtectedBackup]:
     ]
 
 
-def labels_in_use() -> list[str]:
-    """Name the keys that any object needs, each with what protects it."""
-    arns: set[str] = set()
-    for batch in _batches(headers__encryption__alg=ALGORITHM):
-        arns.update(batch.values_list("headers__encryption__arn", flat=True).distinct())
+def labels_of(arns: list[str]) -> list[str]:
+    """Name these keys, each with what protects it."""
     return [
         f"{key.label} ({f'{name} in Vault' if (name := key.value.vault_key) else 'keyring'})"
         for key in stored_keys.all_keys()

@@ -638,3 +638,24 @@ class EndpointCapabilities(models.Model):
 
     def capabilities(self) -> Capabilities:
         return Capabilities.from_json(self.found)
+
+
+class RowFollower(models.Model):
+    """A backup schedule that needs the `RowChange` rows after `position`."""
+
+    name = models.CharField(max_length=32, primary_key=True)
+    position = models.BigIntegerField()
+    token = models.CharField(max_length=16, default="")
+
+    def __str__(self) -> str:
+        return self.name
+
+
+class RowChange(models.Model):
+    """A row that was updated or deleted; the triggers of `rs3gw.backup.row_changes` write these."""
+
+    source = models.SmallIntegerField()
+    row_id = models.BigIntegerField()
+
+    def __str__(self) -> str:
+        return f"{self.source}:{self.row_id}"

@@ -28,8 +28,8 @@ BATCH = 10_000
 KEY = os.urandom(32).hex()
 S3_KEY = ("BENCHMARKKEY00000000", os.urandom(20).hex())
 TEXT = """\
-| {objects:,} objects, {large:,} of them large | Time | Written |
-|---|---:|---:|
+| {objects:,} objects, {large:,} of them large | Time | Processor | Written |
+|---|---:|---:|---:|
 {rows}
 
 The backups raised the worker's memory by at most {memory}. From the start of
@@ -50,6 +50,22 @@ def put(number, size_bytes):
     where = {"bucket": selectors.get_bucket("photos"), "key": f"2027/{number:08}"}
     body = blobs.stage([noise(size_bytes)])
     return object_writes.put_object(**where, body=body, headers=ObjectHeaders())
+
+
+def change(numbers, count, size_bytes):
+    """Overwrite half of so many objects, which are spread evenly, and delete or tag the others."""
+    from replication.log.writes import object_writes
+    from rs3gw.storage import selectors
+
+    for turn, number in enumerate(random.sample(numbers, count)):
+        where = {"bucket": selectors.get_bucket("photos"), "key": f"2027/{number:08}"}
+        if turn % 2:
+            put(number, size_bytes)
+        elif turn % 4:
+            object_writes.delete_object(**where)
+        else:
+            tags = {"name": "tagging", "value": lambda _: {"seen": "yes"}}
+            object_writes.set_attribute(**where, version_id=None, **tags)
 
 
 def fill(objects, large):
@@ -98,11 +114,12 @@ def size_of(folder):
 
 def timed(label, folder, work):
     os.sync()
-    before, began = size_of(folder), time.monotonic()
+    before, began, used = size_of(folder), time.monotonic(), sum(os.times()[:4])
     work()
     os.sync()
-    seconds = time.monotonic() - began
-    row = f"| {label} | {seconds:.0f} s | {format_bytes(size_of(folder) - before)} |"
+    seconds, used = time.monotonic() - began, sum(os.times()[:4]) - used
+    written = format_bytes(size_of(folder) - before)
+    row = f"| {label} | {seconds:.1f} s | {used:.2f} s | {written} |"
     sys.stderr.write(f"{row}\n")
     return row
 
@@ -158,7 +175,7 @@ def seconds_until_first_read(home, backups):
             node.terminate()
 
 
-def measure(home, objects, large):
+def measure(home, objects, large, changes):
     data, target, growths = home / "data", home / "target", []
     os.environ |= {"RS3GW_INIT_ACCESS_KEY": S3_KEY[0], "RS3GW_INIT_SECRET_KEY": S3_KEY[1]}
     os.environ |= {
@@ -181,10 +198,11 @@ def measure(home, objects, large):
     )
     shutil.rmtree(target)
     rows.append(timed("rs3gw", target, lambda: back_up(target, growths)))
-    for numbers, size_bytes in ((range(large), LARGE_BYTES), (range(large, objects), SMALL_BYTES)):
-        for number in random.sample(numbers, len(numbers) // 100):
-            put(number, size_bytes)
-    rows.append(timed("rs3gw, after 1 % was overwritten", target, lambda: back_up(target, growths)))
+    change(range(2, large), large * changes // objects, LARGE_BYTES)
+    change(range(max(2, large), objects), changes - large * changes // objects, SMALL_BYTES)
+    rows.append(
+        timed(f"rs3gw, after {changes:,} changes", target, lambda: back_up(target, growths))
+    )
     return TEXT.format(
         objects=objects,
         large=large,
@@ -198,11 +216,12 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--objects", type=int, default=100_000)
     parser.add_argument("--gibibytes", type=float, default=1)
+    parser.add_argument("--changes", type=int, help="by default, a hundredth of the objects")
     parser.add_argument("--write-docs", action="store_true")
     options = parser.parse_args()
-    facts = report.facts()
+    facts, changes = report.facts(), options.changes or options.objects // 100
     with tempfile.TemporaryDirectory(prefix="rs3gw-bench-") as name:
-        text = measure(Path(name), options.objects, int(1024 * options.gibibytes))
+        text = measure(Path(name), options.objects, int(1024 * options.gibibytes), changes)
     report.publish("backup", f"{facts}\n\n{text}", options.write_docs)
 
 

@@ -8,6 +8,7 @@ import hmac
 import struct
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 from cryptography.exceptions import InvalidTag
@@ -22,14 +23,16 @@ TAG_BYTES = 16
 _START_BYTES = 4
 _NONCE_BYTES = 12
 _ROW = struct.Struct(">32sqIII")
+# What a piece adds to its pack besides its bytes.
+PIECE_OVERHEAD_BYTES = TAG_BYTES + _ROW.size
 
 
 class Piece(NamedTuple):
     """Piece `number` of `total`, of the body with this SHA-256.
 
     Attributes:
-        copy: A random number for each attempt to store the body. Its last piece is only written if
-            the hash is right, so pieces of different attempts must never be mixed.
+        copy: A random number for each attempt to store a body of several pieces. The last is only
+            written if the hash is right, so pieces of different attempts must never be mixed.
     """
 
     digest: bytes
@@ -48,11 +51,6 @@ class Place(NamedTuple):
     def end(self) -> int:
         return self.offset + self.piece.size_bytes + TAG_BYTES
 
-    @property
-    def stored_bytes(self) -> int:
-        """What it adds to the size of its pack."""
-        return self.piece.size_bytes + TAG_BYTES + _ROW.size
-
 
 class PackCipher:
     """Encrypts and decrypts one pack; raises `DamagedFile`."""
@@ -60,6 +58,7 @@ class PackCipher:
     def __init__(self, store_key: bytes, pack: str) -> None:
         self._pack = pack
         self._cipher = AESGCM(hmac.digest(store_key, pack.encode(), "sha256"))
+        self._marker = AESGCM(hmac.digest(store_key, f"fingerprint {pack}".encode(), "sha256"))
 
     def seal(self, pieces: Sequence[tuple[Piece, bytes]]) -> tuple[bytes, list[Place]]:
         table = self._encrypt(0, b"".join(_ROW.pack(*piece) for piece, _ in pieces))
@@ -77,6 +76,21 @@ class PackCipher:
         """Return a piece out of the bytes that the pack has from `offset` on."""
         sealed = memoryview(stored)[place.offset - offset : place.end - offset]
         return self._decrypt(place.offset, sealed)
+
+    def intact_among(self, places: Iterable[Place], stored: bytes) -> list[Place]:
+        intact = []
+        for place in places:
+            with suppress(DamagedFile):
+                self.open_piece(place, stored)
+                intact.append(place)
+        return intact
+
+    def fingerprint(self, stored: bytes) -> bytes:
+        """Return a GMAC of the whole pack, which is much faster than opening its pieces.
+
+        Its nonce is always the same, so it must not leave the node.
+        """
+        return self._marker.encrypt(bytes(_NONCE_BYTES), b"", stored)
 
     def _places(self, offset: int, pieces: Iterable[Piece]) -> Iterator[Place]:
         for piece in pieces:
@@ -100,9 +114,10 @@ def table_end(start: bytes) -> int:
 
 def whole_copies(places: Iterable[Place]) -> list[list[Place]]:
     """Return the copies of a body that lack no piece. Newer packs, whose names are greater, win."""
-    by_copy: dict[int, dict[int, Place]] = defaultdict(dict)
+    by_copy: dict[object, dict[int, Place]] = defaultdict(dict)
     for place in sorted(places, reverse=True):
-        by_copy[place.piece.copy].setdefault(place.piece.number, place)
+        attempt = place.piece.copy if place.piece.total > 1 else place.pack
+        by_copy[attempt].setdefault(place.piece.number, place)
     copies = ([found[number] for number in sorted(found)] for found in by_copy.values())
     return [one for one in copies if len(one) == one[0].piece.total]
 

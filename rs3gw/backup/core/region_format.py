@@ -19,15 +19,17 @@ from rs3gw.storage.core.copy_wanted import is_removed
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import PartInfo
 
-MAGIC = b"rs3gw region backup 1\n"
+PLAIN_MAGIC, MAGIC = b"rs3gw region backup 1\n", b"rs3gw region backup 2\n"
 HEAD_SUFFIX = ".rs3gw-region"
 NONCE_BYTES = 12
+# So many bytes at its start tell a head from one that has replaced it.
+STAMP_BYTES = len(MAGIC) + NONCE_BYTES
 VERSIONS, BUCKETS = "storage.objectversion", "storage.bucket"
 KEPT_BODIES = "storage.keptbody"
+# The `table` of the blocks that name packs.
+PACKS = "packs"
 _ID = "([0-9a-f]{8})"
 _NAME = re.compile(rf"({TIME_PATTERN})-{_ID}-{_ID}{LINE_PATTERN}\{HEAD_SUFFIX}")
-# Large enough to find each row of a block in its base.
-_FAR_MATCHES = zstandard.ZstdCompressionParameters.from_level(3, window_log=24, hash_log=20)
 Row = Mapping[str, Any]
 
 
@@ -71,21 +73,33 @@ class Twins:
     size_bytes: int
 
 
+def twin_bodies(data: bytes) -> tuple[bytes, bytes]:
+    return b"\0" + data, b"\1" + data
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Block:
     """Some rows of a table, as a JSON array.
 
     Attributes:
-        label: Says which rows, so that the next backup finds the block to compare with.
-        base: The rows as they once were, compressed.
-        changes: The rows as they are, compressed with the base as dictionary; None if equal.
+        label: Unused, but the first version of the format has it.
+        sha256: Differs between blocks with different arrays.
+        base: The array, compressed.
+        changes: Stored up to bb614e83: another array, compressed with the base as dictionary.
+        dropped: The `row_bits` of the rows that are no part of this backup.
     """
 
     table: str
-    label: str
+    label: str = ""
     sha256: str
     base: Twins
     changes: Twins | None = None
+    dropped: str = ""
+
+    @property
+    def identity(self) -> str:
+        """The same only for blocks with the same rows."""
+        return self.sha256 + self.dropped
 
     @property
     def body_names(self) -> tuple[str, ...]:
@@ -98,23 +112,32 @@ class Index:
     columns: dict[str, list[str]] = field(default_factory=dict)
     blocks: list[Block] = field(default_factory=list)
 
-    @property
-    def twins(self) -> list[Twins]:
-        return [one for block in self.blocks for one in (block.base, block.changes) if one]
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Head:
     """One backup.
 
     Attributes:
-        packs: All that it needs.
+        packs: Those that have its blocks, and any other that it needs and no list names.
+        pack_lists: Blocks with the name of a pack in each row.
     """
 
     manifest: dict[str, Any] = field(default_factory=dict)
     totals: Totals = field(default_factory=Totals)
     index: Index = field(default_factory=Index)
     packs: list[str] = field(default_factory=list)
+    pack_lists: list[Block] = field(default_factory=list)
+
+    @property
+    def twins(self) -> list[Twins]:
+        blocks = *self.index.blocks, *self.pack_lists
+        return [one for block in blocks for one in (block.base, block.changes) if one]
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether the first version of the format can say all of it."""
+        is_flat = all(name.count("/") == 1 for name in self.packs)
+        return is_flat and not self.pack_lists and not any(b.dropped for b in self.index.blocks)
 
     @property
     def absent_nodes(self) -> list[str]:
@@ -137,25 +160,26 @@ class Head:
 
 def seal_head(head: Head, name: str, key: bytes, nonce: bytes) -> bytes:
     plain = compress(json.dumps(json_codec.encode(head)).encode())
-    return MAGIC + nonce + AESGCM(key).encrypt(nonce, plain, name.encode())
+    magic = PLAIN_MAGIC if head.is_plain else MAGIC
+    return magic + nonce + AESGCM(key).encrypt(nonce, plain, name.encode())
+
+
+def decrypt_head(stored: bytes, name: str, key: bytes) -> bytes:
+    if stored.startswith((PLAIN_MAGIC, MAGIC)):
+        with suppress(InvalidTag, ValueError):
+            nonce = stored[len(MAGIC) : STAMP_BYTES]
+            return AESGCM(key).decrypt(nonce, stored[STAMP_BYTES:], name.encode())
+    elif re.match(rb"rs3gw region backup [0-9]+\n", stored):
+        raise BackupError(f"{name} was made by a newer release. Use that release.")
+    raise DamagedFile(name)
 
 
 def open_head(stored: bytes, name: str, key: bytes) -> Head:
-    if not stored.startswith(MAGIC) and re.match(rb"rs3gw region backup [0-9]+\n", stored):
-        raise BackupError(f"{name} was made by a newer release. Use that release.")
-    sealed = stored.removeprefix(MAGIC)
-    try:
-        plain = AESGCM(key).decrypt(sealed[:NONCE_BYTES], sealed[NONCE_BYTES:], name.encode())
-    except (InvalidTag, ValueError):
-        raise DamagedFile(name) from None
-    return json_codec.decode(Head, json.loads(decompress(plain)))
+    return json_codec.decode(Head, json.loads(decompress(decrypt_head(stored, name, key))))
 
 
-def compress(plain: bytes, base: bytes = b"") -> bytes:
-    if not base:
-        return zstandard.compress(plain, 1)
-    options = {"compression_params": _FAR_MATCHES, **_dictionary(base)}
-    return zstandard.ZstdCompressor(**options).compress(plain)
+def compress(plain: bytes) -> bytes:
+    return zstandard.compress(plain, 1)
 
 
 def decompress(packed: bytes, base: bytes = b"") -> bytes:

@@ -1,19 +1,27 @@
 """Checks all backups of a store, and finds what each damaged one can no longer restore."""
 
 import math
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import replace
+from itertools import chain
 
-from rs3gw.backup.core.backup_format import BackupError, DamagedBackup, DamagedFile
+from rs3gw.backup.core.backup_format import DamagedBackup, DamagedFile
 from rs3gw.backup.core.region_format import Head, HeadName
 from rs3gw.backup.packs import pack_reads
-from rs3gw.backup.packs.pack_catalog import Catalog
+from rs3gw.backup.packs.inventory import Inventory
+from rs3gw.backup.packs.known_heads import KnownHeads
 from rs3gw.backup.packs.pack_claims import retired_packs
-from rs3gw.backup.packs.pack_store import Store
+from rs3gw.backup.packs.pack_store import PACK_SUFFIX
 from rs3gw.backup_status.core.backup_health import LOST_NAMED_MAX, BackupHealth, Verdict
 from rs3gw.common.connection_errors import printable
 
 NAME_CHARS_MAX = 120
+HEADS_SHARE_MAX = 0.25
+# By the random end of their names, or new packs would always come next.
+_IN_TURN = (
+    "SELECT substr(name, -29), name, size FROM file "
+    "WHERE substr(name, -29) > ? AND substr(name, -29) <= ? AND needs * is_whole > 0"
+)
 
 
 class Check:
@@ -21,7 +29,7 @@ class Check:
 
     Args:
         expected: The backups that were there before.
-        on_read: Called often, with the bytes that were read; it may raise to stop the check.
+        files_max: How many packs to look for, in turn.
 
     Attributes:
         bad_packs: Those that a backup needs, and that are damaged or deleted.
@@ -29,106 +37,102 @@ class Check:
     """
 
     def __init__(
-        self,
-        store: Store,
-        catalog: Catalog,
-        expected: Iterable[HeadName] = (),
-        on_read: Callable[[int], None] = lambda _: None,
+        self, inventory: Inventory, expected: Iterable[HeadName] = (), files_max: float = math.inf
     ) -> None:
-        self._store, self._catalog, self._on_read = store, catalog, on_read
-        self._listed, self._retired = set(store.heads()), retired_packs(store)
-        self._sizes = store.files()
-        self._needed: set[str] = set()
-        self._verdicts: dict[HeadName, Verdict] = {}
+        self._inventory, self._store, self._catalog = inventory, inventory.store, inventory.catalog
+        self._listed, self._retired = set(self._store.heads()), retired_packs(self._store)
+        self._heads, self._expected = KnownHeads(inventory), {*self._listed, *expected}
+        self._unopened = self._heads.update(self._expected)
         self.bad_packs: set[str] = set()
         self.key_arns: dict[str, list[str]] = {}
-        for name, head in self._open({*self._listed, *expected}):
-            self._note(name, head)
+        inventory.list_files(files_max)
+        inventory.look_for_doubtful()
+        there = (one for one in self._catalog.in_doubt() if one.size_bytes is not None)
+        inventory.read_tables(one.name for one in there if one.is_needed)
 
-    def read_packs(self, share: float, after: str) -> str:
-        """Read a share of the needed packs in turn, and all that an interrupted backup has left.
+    def read_packs(self, budget_bytes: float, after: str) -> str:
+        """Read heads and needed packs in turn, and all that an interrupted backup has left.
+
+        What the last file exceeds of the budget is taken from the next one.
 
         Returns:
             The `after` of the next time.
         """
-        usable = self._sizes.keys() - self._retired
-        in_turn = sorted(self._needed & usable, key=lambda one: (_turn(one) <= after, _turn(one)))
-        due = in_turn[: math.ceil(share * len(in_turn))]
-        self._read(*due, *(usable - self._needed - self._catalog.sizes().keys()))
-        return _turn(due[-1]) if due else after
+        file = self._catalog.file
+        left_bytes = budget_bytes - file.fact("overdrawn_bytes", 0)
+        left_bytes -= self._heads.read_again(HEADS_SHARE_MAX * left_bytes)
+        self._unopened = self._heads.update(self._expected)
+        after = file.fact("read_through", after)
+        pages = chain(file.pages(_IN_TURN, after, "~"), file.pages(_IN_TURN, "", after))
+        for turn, pack, size_bytes in chain.from_iterable(pages):
+            if left_bytes <= 0:
+                break
+            self._inventory.read_pack(pack)
+            after, left_bytes = turn, left_bytes - size_bytes
+            file.set_fact("read_through", after)
+        file.set_fact("overdrawn_bytes", max(0, -left_bytes))
+        self._read_leftovers()
+        return after
 
     def verdicts(self) -> list[Verdict]:
         """Bring the catalog up to date, and judge each backup; the oldest comes first."""
         # An empty folder may be a disk that comes back, and reads need the catalog then.
-        if self._sizes or self._needed:
+        if self._catalog.file.value("SELECT 1 FROM file WHERE needs > 0 OR size IS NOT NULL"):
             self._find_bad_packs()
-        if self.bad_packs or self._verdicts.keys() - self._listed:
-            opened = [name for name, one in self._verdicts.items() if one.health.can_be_opened]
-            for name, head in self._open(opened):
-                if name not in self._listed or self.bad_packs.intersection(head.packs):
-                    self._verdicts[name] = self._with_losses(self._verdicts[name], head)
-        return [self._verdicts[name] for name in sorted(self._verdicts)]
+        found = {name: self._judge(name, outline) for name, outline in self._heads.outlines()}
+        for name in self._unopened:
+            health = BackupHealth.UNREADABLE if name in self._listed else BackupHealth.MISSING
+            found[name] = Verdict(name=str(name), health=health)
+        return [found[name] for name in sorted(found)]
 
-    def _open(self, names: Collection[HeadName]) -> Iterator[tuple[HeadName, Head]]:
-        """Yield one head at a time: each lists all its packs."""
-        for name in names:
-            self._on_read(0)
-            try:
-                head = self._store.read_head(name)
-            except DamagedFile:
-                health = BackupHealth.UNREADABLE if name in self._listed else BackupHealth.MISSING
-                self._verdicts[name] = Verdict(name=str(name), health=health)
-            else:
-                yield name, head
-
-    def _note(self, name: HeadName, head: Head) -> None:
-        self._needed.update(head.packs)
+    def _judge(self, name: HeadName, head: Head) -> Verdict:
         if "key_arns" in head.manifest:
             self.key_arns[str(name)] = head.manifest["key_arns"]
-        self._verdicts[name] = Verdict(
+        verdict = Verdict(
             name=str(name),
             health=BackupHealth.INCOMPLETE if head.totals.damaged else BackupHealth.WHOLE,
             size_bytes=head.totals.body_bytes,
             lost_count=head.totals.damaged,
             lost=tuple(printable(one)[:NAME_CHARS_MAX] for one in head.lacking[:LOST_NAMED_MAX]),
         )
+        is_harmed = name not in self._listed or self._heads.needs_any(name, self.bad_packs)
+        return self._with_losses(verdict, name) if is_harmed else verdict
 
-    def _read(self, *packs: str) -> None:
-        for pack in packs:
-            try:
-                self._catalog.check(self._store, pack)
-            except BackupError:
-                # This raises if the whole destination fails. One file must not stop all backups.
-                self._store.heads()
-                self._catalog.record_damage(pack, intact=())
-            self._on_read(self._sizes.get(pack, 0))
+    def _read_leftovers(self) -> None:
+        """Their writer may not have read them back."""
+        for one in self._catalog.in_doubt():
+            is_new = one.size_bytes and not one.is_needed and not one.is_known
+            if is_new and one.name.endswith(PACK_SUFFIX) and one.name not in self._retired:
+                self._inventory.read_pack(one.name)
 
     def _find_bad_packs(self) -> None:
-        known = self._needed | self._catalog.sizes().keys()
-        readable = {name: self._sizes[name] for name in known & self._sizes.keys()}
-        readable |= self._store.deleted_packs(self._needed - self._sizes.keys())
-        whole = self._catalog.update(self._store, readable, lambda: self._on_read(0))
-        # Some of their pieces may be intact, and a person may have put a pack back.
-        self._read(*self._needed & readable.keys() - (whole - self._retired))
-        self.bad_packs = self._needed - self._catalog.whole_among(self._sizes)
+        for pack in self._retired:
+            if (state := self._catalog.state(pack)).is_needed and state.is_whole:
+                self._inventory.read_pack(pack)
+        for one in self._catalog.in_doubt():
+            if one.size_bytes is not None:
+                if one.is_needed:
+                    # Some of its pieces may be intact, and a person may have put it back.
+                    self._inventory.read_pack(one.name)
+            elif one.is_needed and self._store.is_behind_marker(one.name):
+                self._inventory.read_tables([one.name])
+            else:
+                self._catalog.forget(one.name)
+        self.bad_packs = {one.name for one in self._catalog.in_doubt() if one.is_needed}
 
-    def _with_losses(self, verdict: Verdict, head: Head) -> Verdict:
+    def _with_losses(self, verdict: Verdict, backup: HeadName) -> Verdict:
         count, first = 0, list[str]()
         read = pack_reads.body_reader(self._store, self._catalog)
         try:
+            head = self._store.read_head(backup)
             for name, bodies in pack_reads.versions(read, head):
-                self._on_read(0)
+                self._inventory.on_read(0)
                 if not all(self._catalog.copies(sha256) for sha256, _ in bodies):
                     count += 1
                     first = [*first, printable(name)[:NAME_CHARS_MAX]][:LOST_NAMED_MAX]
-            has_index = all(any(map(self._catalog.copies, one.names)) for one in head.index.twins)
-        except DamagedBackup:
+            has_index = all(any(map(self._catalog.copies, one.names)) for one in head.twins)
+        except (DamagedBackup, DamagedFile):
             has_index = False
         if not has_index:
             return Verdict(name=verdict.name, health=BackupHealth.UNREADABLE)
         return replace(verdict, health=BackupHealth.DAMAGED, lost_count=count, lost=tuple(first))
-
-
-def _turn(pack: str) -> str:
-    """Order packs by the random end of their names, or new ones would always come next."""
-    return pack.rpartition("-")[2]

@@ -8,22 +8,25 @@ The claim of a dead node is deleted after some hours. Should the node be alive a
 that, and gives its backup up if any of its packs was retired. So wrong clocks damage no backup.
 
 A full destination takes no list of retired packs. A few packs are then deleted without one, which
-makes room for it. A backup needs room too, and looks for all its packs when it ends.
+makes room for it. A backup needs room too, and looks for its new packs when it ends.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from contextlib import suppress
+from itertools import islice
 
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile
 from rs3gw.backup.core.region_format import Head, HeadName
-from rs3gw.backup.destinations import UNFINISHED
-from rs3gw.backup.packs.pack_store import PACK_SUFFIX, Store
+from rs3gw.backup.packs.inventory import Inventory
+from rs3gw.backup.packs.known_heads import KnownHeads
+from rs3gw.backup.packs.pack_store import Store
 from rs3gw.common import clock
 
 CLAIM, RETIRED = ".claim", ".retired"
 RENEW_SECONDS = 3600
 STALE_SECONDS = 6 * 3600
 UNRETIRED_DELETES_MAX = 32
+RETIRED_PER_STEP = 10_000
 # Release 0.3.0 does not see the backups of a restored region, and would delete their packs. It
 # takes this file for a claim that never gets old.
 LASTING_CLAIM = f"ffffffffffff-restored{CLAIM}"
@@ -32,11 +35,6 @@ LASTING_CLAIM = f"ffffffffffff-restored{CLAIM}"
 def retired_packs(store: Store) -> set[str]:
     """Return the packs that a new backup must not use; call it before listing the packs."""
     return {pack for packs in _retired(store).values() for pack in packs}
-
-
-def usable_packs(store: Store) -> set[str]:
-    retired = retired_packs(store)
-    return store.files().keys() - retired
 
 
 def _retired(store: Store) -> dict[str, list[str]]:
@@ -51,7 +49,8 @@ def _retired(store: Store) -> dict[str, list[str]]:
 class Claim:
     """Keeps others from deleting packs. An `owner` makes one backup at a time."""
 
-    def __init__(self, store: Store, owner: str) -> None:
+    def __init__(self, inventory: Inventory, owner: str) -> None:
+        store, self._inventory, self._catalog = inventory.store, inventory, inventory.catalog
         self._store, self._destination, self._suffix = store, store.destination, f".{owner}{CLAIM}"
         self._files: list[str] = []
         self._renewed_at = 0.0
@@ -74,45 +73,42 @@ class Claim:
         lasting = self._store.folder + LASTING_CLAIM
         if name.line and lasting not in self._store.files(CLAIM):
             self._destination.put(lasting, b"\n")
-        self._require_whole(head)
+        self._require_whole()
         self._store.write_head(name, head)
         try:
-            self._require_whole(head)
+            self._require_whole()
         except _Overtaken:
             self._destination.delete(str(name))
             raise
 
     def commit_mended(self, name: HeadName, head: Head, new_packs: Collection[str]) -> None:
-        self._require_whole(Head(packs=list(new_packs)))
+        self._require_usable(sorted(new_packs), self._retired_since_claimed() or ())
         self._store.replace_head(name, head)
 
-    def delete_unused_packs(self, before: float | None = None) -> set[str]:
-        """Return the packs that were deleted: none while another backup runs."""
-        files = list(self._store.files(""))
-        if before is not None:
-            files = [name for name in files if name < self._store.names_from(before)]
-        unused = self._unused({name for name in files if name.endswith((PACK_SUFFIX, UNFINISHED))})
-        deleted: set[str] = set()
-        while unused and not self._has_rivals():
+    def delete_unused_packs(self, before: float | None = None) -> None:
+        """It deletes none while another backup runs."""
+        while (unused := self._unused(before)) and not self._has_rivals():
             is_retired = self._try_to_retire(unused)
             if self._has_rivals():
                 break
             # Another backup may have ended meanwhile.
-            unused = self._unused(unused)
-            for name in sorted(unused)[: None if is_retired else UNRETIRED_DELETES_MAX]:
-                self._destination.delete(name)
-                deleted.add(name)
-            unused -= deleted
-        if deleted:
-            retired, left = _retired(self._store), self._store.files().keys()
-            for name in [name for name, packs in retired.items() if left.isdisjoint(packs)]:
-                self._destination.delete(name)
-        return deleted
+            unused &= self._unused(before)
+            self._delete(sorted(unused)[: None if is_retired else UNRETIRED_DELETES_MAX])
 
     def close(self) -> None:
         """End this claim, and those that the owner's interrupted backups have left."""
         with suppress(BackupError):
             for name in self._store.files(self._suffix):
+                self._destination.delete(name)
+
+    def _delete(self, packs: list[str]) -> None:
+        for name in packs:
+            self._inventory.on_read(0)
+            self._destination.delete(name)
+            self._catalog.forget(name)
+        for name, retired in _retired(self._store).items():
+            others = self._store.sizes_of(sorted(set(retired).difference(packs)))
+            if all(size_bytes is None for _, size_bytes in others):
                 self._destination.delete(name)
 
     def _try_to_retire(self, packs: set[str]) -> bool:
@@ -122,17 +118,35 @@ class Claim:
             return False
         return True
 
-    def _require_whole(self, head: Head) -> None:
-        there = self._store.files("").keys()
-        usable = there if there >= set(self._files) else usable_packs(self._store)
-        if gone := set(head.packs) - usable:
-            raise _Overtaken(f"{min(gone)} was deleted during the backup. It is made again.")
+    def _retired_since_claimed(self) -> set[str] | None:
+        """Return None while the claim stands: nobody has deleted packs that a backup names."""
+        stands = set(self._store.files(self._suffix)).issuperset(self._files)
+        return None if stands else retired_packs(self._store)
 
-    def _unused(self, files: set[str]) -> set[str]:
-        for name in self._store.heads():
-            if files:
-                files = files.difference(self._store.read_head(name).packs)
-        return files
+    def _require_whole(self) -> None:
+        if (retired := self._retired_since_claimed()) is None:
+            self._require_usable((one.name for one in self._catalog.in_doubt() if one.is_used), ())
+        else:
+            self._require_usable(self._catalog.uses.used_packs(), retired)
+
+    def _require_usable(self, packs: Iterable[str], retired: Collection[str]) -> None:
+        for name, size_bytes in self._store.sizes_of(packs):
+            if size_bytes is None or name in retired:
+                self._catalog.set_sizes([(name, size_bytes)])
+                raise _Overtaken(f"{name} was deleted during the backup. It is made again.")
+
+    def _unused(self, before: float | None) -> set[str]:
+        """Return the next files to delete; raises `DamagedFile` if a head may need them."""
+        damaged = KnownHeads(self._inventory).update()
+        unused = (
+            one.name
+            for one in self._catalog.in_doubt()
+            if not one.is_needed and one.size_bytes is not None
+            if before is None or self._store.is_older(one.name, before)
+        )
+        if damaged:
+            raise DamagedFile(str(damaged[0]))
+        return set(islice(unused, RETIRED_PER_STEP))
 
     def _has_rivals(self) -> bool:
         harmless = self._suffix, LASTING_CLAIM

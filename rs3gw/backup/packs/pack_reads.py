@@ -4,6 +4,7 @@ import json
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 
+from rs3gw.backup.core import row_bits
 from rs3gw.backup.core.backup_format import DamagedBackup, DamagedFile
 from rs3gw.backup.core.pack_format import PIECE_BYTES, Place
 from rs3gw.backup.core.region_format import (
@@ -53,7 +54,11 @@ def read_block(read: ReadBody, block: Block) -> list[list[object]]:
     text = decompress(read_twins(read, block.base))
     if block.changes:
         text = decompress(read_twins(read, block.changes), text)
-    return list(json.loads(text))
+    return row_bits.without(json.loads(text), row_bits.from_text(block.dropped))
+
+
+def listed_packs(read: ReadBody, block: Block) -> list[str]:
+    return [str(name) for (name,) in read_block(read, block)]
 
 
 def read_rows(read: ReadBody, index: Index, table: str) -> Iterator[Row]:

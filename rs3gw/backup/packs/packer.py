@@ -1,10 +1,12 @@
 """Gathers bodies into packs, and writes a few packs at a time."""
 
 import hashlib
+import math
 import secrets
-from collections import deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
+from enum import IntEnum
 
 from rs3gw.backup.core.pack_format import (
     PACK_BYTES,
@@ -17,25 +19,38 @@ from rs3gw.backup.core.pack_format import (
 from rs3gw.backup.packs.pack_catalog import Catalog
 from rs3gw.backup.packs.pack_store import Store
 
-WRITERS = 3
+WRITERS = 4
+# Further packs go into subfolders: each backup lists the store's own folder for claims.
+FLAT_PACKS_MAX = 100
+
+
+class Lane(IntEnum):
+    """Each fills packs of its own: twins must stay apart, and a restore reads all small bodies."""
+
+    FIRST_TWINS = 0
+    SECOND_TWINS = 1
+    SMALL = 2
+    LARGE = 3
 
 
 class Packer:
     """Close it after use.
 
     Attributes:
-        written: The packs that were read back and are in the catalog, with their sizes.
+        written_bytes: The size of the packs that were read back and are in the catalog.
     """
 
-    def __init__(self, store: Store, catalog: Catalog) -> None:
-        self.written: dict[str, int] = {}
+    def __init__(self, store: Store, catalog: Catalog, *, is_flat: bool) -> None:
+        self.written_bytes = 0
         self._store, self._catalog = store, catalog
+        flat_count = catalog.count_before(store.subfolders, FLAT_PACKS_MAX)
+        self._flat_left = math.inf if is_flat else FLAT_PACKS_MAX - flat_count
         self._writers = ThreadPoolExecutor(WRITERS, "backup-packs")
-        self._under_way: deque[Future[list[Place]]] = deque()
-        self._pieces: list[tuple[Piece, bytes]] = []
-        self._size_bytes = 0
+        self._under_way: deque[Future[tuple[list[Place], bytes]]] = deque()
+        self._pieces: dict[Lane, list[tuple[Piece, bytes]]] = defaultdict(list)
+        self._sizes: Counter[Lane] = Counter()
 
-    def add_body(self, sha256: str, size_bytes: int, chunks: Iterable[bytes]) -> bool:
+    def add_body(self, lane: Lane, sha256: str, size_bytes: int, chunks: Iterable[bytes]) -> bool:
         """Return False, and leave no whole copy, if the bytes do not match the hash."""
         wanted, found = bytes.fromhex(sha256), hashlib.sha256()
         copy, total = secrets.randbits(63), -(-size_bytes // PIECE_BYTES)
@@ -43,32 +58,45 @@ class Packer:
             found.update(data)
             if number >= total - 1 and found.digest() != wanted:
                 return False
-            self.add_piece(Piece(wanted, copy, number, total, len(data)), data)
+            self.add_piece(lane, Piece(wanted, copy, number, total, len(data)), data)
             size_bytes -= len(data)
         return not size_bytes
 
-    def add_piece(self, piece: Piece, data: bytes) -> None:
-        self._pieces.append((piece, data))
-        self._size_bytes += len(data)
-        if self._size_bytes >= PACK_BYTES or len(self._pieces) == PIECES_MAX:
-            self.end_pack()
+    def add_small(self, sha256: str, data: bytes) -> bool:
+        """Like `add_body`, but faster, and only for a body that is one piece."""
+        digest = hashlib.sha256(data).digest()
+        if is_right := digest.hex() == sha256 and len(data) <= PIECE_BYTES:
+            self.add_piece(Lane.SMALL, Piece(digest, 0, 0, 1, len(data)), data)
+        return is_right
 
-    def end_pack(self) -> None:
+    def add_piece(self, lane: Lane, piece: Piece, data: bytes) -> None:
+        self._pieces[lane].append((piece, data))
+        self._sizes[lane] += len(data)
+        if self._sizes[lane] >= PACK_BYTES or len(self._pieces[lane]) == PIECES_MAX:
+            self.end_pack(lane)
+
+    def end_pack(self, lane: Lane) -> None:
         """Let the next piece begin a new pack."""
-        if self._pieces:
+        if pieces := self._pieces.pop(lane, None):
+            del self._sizes[lane]
             self._wait(WRITERS - 1)
-            self._under_way.append(self._writers.submit(self._store.write_pack, self._pieces))
-            self._pieces, self._size_bytes = [], 0
+            name = self._store.new_pack_name(is_flat=self._flat_left > 0)
+            self._flat_left -= 1
+            self._under_way.append(self._writers.submit(self._store.write_pack, name, pieces))
 
     def flush(self) -> None:
-        self.end_pack()
+        for lane in Lane:
+            self.end_pack(lane)
         self._wait(0)
 
     def close(self) -> None:
+        """After an error, the next attempt can use the packs that were under way."""
         self._writers.shutdown()
+        self._under_way = deque(one for one in self._under_way if not one.exception())
+        self._wait(0)
 
     def _wait(self, under_way_max: int) -> None:
         while len(self._under_way) > under_way_max:
-            places = self._under_way.popleft().result()
-            self._catalog.add([places])
-            self.written[places[0].pack] = places[-1].end
+            places, fingerprint = self._under_way.popleft().result()
+            self._catalog.add_written(places, fingerprint)
+            self.written_bytes += places[-1].end

@@ -4,6 +4,7 @@ import hashlib
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 
+from cluster import selectors as cluster
 from replication.bodies import body_reads
 from replication.bodies.core.body_spans import Span
 from rs3gw.backup import expired_backups, scheduling
@@ -11,20 +12,21 @@ from rs3gw.backup.core.backup_format import BackupError, DamagedBackup, DamagedF
 from rs3gw.backup.core.region_format import HeadName, newest_first
 from rs3gw.backup.destinations import Destination
 from rs3gw.backup.packs import expiry, pack_locks
-from rs3gw.backup.packs.pack_catalog import Catalog, open_catalog
+from rs3gw.backup.packs.inventory import Inventory
+from rs3gw.backup.packs.mending import Mending
+from rs3gw.backup.packs.pack_catalog import open_catalog
 from rs3gw.backup.packs.pack_claims import Claim
 from rs3gw.backup.packs.pack_set import PackSet
 from rs3gw.backup.packs.pack_store import Store
 from rs3gw.backup.region import backup_sources, source_checks, source_reads
 from rs3gw.backup_status import other_instances
 from rs3gw.backup_status.core.backup_health import BackupHealth, Verdict
-from rs3gw.backup_status.core.backup_plans import DAY_SECONDS, Schedule, Source
+from rs3gw.backup_status.core.backup_plans import Schedule, Source
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import SealError
+from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage.disks import body_references
 from rs3gw.storage.errors import StorageError
-
-CHECK_ALL_SECONDS = 30 * DAY_SECONDS
 
 
 class Care:
@@ -32,6 +34,7 @@ class Care:
 
     Args:
         on_read: Called often, with the bytes that were read; it may raise to stop.
+        budget_bytes: What it may read of old files, at all destinations together.
 
     Attributes:
         store: Where the next backup goes.
@@ -39,10 +42,14 @@ class Care:
     """
 
     def __init__(
-        self, schedule: Schedule, destination: Destination, on_read: Callable[[int], None]
+        self,
+        schedule: Schedule,
+        destination: Destination,
+        on_read: Callable[[int], None],
+        budget_bytes: float,
     ) -> None:
         self._schedule, self._destination, self._on_read = schedule, destination, on_read
-        self._share = schedule.interval_seconds / CHECK_ALL_SECONDS
+        self._share_bytes = budget_bytes / (1 + len(backup_sources.earlier(schedule)))
         self._source = backup_sources.of(schedule)
         self.store = self._store_of(self._source)
         self.bad_packs: set[str] = set()
@@ -50,18 +57,18 @@ class Care:
         self._owner = hashlib.sha256(maker.encode()).hexdigest()[:16]
 
     def check(self, *, reads_packs: bool) -> None:
-        share = self._share if reads_packs else 0.0
+        budget_bytes = self._share_bytes if reads_packs else None
         for source in self._sources():
-            with self._opened(source) as (store, catalog):
-                self.bad_packs |= source_checks.check(source, store, catalog, share, self._on_read)
+            with self._opened(source) as inventory:
+                self.bad_packs |= source_checks.check(source, inventory, budget_bytes)
 
     def check_former_destinations(self) -> None:
         for source in backup_sources.earlier(self._schedule):
             if not source.is_at(self._schedule):
                 path = backup_sources.catalog_path(source)
                 with suppress(BackupError, SealError), open_catalog(path) as catalog:
-                    store = backup_sources.open_store(source)
-                    source_checks.check(source, store, catalog, self._share, self._on_read)
+                    inventory = Inventory(backup_sources.open_store(source), catalog, self._on_read)
+                    source_checks.check(source, inventory, self._share_bytes)
 
     def sound(self) -> set[str]:
         return {one.name for one in self._verdicts() if one.health.is_as_written}
@@ -74,8 +81,8 @@ class Care:
 
     @contextmanager
     def writing(self, source: Source | None = None) -> Iterator[PackSet]:
-        with self._opened(source or self._source) as (store, catalog), ExitStack() as stack:
-            yield PackSet(store, catalog, stack, owner=self._owner, between=self._go_on)
+        with self._opened(source or self._source) as inventory, ExitStack() as stack:
+            yield PackSet(inventory, stack, owner=self._owner, is_plain=_needs_plain_format())
 
     def mend(self) -> None:
         for source in self._sources():
@@ -85,7 +92,7 @@ class Care:
                     for name in reversed(HeadName.among(names)):
                         # The next check names a backup that was lost meanwhile.
                         with suppress(DamagedBackup, DamagedFile):
-                            packs.mend(name, _live_bytes)
+                            Mending(packs, name, _live_bytes).run()
 
     def make_room(self) -> None:
         """Expire without a new backup, which may not fit.
@@ -107,27 +114,28 @@ class Care:
             stay = *spared, *complete
             return expired_backups.among(self._schedule.id, names, str(last), stay, self.damaged())
 
-        store = next(s for s in map(self._store_of, self._sources()) if s.key_id == last.key_id)
+        source = next(s for s in self._sources() if self._store_of(s).key_id == last.key_id)
         deleted: list[str] = []
         try:
-            deleted.extend(expiry.delete_expired(store, last, expired))
+            with self._opened(source) as inventory:
+                deleted.extend(expiry.delete_expired(inventory, last, expired))
         finally:
             backup_sources.withdraw(self._schedule, deleted)
 
     def delete_unused_packs(self, before: float | None = None) -> None:
         for source in self._sources():
             with (
-                self._opened(source) as (store, catalog),
-                closing(Claim(store, self._owner)) as claim,
+                self._opened(source) as inventory,
+                closing(Claim(inventory, self._owner)) as claim,
             ):
-                catalog.forget(claim.delete_unused_packs(before))
+                claim.delete_unused_packs(before)
 
     def extend_locks(self, newest: HeadName) -> None:
         """The provider's clock has dated the newest lock, so a wrong one here locks nothing."""
         if lock := self._destination.lock_of(str(newest)):
             for source in self._sources():
-                with self._opened(source) as (store, catalog):
-                    pack_locks.extend_locks(store, catalog, lock, self._go_on)
+                with self._opened(source) as inventory:
+                    pack_locks.extend_locks(inventory, lock)
 
     def _sources(self) -> list[Source]:
         earlier = backup_sources.earlier(self._schedule)
@@ -141,12 +149,15 @@ class Care:
         return Store(self._destination, scheduling.secrets_of(source).key, source.schedule_id)
 
     @contextmanager
-    def _opened(self, source: Source) -> Iterator[tuple[Store, Catalog]]:
+    def _opened(self, source: Source) -> Iterator[Inventory]:
         with open_catalog(backup_sources.catalog_path(source)) as catalog:
-            yield self._store_of(source), catalog
+            yield Inventory(self._store_of(source), catalog, self._on_read)
 
-    def _go_on(self) -> None:
-        self._on_read(0)
+
+@fallback_for(Level.V0_3_0)
+def _needs_plain_format() -> bool:
+    """Such a member may take the schedule over, or restore objects from its backups."""
+    return bool(cluster.nodes_below(Level.V0_4_0))
 
 
 def _live_bytes(sha256: str, size_bytes: int) -> Iterator[bytes]:

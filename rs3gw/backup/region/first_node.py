@@ -14,6 +14,7 @@ from cluster.services import removal
 from replication.log.writes.register_writes import write_register
 from rs3gw.backup import scheduling, services
 from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.packs.inventory import Inventory
 from rs3gw.backup.packs.pack_catalog import open_catalog
 from rs3gw.backup.packs.pack_store import Store
 from rs3gw.backup.region import backup_sources, file_merging, source_checks
@@ -26,9 +27,18 @@ from rs3gw.common.environment import join_grant
 
 
 def restore(
-    location: Location, found: Found, *, is_replacing: bool, allows_damage: bool
+    location: Location,
+    found: Found,
+    *,
+    is_replacing: bool,
+    allows_damage: bool,
+    trial_rows: int = 0,
 ) -> tuple[services.Summary, list[str]]:
-    """Return the summary of the backup, and lines about objects that are not as they were."""
+    """Return the summary of the backup, and lines about objects that are not as they were.
+
+    Args:
+        trial_rows: Restore only about so many versions, for a node that is thrown away.
+    """
     if not is_replacing:
         _require_unused_database()
     if backup := found.of_region:
@@ -36,10 +46,13 @@ def restore(
             location.plan, backup.name.schedule_id, backup.name.key_id
         )
         path = backup_sources.catalog_path(source_id)
+        if trial_rows:
+            backup.keep_sample(trial_rows)
         backup.restore(path, is_replacing=is_replacing, allows_damage=allows_damage)
         former = list(SOURCES.read_all().values())
         _start_alone(location, found)
-        _read_bodies_from(location, backup, source_id, former)
+        if not trial_rows:
+            _read_bodies_from(location, backup, source_id, former)
         return services.Summary.of(found.manifest, backup.head.totals), []
     with location.open(found.file) as file:
         summary = services.restore(file, location.key, is_replacing=is_replacing)
@@ -112,4 +125,4 @@ def _read_bodies_from(
         backup_sources.offer(expected, expected.all_verdicts)
         # The node serves without this check, and makes it again once it is confirmed.
         with suppress(BackupError), open_catalog(backup_sources.catalog_path(one)) as catalog:
-            source_checks.check(expected, store, catalog)
+            source_checks.check(expected, Inventory(store, catalog))

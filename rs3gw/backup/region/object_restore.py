@@ -137,7 +137,7 @@ def _versions_after(index: BackedUpIndex, cursor: str) -> Iterator[tuple[str, Ro
     first_block, last_id = map(int, (cursor or "0 0").split())
     for number, block in enumerate(index.index.blocks[first_block:], first_block):
         for row in index.versions(block):
-            if row["id"] > last_id:
+            if number > first_block or row["id"] > last_id:
                 yield f"{number} {row['id']}", row
 
 

@@ -1,11 +1,11 @@
 """One scheduled backup of the region, on the node whose turn it is."""
 
 import logging
+import math
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from typing import Any
 
-from replication.bodies import body_reads
 from replication.repair.anti_entropy import missing_events
 from rs3gw.backup import folder_mounts, restored_schedules, scheduling, services
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile
@@ -13,35 +13,37 @@ from rs3gw.backup.core.region_format import Head, HeadName, Index, newest_first
 from rs3gw.backup.destinations import Destination
 from rs3gw.backup.packs.pack_set import PackSet
 from rs3gw.backup.packs.pack_store import Store
-from rs3gw.backup.region import backup_sources, trial_restore
+from rs3gw.backup.region import backup_sources, body_sending, head_facts, trial_restore
 from rs3gw.backup.region.backup_care import Care
-from rs3gw.backup.region.index_snapshot import IndexSnapshot, empty_snapshot
+from rs3gw.backup.region.index_copy import IndexCopy
 from rs3gw.backup.scheduled_run import Run
 from rs3gw.backup_status import node_backups, other_instances
-from rs3gw.backup_status.core.backup_plans import DAY_SECONDS
-from rs3gw.backup_status.core.backup_states import BackupState
+from rs3gw.backup_status.core import read_budget
+from rs3gw.backup_status.core.backup_plans import DAY_SECONDS, Schedule
+from rs3gw.backup_status.core.backup_states import BackupState, Report
 from rs3gw.common import clock
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.crypto import named_keys
-from rs3gw.storage.errors import StorageError
 
 logger = logging.getLogger(__name__)
 TRIAL_SECONDS = 7 * DAY_SECONDS
 CATCH_UP_SECONDS_MAX = 30.0
-LACKING_NAMED_MAX, LACKING_SHOWN_MAX = 1000, 5
-# Lists of bodies. Small ones get packs of their own, because a restore reads those at once.
-_SMALL, _LARGE, _FAILED_ONCE, _LACKING = "small", "large", "failed once", "lacking"
+LACKING_SHOWN_MAX = 5
 
 
 class RegionRun(Run):
+    def __init__(self, schedule: Schedule, before: Report, order_id: str) -> None:
+        super().__init__(schedule, before, order_id)
+        self._update(holds_bodies=False)
+
     def _back_up(self, destination: Destination, key: str) -> None:
-        care = Care(self.schedule, destination, self._count)
+        # However often a backup fails, all its attempts read less than two shares.
+        budget_bytes = read_budget.bytes_per_backup(self.schedule) / self.report.attempts**2
+        care = Care(self.schedule, destination, self._count, budget_bytes)
         self._check_and_prepare(care)
         damaged = care.damaged()
-        path = backup_sources.catalog_path(backup_sources.of(self.schedule))
         with care.writing() as packs:
-            with empty_snapshot(path.with_suffix(".index")) as snapshot:
-                name, head = self._write(care.store, packs, snapshot)
+            name, head = self._write(packs)
             size_bytes, sent_bytes = packs.commit(name, head)
         if not self.schedule.is_s3:
             folder_mounts.record(self.schedule, str(name))
@@ -50,7 +52,7 @@ class RegionRun(Run):
         notes += self._notes(head)
         self._succeed(destination, size_bytes, notes, problem, sent_bytes=sent_bytes)
         if not 0 <= clock.now() - self.report.trial_passed_at < TRIAL_SECONDS:
-            self._try_restore(name)
+            self._try_restore(name, head)
 
     def _check_and_prepare(self, care: Care) -> None:
         """Check the kept backups and make room, also at a destination that takes no writes."""
@@ -111,23 +113,37 @@ class RegionRun(Run):
         care.check_former_destinations()
         return [*filter(None, [self.report.mended]), *notes], problems
 
-    def _write(self, store: Store, packs: PackSet, index: IndexSnapshot) -> tuple[HeadName, Head]:
-        self._begin(BackupState.WRITING)
-        # No member deletes bodies while the report says that this backup runs.
-        absent = missing_events.catch_up_with_members(CATCH_UP_SECONDS_MAX, self._pause)
-        name = self._new_name(store)
-        manifest = _manifest(name, absent)
-        with closing(index.take()) as sizes:
-            for size_bytes in sizes:
-                self._count(size_bytes)
-        packs.add_blocks(index.blocks())
-        self._send_new_bodies(store.destination, packs, index)
-        manifest |= index.room_needed()
-        manifest["key_arns"] = sorted(index.key_arns)
+    def _write(self, packs: PackSet) -> tuple[HeadName, Head]:
+        """Members go on freeing space. If a body is gone, the backup moves on to a later moment.
+
+        Only when such rounds get no shorter do the members keep all bodies, for a last one.
+        """
+        index, uses = IndexCopy(packs, self.schedule.id, self._pause), packs.catalog.uses
+        before_bytes = math.inf
+        while True:
+            name, manifest = self._copy_index(packs, index)
+            new_bytes = self._send_new_bodies(packs)
+            if self.report.holds_bodies or not uses.wanted_amount()[0]:
+                break
+            if 2 * new_bytes > before_bytes:
+                self._update(holds_bodies=True)
+                self.publish()
+            before_bytes = new_bytes
+        body_sending.send_rest(packs)
+        self._update(holds_bodies=False)
         manifest["ended_lines"] = other_instances.ends(self.schedule)
-        manifest["lacking"] = index.objects_of(_LACKING, LACKING_NAMED_MAX)
-        outline = Index(version_count=index.version_count, columns=index.columns)
-        return name, Head(manifest=manifest, totals=index.totals(_LACKING), index=outline)
+        head = packs.finish(Head(manifest=manifest, index=Index(columns=index.columns)))
+        return name, head_facts.added_to(head, packs)
+
+    def _copy_index(self, packs: PackSet, index: IndexCopy) -> tuple[HeadName, dict[str, Any]]:
+        self._begin(BackupState.WRITING)
+        index.prepare()
+        absent = missing_events.catch_up_with_members(CATCH_UP_SECONDS_MAX, self._pause)
+        name = self._new_name(packs.inventory.store)
+        manifest = _manifest(name, absent)
+        index.take_snapshot()
+        packs.settle()
+        return name, manifest
 
     def _new_name(self, store: Store) -> HeadName:
         taken = store.heads()
@@ -136,30 +152,20 @@ class RegionRun(Run):
         self._update(file=str(name))
         return name
 
-    def _send_new_bodies(self, place: Destination, packs: PackSet, index: IndexSnapshot) -> None:
-        new_bytes = 0
-        for body in index.bodies():
-            if not packs.use_body(body[0]):
-                index.add_to(_SMALL if body_reads.is_inline(body[1]) else _LARGE, body)
-                new_bytes += body[1]
+    def _send_new_bodies(self, packs: PackSet) -> int:
+        """Return the size of those that were wanted."""
+        place, (_, new_bytes) = (
+            packs.inventory.store.destination,
+            packs.catalog.uses.wanted_amount(),
+        )
         # Perhaps only the usual node has a disk at that folder.
         is_makeshift = (
             self.report.node_id != self.schedule.node_id and place.shares_disk_with_index()
         )
         place.require_room(2 * new_bytes if is_makeshift else new_bytes)
-        packs.compact(index.names)
         self._begin(BackupState.WRITING, new_bytes)
-        for listed in (_SMALL, _LARGE, _FAILED_ONCE):
-            for body in index.listed(listed):
-                if not self._send(packs, *body):
-                    index.add_to(_LACKING if listed == _FAILED_ONCE else _FAILED_ONCE, body)
-            packs.end_pack()
-
-    def _send(self, packs: PackSet, sha256: str, size_bytes: int) -> bool:
-        with suppress(StorageError):
-            chunks = body_reads.read_body_range(sha256, size_bytes, 0, size_bytes)
-            return packs.add_body(sha256, size_bytes, self._counted(chunks))
-        return False
+        body_sending.send_wanted(packs)
+        return new_bytes
 
     def _notes(self, head: Head) -> Iterator[str]:
         if not head.has_heard_most:
@@ -169,11 +175,12 @@ class RegionRun(Run):
         if not self.schedule.is_s3 and len(head.manifest["nodes"]) > 1:
             yield f"Unless the nodes share that folder, only {self.report.node_id} has it."
 
-    def _try_restore(self, name: HeadName) -> None:
+    def _try_restore(self, name: HeadName, head: Head) -> None:
         own = scheduling.secrets_of(self.schedule)
         try:
             if trial_restore.run(self.schedule, own, name, self.must_stop):
-                keys = named_keys.service().labels_in_use() if named_keys.exist() else []
+                arns = head.manifest["key_arns"]
+                keys = named_keys.service().labels_of(arns) if arns else []
                 self._update(trial_passed_at=clock.now(), needed_keys=tuple(keys))
         except BackupError as error:
             problem = f"The trial restore has failed. {error.message} {self.report.problem}"

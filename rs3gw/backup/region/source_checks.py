@@ -1,39 +1,34 @@
 """Checks the backups of a source, and tells the region what it has found."""
 
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from dataclasses import replace
 
 from rs3gw.backup import expired_backups
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.core.region_format import HeadName, newest_first
-from rs3gw.backup.packs.pack_catalog import Catalog
+from rs3gw.backup.packs.inventory import Inventory
 from rs3gw.backup.packs.pack_checks import Check
-from rs3gw.backup.packs.pack_store import Store
 from rs3gw.backup.region import backup_sources
 from rs3gw.backup_status import node_backups, other_instances
+from rs3gw.backup_status.core import read_budget
 from rs3gw.backup_status.core.backup_health import BackupHealth, Verdict, to_bits
 from rs3gw.backup_status.core.backup_lines import line_of
 from rs3gw.backup_status.core.backup_plans import Source
 from rs3gw.common import clock
 
 
-def check(
-    source: Source,
-    store: Store,
-    catalog: Catalog,
-    share: float = 0.0,
-    on_read: Callable[[int], None] = lambda _: None,
-) -> set[str]:
-    """Look for all files and read a share of the packs; return those that are bad."""
+def check(source: Source, inventory: Inventory, budget_bytes: float | None = None) -> set[str]:
+    """Look for the next files in turn, and with a budget read some; return the bad packs."""
+    store = inventory.store
     source = backup_sources.with_last_findings(source)
     try:
         listed = store.heads(of_any_key=True)
         is_swapped = _is_another_disk(source, {str(n) for n in listed if n.key_id == store.key_id})
         gone = set(source.backups) if is_swapped else _deleted_by_others(source, listed)
         expected = HeadName.among({one.name for one in source.all_verdicts} - gone)
-        found = Check(store, catalog, expected, on_read)
-        if share:
-            cursor = found.read_packs(share, source.checked_through)
+        found = Check(inventory, expected, read_budget.files_per_check(source.plan))
+        if budget_bytes is not None:
+            cursor = found.read_packs(budget_bytes, source.checked_through)
             source = replace(source, checked_through=cursor)
         verdicts = found.verdicts()
     except BackupError as error:

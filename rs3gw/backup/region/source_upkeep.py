@@ -9,6 +9,8 @@ from django.conf import settings
 
 from cluster import selectors as cluster
 from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.packs import catalog_file
+from rs3gw.backup.packs.inventory import Inventory
 from rs3gw.backup.packs.pack_catalog import open_catalog
 from rs3gw.backup.region import backup_sources, source_checks, trial_restore
 from rs3gw.backup.region.contents import cache_files
@@ -67,7 +69,7 @@ def _look(register_name: str, _period: float) -> None:
         store = backup_sources.open_store(source)
         if not is_recent or there != set(map(str, store.heads())):
             with open_catalog(backup_sources.catalog_path(source)) as catalog:
-                source_checks.check(source, store, catalog)
+                source_checks.check(source, Inventory(store, catalog))
     except (BackupError, SealError) as error:
         backup_sources.record_problem(source, error.message)
 
@@ -82,7 +84,8 @@ def _rebuild(source: Source, _period: float) -> bool:
         if not store.heads() and SOURCES.read(source.register_name) is None:
             return False
         with open_catalog(path.with_suffix(".new")) as catalog:
-            source_checks.check(source, store, catalog)
+            source_checks.check(source, Inventory(store, catalog))
+        catalog_file.delete(path)
         path.with_suffix(".new").replace(path)
     except Rs3gwError as error:
         logger.warning("this node cannot read the region's backups: %s", error.message)

@@ -4,18 +4,20 @@ import shutil
 import tempfile
 from collections.abc import Collection, Iterator
 from functools import partial
-from itertools import islice
+from itertools import chain, islice
 from pathlib import Path
 
 from django.conf import settings
 from django.db import connection
 
 from rs3gw.backup import services
-from rs3gw.backup.core.backup_format import BackupError, Consumer, Totals
+from rs3gw.backup.core.backup_format import BackupError, Consumer, DamagedBackup, Totals
 from rs3gw.backup.core.region_format import HeadName
 from rs3gw.backup.packs import pack_reads
+from rs3gw.backup.packs.inventory import Inventory
 from rs3gw.backup.packs.pack_catalog import Catalog, open_catalog
-from rs3gw.backup.packs.pack_store import Store
+from rs3gw.backup.packs.pack_store import PACK_SUFFIX, Store
+from rs3gw.backup.region import index_sample
 from rs3gw.common import clock, database
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.units import format_bytes
@@ -31,15 +33,18 @@ class RegionBackup:
     def __init__(self, store: Store, name: HeadName) -> None:
         self.store, self.name, self.head = store, name, store.read_head(name)
 
+    def keep_sample(self, row_count: int) -> None:
+        self.head = index_sample.of(self.head, row_count, self.name.made_at)
+
     def verify(self) -> services.Summary:
         """Read every pack, and look for each body that the index names."""
         with (
             tempfile.TemporaryDirectory() as folder,
             open_catalog(Path(folder, "packs")) as catalog,
         ):
-            sizes = self._sizes()
-            catalog.update(self.store, {n: sizes[n] for n in self.head.packs if n in sizes})
-            damaged = [pack for pack in self.head.packs if not self.store.is_intact(pack)]
+            self._find_packs(catalog)
+            packs = chain.from_iterable(self._packs(catalog))
+            damaged = {pack for pack in packs if not self.store.is_intact(pack)}
             self._refuse_damage(catalog, damaged)
             summary = services.summarize(partial(self._read_index, catalog), Consumer())
             if not self.head.totals.damaged and (lost := next(self._lost(catalog, ()), "")):
@@ -54,7 +59,11 @@ class RegionBackup:
         def read(consumer: Consumer) -> Totals:
             with open_catalog(catalog_path) as catalog:
                 self._require_space(has_small_bodies=has_small_bodies)
-                damaged = set(self.head.packs) - catalog.update(self.store, self._sizes())
+                if damaged := self._find_packs(catalog):
+                    # The packs of other backups may have what is lost.
+                    others = (name for name, _ in self.store.walk() if name.endswith(PACK_SUFFIX))
+                    Inventory(self.store, catalog).read_tables(others)
+                    damaged = self._find_packs(catalog)
                 self._refuse_damage(catalog, () if allows_damage else damaged)
                 totals = self._read_index(catalog, consumer)
                 if has_small_bodies:
@@ -64,9 +73,31 @@ class RegionBackup:
 
         services.restore_from(read, is_replacing=is_replacing)
 
-    def _sizes(self) -> dict[str, int]:
-        sizes = self.store.files()
-        return sizes | self.store.deleted_packs(set(self.head.packs) - sizes.keys())
+    def _packs(self, catalog: Catalog) -> Iterator[list[str]]:
+        """Yield its packs in batches. The catalog must have the first for the others."""
+        yield self.head.packs
+        for block in self.head.pack_lists:
+            yield pack_reads.listed_packs(pack_reads.body_reader(self.store, catalog), block)
+
+    def _find_packs(self, catalog: Catalog) -> set[str]:
+        """Put its packs into the catalog; return those that are missing or known to be damaged."""
+        inventory, damaged = Inventory(self.store, catalog), set()
+        try:
+            for packs in self._packs(catalog):
+                inventory.look_for(sorted(packs))
+                inventory.read_tables(packs)
+                for one in map(catalog.state, packs):
+                    is_deleted = one.size_bytes is None and one.is_known
+                    if not one.is_whole and not (
+                        is_deleted and self.store.is_behind_marker(one.name)
+                    ):
+                        damaged.add(one.name)
+                        if is_deleted:
+                            catalog.forget(one.name)
+        except DamagedBackup:
+            if not damaged:
+                raise
+        return damaged
 
     def _read_index(self, catalog: Catalog, consumer: Consumer) -> Totals:
         index, read = self.head.index, pack_reads.body_reader(self.store, catalog)
@@ -79,7 +110,8 @@ class RegionBackup:
     def _store_small_bodies(self, catalog: Catalog) -> set[str]:
         """Return the packs in which some of them are damaged."""
         size_max, now, damaged = self.head.manifest["small_body_max_bytes"], clock.utcnow(), set()
-        for pack in sorted(catalog.packs_with_bodies_up_to(size_max).intersection(self.head.packs)):
+        packs = chain.from_iterable(self._packs(catalog))
+        for pack in (one for one in packs if catalog.has_body_up_to(one, size_max)):
             small = {
                 place.piece.digest.hex(): data
                 for place, data in self.store.read_pack(pack)

@@ -1,4 +1,4 @@
-"""Restores the index of a backup into a temporary folder, with the command that people use."""
+"""Restores settings and a sample of the index into a temporary folder, with the usual command."""
 
 import shutil
 import threading
@@ -10,6 +10,7 @@ from rs3gw.backup import serve_backup, services
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.region_format import HeadName
 from rs3gw.backup.scheduling import Secrets
+from rs3gw.backup_status.core import read_budget
 from rs3gw.backup_status.core.backup_plans import Schedule
 
 FOLDER_PREFIX = "backup-trial-"
@@ -24,6 +25,7 @@ def run(schedule: Schedule, own: Secrets, name: HeadName, must_stop: threading.E
     try:
         folder.mkdir(mode=0o700)
         words = serve_backup.words_for(schedule, str(name))
+        words.append(f"--trial-rows={read_budget.trial_rows(schedule)}")
         backup = serve_backup.Restorable(manifest, words, key, own.secret_key)
         return serve_backup.restore_into(folder, backup, must_stop)
     finally:

@@ -60,6 +60,7 @@ class Plan:
         keep: How many of the newest backups stay.
         keep_days: For so many days, the first backup of each day stays too.
         scope: Stored up to 807d75d1: none, and each node writes files.
+        monthly_read_back_bytes: What checks may read of the region's older backups in 30 days.
     """
 
     destination: str = ""
@@ -75,6 +76,7 @@ class Plan:
     keep_weeks: int = 0
     keep_months: int = 0
     limit_bytes_per_second: int = 0
+    monthly_read_back_bytes: int = 2**30
 
     @property
     def is_regional(self) -> bool:
@@ -221,6 +223,10 @@ def _check_amounts(plan: Plan) -> None:
             raise BadPlan(name, f"Give 0 to {KEEP_MAX:,} {name.removeprefix('keep_')}.")
     if plan.limit_bytes_per_second and not LIMIT_MIN <= plan.limit_bytes_per_second < 2**53:
         raise BadPlan("limit_bytes_per_second", "Give at least 100 kB/s, or 0 for no limit.")
+    if not 0 <= plan.monthly_read_back_bytes < 2**53:
+        raise BadPlan(
+            "monthly_read_back_bytes", "Give a size such as 50 GiB, or 0 to read nothing."
+        )
 
 
 def with_valid_destination(plan: Plan) -> Plan:

@@ -66,6 +66,7 @@ class Report:
         jumped_at: When an attempt last came long after the one before it, or earlier.
         last_of_lines: The newest backup of each instance at the destination.
         mended: What the last backup has found damaged at the destination, and has mended.
+        holds_bodies: While the region's backup runs, no member may delete a body.
     """
 
     since: float
@@ -88,6 +89,7 @@ class Report:
     jumped_at: float = 0.0
     last_of_lines: tuple[str, ...] = ()
     mended: str = ""
+    holds_bodies: bool = True
 
     @property
     def is_running(self) -> bool:

@@ -6,7 +6,7 @@ from typing import Any, BinaryIO
 import click
 
 from rs3gw.common import clock, terminal
-from rs3gw.common.units import format_bytes, format_exact_duration
+from rs3gw.common.units import format_bytes, format_duration, format_exact_duration
 from rs3gw.remote import invocation
 from rs3gw.remote.client import RemoteError
 from rs3gw.remote.declaring import flag, option, procedure
@@ -16,7 +16,12 @@ PATH = "/api/backups"
 RUNNING = ("writing", "checking")
 START_SECONDS_MAX = 180
 Backups = Mapping[str, Any]
-_FIELDS = {"every": "interval_seconds", "at": "start_time", "limit": "limit_bytes_per_second"}
+_FIELDS = {
+    "every": "interval_seconds",
+    "at": "start_time",
+    "limit": "limit_bytes_per_second",
+    "read_back": "monthly_read_back_bytes",
+}
 _NAME = option("--name", "The schedule, if there are several.", default="default")
 _CHOICE = (option("--name", "Only this schedule."), option("--node", "Only this node."))
 _NO_WAIT = flag("--no-wait", "Do not wait for the backups.")
@@ -32,6 +37,7 @@ _NO_WAIT = flag("--no-wait", "Do not wait for the backups.")
     option("--keep-weeks", "Also keep one of each week."),
     option("--keep-months", "Also keep one of each month."),
     option("--limit", "The bandwidth for sending, such as 20MB/s; 0 for no limit."),
+    option("--read-back", "What checks may download of older files in a month; default 1GiB."),
     option("--scope", "region (default), or node for a full file of each node."),
     option("--contents", "everything (default), index or settings."),
     click.Option(["--key-file"], type=click.File("rb"), help="Your own backup key."),
@@ -203,6 +209,11 @@ def _node_lines(node: Mapping[str, Any]) -> Iterator[str]:
         trial = cell("at", node["trial_passed_at"]) if node["trial_passed_at"] else "none yet"
         sent = format_bytes(node["last_sent_bytes"])
         yield f"    It covers the whole region; {sent} were new. Last trial restore: {trial}."
+        if month_bytes := node.get("monthly_check_bytes"):
+            yield (
+                f"    Checks download about {format_bytes(month_bytes)} a month, and read all of "
+                f"it in {format_duration(node['full_check_seconds'])}."
+            )
         yield f"    A restore needs the whole folder {node['last_file'].rpartition('/')[0]}."
     if keys := node.get("needed_keys"):
         yield f"    A restore needs these encryption keys: {', '.join(keys)}."

@@ -16,8 +16,8 @@ from rs3gw.common.slots import Slot
 from rs3gw.storage.core import body_name_set
 from rs3gw.storage.disks import body_locations, waiting_deletes
 
-# Such a backup may ask any member for a body that was deleted since it began.
-is_region_backup_running: Slot[[], bool] = Slot()
+# The last round of a region's backup may ask any member for a body that was deleted meanwhile.
+holds_all_bodies: Slot[[], bool] = Slot()
 
 
 def hold(holder: str, packed_names: bytes) -> None:

@@ -37,7 +37,7 @@ def pause_collection() -> Iterator[None]:
 @contextmanager
 def try_collector_lock(*, heeds_region: bool = True) -> Iterator[bool]:
     """Take the lock for deleting bodies without waiting; its value is whether that worked."""
-    if not body_locations.is_whole() or (heeds_region and backup_holds.is_region_backup_running()):
+    if not body_locations.is_whole() or (heeds_region and backup_holds.holds_all_bodies()):
         yield False
         return
     with lock_path().open("a+") as file:

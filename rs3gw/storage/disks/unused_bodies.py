@@ -72,8 +72,8 @@ def delete_due(
     cutoff, retry_seconds = now - grace_seconds, min(RETRY_SECONDS, max(1.0, grace_seconds))
     with try_collector_lock(heeds_region=has_room) as may_delete:
         if not may_delete:
-            # A backup may take days, while deletes pile up.
-            is_long = has_room and backup_holds.is_region_backup_running()
+            # That may take hours, while deletes pile up.
+            is_long = has_room and backup_holds.holds_all_bodies()
             return dict.fromkeys(names, max(retry_seconds, is_long * min(grace_seconds, 3600.0)))
         disks = body_locations.disks_of(names)
         small = [name for name in names if name not in disks]

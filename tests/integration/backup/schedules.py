@@ -69,7 +69,7 @@ def put_some(**sizes):
 
 
 def packs(folder):
-    return sorted(folder.glob("*/*.pack"), key=lambda path: path.stat().st_size)
+    return sorted(folder.rglob("*.pack"), key=lambda path: path.stat().st_size)
 
 
 def flip(path, offset=-1):

@@ -266,11 +266,11 @@ def test_damaged_head_is_a_condition(folder):
     assert head.name in back_up().problem and conditions() == {"backup_failed", "backup_damaged"}
 
 
-def test_collector_waits_while_the_region_is_backed_up(folder):
+def test_collector_waits_while_a_backup_holds_all_bodies(folder):
     schedule(folder)
     work(), put("cat")
     file, [(name, report)] = file_of("cat"), REPORTS.read_all().items()
-    write_register(REPORTS, name, replace(report, state=BackupState.WRITING))
+    write_register(REPORTS, name, replace(report, state=BackupState.WRITING, holds_bodies=True))
     delete("cat"), collect()
     assert file.exists()
     write_register(REPORTS, name, report), collect()

@@ -15,7 +15,8 @@ from replication.log.writes.register_writes import write_register
 from replication.models import CopyJob
 from replication.regions import tasks as region_tasks
 from rs3gw.backup.core.backup_format import BackupError
-from rs3gw.backup.region import backed_up_versions, index_snapshot, object_restore
+from rs3gw.backup.packs import index_blocks
+from rs3gw.backup.region import backed_up_versions, object_restore
 from rs3gw.backup.region.contents import cache_files, path_search
 from rs3gw.backup.region.contents.content_listing import LACKS_BYTES, list_contents
 from rs3gw.common import clock
@@ -46,7 +47,7 @@ def _empty_cache(folder):
 
 @pytest.fixture
 def small_steps(monkeypatch):
-    monkeypatch.setattr(index_snapshot, "IDS_PER_BLOCK", 2)
+    monkeypatch.setattr(index_blocks, "BLOCK_ROWS", 2)
     monkeypatch.setattr(cache_files, "STEP_SECONDS", 0)
 
 

@@ -104,6 +104,7 @@ class Command(ReportCommand):
             action.add_argument("--region", default="", help="if the destination has several")
         for action in (open_action, restore):
             action.add_argument("--allow-damage", action="store_true", help="despite damaged packs")
+        restore.add_argument("--trial-rows", type=int, default=0, help=argparse.SUPPRESS)
         for action in (restore, secrets):
             action.add_argument("--first-node", action="store_true", help=argparse.SUPPRESS)
         for action in (listing, verify, open_action, restore, secrets):
@@ -168,6 +169,7 @@ class Command(ReportCommand):
                 found,
                 is_replacing=options["replace"],
                 allows_damage=options["allow_damage"],
+                trial_rows=options["trial_rows"],
             )
             self._show_summary("The region is restored, with this as its only node", summary)
             self.progress(going_back.HEADING, *(f"- {one}" for one in going_back.describe()))

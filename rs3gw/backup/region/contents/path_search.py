@@ -117,7 +117,7 @@ class _Search:
 
     def _count_in(self, index: BackedUpIndex, block: Block, bucket_id: int) -> dict[str, list[int]]:
         """Return the objects, folder markers and bytes for each reading of the path."""
-        question = [block.sha256, bucket_id, self._paths]
+        question = [block.identity, bucket_id, self._paths]
         counts: dict[str, list[int]] = self._recall(question) or {}
         if not counts:
             self._check_time()

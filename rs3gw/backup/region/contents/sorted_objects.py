@@ -92,7 +92,9 @@ def _facts(row: Row) -> Facts:
 
 @contextmanager
 def open_sorted(index: BackedUpIndex) -> Iterator[SortedObjects]:
-    name = hashlib.sha256("".join(one.sha256 for one in index.version_blocks).encode()).hexdigest()
+    name = hashlib.sha256(
+        "".join(one.identity for one in index.version_blocks).encode()
+    ).hexdigest()
     expected_bytes = USUAL_ROW_BYTES * index.index.version_count
     with cache_files.open_cache(name[:32], _TABLES, expected_bytes) as database:
         yield SortedObjects(index, database)

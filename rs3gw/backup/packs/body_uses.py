@@ -1,0 +1,193 @@
+"""Counts the references of the next backup to each body, and so knows which packs it needs.
+
+The count of a body is on the pieces of one copy. Until it has such a copy, the body is *wanted*.
+"""
+
+import sqlite3
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from itertools import groupby
+from operator import itemgetter
+from typing import Any, NamedTuple
+
+from rs3gw.backup.core.pack_format import PIECE_OVERHEAD_BYTES, Piece, Place, whole_copies
+from rs3gw.backup.packs.catalog_file import CatalogFile
+
+# They are sorted in memory.
+REFERENCES_PER_STEP = 250_000
+WANTED_PER_STEP = 2000
+_ADD_UP = "ON CONFLICT (digest) DO UPDATE SET refs = refs + excluded.refs"
+_SUM_REFERENCES = f"""
+INSERT INTO wanted (digest, size, refs) SELECT digest, MAX(size), SUM(change) FROM reference
+WHERE rowid < ? GROUP BY digest HAVING SUM(change) <> 0 {_ADD_UP}
+"""  # noqa: S608  (our own text)
+_WANT = f"INSERT INTO wanted (digest, size, refs) VALUES (?, ?, ?) {_ADD_UP}"  # noqa: S608
+_END_OF_STEP = (
+    "SELECT MAX(digest) FROM (SELECT digest FROM wanted WHERE digest > ? ORDER BY 1 LIMIT ?)"
+)
+_PIECE = "p.digest, p.pack, p.start, p.copy, p.number, p.total, p.size, p.refs"
+_OF_WANTED = f"""
+SELECT {_PIECE}, w.refs FROM wanted w CROSS JOIN piece p ON p.digest = w.digest
+WHERE w.digest > ? AND w.digest <= ? ORDER BY w.digest
+"""  # noqa: S608
+_WITH_PIECE_IN = f"""
+SELECT {_PIECE}, 0 FROM piece p WHERE refs > 0
+AND digest IN (SELECT digest FROM piece WHERE pack = ? AND refs > 0) ORDER BY digest
+"""  # noqa: S608
+
+
+class Amounts(NamedTuple):
+    """Of the bodies in use that have a copy, and of their packs."""
+
+    bodies: int = 0
+    body_bytes: int = 0
+    small_bytes: int = 0
+    pack_bytes: int = 0
+
+
+class _Stored(NamedTuple):
+    digest: bytes
+    pack_id: int
+    offset: int
+    copy: int
+    number: int
+    total: int
+    size_bytes: int
+    refs: int
+    change: int
+
+
+class BodyUses:
+    def __init__(self, file: CatalogFile) -> None:
+        self._file = file
+
+    def clear(self, small_bytes_max: int) -> None:
+        self._file.empty("reference", "wanted", "unlisted")
+        self._file.execute("UPDATE piece SET refs = 0 WHERE refs <> 0")
+        self._file.execute("UPDATE pack SET used = 0")
+        self._file.set_fact("amounts", Amounts())
+        self._file.set_fact("small_bytes_max", small_bytes_max)
+
+    def refer(self, bodies: Iterable[tuple[bytes, int]], change: int) -> None:
+        """Note a reference more or fewer to each hash and size; `settle` counts them."""
+        query = f"INSERT INTO reference VALUES (?, ?, {change:d})"  # noqa: S608
+        self._file.executemany(query, bodies)
+
+    def settle(self, avoided: Collection[str]) -> Iterator[None]:
+        """Count the references, and give wanted bodies the copies that exist; yield often."""
+        file, after = self._file, b""
+        while (first := file.value("SELECT MIN(rowid) FROM reference")) is not None:
+            with file.transaction():
+                for query in (_SUM_REFERENCES, "DELETE FROM reference WHERE rowid < ?"):
+                    file.execute(query, (first + REFERENCES_PER_STEP,))
+            yield
+        while last := file.value(_END_OF_STEP, after, WANTED_PER_STEP):
+            with file.transaction():
+                self._settle_range(after, last, avoided)
+            after = last
+            yield
+
+    def count_new_pack(self, pack_id: int) -> None:
+        """Call this for a pack whose pieces were inserted with the counts of wanted bodies."""
+        query = "SELECT digest, size FROM piece WHERE pack = ? AND refs > 0"
+        taken = self._file.execute(query, (pack_id,)).fetchall()
+        self._end_wanting(digest for digest, _ in taken)
+        self._count((pack_id, 0, 1, size_bytes, 1) for _, size_bytes in taken)
+
+    def release(self, pack: str) -> None:
+        """Let the bodies that use a pack be wanted again."""
+        file = self._file
+        if pack_id := file.value("SELECT id FROM pack WHERE name = ? AND used > 0", pack):
+            with file.transaction():
+                bodies = list(_by_body(file.execute(_WITH_PIECE_IN, (pack_id,))))
+                for pieces in bodies:
+                    size_bytes = sum({one.number: one.size_bytes for one in pieces}.values())
+                    file.execute(_WANT, (pieces[0].digest, size_bytes, pieces[0].refs))
+                self._set_refs([(one, 0) for pieces in bodies for one in pieces])
+
+    def wanted(self, low_bytes: int = 0, high_bytes: int = 2**62) -> Iterator[tuple[str, int]]:
+        """Yield hash and size of the objects' bodies with such a size that no pack has."""
+        query = "SELECT digest, size FROM wanted WHERE digest > ? AND size BETWEEN ? AND ?"
+        for page in self._file.pages(f"{query} AND NOT is_block", b"", low_bytes, high_bytes):
+            yield from [(digest.hex(), size_bytes) for digest, size_bytes in page]
+
+    def wanted_amount(self, high_bytes: int = 2**62) -> tuple[int, int]:
+        """Return how many those are, and their size."""
+        query = "SELECT COUNT(*), TOTAL(size) FROM wanted WHERE size <= ? AND NOT is_block"
+        count, size_bytes = self._file.execute(query, (high_bytes,)).fetchone()
+        return count, int(size_bytes)
+
+    def amounts(self) -> Amounts:
+        return Amounts(*self._file.fact("amounts", ()))
+
+    def mostly_unused_packs(self) -> Iterator[str]:
+        query = "SELECT name FROM pack INDEXED BY pack_mostly_unused WHERE name > ?"
+        return self._file.column(f"{query} AND used > 0 AND 2 * used - size < 0", "")
+
+    def used_offsets(self, pack: str) -> set[int]:
+        query = "SELECT start FROM piece JOIN pack ON id = pack WHERE name = ? AND refs > 0"
+        return {offset for (offset,) in self._file.execute(query, (pack,))}
+
+    def used_packs(self) -> Iterator[str]:
+        return self._file.column("SELECT name FROM pack WHERE name > ? AND used > 0", "")
+
+    def _settle_range(self, after: bytes, last: bytes, avoided: Collection[str]) -> None:
+        file, within = self._file, "FROM wanted WHERE digest > ? AND digest <= ?"
+        file.execute(f"DELETE {within} AND refs = 0", (after, last))
+        counts = [
+            (one, one.refs + one.change)
+            for pieces in _by_body(file.execute(_OF_WANTED, (after, last)))
+            for one in [one for one in pieces if one.refs] or self._usable_copy(pieces, avoided)
+        ]
+        self._set_refs(counts)
+        self._end_wanting(one.digest for one, _ in counts)
+        if any(n < 0 for _, n in counts) or file.value(
+            f"SELECT 1 {within} AND refs < 0", after, last
+        ):
+            raise sqlite3.IntegrityError("its counts of references are wrong")
+
+    def _usable_copy(self, pieces: Sequence[_Stored], avoided: Collection[str]) -> list[_Stored]:
+        query = "SELECT name FROM pack JOIN file USING (name) WHERE id = ? AND is_whole"
+        usable = {
+            Place(pack, one.offset, Piece(one.digest, *one[3:7])): one
+            for one in pieces
+            if (pack := self._file.value(query, one.pack_id)) and pack not in avoided
+        }
+        return [usable[place] for copy in whole_copies(usable)[:1] for place in copy]
+
+    def _end_wanting(self, digests: Iterable[bytes]) -> None:
+        self._file.executemany("DELETE FROM wanted WHERE digest = ?", zip(digests, strict=True))
+
+    def _set_refs(self, counts: Sequence[tuple[_Stored, int]]) -> None:
+        query = "UPDATE piece SET refs = ? WHERE digest = ? AND pack = ? AND start = ?"
+        self._file.executemany(query, [(refs, *one[:3]) for one, refs in counts])
+        self._count(
+            (one.pack_id, one.number, one.total, one.size_bytes, bool(refs) - bool(one.refs))
+            for one, refs in counts
+        )
+
+    def _count(self, pieces: Iterable[tuple[int, int, int, int, int]]) -> None:
+        """Take the pack, number, total and size of pieces, with 1 if their use begins, or -1."""
+        bodies, body_bytes, small_bytes, pack_bytes = before = self.amounts()
+        used, small_bytes_max = Counter[int](), self._file.fact("small_bytes_max", 0)
+        for pack_id, number, total, size_bytes, sign in pieces:
+            used[pack_id] += sign * (size_bytes + PIECE_OVERHEAD_BYTES)
+            bodies += sign * (number == 0)
+            body_bytes += sign * size_bytes
+            small_bytes += sign * size_bytes * (total == 1 and size_bytes <= small_bytes_max)
+        pack_bytes += sum(map(self._change_use, used, used.values()))
+        if (amounts := Amounts(bodies, body_bytes, small_bytes, pack_bytes)) != before:
+            self._file.set_fact("amounts", amounts)
+
+    def _change_use(self, pack_id: int, change_bytes: int) -> int:
+        """Return what that adds to the size of all packs in use."""
+        file = self._file
+        used, size = file.execute("SELECT used, size FROM pack WHERE id = ?", (pack_id,)).fetchone()
+        file.execute("UPDATE pack SET used = ? WHERE id = ?", (used + change_bytes, pack_id))
+        if sign := bool(used + change_bytes) - bool(used):
+            file.execute("INSERT OR IGNORE INTO unlisted VALUES (?)", (pack_id,))
+        return int(sign * size)
+
+
+def _by_body(rows: Iterable[Any]) -> Iterator[list[_Stored]]:
+    return (list(map(_Stored._make, some)) for _, some in groupby(rows, itemgetter(0)))

@@ -1,0 +1,284 @@
+"""A backup reads only what has changed, and still has exactly what the database has."""
+
+import json
+import os
+import random
+import shutil
+import threading
+from itertools import count
+from pathlib import Path
+
+import pytest
+from django.db import connection, connections, transaction
+from django.urls import reverse
+
+from cluster import selectors as cluster
+from replication.log.writes import bucket_writes, object_writes
+from rs3gw.backup import row_changes, scheduling, tables, tasks
+from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.core.region_format import PLAIN_MAGIC, VERSIONS, HeadName, bodies_of
+from rs3gw.backup.destinations import FolderDestination
+from rs3gw.backup.packs import index_blocks, pack_reads, packer
+from rs3gw.backup.packs.pack_catalog import open_catalog
+from rs3gw.backup.region import backup_sources, body_sending
+from rs3gw.backup_status import node_backups
+from rs3gw.backup_status.backup_registers import SCHEDULES
+from rs3gw.common import node_confirmation
+from rs3gw.config import services as config
+from rs3gw.storage import selectors
+from rs3gw.storage.disks import blobs
+from rs3gw.storage.models import ObjectVersion, RowChange
+from tests.command_lines import run
+from tests.crash.client import ACCESS_KEY, SECRET_KEY
+from tests.integration.backup.schedules import (
+    LARGE,
+    back_up,
+    collect,
+    command,
+    conditions,
+    delete,
+    flip,
+    packs,
+    put_some,
+    schedule,
+    work,
+)
+from tests.integration.replication.regions.s3_endpoints.servers import client_of
+from tests.integration.storage.disks.disk_helpers import entry, put, read, read_all
+from tests.large_data import add_small_objects
+
+
+@pytest.fixture(autouse=True)
+def _small_blocks_in_subfolders(monkeypatch):
+    monkeypatch.setattr(index_blocks, "BLOCK_ROWS", 32)
+    monkeypatch.setattr(packer, "FLAT_PACKS_MAX", 0)
+
+
+def photos():
+    return selectors.find_bucket("photos")
+
+
+def fill(number, prefix="k"):
+    add_small_objects(photos(), keys := [f"{prefix}{one}" for one in range(number)])
+    return keys
+
+
+def tag(key):
+    tags = {"name": "tagging", "value": lambda _: {"é": os.urandom(4).hex()}}
+    object_writes.set_attribute(bucket=photos(), key=key, version_id=None, **tags)
+
+
+def assert_equals_database(status):
+    assert status.problem == ""
+    [source], [name] = node_backups.sources(), HeadName.among([Path(status.last_file).name])
+    head = (store := backup_sources.open_store(source)).read_head(name)
+    with open_catalog(backup_sources.catalog_path(source)) as catalog:
+        for table in ("storage.versionattribute", "storage.bucket", VERSIONS):
+            rows = list(
+                pack_reads.read_rows(pack_reads.body_reader(store, catalog), head.index, table)
+            )
+            live = tables.read_rows(tables.backed_up_models(has_index=True)[table])
+            assert sorted([*row.values()] for row in rows) == json.loads(tables.to_json([*live]))
+    sizes = dict(body for row in rows for body in bodies_of(row))
+    assert (head.totals.bodies, head.totals.body_bytes) == (len(sizes), sum(sizes.values()))
+    assert head.index.version_count == len(rows)
+
+
+def before_sending(monkeypatch, action):
+    real = body_sending.send_wanted
+    monkeypatch.setattr(body_sending, "send_wanted", lambda packs: (action(), real(packs)))
+
+
+def test_each_backup_has_all_scattered_changes_and_restores_alone(folder):
+    chance, objects = random.Random(1), {key: key.encode() for key in fill(150)}
+    schedule(folder, keep=3), work()
+    for _ in range(5):
+        for number, key in enumerate(chance.sample(sorted(objects), 24)):
+            if number % 3 == 0:
+                objects[key] = put(key, chance.choice([b"same", b"", os.urandom(20_000)]))
+            elif number % 3 == 1:
+                delete(key), objects.pop(key)
+            else:
+                tag(key)
+        assert_equals_database(back_up())
+        tasks.trim_row_changes()
+    for head in sorted(folder.glob("*.rs3gw-region"))[:-1]:
+        assert "is intact" in command(folder, "verify", head)
+        head.unlink()
+
+    command(folder, "restore", folder, "--replace")
+
+    assert read_all(objects) == objects
+    assert ObjectVersion.objects.filter(state="live").count() == len(objects)
+    node_confirmation.confirm(), put("later")
+    assert_equals_database(back_up())
+
+
+def test_same_changes_send_the_same_beside_ten_times_the_objects(folder):
+    def sent_bytes(keys):
+        back_up()
+        for key in keys[:: len(keys) // 20]:
+            tag(key)
+        return back_up().last_sent_bytes
+
+    schedule(folder)
+    assert 1.5 * sent_bytes(fill(300, "few")) > sent_bytes(fill(3000, "many"))
+
+
+def test_bucket_that_is_made_again_has_none_of_its_old_rows(folder):
+    put("cat"), schedule(folder), work(), delete("cat")
+    bucket_writes.delete_bucket(bucket=photos()), bucket_writes.create_bucket(name="photos")
+    put("dog")
+    assert_equals_database(back_up())
+
+
+@pytest.mark.parametrize("mishap", ["older catalog", "lost trigger", "too many notes"])
+def test_changes_that_were_not_noted_are_found(folder, settings, monkeypatch, mishap):
+    catalogs, copy = settings.RS3GW_DATA_DIR / "backup-catalogs", folder.with_name("copy")
+    fill(100), put_some(cat=LARGE), schedule(folder), work()
+    if mishap == "older catalog":
+        shutil.copytree(catalogs, copy), tag("k1"), back_up(), tasks.trim_row_changes()
+        shutil.copytree(copy, catalogs, dirs_exist_ok=True)
+    elif mishap == "lost trigger":
+        table = "" if connection.vendor == "sqlite" else "ON storage_objectversion"
+        connection.cursor().execute(f"DROP TRIGGER storage_objectversion_backup_update {table}")
+    else:
+        monkeypatch.setattr(row_changes, "NOTES_MAX", 0)
+        tag("k1"), tag("k2"), tasks.trim_row_changes()
+        assert not RowChange.objects.exists()
+    tag("k50")
+
+    assert_equals_database(status := back_up())
+    assert status.last_sent_bytes < LARGE
+
+
+def test_nothing_is_noted_without_a_schedule(folder):
+    put("cat"), schedule(folder), work(), put("cat")
+    scheduling.remove("default", author=""), tasks.trim_row_changes(), put("cat")
+    assert not RowChange.objects.exists()
+
+
+def test_rows_that_commit_after_later_ones_are_not_missed(folder, monkeypatch):
+    fill(40), schedule(folder), work()
+    has_written, may_commit, real = threading.Event(), threading.Event(), row_changes.settled_marks
+
+    def write_slowly():
+        with transaction.atomic():
+            fill(1, "slow"), ObjectVersion.objects.filter(key="k1").delete()
+            has_written.set()
+            # SQLite has one writer at a time.
+            assert connection.vendor == "sqlite" or may_commit.wait(60)
+        connections.close_all()
+
+    (writer := threading.Thread(target=write_slowly)).start()
+    assert has_written.wait(60)
+    fill(1, "fast"), ObjectVersion.objects.filter(key="k2").delete()
+    monkeypatch.setattr(row_changes, "settled_marks", lambda _: real(lambda _: may_commit.set()))
+    back_up(), may_commit.set(), writer.join()
+
+    assert_equals_database(back_up())
+
+
+def test_space_is_freed_during_a_backup_which_then_takes_a_later_moment(folder, monkeypatch):
+    put("cat")
+    file = blobs.file_path(entry("cat").sha256)
+    before_sending(monkeypatch, lambda: file.exists() and (put("cat", b"new"), collect()))
+    schedule(folder)
+    assert_equals_database(work())
+    assert not file.exists() and not conditions()
+
+
+def test_backup_ends_although_each_round_loses_a_body(folder, monkeypatch):
+    written = [put("cat")]
+    before_sending(monkeypatch, lambda: (written.append(put("cat")), collect()))
+    schedule(folder)
+    assert work().problem == "" and not node_backups.holds_all_bodies()
+    command(folder, "restore", folder, "--replace")
+    assert read("cat") == written[-2]
+
+
+def test_interrupted_first_backup_sends_only_the_rest(folder, monkeypatch):
+    monkeypatch.setattr(packer, "PACK_BYTES", LARGE)
+    monkeypatch.setattr(body_sending, "SPAN_BYTES", 2**20)
+    put_some(**dict.fromkeys("abcdef", LARGE))
+    real, large = FolderDestination.put, count()
+
+    def put_four(self, name, data, **options):
+        if len(data) > LARGE and next(large) >= 4:
+            raise BackupError("The line is dead.")
+        real(self, name, data, **options)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(FolderDestination, "put", put_four), schedule(folder)
+        assert work().state == "failed"
+
+    assert_equals_database(status := back_up())
+    assert status.last_sent_bytes < 2.5 * LARGE and "is intact" in command(folder, "verify", folder)
+
+
+def test_backup_after_the_loss_of_all_packs_is_whole(folder):
+    fill(100), put("cat"), schedule(folder), work()
+    shutil.rmtree(next(folder.glob("packs-*")))
+    assert_equals_database(back_up())
+    assert "is intact" in command(folder, "verify", folder)
+
+
+def test_older_member_gets_the_first_format_whose_packs_are_used_later(folder, monkeypatch):
+    fill(40), put_some(cat=LARGE), schedule(folder, keep=1)
+    with monkeypatch.context() as patch:
+        patch.setattr(cluster, "nodes_below", lambda _: ["old"])
+        work(), delete("k1")
+        assert_equals_database(status := back_up())
+    assert Path(status.last_file).read_bytes().startswith(PLAIN_MAGIC)
+    delete("k2")
+    assert_equals_database(status := back_up())
+    assert status.last_sent_bytes < LARGE and "is intact" in command(folder, "verify", folder)
+
+
+def test_packs_in_subfolders_of_a_bucket_are_found_and_expire(folder, server, settings):
+    settings.RS3GW_LOCAL_TARGETS, bucket = ["loopback"], f"vault-{os.urandom(4).hex()}"
+    (provider := client_of(server.url)).create_bucket(Bucket=bucket)
+    far = {"endpoint": server.url, "access_key": ACCESS_KEY, "secret_key": SECRET_KEY}
+    put_some(cat=LARGE), schedule(f"s3://{bucket}/site a", keep=1, **far), work()
+    put_some(cat=LARGE)
+    assert_equals_database(back_up())
+    assert (
+        sum(one["Size"] for one in provider.list_objects_v2(Bucket=bucket)["Contents"]) < 2 * LARGE
+    )
+
+
+def test_trial_restores_the_settings_and_a_sample(folder):
+    fill(320), schedule(folder), work()
+    command(folder, "restore", folder, "--replace", "--trial-rows", "64")
+    assert photos() and ObjectVersion.objects.count() == 64
+
+
+def test_budget_decides_whether_rot_is_found_and_is_shown(folder, admin_client):
+    put_some(cat=LARGE), schedule(folder, monthly_read_back_bytes=0), work()
+    flip(packs(folder)[-1]), back_up()
+    page = reverse("admin:backups")
+    assert not conditions() and "read no older files" in admin_client.get(page).text
+
+    assert not run("backup schedule --read-back 30MiB --no-wait")[0]
+
+    assert back_up().monthly_check_bytes == 30 * 2**20 and conditions() == {"backup_mended"}
+    for text in (admin_client.get(page).text, run("backup status")[1]):
+        assert "about 30.0 MiB a month" in " ".join(text.split())
+
+
+def test_budget_is_set_by_rest_file_and_admin(folder, admin_client):
+    def post(size):
+        body = {"monthly_read_back_bytes": size}
+        return admin_client.post("/api/backups/schedule", body, "application/json")
+
+    schedule(folder)
+    assert post(-1).status_code == 400
+    assert post(5000).json()["schedules"][0]["monthly_read_back_bytes"] == 5000
+    fields = {"destination": str(folder), "monthly_read_back_bytes": "2 GiB"}
+    [change] = config.plan({"backups": {"default": fields}}).changes
+    assert change.after["monthly_read_back_bytes"] == 2**31
+    fields |= {"contents": "everything", "interval_seconds": "1d", "start_time": "02:00", "keep": 7}
+    for text, size in (("2 GiB", 2**31), ("", 2**31), ("0", 0)):
+        form = fields | {"monthly_read_back_bytes": text}
+        admin_client.post(reverse("admin:backup-change", args=["default"]), form)
+        assert SCHEDULES.read("default").monthly_read_back_bytes == size
