@@ -606,6 +606,10 @@ RS3GW_SCRUB_INTERVAL_SECONDS = envduration(
 RS3GW_USAGE_CHECK_ROWS_PER_DAY = envint(
     "RS3GW_USAGE_CHECK_ROWS_PER_DAY", 100_000, minimum=1000, maximum=10**9
 )
+#: How much the regular [scrub](disks.md#the-scrub) reads from each disk in a day; `0` is no limit.
+RS3GW_SCRUB_BYTES_PER_DAY = envsize("RS3GW_SCRUB_BYTES_PER_DAY", 2**40, minimum=0, maximum=2**50)
+#: How many rows of the database the regular scrub checks in a day; `0` is no limit.
+RS3GW_SCRUB_ROWS_PER_DAY = envint("RS3GW_SCRUB_ROWS_PER_DAY", 1_000_000, minimum=0, maximum=10**12)
 #: Hours in UTC in which [scheduled checks](disks.md#scheduled-checks) may use the disks, such as
 #: `2-5` or `22:30-06:00,12-13`.
 #: Default: all day

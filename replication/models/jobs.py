@@ -163,7 +163,7 @@ class HealingJob(Job):
     PROGRESS = (
         *("phase", "cursor", "total_bodies", "total_bytes", "done_bodies", "done_bytes"),
         *("moved_bodies", "moved_bytes", "dropped_bodies", "dropped_bytes", "damaged_bodies"),
-        *("worked_seconds", "last_error"),
+        *("worked_seconds", "last_error", "budget_used"),
     )
     AMOUNTS = ("done_bodies", "total_bodies")
 
@@ -184,6 +184,8 @@ class HealingJob(Job):
     dropped_bodies = models.BigIntegerField(default=0)
     dropped_bytes = models.BigIntegerField(default=0)
     damaged_bodies = models.BigIntegerField(default=0)
+    # Of a scrub: the day and the amount, for each disk and for the database.
+    budget_used = models.JSONField(default=dict, db_default={}, editable=False)
     started_at = models.DateTimeField()
 
     class Meta:

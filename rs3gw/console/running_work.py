@@ -23,6 +23,7 @@ from replication.jobs import controls
 from replication.models import OPEN_STATES, Comparison, CopyJob, CopyKind, HealingJob
 from replication.models.jobs import STATE_TONES, JobOutcome
 from replication.regions.importing import import_jobs
+from replication.repair.healing import scrub_budget
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.common.units import format_bytes, format_duration, format_rate
@@ -205,7 +206,10 @@ def _healing_job_fields(job: HealingJob) -> dict[str, Any]:
     title = job.get_kind_display()
     if job.disk and (disk := disk_list.find(job.disk)) and disk.path:
         title += f": {disk.path}"
-    return _common_job_fields(job) | {
+    fields = _common_job_fields(job)
+    if budget := scrub_budget.describe(job):
+        title, fields["seconds_left"] = f"{title}. {budget}", None
+    return fields | {
         "title": title,
         "done": job.done_bytes,
         "total": job.total_bytes,

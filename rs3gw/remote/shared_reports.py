@@ -203,6 +203,8 @@ def scrub(job: Report) -> Iterator[str]:
         f"scrub {job['id']} is {job['state']}: {job['done_bodies']} of {job['total_bodies']} files "
         f"read ({format_bytes(job['done_bytes'])}), {job['damaged_bodies']} damaged"
     )
+    if budget := job.get("budget"):
+        yield budget
 
 
 def audit_entries(entries: Iterable[Report]) -> Iterator[str]:

@@ -9,7 +9,7 @@ from django.utils.safestring import SafeString
 
 from replication.jobs.admin import JobAdmin
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
-from replication.repair.healing import body_health
+from replication.repair.healing import body_health, scrub_budget
 from rs3gw.common.units import format_bytes, format_rate
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, truncated_cell
 
@@ -42,6 +42,7 @@ class HealingJobAdmin(JobAdmin):
         "damaged_bodies",
         "rate",
         "time_left",
+        "budget",
         "reason",
         "last_error",
         "changed_by",
@@ -58,6 +59,10 @@ class HealingJobAdmin(JobAdmin):
             if text:
                 messages.warning(request, text)
         return super().changelist_view(request, extra_context)
+
+    @admin.display(description="Budget")
+    def budget(self, job: HealingJob) -> str:
+        return scrub_budget.describe(job) or "–"
 
     @admin.display(description="Checked")
     def checked(self, job: HealingJob) -> str:

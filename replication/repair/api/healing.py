@@ -13,7 +13,7 @@ from replication.jobs.api import JobViewSet
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.models import DamagedBody, HealingJob, JobKind
 from replication.repair import index_repair
-from replication.repair.healing import audits, body_health, scrub_jobs
+from replication.repair.healing import audits, body_health, scrub_budget, scrub_jobs
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, ModelSerializer, Serializer, operation
 from rs3gw.people.core.roles import ADMIN_ONLY
@@ -23,6 +23,8 @@ MANUAL_KINDS = (JobKind.AUDIT.value, JobKind.SCRUB.value)
 
 class JobSerializer(ModelSerializer):
     """One job of this node."""
+
+    budget = serializers.SerializerMethodField()
 
     class Meta:
         model = HealingJob
@@ -50,7 +52,12 @@ class JobSerializer(ModelSerializer):
             "changed_by",
             "started_at",
             "finished_at",
+            "budget",
         ]
+
+    def get_budget(self, job: HealingJob) -> str:
+        """How much of its daily budget the regular scrub has used, as a sentence."""
+        return scrub_budget.describe(job)
 
 
 class StartSerializer(Serializer):

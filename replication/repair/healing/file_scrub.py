@@ -21,7 +21,8 @@ from replication.bodies.steps import checks
 from replication.models import HealingJob
 from replication.models.jobs import RUNNABLE_STATES
 from replication.repair.core.healing_schedule import pause_seconds, spare_seconds
-from replication.repair.healing import queue_jobs
+from replication.repair.healing import queue_jobs, scrub_budget
+from replication.repair.healing.scrub_budget import REGULAR_SCRUB
 from rs3gw.common import check_hours, clock, database, stopping
 from rs3gw.storage import commit
 from rs3gw.storage.disks import body_locations, body_upkeep, disk_comparison, disk_priority
@@ -29,7 +30,6 @@ from rs3gw.storage.disks.body_folders import PREFIXES
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import BodyStoreDown
 
-REGULAR_SCRUB = "regular scrub"
 DISKS = "disks:"
 # The cursor of release 0.3.0 has one hash for all disks.
 _ONE_HASH = "file:"
@@ -65,6 +65,11 @@ def unread_disks(job: HealingJob) -> list[str]:
         return []
     done = {disk for disk, at in _positions(job.cursor).items() if at.directory == len(PREFIXES)}
     return [disk for disk in body_locations.working_ids() if disk not in done]
+
+
+def waits_for_budget(job: HealingJob) -> bool:
+    parts = unread_disks(job) or [scrub_budget.DATABASE]
+    return all(scrub_budget.is_used_up(job, part) for part in parts) and not _is_hurried(job)
 
 
 def may_run(job: HealingJob) -> bool:
@@ -127,6 +132,7 @@ class _DiskScrub:
         self._began_at = self._polled_at = self._rested_at = self._saved_at = clock.monotonic()
         # What is not saved yet.
         self._read, self._damaged, self._problem = Load(), 0, ""
+        self._used_bytes = 0
 
     def run(self) -> bool:
         try:
@@ -174,6 +180,7 @@ class _DiskScrub:
         elif reading.problem:
             body_queue.report_damage(name, body_locations.row_of(name)[1], reading.problem)
         self._read = self._read.plus(Load(1, reading.size_bytes))
+        self._used_bytes += max(reading.size_bytes, scrub_budget.FILE_BYTES_MIN)
         size_bytes = self._position.size_bytes + reading.size_bytes
         self._position = self._position._replace(last_name=name, size_bytes=size_bytes)
 
@@ -195,6 +202,9 @@ class _DiskScrub:
         if now - self._polled_at >= POLL_SECONDS:
             self._polled_at = now
             self._job.refresh_from_db(fields=["state", "lease_until", "cursor"])
+        is_used_up = scrub_budget.is_used_up(self._job, self._disk_id, self._used_bytes)
+        if is_used_up and not _is_hurried(self._job):
+            return False
         is_wanted = may_run(self._job) and is_under_way(self._job)
         is_working = self._disk_id in body_locations.working_ids()
         return is_wanted and is_working and now - self._began_at < RUN_SECONDS_MAX
@@ -205,7 +215,9 @@ class _DiskScrub:
             job = rows.select_for_update().get()
             if not is_under_way(job):
                 return
+            scrub_budget.use(job, self._disk_id, self._used_bytes)
             rows.update(
+                budget_used=job.budget_used,
                 cursor=DISKS + json.dumps(_positions(job.cursor) | {self._disk_id: self._position}),
                 done_bodies=job.done_bodies + self._read.bodies,
                 done_bytes=job.done_bytes + self._read.size_bytes,
@@ -216,4 +228,6 @@ class _DiskScrub:
             body_queue.add_to_counter("scrubbed", self._read.bodies, self._read.size_bytes)
 
         commit.run(write)
+        scrub_budget.use(self._job, self._disk_id, self._used_bytes)
+        self._used_bytes = 0
         self._read, self._damaged, self._saved_at = Load(), 0, clock.monotonic()

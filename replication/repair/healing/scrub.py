@@ -4,6 +4,7 @@
 compared with their checksums. What is damaged is set aside and fetched again from another node.
 """
 
+from collections.abc import Callable
 from pathlib import Path
 
 from django.conf import settings
@@ -15,7 +16,8 @@ from replication.jobs.turns import Turn
 from replication.models import DamagedBody, HealingJob
 from replication.repair import index_repair
 from replication.repair.anti_entropy import index_sums
-from replication.repair.healing import file_scrub
+from replication.repair.healing import file_scrub, scrub_budget
+from replication.repair.healing.scrub_budget import DATABASE
 from rs3gw.common import clock, database
 from rs3gw.common.slots import Slot
 from rs3gw.storage import row_checks
@@ -43,8 +45,9 @@ _UNCOUNTED = (
     "AND NOT EXISTS (SELECT 1 FROM replication_regionbody r "
     "WHERE r.sha256 = n.sha256 AND r.size_bytes > %s)"
 )
-# Checks the bodies in storage classes, from a cursor with `MOVED`; returns whether it is done.
-check_moved: Slot[[Turn[HealingJob]], bool] = Slot()
+# Checks the bodies in storage classes, from a cursor with `MOVED`, while the function allows it.
+# Returns whether it is done.
+check_moved: Slot[[Turn[HealingJob], Callable[[], bool]], bool] = Slot()
 
 
 def count_totals() -> dict[str, int]:
@@ -67,17 +70,22 @@ def _estimate_small_bodies() -> DiskContents:
 
 def is_due(job: HealingJob) -> bool:
     """The node leaves the files to the workers of its disks."""
-    return not file_scrub.unread_disks(job)
+    return not (file_scrub.unread_disks(job) or scrub_budget.is_used_up(job, DATABASE))
 
 
 def run_scrub(turn: Turn[HealingJob], *, tranquility: float | None = None) -> None:
     """Read until the turn ends: first files, then small bodies, then the rows of the index.
 
     Files that are left are read without pauses or a time limit. After them, the scrub pauses
-    `tranquility` times as long as it works; None uses `RS3GW_SCRUB_TRANQUILITY`.
+    `tranquility` times as long as it works; None uses `RS3GW_SCRUB_TRANQUILITY` and the budget.
     """
     pause = float(settings.RS3GW_SCRUB_TRANQUILITY) if tranquility is None else tranquility
     job = turn.job
+
+    def may_read() -> bool:
+        is_used_up = tranquility is None and scrub_budget.is_used_up(job, DATABASE)
+        return not is_used_up and turn.should_continue()
+
     if file_scrub.is_under_way(job):
         file_scrub.read_all(job)
         if file_scrub.unread_disks(job):
@@ -85,87 +93,74 @@ def run_scrub(turn: Turn[HealingJob], *, tranquility: float | None = None) -> No
         job.cursor = SMALL
     bodies, size_bytes = job.done_bodies, job.done_bytes
     try:
-        is_done = _run_local_phases(turn, pause)
+        is_done = _run_local_phases(turn, pause, may_read)
     finally:
         body_queue.add_to_counter("scrubbed", job.done_bodies - bodies, job.done_bytes - size_bytes)
-    if is_done and check_moved(turn):
+    if is_done and check_moved(turn, may_read):
         _purge_quarantine()
         job.total_bodies, job.total_bytes = job.done_bodies, job.done_bytes
         turn.finish()
 
 
-def _run_local_phases(turn: Turn[HealingJob], tranquility: float) -> bool:
+def _run_local_phases(
+    turn: Turn[HealingJob], tranquility: float, may_read: Callable[[], bool]
+) -> bool:
     """Run the phase that the cursor names, and the later ones; return whether all are done."""
+    job = turn.job
+    # Each checks one batch, moves the cursor, and returns the number of its rows.
     phases = {SMALL: _scrub_inline_bodies, ENTRIES: _scrub_index, SUMS: _recount_sums}
-    while (prefix := turn.job.cursor.partition(":")[0] + ":") != MOVED:
-        if not phases[prefix](turn, tranquility):
+    while (prefix := job.cursor.partition(":")[0] + ":") != MOVED:
+        if not may_read():
             return False
+        began_at = clock.monotonic()
+        scrub_budget.use(job, DATABASE, phases[prefix](job))
+        turn.sleep(file_scrub.pause_for(job, clock.monotonic() - began_at, tranquility, 1.0))
     return True
 
 
-def _scrub_inline_bodies(turn: Turn[HealingJob], tranquility: float) -> bool:
-    while turn.should_continue():
-        names = body_upkeep.inline_names_after(
-            turn.job.cursor.removeprefix(SMALL), BODIES_PER_BATCH
-        )
-        if not names:
-            turn.job.cursor = ENTRIES
-            return True
-        # A pause costs several times as much as checking a small body, so a batch shares one.
-        began_at = clock.monotonic()
-        for sha256 in names:
-            _count(turn, sha256, body_upkeep.verify_inline(sha256))
-            turn.job.cursor = SMALL + sha256
-        body_queue.note_changes(name for name in names if not is_referenced(name))
-        _rest(turn, began_at, tranquility)
-    return False
+def _scrub_inline_bodies(job: HealingJob) -> int:
+    names = body_upkeep.inline_names_after(job.cursor.removeprefix(SMALL), BODIES_PER_BATCH)
+    for sha256 in names:
+        _count(job, sha256, body_upkeep.verify_inline(sha256))
+        job.cursor = SMALL + sha256
+    body_queue.note_changes(name for name in names if not is_referenced(name))
+    if not names:
+        job.cursor = ENTRIES
+    return len(names)
 
 
-def _scrub_index(turn: Turn[HealingJob], tranquility: float) -> bool:
-    """Compare the rows of the index with their sums; return whether all were read."""
-    while turn.should_continue():
-        began_at = clock.monotonic()
-        after = int(turn.job.cursor.removeprefix(ENTRIES) or 0)
-        last, damaged = row_checks.check_next_rows(after)
-        if not last:
-            turn.job.cursor = f"{SUMS}0:0"
-            return True
-        if damaged:
-            index_repair.repair_rows(*damaged)
-            turn.job.damaged_bodies += len(damaged)
-        # No trigger notices a small body that the database has lost.
-        bounds = after, last, after, last, blobs.EMPTY_SHA256, settings.RS3GW_INLINE_BODY_MAX_BYTES
-        uncounted = database.fetch_all(_UNCOUNTED, bounds)
-        body_queue.note_changes(row[0] for row in uncounted if isinstance(row[0], str))
-        turn.job.cursor = f"{ENTRIES}{last}"
-        _rest(turn, began_at, tranquility)
-    return False
+def _scrub_index(job: HealingJob) -> int:
+    """Compare rows of the index with their checksums."""
+    after = int(job.cursor.removeprefix(ENTRIES) or 0)
+    last, damaged = row_checks.check_next_rows(after)
+    if not last:
+        job.cursor = f"{SUMS}0:0"
+        return 0
+    if damaged:
+        index_repair.repair_rows(*damaged)
+        job.damaged_bodies += len(damaged)
+    # No trigger notices a small body that the database has lost.
+    bounds = after, last, after, last, blobs.EMPTY_SHA256, settings.RS3GW_INLINE_BODY_MAX_BYTES
+    uncounted = database.fetch_all(_UNCOUNTED, bounds)
+    body_queue.note_changes(row[0] for row in uncounted if isinstance(row[0], str))
+    job.cursor = f"{ENTRIES}{last}"
+    return min(last - after, row_checks.PAGE_ROWS)
 
 
-def _recount_sums(turn: Turn[HealingJob], tranquility: float) -> bool:
-    """Recount the sums of the index, so that comparisons see rows that the disk has lost."""
-    while turn.should_continue():
-        began_at = clock.monotonic()
-        actor, span = map(int, turn.job.cursor.removeprefix(SUMS).split(":"))
-        following, _ = index_sums.recount((actor, span))
-        if following is None:
-            turn.job.cursor = f"{MOVED}0"
-            return True
-        turn.job.cursor = f"{SUMS}{following[0]}:{following[1]}"
-        _rest(turn, began_at, tranquility)
-    return False
+def _recount_sums(job: HealingJob) -> int:
+    """Recount sums of the index, so that comparisons see rows that the disk has lost."""
+    actor, span = map(int, job.cursor.removeprefix(SUMS).split(":"))
+    following, count = index_sums.recount((actor, span))
+    job.cursor = f"{SUMS}{following[0]}:{following[1]}" if following else f"{MOVED}0"
+    return count
 
 
-def _rest(turn: Turn[HealingJob], began_at: float, tranquility: float) -> None:
-    turn.sleep(file_scrub.pause_for(turn.job, clock.monotonic() - began_at, tranquility, 1.0))
-
-
-def _count(turn: Turn[HealingJob], sha256: str, reading: CheckResult | None) -> None:
+def _count(job: HealingJob, sha256: str, reading: CheckResult | None) -> None:
     if reading is not None:
-        turn.job.done_bodies += 1
-        turn.job.done_bytes += reading.size_bytes
+        job.done_bodies += 1
+        job.done_bytes += reading.size_bytes
         if reading.problem and checks.quarantine(sha256, reading):
-            turn.job.damaged_bodies += 1
+            job.damaged_bodies += 1
 
 
 def _purge_quarantine() -> None:

@@ -10,8 +10,8 @@ from django.conf import settings
 from replication.jobs.controls import start_local
 from replication.jobs.turns import run_jobs
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
-from replication.repair.healing import disk_workers, file_scrub, scrub
-from replication.repair.healing.file_scrub import REGULAR_SCRUB
+from replication.repair.healing import disk_workers, file_scrub, scrub, scrub_budget
+from replication.repair.healing.scrub_budget import REGULAR_SCRUB
 from rs3gw.common import check_hours, clock
 from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
@@ -46,16 +46,22 @@ def _start_disks() -> list[Future[None]]:
         disk_workers.start(f"scrub {disk}", partial(file_scrub.read_disk, job.pk, disk))
         for job in filter(file_scrub.may_run, _open_jobs(JobKind.SCRUB))
         for disk in filter(body_locations.is_whole, file_scrub.unread_disks(job))
+        if not scrub_budget.is_used_up(job, disk)
     ]
 
 
 def next_scrub() -> NextRun:
     """Return when `scrub_round` next has work."""
-    if _scrub_jobs_to_run().exclude(state=JobState.PAUSED).exists():
+    if 0 in map(_seconds_until_budget, _scrub_jobs_to_run().exclude(state=JobState.PAUSED)):
         return AGAIN
     jobs = _open_jobs(JobKind.SCRUB, JobKind.TIERS).exclude(state=JobState.PAUSED)
-    seconds = 0.0 if jobs.exists() else _seconds_until_scrub()
+    seconds = min(map(_seconds_until_budget, jobs)) if jobs else _seconds_until_scrub()
     return IDLE if seconds == math.inf else next_run.for_check(seconds)
+
+
+def _seconds_until_budget(job: HealingJob) -> float:
+    is_waiting = job.kind == JobKind.SCRUB and file_scrub.waits_for_budget(job)
+    return scrub_budget.seconds_until_renewed(job) if is_waiting else 0.0
 
 
 def _scrub_jobs_to_run() -> Any:

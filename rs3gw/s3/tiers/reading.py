@@ -1,7 +1,7 @@
 """Reads moved bodies: for clients, other nodes and regions, the scrub and backups."""
 
 import logging
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -9,6 +9,7 @@ from replication.bodies import body_queue, tiered_bodies
 from replication.bodies.body_holders import holder_ids
 from replication.jobs.turns import Turn
 from replication.models import HealingJob, ItemKind, StorageClass
+from replication.repair.healing import scrub_budget
 from replication.repair.healing.scrub import MOVED
 from rs3gw.common import identity
 from rs3gw.s3.tiers import moved_versions
@@ -64,14 +65,15 @@ def _candidate_copies(store: "EndpointStore", sha256: str, known: list[Copy]) ->
     yield from (copy for copy in store.page(sha256=sha256)[0] if copy not in known)
 
 
-def scrub(turn: Turn[HealingJob]) -> bool:
+def scrub(turn: Turn[HealingJob], may_read: Callable[[], bool]) -> bool:
     """Check that this node's share of the copies exists; return whether all were checked."""
     tiers, this_node = StorageClass.objects.in_bulk(), identity.load().node_id
     for position, entry, mark, _ in moved_versions.iter_moved_versions(
         int(turn.job.cursor.removeprefix(MOVED))
     ):
-        if not turn.should_continue():
+        if not may_read():
             return False
+        scrub_budget.use(turn.job, scrub_budget.DATABASE, 1)
         try:
             for copy, size_bytes in moved_versions.copies_made_by_move(entry, mark.move).items():
                 if mark.uid not in tiers:
