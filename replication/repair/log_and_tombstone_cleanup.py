@@ -38,7 +38,6 @@ from replication.log.core.applied_by_all import (
     exceeded_limit,
     remote_writers,
 )
-from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.registers import REVISIONS_KEPT
 from replication.log.sending import lanes, paused_rules
 from replication.log.status import failures, member_progress, selectors
@@ -58,7 +57,7 @@ from replication.models import (
     UpkeepCount,
 )
 from replication.models.register import Register, RegisterRevision
-from replication.repair import eviction
+from replication.repair import eviction, orphaned_attributes
 from replication.repair.anti_entropy import index_sums
 from rs3gw.common import clock, database, hlc, process_state
 from rs3gw.common.vector_clock import VectorClock
@@ -71,26 +70,18 @@ from rs3gw.storage.models import (
     BucketState,
     ClockShard,
     ObjectVersion,
-    VersionAttribute,
 )
 
 logger = logging.getLogger(__name__)
 BATCH_ROWS = 200
 TOMBSTONES_SCANNED_MAX = 20_000
-ATTRIBUTES_MAX = 20_000
 BUCKETS_MAX = 500
 _TOMBSTONES = (
     "SELECT id, bucket_id, key, version_id, actor, seq, hlc, context "  # noqa: S608
     "FROM storage_objectversion "
     f"WHERE state = 'tombstone' AND hlc < %s AND \"placing\" %% {STAND_IN} / 2 < %s "
-    "AND (hlc > %s OR (hlc = %s AND id > %s)) "
+    "AND hlc >= %s AND (hlc > %s OR id > %s) "
     "ORDER BY hlc, id LIMIT %s"
-)
-_ORPHANS = (
-    "SELECT a.id, a.actor, a.seq FROM storage_versionattribute a "
-    "WHERE a.id > %s AND a.set_hlc < %s AND NOT EXISTS "
-    "(SELECT 1 FROM storage_objectversion v WHERE v.actor = a.actor AND v.seq = a.seq) "
-    "ORDER BY a.id LIMIT %s"
 )
 # The plus makes SQLite use the index of the times, and so leave the young events unread.
 _LAST_OLD = (
@@ -187,10 +178,7 @@ def purge_obsolete_rows() -> None:
     _close_remote_gaps(region)
     if not region.blocked_because:
         record_purged_rows("buckets", _purge_buckets(region.common))
-    age_seconds = settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS
-    record_purged_rows(
-        "attributes", _purge_attributes(hlc.pack(clock.now_ms() - int(age_seconds * 1000)))
-    )
+    record_purged_rows("attributes", orphaned_attributes.purge_page()[1])
     record_purged_rows("revisions", _purge_revisions())
     retention = timedelta(seconds=settings.RS3GW_EVENT_RETENTION_SECONDS)
     record_purged_rows("deliveries", _purge_deliveries(clock.utcnow() - retention))
@@ -217,25 +205,6 @@ def _close_remote_gaps(region: RegionProgress) -> None:
         closed = region.common.settled.get(actor, 0)
         if not region.common.silent and row.frontier < closed:
             commit.run(partial(eviction.close_gap, actor, 1, closed))
-
-
-def _purge_attributes(before: int) -> int:
-    """Delete the attribute changes of versions that are permanently deleted."""
-    applied = selectors.applied_ranges()
-    removed = checked = after = 0
-    while checked < ATTRIBUTES_MAX:
-        orphans = database.fetch_all(_ORPHANS, (after, before, BATCH_ROWS))
-        gone = [
-            row_id
-            for row_id, actor, seq in orphans
-            if applied.get(actor, AppliedRanges()).contains(seq)
-        ]
-        removed += VersionAttribute.objects.filter(pk__in=gone).delete()[0]
-        checked += len(orphans)
-        if len(orphans) < BATCH_ROWS:
-            break
-        after = orphans[-1][0]
-    return removed
 
 
 def _purge_revisions() -> int:

@@ -14,10 +14,11 @@ from replication.bodies import body_queue
 from replication.bodies.steps import checks
 from replication.jobs.turns import Turn
 from replication.models import DamagedBody, HealingJob
-from replication.repair import index_repair
+from replication.repair import index_repair, orphaned_attributes
 from replication.repair.anti_entropy import index_sums
 from replication.repair.healing import file_scrub, scrub_budget
 from replication.repair.healing.scrub_budget import DATABASE
+from replication.repair.log_and_tombstone_cleanup import record_purged_rows
 from rs3gw.common import clock, database
 from rs3gw.common.slots import Slot
 from rs3gw.storage import row_checks
@@ -31,6 +32,7 @@ from rs3gw.storage.models import InlineBody
 
 SMALL = "small:"
 ENTRIES = "entries:"
+ATTRIBUTES = "attributes:"
 SUMS = "sums:"
 MOVED = "moved:"
 BODIES_PER_BATCH = 200
@@ -108,7 +110,12 @@ def _run_local_phases(
     """Run the phase that the cursor names, and the later ones; return whether all are done."""
     job = turn.job
     # Each checks one batch, moves the cursor, and returns the number of its rows.
-    phases = {SMALL: _scrub_inline_bodies, ENTRIES: _scrub_index, SUMS: _recount_sums}
+    phases = {
+        SMALL: _scrub_inline_bodies,
+        ENTRIES: _scrub_index,
+        ATTRIBUTES: _purge_attributes,
+        SUMS: _recount_sums,
+    }
     while (prefix := job.cursor.partition(":")[0] + ":") != MOVED:
         if not may_read():
             return False
@@ -134,7 +141,7 @@ def _scrub_index(job: HealingJob) -> int:
     after = int(job.cursor.removeprefix(ENTRIES) or 0)
     last, damaged = row_checks.check_next_rows(after)
     if not last:
-        job.cursor = f"{SUMS}0:0"
+        job.cursor = f"{ATTRIBUTES}{orphaned_attributes.NEWEST}"
         return 0
     if damaged:
         index_repair.repair_rows(*damaged)
@@ -145,6 +152,13 @@ def _scrub_index(job: HealingJob) -> int:
     body_queue.note_changes(row[0] for row in uncounted if isinstance(row[0], str))
     job.cursor = f"{ENTRIES}{last}"
     return min(last - after, row_checks.PAGE_ROWS)
+
+
+def _purge_attributes(job: HealingJob) -> int:
+    ids, removed = orphaned_attributes.purge_page(int(job.cursor.removeprefix(ATTRIBUTES)))
+    record_purged_rows("attributes", removed)
+    job.cursor = f"{ATTRIBUTES}{ids[-1]}" if ids else f"{SUMS}0:0"
+    return len(ids)
 
 
 def _recount_sums(job: HealingJob) -> int:

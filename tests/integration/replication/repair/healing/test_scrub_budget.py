@@ -9,11 +9,13 @@ from django.urls import reverse
 
 from replication import tasks
 from replication.jobs.turns import run_jobs
-from replication.models import HealingJob, JobKind
+from replication.models import AppliedActor, HealingJob, JobKind
+from replication.repair import orphaned_attributes
 from replication.repair.healing import file_scrub, scrub, scrub_jobs
 from replication.repair.healing.scrub_budget import REGULAR_SCRUB
+from replication.repair.log_and_tombstone_cleanup import purge_obsolete_rows
 from rs3gw.common import process_state
-from rs3gw.storage.models import InlineBody
+from rs3gw.storage.models import InlineBody, ObjectVersion, VersionAttribute
 from tests.command_lines import call_rs3gw
 
 scrubs = HealingJob.objects.filter(kind=JobKind.SCRUB)
@@ -85,3 +87,20 @@ def test_zero_lifts_the_budget(settings):
     work()
     settings.RS3GW_SCRUB_BYTES_PER_DAY = settings.RS3GW_SCRUB_ROWS_PER_DAY = 0
     assert work().state == "done"
+
+
+def test_scrub_deletes_orphaned_attributes_that_the_cleanup_does_not_reach(monkeypatch):
+    monkeypatch.setattr(orphaned_attributes, "PAGE_ROWS", 2)
+    AppliedActor.objects.create(actor=7, frontier=4)
+    live, awaited = ObjectVersion.objects.values_list("actor", "seq").first(), (7, 5)
+    for actor, seq in (live, awaited, (7, 1), (7, 2), (7, 3), (7, 4)):
+        VersionAttribute.objects.create(
+            actor=actor, seq=seq, name="tags", value={}, set_actor=8, set_seq=seq, set_hlc=1
+        )
+    dots = VersionAttribute.objects.values_list("actor", "seq")
+
+    purge_obsolete_rows()
+    assert set(dots.all()) == {live, awaited, (7, 1), (7, 2)}
+    scrub_jobs.start_scrub("asked for")
+    work()
+    assert set(dots.all()) == {live, awaited}
