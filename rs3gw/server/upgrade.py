@@ -11,7 +11,7 @@ from django.conf import settings
 from django.core.checks import run_checks
 from django.db import DatabaseError, connection
 from django.db.migrations import Migration
-from django.db.migrations.operations import CreateModel, RunPython, RunSQL
+from django.db.migrations.operations import RunPython
 from django.db.migrations.operations.base import Operation
 from django.db.migrations.recorder import MigrationRecorder
 
@@ -24,12 +24,9 @@ from rs3gw.common import clock, node_confirmation
 from rs3gw.common.build_info import commit, format_release
 from rs3gw.common.identity import IdentityError
 from rs3gw.common.units import format_bytes, format_duration
-from rs3gw.server import migrating, upgrade_neighbours, upgrade_rules
+from rs3gw.server import migrating, migration_costs, upgrade_neighbours, upgrade_rules
 from rs3gw.version import VERSION
 
-# SQLite rewrites a table that changes. These are pessimistic estimates.
-ROWS_PER_SECOND = 50_000
-ROW_BYTES = 4096
 FREE_BYTES_MIN = 256 * 2**20
 # Under load, some changes are always on their way to the other nodes.
 BACKLOG_MIN = 1000
@@ -80,7 +77,7 @@ def _data_checks() -> list[Check]:
     except DatabaseError as error:
         advice = "Start the database, or correct RS3GW_DATABASE_URL."
         return [_release_check(f"the database does not answer: {error}", Verdict.FAILED, advice)]
-    rows = {migration: _affected_rows(migration) for migration in pending}
+    rows = {migration: migration_costs.affected_rows(migration) for migration in pending}
     migrations = [_migration_check(migration, count) for migration, count in rows.items()]
     return [
         _release_check(_describe_releases(pending)),
@@ -107,7 +104,8 @@ def _describe_releases(pending: list[Migration]) -> str:
 def _migration_check(migration: Migration, rows: int) -> Check:
     """Describe a migration and estimate its downtime."""
     steps = "; ".join(map(_describe_operation, migration.operations))
-    time = f" ({rows} rows, at most {format_duration(rows / ROWS_PER_SECOND)})" if rows else ""
+    seconds = rows / migration_costs.ROWS_PER_SECOND
+    time = f" ({rows} rows, at most {format_duration(seconds)})" if rows else ""
     title = f"Migration {migration.app_label}.{migration.name}"
     return Check(name="migration", title=title, verdict=Verdict.OK, found=steps + time)
 
@@ -118,26 +116,9 @@ def _describe_operation(operation: Operation) -> str:
     return operation.describe()
 
 
-def _affected_rows(migration: Migration) -> int:
-    """Return how many rows a migration may rewrite."""
-    label = migration.app_label
-    affected = {t for t in connection.introspection.table_names() if t.startswith(f"{label}_")}
-    changes = [o for o in migration.operations if not isinstance(o, CreateModel)]
-    if not any(isinstance(change, RunPython | RunSQL) for change in changes):
-        names = {getattr(change, "model_name", getattr(change, "name", "")) for change in changes}
-        affected &= {f"{label}_{name}".lower() for name in names}
-    return sum(map(_count_rows, affected))
-
-
-def _count_rows(table: str) -> int:
-    with connection.cursor() as cursor:
-        cursor.execute(f"SELECT COUNT(*) FROM {connection.ops.quote_name(table)}")  # noqa: S608
-        return int(cursor.fetchone()[0])
-
-
 def _disk_check(rows: int) -> Check:
     free = shutil.disk_usage(settings.RS3GW_DATA_DIR).free
-    needed = FREE_BYTES_MIN + rows * ROW_BYTES
+    needed = FREE_BYTES_MIN + migration_costs.room_bytes(rows)
     is_enough = free >= needed
     return Check(
         name="disk",

@@ -25,6 +25,7 @@ from django.db.transaction import TransactionManagementError
 from rs3gw.common import clock, process_state, traffic_tables
 from rs3gw.common.sql_statements import only_reads
 from rs3gw.common.sqlite import lock_holds
+from rs3gw.common.sqlite.changed_tables import ChangedTables
 from rs3gw.common.sqlite.wal_sync import BEGUN, HAS_FAILED, SYNCED, WRITTEN, WalSync
 
 # FULL: an acknowledged write must survive power loss; NORMAL in WAL mode loses the tail.
@@ -223,6 +224,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
     last_commit = 0
     has_read = True
     _syncs_later = False
+    _unchecked: ChangedTables | None = None
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
@@ -311,6 +313,24 @@ class DatabaseWrapper(base.DatabaseWrapper):
         cursor = super().chunked_cursor()
         self.open_iterators.add(cursor)
         return cursor
+
+    def disable_constraint_checking(self) -> bool:
+        is_disabled = super().disable_constraint_checking()
+        if is_disabled:
+            self._unchecked = self._unchecked or ChangedTables()
+            self.connection.set_authorizer(self._unchecked.record)
+        return is_disabled
+
+    def check_constraints(self, table_names: Any = None) -> None:
+        """While checks are off, as in a migration, check only what has changed since."""
+        if table_names is None and self._unchecked is not None:
+            table_names = self._unchecked.to_check(self.connection)
+        super().check_constraints(table_names)
+
+    def enable_constraint_checking(self) -> None:
+        super().enable_constraint_checking()
+        self._unchecked = None
+        self.connection.set_authorizer(None)
 
     def _start_transaction_under_autocommit(self) -> None:
         # Django's cursor would cost more than the statement.

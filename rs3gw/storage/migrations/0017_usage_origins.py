@@ -25,6 +25,8 @@ class Migration(migrations.Migration):
         ),
         # Count every bucket again, to fill the new columns.
         migrations.RunSQL(
-            'UPDATE storage_bucketusage SET through_id = 0', reverse_sql=migrations.RunSQL.noop
+            'UPDATE storage_bucketusage SET through_id = 0',
+            reverse_sql=migrations.RunSQL.noop,
+            hints={'model_name': 'bucketusage'},
         ),
     ]

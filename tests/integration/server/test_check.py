@@ -10,7 +10,8 @@ from django.db.migrations.recorder import MigrationRecorder
 
 from cluster import selectors
 from cluster.models import Node
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, database, identity
+from rs3gw.server import migration_costs
 
 
 def upgrade_check(capsys):
@@ -72,15 +73,26 @@ def test_unknown_variable_is_reported_with_closest_setting(monkeypatch, capsys):
 
 def test_upgrade_check_lists_pending_migrations_and_their_size(region, capsys):
     applied = MigrationRecorder(connection).migration_qs.filter(app="cluster")
-    later = applied.filter(name__gte="0006").delete()[0]
+    later = applied.filter(name__gte="0004").delete()[0]
 
     status, checks = upgrade_check(capsys)
 
     assert status == 0
     assert f"the data is from 0.2.0, {later} migrations will run" in checks["Release"]["found"]
-    assert "(2 rows, at most" in checks["Migration cluster.0006_disks"]["found"]
+    assert "rows" not in checks["Migration cluster.0006_disks"]["found"]
+    assert "(2 rows, at most" in checks["Migration cluster.0004_views_and_holds"]["found"]
     applied = MigrationRecorder(connection).applied_migrations()
     assert ("cluster", "0006_disks") not in applied
+
+
+def test_upgrade_check_estimates_the_rows_of_a_large_table(region, capsys, monkeypatch):
+    monkeypatch.setattr(migration_costs, "COUNTED_ROWS_MAX", 1)
+    MigrationRecorder(connection).migration_qs.filter(app="cluster", name__gte="0004").delete()
+    database.execute("ANALYZE cluster_node", ())
+
+    _, checks = upgrade_check(capsys)
+
+    assert "(2 rows, at most" in checks["Migration cluster.0004_views_and_holds"]["found"]
 
 
 def test_upgrade_check_refuses_data_of_newer_release(db, capsys):
