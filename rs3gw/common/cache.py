@@ -5,25 +5,16 @@ which all processes of the node have mapped into memory, so each of them reads t
 next request. Values also expire after `FRESH_SECONDS`, in case a process dies right after a commit.
 """
 
-import logging
-import mmap
-import os
 from collections.abc import Callable
 from contextlib import suppress
-from functools import lru_cache, update_wrapper
-from pathlib import Path
+from functools import update_wrapper
 from typing import Generic, TypeVar
 
-from django.conf import settings
-from django.core.signals import setting_changed
 from django.db import OperationalError, transaction
-from django.dispatch import receiver
 
-from rs3gw.common import clock, database, process_state, traffic_tables
+from rs3gw.common import clock, database, process_state, traffic_tables, version_files
 
-logger = logging.getLogger(__name__)
 FILE_NAME = "cache-version"
-VERSION_BYTES = 8
 FRESH_SECONDS = 1.0
 UNCHANGED_SECONDS = 300.0
 ENTRIES_MAX = 10_000
@@ -40,7 +31,8 @@ class CachedByName(Generic[T]):
 
     def __call__(self, name: str) -> T:
         # The version is taken first: what was read during a change is out of date afterwards.
-        seen, now, known = _version_mmap()[:], clock.monotonic(), self._values.get(name)
+        seen = version_files.mapped(FILE_NAME)[:]
+        now, known = clock.monotonic(), self._values.get(name)
         if (
             known is not None
             and known[0] == seen
@@ -107,28 +99,10 @@ def invalidate() -> None:
 
 def version() -> bytes:
     """Return a value that is another one after each `invalidate`."""
-    return _version_mmap()[:]
+    return version_files.mapped(FILE_NAME)[:]
 
 
 @process_state.on_reset
 def forget() -> None:
     """Empty the caches of all processes now."""
-    _version_mmap()[:] = os.urandom(VERSION_BYTES)
-
-
-@lru_cache(maxsize=1)
-def _version_mmap() -> mmap.mmap:
-    path = Path(settings.RS3GW_DATA_DIR) / FILE_NAME
-    try:
-        with os.fdopen(os.open(path, os.O_RDWR | os.O_CREAT, 0o600), "r+b", buffering=0) as file:
-            file.write(os.urandom(VERSION_BYTES))
-            return mmap.mmap(file.fileno(), VERSION_BYTES)
-    except OSError as error:
-        logger.warning("changes of buckets, users and keys may take a second to apply: %s", error)
-        return mmap.mmap(-1, VERSION_BYTES)
-
-
-@receiver(setting_changed)
-def _reset_on_data_dir_change(setting: str, **_: object) -> None:
-    if setting == "RS3GW_DATA_DIR":
-        _version_mmap.cache_clear()
+    version_files.renew(FILE_NAME)

@@ -1,7 +1,7 @@
 """Tells whether anything was committed, so that unchanged data is not read again.
 
-With SQLite this needs no system call, and changes of settings are told from those of
-`traffic_tables`. PostgreSQL answers from its memory, and there every commit counts as both.
+Changes of settings are told from those of `traffic_tables`. With SQLite this needs no system call.
+PostgreSQL is asked once a second, and answers from its memory.
 """
 
 import math
@@ -15,6 +15,7 @@ from functools import partial, update_wrapper
 from typing import Any, Generic, NamedTuple, ParamSpec, TypeVar
 
 from rs3gw.common import clock, database, process_state, traffic_tables
+from rs3gw.common.postgresql import commit_markers
 from rs3gw.common.sqlite import lock_holds
 
 P = ParamSpec("P")
@@ -26,8 +27,6 @@ RECHECK_SECONDS = 60.0
 RESULTS_MAX = 1000
 # Both copies of the header of SQLite's WAL index, which counts commits.
 _HEADER_BYTES = 96
-# PostgreSQL's snapshot changes with every commit.
-_SNAPSHOT = "SELECT CAST(txid_current_snapshot() AS text)"
 
 
 class _WalIndex:
@@ -102,9 +101,7 @@ def marker() -> object | None:
     if connection.in_atomic_block:
         return None
     if connection.vendor != "sqlite":
-        with connection.cursor() as cursor:
-            cursor.execute(_SNAPSHOT)
-            return str(cursor.fetchone()[0])
+        return commit_markers.EVERYTHING.read()
     if connection.open_iterators:
         return None
     path = connection.settings_dict["NAME"]
@@ -126,9 +123,12 @@ def settings_marker() -> object | None:
 
 
 def _settings_changes() -> object | None:
+    connection = database.thread_connection()
+    if connection.vendor != "sqlite":
+        return None if connection.in_atomic_block else commit_markers.SETTINGS.read()
     if not is_marker_in_memory() or marker() is None:
         return None
-    path = database.thread_connection().settings_dict["NAME"]
+    path = connection.settings_dict["NAME"]
     return path, lock_holds.settings_changes(f"{path}.lock")
 
 
@@ -145,7 +145,7 @@ def quiet_marker() -> object | None:
 
 
 def quiet_settings_marker() -> object | None:
-    """The same for `settings_marker`; always None on PostgreSQL."""
+    """The same for `settings_marker`."""
     changes = _last_settings_change.if_quiet(_settings_changes)
     return None if changes is None else (changes, _recheck_marker())
 

@@ -1,8 +1,8 @@
 """The database connection of a thread, and hand-written statements on it.
 
-Django's cursor costs several times as much as a small SQLite statement. So these statements go
-straight to the driver, on Django's connection and in its transaction. Django still runs them on
-PostgreSQL, when they need the writer lock, and when a test counts queries.
+Django's cursor costs several times as much as a small statement. So these statements go
+straight to the driver, on Django's connection and in its transaction. Django still runs them when
+they need SQLite's writer lock, and when a test counts queries.
 """
 
 import sqlite3
@@ -169,12 +169,12 @@ def execute(statement: str, parameters: Sequence[Any]) -> int:
 
 def insert(statement: str, parameters: Sequence[Any]) -> int:
     """Insert one row and return its id."""
+    if (_own.wrapper or thread_connection()).vendor != "sqlite":
+        return int(fetch_all(f"{statement} RETURNING id", parameters)[0][0])
     # For RETURNING, SQLite builds a temporary table each time.
     cursor = _run(statement, parameters)
     if cursor is not None:
         return cursor.lastrowid or 0
-    if thread_connection().vendor != "sqlite":
-        return int(fetch_all(f"{statement} RETURNING id", parameters)[0][0])
     with thread_connection().cursor() as slow:
         slow.execute(statement, parameters)
         return int(slow.lastrowid)
@@ -219,19 +219,17 @@ def _run(
     parameters: Sequence[Any],
     run: Callable[..., sqlite3.Cursor] = sqlite3.Connection.execute,
 ) -> sqlite3.Cursor | None:
-    """Run a statement on the SQLite driver; return None if Django must run it."""
-    wrapper = _own.wrapper or thread_connection()
-    if (
-        wrapper.vendor != "sqlite"
-        or wrapper.force_debug_cursor
-        or wrapper.execute_wrappers
-        or wrapper.needs_rollback
-    ):
+    """Run a statement on the driver; return None if Django must run it."""
+    wrapper: Any = _own.wrapper or thread_connection()
+    if wrapper.force_debug_cursor or wrapper.execute_wrappers or wrapper.needs_rollback:
         return None
     if wrapper.connection is None:
         wrapper.ensure_connection()
+    if wrapper.vendor != "sqlite":
+        is_single = run is sqlite3.Connection.execute
+        return wrapper.run_directly(statement, parameters) if is_single else None
     raw: sqlite3.Connection = wrapper.connection
-    wrapper.has_read = True  # type: ignore[attr-defined]
+    wrapper.has_read = True
     text, is_read, changes_settings = _for_sqlite(statement)
     # A write outside a transaction must first take the writer lock.
     if not raw.in_transaction and not is_read:
@@ -242,7 +240,7 @@ def _run(
     except sqlite3.Error:
         with wrapper.wrap_database_errors:
             raise
-    if changes_settings and (lock := wrapper.writer_lock):  # type: ignore[attr-defined]
+    if changes_settings and (lock := wrapper.writer_lock):
         lock.record_settings_change(cursor)
     return cursor
 

@@ -51,7 +51,7 @@ def changes_settings(statement: str) -> bool:
 
 
 def run_and_watch(work: Callable[[], T]) -> tuple[T, bool]:
-    """Return the result of some work, and whether it has used a traffic table of SQLite."""
+    """Return the result of some work, and whether it has used a traffic table."""
     uses: list[bool] = []
     token = _uses.set(uses)
     try:

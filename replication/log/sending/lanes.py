@@ -275,9 +275,7 @@ def _update_where(condition: str, parameters: Sequence[Any], fields: Mapping[str
         for value in (*values, *parameters)
     ]
     statement = f'UPDATE "replication_lane" SET {", ".join(columns)} WHERE {condition}'  # noqa: S608
-    with connection.cursor() as cursor:
-        cursor.execute(statement, adapted)
-        return bool(cursor.rowcount == 1)
+    return database.execute(statement, adapted) == 1
 
 
 def log_end_and_lease(lane: Lane) -> tuple[int, bool]:

@@ -5,9 +5,10 @@ from django.db import connection
 
 from tests.integration.server.raw import Servers
 
-# PostgreSQL syncs by itself.
 collect_ignore = (
-    [] if connection.vendor == "sqlite" else ["test_traffic_tables.py", "test_wal_sync.py"]
+    ["test_commit_markers.py", "test_direct_statements.py"]
+    if connection.vendor == "sqlite"
+    else ["test_wal_sync.py", "test_locking_statements.py"]
 )
 
 

@@ -3,7 +3,7 @@
 from itertools import takewhile
 
 from replication.log.visibility.promise_table import table
-from rs3gw.common import cache, process_state
+from rs3gw.common import cache, process_state, version_files
 
 _get = cache.Expiring.get
 _expiring = set()
@@ -32,7 +32,7 @@ class Memory:
         """Call it after `process_state.reset`."""
         for container, contents in self._containers:
             container.update(contents)
-        cache._version_mmap()[:] = self._cache_version
+        version_files.mapped(cache.FILE_NAME)[:] = self._cache_version
         table.loaded_actor, table.held_version, table.own = self._numbers
         for row, promises in enumerate(self._promises):
             table.names[row], table.given[row], table.held[row] = promises
