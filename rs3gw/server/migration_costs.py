@@ -42,7 +42,8 @@ def room_bytes(rows: int) -> int:
 def _touches_rows(operation: Operation) -> bool:
     if isinstance(operation, operations.RunPython):
         # Some functions only have a docstring, which says what the worker will do.
-        return bool(operation.code.__code__.co_names)
+        code = getattr(operation.code, "__code__", None)
+        return code is None or bool(code.co_names)
     if isinstance(operation, operations.AddField):
         field: Any = operation.field.clone()
         field.set_attributes_from_name(operation.name)
