@@ -154,6 +154,16 @@ def quiet_marks() -> Marks:
     return Marks(quiet_marker(), quiet_settings_marker())
 
 
+def known_marks() -> Marks:
+    """Return marks to compare earlier `quiet_marks` with; it never waits for PostgreSQL."""
+    if is_marker_in_memory():
+        return quiet_marks()
+    rechecked, rechecked_at = _last_recheck.seen
+    is_rechecked = 0 <= clock.monotonic() - rechecked_at < RECHECK_SECONDS
+    changes = commit_markers.SETTINGS.known() if is_rechecked else None
+    return Marks(commit_markers.EVERYTHING.known(), changes and (changes, rechecked))
+
+
 def cached_while_quiet(
     read: Callable[P, T],
     *,

@@ -47,7 +47,7 @@ def release_connections() -> None:
     Called at the end of a request, and by long-lived threads between two pieces of work.
     """
     wrapper = _own.wrapper or thread_connection()
-    if wrapper.vendor != "sqlite" and not wrapper.in_atomic_block:
+    if wrapper.vendor != "sqlite" and wrapper.connection and not wrapper.in_atomic_block:
         wrapper.close()
 
 

@@ -198,10 +198,8 @@ class Beat:
     def start_due(self) -> float:
         """Start the due tasks; return the seconds until the next call."""
         now = clock.monotonic()
-        # PostgreSQL may hang, so there each task asks it in its own thread.
-        marks = (
-            commit_detection.quiet_marks() if commit_detection.is_marker_in_memory() else Marks()
-        )
+        # PostgreSQL may hang, so only tasks ask it, each in its own thread.
+        marks = commit_detection.known_marks()
         return max(0.0, min(pool.start_due(now, marks) for pool in self._pools) - clock.monotonic())
 
     def _run(self) -> None:

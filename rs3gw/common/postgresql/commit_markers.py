@@ -5,6 +5,7 @@ A process asks for them after such a commit on its own machine, and else once in
 """
 
 import logging
+import math
 from typing import Any, NamedTuple
 
 from django.db import connection
@@ -12,25 +13,37 @@ from django.db import connection
 from rs3gw.common import clock, database, process_state, version_files
 
 logger = logging.getLogger(__name__)
-# Commits of other machines and programs are noticed after this time.
+# Commits of other machines and programs are noticed after twice this time at most.
 POLL_SECONDS = 1.0
 # Unlike a row, a sequence makes no writer wait. It is missing until the first `migrate` ends.
 SEQUENCE = "rs3gw_settings_changes"
 _COUNT = f"SELECT nextval(to_regclass('{SEQUENCE}'))"
 _answers: dict[str, tuple[bytes, float, object]] = process_state.resettable({})
+_next_poll_at: dict[str, float] = process_state.resettable({})
 
 
 class Marker(NamedTuple):
     file_name: str
     query: str
 
+    def known(self) -> object | None:
+        """Return a recent answer, unless this machine has committed since."""
+        version, asked_at, answer = _answers.get(self.file_name, (b"", -math.inf, None))
+        is_recent = abs(clock.monotonic() - asked_at) < 2 * POLL_SECONDS
+        is_current = is_recent and version == version_files.mapped(self.file_name)[:]
+        return (version, answer) if is_current else None
+
     def read(self) -> object:
+        known, now = self.known(), clock.monotonic()
+        if known is not None and now < _next_poll_at.get(self.file_name, now):
+            return known
+        # Tasks start together. The others use the known answer while this one asks.
+        _next_poll_at[self.file_name] = now + POLL_SECONDS
         # The version is taken first: what was read during a commit is out of date afterwards.
-        version, now = version_files.mapped(self.file_name)[:], clock.monotonic()
-        known = _answers.get(self.file_name)
-        if known is None or known[0] != version or not 0 <= now - known[1] < POLL_SECONDS:
-            known = _answers[self.file_name] = version, now, database.fetch_one(self.query, ())
-        return version, known[2]
+        version = version_files.mapped(self.file_name)[:]
+        answer = database.fetch_one(self.query, ())
+        _answers[self.file_name] = version, now, answer
+        return version, answer
 
 
 EVERYTHING = Marker("commit-version", "SELECT CAST(txid_current_snapshot() AS text)")
