@@ -220,6 +220,9 @@ RS3GW_LIFECYCLE_WAIT_MAX_SECONDS = envduration(
 RS3GW_LIFECYCLE_RUN_MAX_SECONDS = envduration(
     "RS3GW_LIFECYCLE_RUN_MAX", 600, minimum=2, maximum=3000
 )
+#: How many moved objects each hourly job [checks](storage-classes.md#what-a-job-reads) besides
+#: those that have changed. The next job continues. With `0` it checks none.
+RS3GW_CLASS_CHECK_OBJECTS = envint("RS3GW_CLASS_CHECK_OBJECTS", 1000, minimum=0, maximum=10**9)
 #: The keys that encrypted objects depend on, best as a file (`RS3GW_KEYRING_FILE`), one per line:
 #: `name = base64 of 32 bytes`. The first key encrypts new objects; the others still decrypt old
 #: ones. The same on every node of a region. Without it one key, `cluster`, is derived from the

@@ -36,6 +36,7 @@ _NOT_BACKED_UP = frozenset(
         *(f"s3.{name}" for name in ("changedkey", "duekey", "lifecycleschedule")),
         "replication.accepteddifference",
         "replication.comparisoncursor",
+        *(f"s3.{name}" for name in ("classcheck", "notedbody")),
         "storage.bodylocation",
         "storage.disktotal",
         "storage.locationfill",

@@ -25,7 +25,7 @@ _MODELS = {
         toldarrival toldlinks upkeepcount accepteddifference comparisoncursor
         bodychange bodyreport bodysweep copygroup membertable regionbody healingitem
     """,
-    "s3": "changedkey duekey lifecycleschedule",
+    "s3": "changedkey classcheck duekey lifecycleschedule notedbody",
     "usage": "peercursor usageday",
     "alerts": "reading",
     "notifications": "logscan notification stream",

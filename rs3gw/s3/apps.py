@@ -13,5 +13,7 @@ class S3Config(AppConfig):
 
     def ready(self) -> None:
         from rs3gw.s3.lifecycle import key_triggers
+        from rs3gw.s3.tiers import body_notes
 
         post_migrate.connect(key_triggers.install, sender=self)
+        post_migrate.connect(body_notes.install_triggers, sender=self)

@@ -170,3 +170,39 @@ class ChangedKey(models.Model):
 
     def __str__(self) -> str:
         return str(self.key)
+
+
+class NotedBody(models.Model):
+    """A body for the transition job to look at; see `rs3gw.s3.tiers.body_notes`."""
+
+    place = models.CharField(max_length=16)
+    sha256 = models.CharField(max_length=64)
+
+    class Meta:
+        default_permissions = ()
+        indexes = [
+            models.Index(fields=["place", "id"], name="s3_notes_in_order"),
+            models.Index(fields=["place", "sha256"], name="s3_notes_of_body"),
+        ]
+
+    def __str__(self) -> str:
+        return self.sha256
+
+
+class ClassCheck(models.Model):
+    """How far the slow check of a class's copies, or of this node's files, has come.
+
+    Attributes:
+        place: As in `NotedBody`.
+        size_bytes: Of the copies up to `position`; None if another node may have changed them.
+    """
+
+    place = models.CharField(primary_key=True, max_length=16)
+    position = KeyField(default="")
+    size_bytes = models.BigIntegerField(null=True)
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return f"{self.place} at {self.position}"

@@ -17,9 +17,10 @@ from replication.regions.delete_guard import delete_counts
 from replication.regions.standby import held_changes
 from replication.regions.standby.held_changes import APPROVED, DELETION, LIFECYCLE
 from rs3gw.common import hlc
+from rs3gw.storage import usage
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.version_at_time import History
-from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
+from rs3gw.storage.models import Bucket
 
 FOR_COPY = (
     "Run the lifecycle rules that were set here before the mirror began. Their deletes now reach "
@@ -81,10 +82,7 @@ class ExpiryLimit:
     def _allowed(self) -> int:
         """The safety limit; 0 if it is off."""
         limits = delete_counts.bucket_limits(self._bucket)
-        live = ObjectVersion.objects.filter(
-            bucket=self._bucket, is_latest=True, state=ObjectState.LIVE
-        )
-        return limits.allowed(live.count()) if limits.count else 0
+        return limits.allowed(usage.of_bucket(self._bucket).object_count) if limits.count else 0
 
     def _waits_for_admin(self) -> bool:
         if self._source is None:

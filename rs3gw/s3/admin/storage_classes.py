@@ -11,7 +11,7 @@ from django.utils.html import format_html
 from replication.models import StorageClass
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, truncated_cell
-from rs3gw.s3.tiers import classes, transition_job
+from rs3gw.s3.tiers import classes, job_run
 
 NEW_FIELDS = (*classes.LOCATION_FIELDS, "endpoint_class")
 COST = ("stored", "moved", "read_back", "freed")
@@ -67,7 +67,7 @@ class StorageClassAdmin(ServiceModelAdmin):
     def get_fields(self, request: HttpRequest, obj: Any = None) -> list[Any]:
         if obj is None:
             return list(NEW_FIELDS)
-        is_restored = obj.problem == transition_job.RESTORED_MESSAGE and self.has_change_permission(
+        is_restored = obj.problem == job_run.RESTORED_MESSAGE and self.has_change_permission(
             request
         )
         editable = ["is_confirmed"] if is_restored else ["endpoint_class", "brings_back"]

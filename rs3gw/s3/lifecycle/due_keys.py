@@ -44,9 +44,9 @@ def pages_of_schedule(schedule_id: int, until_ms: int, after: Position) -> Itera
         after = page[-1]
 
 
-def count(action: LifecycleAction) -> int:
-    """Return how many keys are due in all buckets."""
-    current = LifecycleSchedule.objects.filter(action=action, bucket_id__isnull=False)
+def count(bucket: Bucket, action: LifecycleAction) -> int:
+    """Return how many keys of a bucket are due."""
+    current = LifecycleSchedule.objects.filter(action=action, bucket_id=bucket.pk)
     due = DueKey.objects.filter(schedule__in=current.values("pk"), due_ms__lte=clock.now_ms())
     return due.count()
 

@@ -5,7 +5,7 @@ are read. Every node keeps its own schedules, also at a standby, so any of them 
 """
 
 import math
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
@@ -19,10 +19,10 @@ from rs3gw.s3.lifecycle.due_keys import PAGE_KEYS, UNKNOWN_MS, Position
 from rs3gw.s3.lifecycle.due_times import Plan, plans_of
 from rs3gw.s3.lifecycle.version_groups import groups_of_keys, key_pages
 from rs3gw.s3.models import LifecycleSchedule
-from rs3gw.storage import commit, listing, selectors
+from rs3gw.storage import commit, listing, selectors, short_transactions
 from rs3gw.storage.disks.body_locations import LOCK_NAME
 
-CHANGE_ROWS = 2000
+CHANGE_ROWS = 1000
 DELETE_ROWS = 1000
 CHANGES_SECONDS_MAX = 20.0
 _CHANGES = "SELECT id, bucket_id, key FROM s3_changedkey ORDER BY id LIMIT %s"
@@ -82,9 +82,13 @@ def _time_limit(seconds: float) -> Callable[[], bool]:
 
 def _take_turns(work: Sequence[_Steps], is_late: Callable[[], bool]) -> bool:
     """Take a step of each in turn, so that a large bucket delays no other; return if all ended."""
-    while work := [one for one in work if stopping.is_stopping() or next(one, "ended") is None]:
-        if is_late():
-            return False
+    waiting = deque(work)
+    while waiting:
+        steps = waiting.popleft()
+        if next(steps, "ended") is None:
+            if is_late():
+                return False
+            waiting.append(steps)
     return True
 
 
@@ -96,15 +100,15 @@ def _current_schedules(
     buckets = selectors.served_buckets(None)
     if bucket_ids is not None:
         rows, buckets = rows.filter(bucket_id__in=bucket_ids), buckets.filter(pk__in=bucket_ids)
-    stored, current = {(row.bucket_id, row.action): row for row in rows}, []
+    stored, current, outdated = {(row.bucket_id, row.action): row for row in rows}, [], []
     for plan in plans_of(list(buckets), day_seconds):
         schedule = stored.pop((plan.bucket.pk, plan.action), None)
         if schedule is None or schedule.basis != plan.basis:
-            schedule = commit.run(partial(_replace, schedule, plan))
-        current.append((schedule, plan))
-    for schedule in stored.values():
-        commit.run(partial(_retire, schedule))
-    return current
+            outdated.append((schedule, plan))
+        else:
+            current.append((schedule, plan))
+    short_transactions.run_each(list(stored.values()), _retire)
+    return current + short_transactions.run_each(outdated, lambda one: (_replace(*one), one[1]))
 
 
 def _replace(former: LifecycleSchedule | None, plan: Plan) -> LifecycleSchedule:

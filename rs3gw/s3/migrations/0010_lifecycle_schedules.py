@@ -14,51 +14,74 @@ def expect_triggers(apps, schema_editor):
 
 
 class Migration(migrations.Migration):
-
     dependencies = [
         ("storage", "0027_shared_uploads"),
-        ('s3', '0009_received_iam_users'),
+        ("s3", "0009_received_iam_users"),
     ]
 
     operations = [
         migrations.CreateModel(
-            name='ChangedKey',
+            name="ChangedKey",
             fields=[
-                ('id', models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name='ID')),
-                ('bucket_id', models.BigIntegerField()),
-                ('key', rs3gw.storage.fields.KeyField()),
+                (
+                    "id",
+                    models.BigAutoField(
+                        auto_created=True, primary_key=True, serialize=False, verbose_name="ID"
+                    ),
+                ),
+                ("bucket_id", models.BigIntegerField()),
+                ("key", rs3gw.storage.fields.KeyField()),
             ],
             options={
-                'default_permissions': (),
+                "default_permissions": (),
             },
         ),
         migrations.CreateModel(
-            name='DueKey',
+            name="DueKey",
             fields=[
-                ('id', models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name='ID')),
-                ('schedule', models.BigIntegerField()),
-                ('key', rs3gw.storage.fields.KeyField()),
-                ('due_ms', models.BigIntegerField()),
+                (
+                    "id",
+                    models.BigAutoField(
+                        auto_created=True, primary_key=True, serialize=False, verbose_name="ID"
+                    ),
+                ),
+                ("schedule", models.BigIntegerField()),
+                ("key", rs3gw.storage.fields.KeyField()),
+                ("due_ms", models.BigIntegerField()),
             ],
             options={
-                'default_permissions': (),
-                'indexes': [models.Index(fields=['schedule', 'due_ms', 'key'], name='s3_due_keys')],
-                'constraints': [models.UniqueConstraint(fields=('schedule', 'key'), name='s3_one_due_time')],
+                "default_permissions": (),
+                "indexes": [models.Index(fields=["schedule", "due_ms", "key"], name="s3_due_keys")],
+                "constraints": [
+                    models.UniqueConstraint(fields=("schedule", "key"), name="s3_one_due_time")
+                ],
             },
         ),
         migrations.CreateModel(
-            name='LifecycleSchedule',
+            name="LifecycleSchedule",
             fields=[
-                ('id', models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name='ID')),
-                ('bucket_id', models.BigIntegerField(null=True)),
-                ('action', models.CharField(choices=[('expire', 'Expire'), ('move', 'Move')], max_length=8)),
-                ('basis', models.CharField(max_length=64)),
-                ('unread', models.JSONField(null=True)),
-                ('read_keys', models.BigIntegerField(default=0)),
+                (
+                    "id",
+                    models.BigAutoField(
+                        auto_created=True, primary_key=True, serialize=False, verbose_name="ID"
+                    ),
+                ),
+                ("bucket_id", models.BigIntegerField(null=True)),
+                (
+                    "action",
+                    models.CharField(
+                        choices=[("expire", "Expire"), ("move", "Move")], max_length=8
+                    ),
+                ),
+                ("basis", models.CharField(max_length=64)),
+                ("unread", models.JSONField(null=True)),
+                ("read_keys", models.BigIntegerField(default=0)),
             ],
             options={
-                'default_permissions': (),
-                'constraints': [models.UniqueConstraint(fields=('bucket_id', 'action'), name='s3_one_schedule')],
+                "default_permissions": (),
+                "constraints": [
+                    models.UniqueConstraint(fields=("bucket_id", "action"), name="s3_one_schedule")
+                ],
             },
         ),
         migrations.RunPython(expect_triggers, drop_triggers),

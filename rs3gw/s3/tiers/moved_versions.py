@@ -3,7 +3,9 @@
 Marks reach the other nodes as tags do, but never another region.
 """
 
+import json
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from django.conf import settings
 from django.db.models import Exists, OuterRef
@@ -14,15 +16,27 @@ from replication.log.entry_conversion import attribute_event
 from replication.log.sending.worker_wakeup import notifier
 from replication.log.writes import write_modes
 from replication.models import StorageClass
-from rs3gw.common import clock, hlc, identity
+from rs3gw.common import clock, database, hlc, identity
 from rs3gw.notifications import capture
 from rs3gw.s3.tiers.core.copies import Copy
 from rs3gw.storage import clock_shards, commit, rows, version_attributes
 from rs3gw.storage.core.attribute_merging import TIER, Attribute, TierMark
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.siblings import Dot
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion, VersionAttribute
 
 PAGE_ROWS = 200
+_MARK_OF_LIVE = (
+    "SELECT a.value FROM storage_versionattribute a JOIN storage_objectversion v "
+    "ON v.actor = a.actor AND v.seq = a.seq "
+    "WHERE a.actor = %s AND a.seq = %s AND a.name = 'tier' AND v.state = 'live'"
+)
+_WITH_FILES = (
+    "SELECT l.sha256 FROM storage_objectversion v "
+    "LEFT JOIN storage_partreference p ON p.version_id = v.id "
+    "JOIN storage_bodylocation l ON l.sha256 = COALESCE(p.sha256, v.sha256) "
+    "WHERE v.actor = %s AND v.seq = %s"
+)
 _LIVE = ObjectVersion.objects.filter(state=ObjectState.LIVE)
 _ITS_VERSION = _LIVE.filter(actor=OuterRef("actor"), seq=OuterRef("seq"))
 _MARKS = VersionAttribute.objects.filter(Exists(_ITS_VERSION), name=TIER)
@@ -61,6 +75,38 @@ def iter_moved_versions(after: int = 0) -> Iterator[tuple[int, Entry, TierMark, 
                     moved_at = hlc.physical_ms(one.set_hlc) / 1000
                     yield one.pk, entry, TierMark.from_json(one.value), moved_at
         after = page[-1].pk
+
+
+class MovedVersion(NamedTuple):
+    entry: Entry
+    mark: TierMark
+    moved_at: float
+
+
+def find_moved_version(actor: int, seq: int) -> MovedVersion | None:
+    row = VersionAttribute.objects.filter(actor=actor, seq=seq, name=TIER).first()
+    if row is None or (entry := find_live_version(actor, seq)) is None:
+        return None
+    return MovedVersion(entry, TierMark.from_json(row.value), hlc.physical_ms(row.set_hlc) / 1000)
+
+
+def next_marks(after: int, limit: int) -> tuple[list[tuple[Dot, TierMark]], int]:
+    """Return the marks among the next attributes, and the position after them; 0 at the end."""
+    page = list(VersionAttribute.objects.filter(pk__gt=after).order_by("pk")[:limit])
+    marks = [((a.actor, a.seq), TierMark.from_json(a.value)) for a in page if a.name == TIER]
+    return marks, page[-1].pk if len(page) == limit else 0
+
+
+def bodies_with_files(dot: Dot) -> list[str]:
+    """Return the bodies of a version of which this node has a file."""
+    return [sha256 for (sha256,) in database.fetch_all(_WITH_FILES, dot)]
+
+
+def is_current_copy(uid: str, copy: Copy) -> bool:
+    """Return whether a copy in a class is the one that the mark of a live version names."""
+    found = database.fetch_one(_MARK_OF_LIVE, (copy.actor, copy.seq))
+    mark = TierMark.from_json(json.loads(found[0]) if found else {})
+    return (mark.uid, mark.move) == (uid, copy.move)
 
 
 def abandon_move(copy: Copy) -> None:

@@ -10,6 +10,8 @@ from rs3gw.storage.disks import blind_periods, unknown_files
 from rs3gw.storage.disks.blind_periods import class_place
 from rs3gw.storage.models import UnknownFile
 
+RELEASED_MAX = 100_000
+
 
 def search(tier: StorageClass, listing: Iterable[unknown_files.Found]) -> None:
     """Update the list of a class; `listing` is read only if a search is due."""
@@ -30,6 +32,13 @@ def releases(tier: StorageClass, asked: Collection[Copy]) -> dict[str, bool]:
         return dict.fromkeys(names, False)
     rows = UnknownFile.objects.filter(store=place, name__in=names)
     return dict(rows.values_list("name", "is_released"))
+
+
+def released_bodies(tier: StorageClass) -> list[str]:
+    """Return the hashes of the next unknown copies that a person has released."""
+    rows = UnknownFile.objects.filter(store=class_place(tier.uid), is_released=True)
+    names = rows.values_list("name", flat=True)[:RELEASED_MAX]
+    return [copy.sha256 for copy in map(copies.parse, names) if copy]
 
 
 def forget(uid: str, copy: Copy | None = None) -> None:

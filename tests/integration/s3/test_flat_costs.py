@@ -33,6 +33,7 @@ from rs3gw.common.vector_clock import VectorClock
 from rs3gw.common.web import limited_filters
 from rs3gw.config import services as config
 from rs3gw.s3 import quota_checks
+from rs3gw.s3.lifecycle import expiry_run
 from rs3gw.s3.lifecycle.core.expiry_decisions import Expiration, LifecycleRule
 from rs3gw.s3.lifecycle.preview import preview
 from rs3gw.s3.models import S3User
@@ -370,6 +371,25 @@ def test_lifecycle_reads_only_the_keys_and_rules_of_its_prefixes(s3, monkeypatch
     due = preview(bucket, rules)
     assert (due.objects, due.examined) == (101, 100 + listing.PAGE_ROWS)
     assert len(asked) == len(rules)
+
+
+def test_lifecycle_run_costs_the_same_beside_ten_times_the_objects(s3):
+    s3.create_bucket(Bucket="photos")
+    rules = [
+        {"Status": "Enabled", "Filter": {"Prefix": prefix}, "Expiration": {"Days": days}}
+        for prefix, days in (("", 90), ("old/", 1))
+    ]
+    s3.put_bucket_lifecycle_configuration(Bucket="photos", LifecycleConfiguration={"Rules": rules})
+    bucket, counts = selectors.get_bucket("photos"), []
+    for size in (300, 3000):
+        add_objects(bucket, [f"{size}/{number}" for number in range(size)])
+        expiry_run.run()
+        add_objects(bucket, [f"old/{size}", f"new/{size}"])
+        with sqlite_steps() as steps:
+            expiry_run.run()
+        assert selectors.find_entry(bucket, f"old/{size}") is None
+        counts.append(steps.count)
+    assert counts[1] < 1.2 * counts[0]
 
 
 def test_page_of_parts_does_not_grow_with_the_upload(s3):

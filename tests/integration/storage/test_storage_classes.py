@@ -4,6 +4,7 @@ import hashlib
 import io
 import secrets
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 from aws_lambda_powertools.utilities.parser.models import S3RecordModel
@@ -22,19 +23,20 @@ from replication.models import HealingItem, ReplicationRegion, StorageClass
 from replication.regions.connections.region_writes import S3Options, delete_region, save_s3_region
 from replication.regions.core.shares import REGION_SCOPE
 from replication.regions.s3_endpoints import endpoint_connection
-from replication.repair.healing import scrub_jobs
+from replication.repair.healing import healing_jobs, scrub_jobs
 from rs3gw.alerts import measuring
 from rs3gw.backup import services as backup
 from rs3gw.backup import unknown_report
 from rs3gw.backup.backup_encryption import BackupKey
-from rs3gw.common import identity
+from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config import services as config
 from rs3gw.kms import services as keys
 from rs3gw.notifications import delivery, targets
 from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.models import NotedBody
 from rs3gw.s3.setting_handlers import handlers
-from rs3gw.s3.tiers import classes, moved_versions, store, transition_job
+from rs3gw.s3.tiers import body_notes, classes, job_run, moved_versions, store, transition_job
 from rs3gw.s3.tiers.core.copies import Copy
 from rs3gw.storage import clock_shards, commit, rows, selectors, versions
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
@@ -63,7 +65,10 @@ def tier(transactional_db, settings, monkeypatch, minio):
     settings.RS3GW_BIND_ADDR = f"127.0.0.1:{free_port()}"
     settings.RS3GW_LOCAL_TARGETS = ["loopback"]
     settings.RS3GW_BLOB_GRACE_SECONDS = settings.RS3GW_SCRUB_TRANQUILITY = 0
+    settings.RS3GW_HEAL_INTERVAL_SECONDS = 0
     settings.RS3GW_LIFECYCLE_DAY_SECONDS = 1
+    # The slow checks would hide a change that was not noted.
+    settings.RS3GW_CLASS_CHECK_OBJECTS = 0
     monkeypatch.setattr(WorkerNotifier, "notify", lambda *_, **__: None)
     clock_shards.init_clock()
     joining.start()
@@ -113,6 +118,7 @@ def read(key):
 
 def run(times=1):
     for _ in range(times):
+        healing_jobs.count_round()
         started = transition_job.start()
         turns.run_time_slice(started, 600)
         assert started.state == "done", started.last_error
@@ -372,7 +378,7 @@ def test_backup_includes_moved_objects_and_restored_node_deletes_nothing(tier):
     run(2)
     assert (len(remote_keys(tier)), classes.cost(tier).problems) == (
         2,
-        [transition_job.RESTORED_MESSAGE],
+        [job_run.RESTORED_MESSAGE],
     )
     classes.confirm_restore(tier)
     run(2)
@@ -618,6 +624,103 @@ def test_copies_on_all_pages_of_the_listing_are_counted_and_deleted(tier, far_cl
             delete(key)
         run(3)
     assert remote_keys(tier) == []
+
+
+def test_job_without_changes_reads_no_object_and_lists_no_copy(far_client, monkeypatch):
+    put("old/a")
+    put("old/small", b"stays")
+    put("new", DATA[1:])
+    run(2)
+    with monkeypatch.context() as patch:
+        patch.setattr(far_client, "list_objects_v2", None)
+        patch.setattr(rows, "to_entry", None)
+        run()
+    assert not NotedBody.objects.exists()
+
+
+def test_object_moves_at_each_step_of_its_rule_and_not_before(tier, settings, monkeypatch):
+    settings.RS3GW_LIFECYCLE_DAY_SECONDS = 1000
+    last = classes.create({"name": "ICE", "endpoint": "far", "bucket": "cold"}, author="")
+    steps = [{"Days": 1, "StorageClass": "COLD"}, {"Days": 2, "StorageClass": "ICE"}]
+    rules = {"Rules": [{"Status": "Enabled", "Filter": {}, "Transitions": steps}]}
+    client_of_views().put_bucket_lifecycle_configuration(
+        Bucket="photos", LifecycleConfiguration=rules
+    )
+    put("a")
+    for expected in ([0, 0], [1, 0], [0, 1]):
+        run(2)
+        assert [len(remote_keys(one)) for one in (tier, last)] == expected
+        monkeypatch.setattr(
+            clock, "utcnow", lambda now=clock.utcnow: now() + timedelta(seconds=1000)
+        )
+
+
+def test_parts_of_a_deleted_object_leave_the_endpoint(tier):
+    s3, named = client_of_views(), {"Bucket": "photos", "Key": "old/a"}
+    named["UploadId"] = s3.create_multipart_upload(**named)["UploadId"]
+    parts = [
+        {"PartNumber": n, "ETag": s3.upload_part(**named, PartNumber=n, Body=body)["ETag"]}
+        for n, body in ((1, DATA * 30), (2, DATA))
+    ]
+    s3.complete_multipart_upload(**named, MultipartUpload={"Parts": parts})
+    run(2)
+    assert len(remote_keys(tier)) == 2
+    delete("old/a")
+    run(2)
+    assert (remote_keys(tier), classes.cost(tier).stored_bytes) == ([], 0)
+
+
+def test_node_that_takes_over_deletes_the_copies_of_recent_deletes(tier, monkeypatch):
+    entries = [put(f"old/{n}", DATA[n:]) for n in range(3)]
+    run()
+    for entry in entries:
+        delete(entry.key)
+    with monkeypatch.context() as patch:
+        patch.setattr(job_run, "is_lifecycle_leader", lambda: False)
+        patch.setattr(body_notes, "SPARE_NOTES_MAX", 2)
+        run(2)
+    assert len(remote_keys(tier)) == 3
+    run(2)
+    [left] = remote_keys(tier)
+    assert entries[0].sha256 in left
+
+
+def test_slow_check_frees_files_that_were_not_noted_within_its_budget(settings):
+    settings.RS3GW_BLOB_GRACE_SECONDS = 3600
+    names = [put(f"old/{n}", DATA[n:]).sha256 for n in range(3)]
+    run(2)
+    NotedBody.objects.all().delete()
+    settings.RS3GW_BLOB_GRACE_SECONDS, settings.RS3GW_CLASS_CHECK_OBJECTS = 0, 2
+    for left in (1, 0):
+        run()
+        assert len(list(filter(body_locations.confirm, names))) == left
+
+
+def test_slow_listing_finds_spare_copies_and_counts_changes_behind_it(
+    tier, far_client, monkeypatch, settings
+):
+    entries = [put(f"old/{n}", secrets.token_bytes(17_000)) for n in range(5)]
+    run()
+    delete(min(entries, key=lambda entry: entry.sha256).key)
+    NotedBody.objects.all().delete()
+    StorageClass.objects.update(stored_bytes=0)
+    settings.RS3GW_CLASS_CHECK_OBJECTS, list_objects = 2, far_client.list_objects_v2
+    with monkeypatch.context() as patch:
+        patch.setattr(far_client, "list_objects_v2", lambda **w: list_objects(**w | {"MaxKeys": 2}))
+        run(2)
+        assert classes.cost(tier).stored_bytes == 0
+        put("old/new", secrets.token_bytes(17_000))
+        run()
+    assert (len(remote_keys(tier)), classes.cost(tier).stored_bytes) == (5, 5 * 17_032)
+
+
+def test_job_that_an_earlier_release_has_begun_is_finished(tier):
+    put("old/a")
+    job = transition_job.start()
+    job.phase, job.cursor = 2, '[["uid", "key", 5], {}]'
+    job.save()
+    run()
+    assert len(remote_keys(tier)) == 1
 
 
 def test_object_under_a_disabled_key_moves_as_ciphertext(tier):
