@@ -26,7 +26,7 @@ class Migration(migrations.Migration):
     ]
 
     operations = [
-        migrations.RunPython(recompute_sums, drop_triggers),
+        migrations.RunPython(recompute_sums, drop_triggers, hints={"model_name": "indexsumstate"}),
         migrations.DeleteModel(name="IndexSum"),
         migrations.CreateModel(
             name="IndexSum",
