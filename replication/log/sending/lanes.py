@@ -1,6 +1,6 @@
 """Creates lanes, finds those with events to send, and leases them to workers."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import lru_cache
 from typing import Any
@@ -26,6 +26,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from rs3gw.common import clock, database, hlc, identity, process_state
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared, prepared_exists, prepared_for_arguments
 from rs3gw.storage import short_transactions
 from rs3gw.storage.clock_shards import shard_count
@@ -75,6 +76,7 @@ lane_addresses = prepared(
 )
 _leases = prepared(Lane.objects.exclude(lease_token="").only("lease_token"))
 _has_retries = prepared_exists(Delivery.objects.filter(state=DeliveryState.RETRY))
+_has_regions = cached_while_quiet(prepared_exists(ReplicationRegion.objects.all()))
 _regions_of_rules = prepared(
     ReplicationRegion.objects.filter(
         Exists(BucketReplicationConfig.objects.filter(region=OuterRef("pk"), is_enabled=True))
@@ -176,7 +178,7 @@ def has_pending_events() -> bool:
 
 
 def has_region_lanes() -> bool:
-    return database.fetch_one(_ANY_REGION_LANE, ()) is not None
+    return _has_regions() and database.fetch_one(_ANY_REGION_LANE, ()) is not None
 
 
 def due_lane_ids(head_start_seconds: float = 0.0) -> list[int]:
@@ -312,7 +314,13 @@ def _free_leases_of_other_processes() -> None:
     others.update(lease_token="", lease_until=None)
 
 
-def confirm_frontiers(node_id: str, frontiers: Mapping[int, int], *, peer_actor: int = 0) -> None:
+def confirm_frontiers(
+    node_id: str,
+    frontiers: Mapping[int, int],
+    *,
+    peer_actor: int = 0,
+    position_of: Callable[[int, int, int, int], int] = event_log.confirmed_position,
+) -> None:
     """Move the lanes to a member up to what it reports to have applied of this node's changes.
 
     These events count as delivered, whoever brought them. With `peer_actor`, a lane that has
@@ -321,7 +329,7 @@ def confirm_frontiers(node_id: str, frontiers: Mapping[int, int], *, peer_actor:
     for lane_id, shard, cursor, actor, disk in database.fetch_all(_FREE_LANES_BEHIND, (node_id,)):
         if not (frontier := frontiers.get(actor, 0)) or peer_actor not in (0, disk):
             continue
-        confirmed = event_log.confirmed_position(shard, cursor, actor, frontier)
+        confirmed = position_of(shard, cursor, actor, frontier)
         if confirmed > cursor:
             fields = {
                 "cursor": confirmed,

@@ -7,10 +7,11 @@ all members. If they are lost, the lanes ask the members.
 import logging
 import threading
 from collections.abc import Mapping
-from functools import partial
+from functools import cache, partial
 
 from cluster.core.node import NodeInfo
 from cluster.rpc.peer_threads import threads
+from replication.log import event_log
 from replication.log.sending import lanes
 from rs3gw.common import clock, process_state
 from rs3gw.storage import commit
@@ -48,5 +49,7 @@ def _save_soon() -> None:
 
 
 def _save(progress: _Progress) -> None:
+    # Members have mostly come equally far.
+    position_of = cache(event_log.confirmed_position)
     for (node_id, actor), frontiers in sorted(progress.items()):
-        lanes.confirm_frontiers(node_id, frontiers, peer_actor=actor)
+        lanes.confirm_frontiers(node_id, frontiers, peer_actor=actor, position_of=position_of)

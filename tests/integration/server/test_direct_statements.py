@@ -45,6 +45,13 @@ def test_errors_are_those_of_django():
     assert database.fetch_one("SELECT 1", ()) == (1,)
 
 
+def test_commit_that_the_server_refuses_raises():
+    with pytest.raises(IntegrityError), transaction.atomic():
+        database.execute(
+            "INSERT INTO storage_partreference (version_id, sha256) VALUES (-1, '')", ()
+        )
+
+
 def test_lost_connection_is_an_operational_error():
     for statement in ("SELECT pg_terminate_backend(pg_backend_pid())", "SELECT 1"):
         with pytest.raises(OperationalError):
