@@ -35,19 +35,20 @@ def row_count(sqlite, table):
 
 
 @contextmanager
-def sqlite_steps():
+def sqlite_steps(every=1):
     """Count the instructions that SQLite runs for this thread, in `count`.
 
     A `COUNT(*)` of a whole table adds one for each row, at the end of the block.
+    A larger `every` is faster, and less exact.
     """
     steps, counted = SimpleNamespace(count=0), []
 
     def step():
-        steps.count += 1
+        steps.count += every
 
     connection.ensure_connection()
     sqlite = connection.connection
-    sqlite.set_progress_handler(step, 1)
+    sqlite.set_progress_handler(step, every)
     sqlite.set_trace_callback(lambda statement: counted.extend(tables_counted_by(statement)))
     try:
         with cache_checks.unchecked():

@@ -17,9 +17,12 @@ from rs3gw.common.web.form_fields import CountField
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.kms import key_deletion, key_erasure, key_trials, services, stored_keys
 from rs3gw.kms.api import ALIASES_HELP, may_manage_keys
+from rs3gw.kms.key_usage import COUNT_SECONDS_MAX
 from rs3gw.kms.stored_keys import Key
 
 PAGE_ROWS = 100
+# How long the page of a key counts its objects, unless it is asked to go on.
+COUNT_SECONDS = 0.3
 
 
 class NewKeyForm(forms.Form):
@@ -94,7 +97,9 @@ def show_key(request: HttpRequest) -> HttpResponse:
         "waits_for": key_erasure.waits_for(key),
         "problems": problems,
         "problem": problems.get(key.label),
-        "protected": key_deletion.preview(key),
+        "protected": key_deletion.preview(
+            key, COUNT_SECONDS_MAX if "count" in request.GET else COUNT_SECONDS
+        ),
         "job": find_copy_job(services.rewrap_job(key).name),
         "form": KeyForm(initial=initial) if may_change else None,
     }

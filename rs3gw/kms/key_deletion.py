@@ -20,11 +20,11 @@ from rs3gw.s3.member_access import current_actor
 DAYS_MIN, DAYS, DAYS_MAX = 7, 30, 365
 
 
-def preview(key: Key) -> key_usage.Protected:
+def preview(key: Key, seconds_max: float = key_usage.COUNT_SECONDS_MAX) -> key_usage.Protected:
     """Return what erasing a key takes, and what keeps the acting person from ordering that."""
-    found = key_usage.protected_by(key)
+    found = key_usage.protected_by(key, seconds_max)
     if found.objects:
-        found.obstacle = version_checks.first_refusal(key, current_actor())
+        found.obstacle = version_checks.first_refusal(key, current_actor(), seconds_max / 2)
     if found.locked_objects and not found.obstacle:
         # In its time, the count gets further than the check.
         found.obstacle = "It protects objects under a retention or a legal hold."

@@ -33,8 +33,9 @@ from rs3gw.monitoring import disk_metrics, process_metrics, task_metrics
 from rs3gw.monitoring.link_and_node_states import link_facts
 from rs3gw.notifications import status as notifications
 from rs3gw.storage import quota_usage
-from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
+from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES, largest_buckets
+from rs3gw.storage.usage import tombstone_count
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 # Higher values are worse.
@@ -319,7 +320,7 @@ def _maintenance_metrics(statuses: Sequence[replication.LaneStatus]) -> Iterator
     yield _gauge(
         "rs3gw_tombstones",
         "Records of deletes that are still kept.",
-        ObjectVersion.objects.filter(state=ObjectState.TOMBSTONE).count(),
+        tombstone_count(),
     )
     yield _gauge(
         "rs3gw_tombstones_held",

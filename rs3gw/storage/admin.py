@@ -4,14 +4,17 @@ import json
 from typing import Any
 
 from django.contrib import admin
-from django.db.models import QuerySet
+from django.contrib.admin.views.main import ChangeList
+from django.core.paginator import Paginator
+from django.db.models import Exists, OuterRef, QuerySet
 from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from rs3gw.common.units import format_bytes
+from rs3gw.common.units import format_bytes, parse_count
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, table, titled_filter, trace_url
 from rs3gw.common.web.limited_filters import LimitedRelatedFilter
+from rs3gw.storage import index_window
 from rs3gw.storage.core.key_order import successor
 from rs3gw.storage.core.objects import PartInfo
 from rs3gw.storage.models import MultipartUpload, ObjectState, ObjectVersion
@@ -41,8 +44,40 @@ class KeyPrefixSearch(ReadOnlyModelAdmin):
         return (rows if end is None else rows.filter(key__lt=end)), False
 
 
+class WindowChangeList(ChangeList):
+    """Lists one window of the index; the parameter `start` says where it begins."""
+
+    next_start = ""
+
+    @property
+    def window_rows(self) -> int:
+        return index_window.ROWS_MAX
+
+    def get_filters_params(self, params: Any = None) -> Any:
+        found = super().get_filters_params(params)
+        found.pop("start", None)
+        return found
+
+    def get_queryset(self, request: HttpRequest, exclude_parameters: Any = None) -> QuerySet[Any]:
+        rows: QuerySet[Any] = super().get_queryset(request, exclude_parameters)
+        bucket, _, key = request.GET.get("start", "").partition("/")
+        window = index_window.window_from(
+            index_window.Position(parse_count(bucket) or 0, key),
+            prefix=self.query,
+            bucket_id=parse_count(request.GET.get("bucket__id__exact", "")),
+        )
+        self.next_start = "/".join(map(str, window.next_start or ()))
+        # As a subquery, the filters cannot make the database prefer an index to the window's ids.
+        matches = Exists(rows.filter(pk=OuterRef("pk")))
+        listed = ObjectVersion.objects.filter(window.rows, matches)
+        return listed.prefetch_related("bucket").order_by(*rows.query.order_by)
+
+
 @admin.register(ObjectVersion)
 class ObjectVersionAdmin(KeyPrefixSearch):
+    change_list_template = "storage/object_list.html"
+    # The window bounds the count, and each of its rows must be on some page.
+    paginator = Paginator  # type: ignore[assignment]
     list_display = [
         "short_key",
         "bucket",
@@ -58,7 +93,6 @@ class ObjectVersionAdmin(KeyPrefixSearch):
         "state",
         ("bucket", LimitedRelatedFilter),
     ]
-    list_select_related = ["bucket"]
     ordering = ["bucket_id", "key", "-hlc"]
     fields = [
         "bucket",
@@ -80,6 +114,9 @@ class ObjectVersionAdmin(KeyPrefixSearch):
         "part_list",
         "seen_writes",
     ]
+
+    def get_changelist(self, request: HttpRequest, **kwargs: Any) -> type[ChangeList]:
+        return WindowChangeList
 
     @admin.display(description="State")
     def status(self, version: ObjectVersion) -> SafeString:

@@ -12,8 +12,8 @@ from datetime import datetime
 from functools import partial
 from typing import Generic, NamedTuple, TypeVar, cast
 
-from rs3gw.common import database
-from rs3gw.storage import conflict_strategies, past_versions, rows
+from rs3gw.common import clock, database
+from rs3gw.storage import conflict_strategies, past_versions, rows, usage
 from rs3gw.storage.core.key_order import Page, common_prefix, successor
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
 from rs3gw.storage.core.row_sums import dump
@@ -23,6 +23,7 @@ from rs3gw.storage.models import Bucket
 BATCH_ROWS = 1001
 PAGE_ROWS = 1000
 ROWS_PER_ITEM = 4
+SEARCH_SECONDS = 0.3
 _KEYS = (
     "SELECT {columns} FROM storage_objectversion "
     "WHERE bucket_id = %s AND is_latest AND state = 'live' AND key {op} %s {upper} "
@@ -142,12 +143,17 @@ class _Scan(Generic[E]):
     convert: Callable[[list[database.Row]], list[E]]
     columns: str = rows.ENTRY_COLUMNS
     is_visible: Visible | None = None
+    # Narrower bounds than those of the prefix.
+    start: str = ""
+    end: str = ""
 
     def read(self, position: str, limit: int, *, is_inclusive: bool) -> list[E]:
         return self.convert(self.read_rows(position, limit, is_inclusive=is_inclusive))
 
     def read_rows(self, position: str, limit: int, *, is_inclusive: bool) -> list[database.Row]:
-        end = successor(self.prefix)
+        if position < self.start:
+            position, is_inclusive = self.start, True
+        end = self.end or successor(self.prefix)
         upper = "" if end is None else "AND key < %s"
         bounds: list[str] = [position] if end is None else [position, end]
         op = ">=" if is_inclusive else ">"
@@ -216,6 +222,35 @@ def list_keys(  # noqa: PLR0913  (the parameters of a listing)
         scan = replace(_history_scan(bucket, prefix, as_of), is_visible=is_visible)
         _fill_page(page, scan, delimiter, start_after)
     return page
+
+
+def search_past_folder(  # noqa: PLR0913  (the parameters of a listing)
+    *,
+    bucket: Bucket,
+    prefix: str,
+    as_of: datetime,
+    start_after: str,
+    resume_at: str,
+    max_keys: int,
+    is_visible: Visible | None,
+) -> tuple[Page[Entry], str]:
+    """Like `list_keys` with a time limit, because millions of keys may not have existed then.
+
+    Returns:
+        The page, and if the time ran out, the `resume_at` with which the search goes on.
+    """
+    page: Page[Entry] = Page(keys_max=max_keys, next_start_after=start_after)
+    scan = replace(_history_scan(bucket, prefix, as_of), is_visible=is_visible)
+    deadline = clock.monotonic() + SEARCH_SECONDS
+    while True:
+        start = max(resume_at, _first_position(prefix, "/", page.next_start_after)[0])
+        end = usage.batch_end_key(bucket.pk, start)
+        resume_at = end if end and end.startswith(prefix) else ""
+        _fill_page(page, replace(scan, start=start, end=resume_at), "/", page.next_start_after)
+        if page.is_truncated or not resume_at:
+            return page, ""
+        if clock.monotonic() >= deadline:
+            return page, resume_at
 
 
 def _history_scan(bucket: Bucket, prefix: str, as_of: datetime) -> _HistoryScan:

@@ -13,7 +13,7 @@ from rs3gw.storage.core.copy_wanted import STAND_IN
 from rs3gw.storage.core.objects import NULL_VERSION
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 
-SEARCH_SECONDS_MAX = 2.0
+SEARCH_SECONDS_MAX = 0.4
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -15,7 +15,7 @@ from django.db.models import Count, Q, Sum
 from rs3gw.common import clock, database
 from rs3gw.storage import commit, usage_recount, usage_sums
 from rs3gw.storage.core.key_order import successor
-from rs3gw.storage.core.usage_tally import Contents, Tally, add_up, contents_of
+from rs3gw.storage.core.usage_tally import TOMBSTONE, Contents, Tally, add_up, contents_of
 from rs3gw.storage.models import Bucket, ObjectVersion
 from rs3gw.storage.usage_sums import WHOLE
 
@@ -53,6 +53,10 @@ _OF_CHANGED = _SUM_AND_CHANGES.format(
     id="c.bucket_id",
     source="storage_usagechange c WHERE (SELECT {} FROM storage_bucket b WHERE b.id = c.bucket_id)",
 )
+_TOMBSTONES = (
+    f"SELECT tally, 0 FROM storage_usagesum WHERE span = {WHOLE} UNION ALL "  # noqa: S608
+    f"SELECT NULL, versions FROM storage_usagechange WHERE kind = {TOMBSTONE}"
+)
 
 
 class Change(NamedTuple):
@@ -79,6 +83,14 @@ def versions_and_bytes(bucket_ids: Iterable[int]) -> tuple[int, int]:
     """Return how many versions and delete markers these buckets have together, and their bytes."""
     found = of_buckets(bucket_ids).values()
     return sum(one.version_count for one in found), sum(one.size_bytes for one in found)
+
+
+def tombstone_count() -> int:
+    """Return how many tombstones all buckets have; too few unless `is_exact()`."""
+    count = 0
+    for text, added in database.fetch_all(_TOMBSTONES, ()):
+        count += added + sum(g.versions for g in usage_sums.parse(text) if g.kind == TOMBSTONE)
+    return max(0, count)
 
 
 def is_exact() -> bool:
@@ -128,13 +140,21 @@ def newest_row_id() -> int:
     return int(database.fetch_all(_NEWEST, ())[0][0])
 
 
-def count_under_prefix(bucket: Bucket, prefix: str, **only: object) -> tuple[int, int]:
-    """Count versions and delete markers whose keys start with a prefix, and their bytes."""
-    if not prefix and not only:
+def count_under_prefix(
+    bucket: Bucket, prefix: str, rows_max: int | None = None, /, **only: object
+) -> tuple[int, int]:
+    """Count versions and delete markers whose keys start with a prefix, and their bytes.
+
+    Args:
+        rows_max: Stop after so many. A whole bucket needs no counting, so it may give more.
+    """
+    if not prefix and not only and is_exact():
         return versions_and_bytes([bucket.pk])
     versions = ObjectVersion.objects.filter(bucket=bucket, key__gte=prefix, **only)
     if prefix and (end := successor(prefix)):
         versions = versions.filter(key__lt=end)
+    if "state" not in only:
+        versions = versions.exclude(state="tombstone")
     size = Sum("size_bytes", filter=Q(state="live"), default=0)
-    sums = versions.exclude(state="tombstone").aggregate(count=Count("id"), size=size)
+    sums = versions.order_by("key")[:rows_max].aggregate(count=Count("id"), size=size)
     return sums["count"], sums["size"]

@@ -30,7 +30,7 @@ _GROUP, _SIZE, _HLC = usage_triggers.row_values("v")
 # One statement sees both tables at one moment, and later writes leave the difference as it is.
 _COUNT = (
     f"SELECT {_GROUP}, COUNT(*), SUM({_SIZE}), MIN({_HLC}) FROM storage_objectversion v "  # noqa: S608
-    "WHERE id >= %s AND id < %s AND state <> 'tombstone' GROUP BY 1, 2, 3 UNION ALL "
+    "WHERE id >= %s AND id < %s GROUP BY 1, 2, 3 UNION ALL "
     "SELECT bucket_id, origin, kind, -versions, -size_bytes, first_hlc "
     "FROM storage_usagechange WHERE span = %s"
 )

@@ -9,7 +9,13 @@ from django.db import connection
 
 from rs3gw.common.triggers import Trigger
 from rs3gw.storage.core.copy_wanted import STAND_IN
-from rs3gw.storage.core.usage_tally import COVERED, CURRENT_OBJECT, HAS_VERSION_ID, IS_STAND_IN
+from rs3gw.storage.core.usage_tally import (
+    COVERED,
+    CURRENT_OBJECT,
+    HAS_VERSION_ID,
+    IS_STAND_IN,
+    TOMBSTONE,
+)
 
 # A span is this many consecutive ids of the index. Stored sums and triggers depend on it.
 SPAN_ROWS = 4096
@@ -24,10 +30,11 @@ def row_values(row: str) -> tuple[str, str, str]:
         for column in ("bucket_id", "size_bytes", "hlc")
     )
     kind = (
+        f"CASE WHEN {row}.state = 'tombstone' THEN {TOMBSTONE} ELSE "
         f"CASE WHEN {row}.is_latest AND {row}.state = 'live' THEN {CURRENT_OBJECT} ELSE 0 END + "
         f"CASE WHEN {row}.version_id <> 'null' THEN {HAS_VERSION_ID} "
         f"WHEN {row}.is_latest THEN 0 ELSE {COVERED} END + "
-        f'CASE WHEN {row}."placing" >= {STAND_IN} THEN {IS_STAND_IN} ELSE 0 END'
+        f'CASE WHEN {row}."placing" >= {STAND_IN} THEN {IS_STAND_IN} ELSE 0 END END'
     )
     group = f"{bucket}, COALESCE(CAST({row}.origin_region AS text), ''), {kind}"
     return group, f"CASE WHEN {row}.state = 'live' THEN {size} ELSE 0 END", hlc
@@ -43,10 +50,10 @@ def _add(row: str, sign: int) -> str:
     writer, least = ("0", "MIN") if connection.vendor == "sqlite" else ("pg_backend_pid()", "LEAST")
     group, size, hlc = row_values(row)
     return (
-        "INSERT INTO storage_usagechange "
+        "INSERT INTO storage_usagechange "  # noqa: S608  (our own SQL)
         "(bucket_id, origin, kind, span, writer, versions, size_bytes, first_hlc, removals) "
-        f"SELECT {group}, {row}.id / {SPAN_ROWS}, {writer}, {sign}, {sign} * {size}, {hlc}, "
-        f"{int(sign < 0)} WHERE {row}.state <> 'tombstone' "
+        f"VALUES ({group}, {row}.id / {SPAN_ROWS}, {writer}, {sign}, {sign} * {size}, {hlc}, "
+        f"{int(sign < 0)}) "
         "ON CONFLICT (bucket_id, span, kind, writer, origin) DO UPDATE SET "
         "versions = storage_usagechange.versions + excluded.versions, "
         "size_bytes = storage_usagechange.size_bytes + excluded.size_bytes, "

@@ -30,7 +30,9 @@ serializer_of(
     has_other_copy="Whether a node of this region that answers has its bytes.",
     other_region="If none has: a paired region from which they are read and fetched.",
 )
-LostObjectsSerializer = serializer_of(LostObjects, next_after="`after` of the next page.")
+LostObjectsSerializer = serializer_of(
+    LostObjects, next_after="`after` of the next page; this one may be short or empty."
+)
 _ID = extend_schema(parameters=[OpenApiParameter("id", str, OpenApiParameter.PATH)])
 
 

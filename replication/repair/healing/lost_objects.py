@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from django.db.models import Q, QuerySet
+from django.db.models import Exists, OuterRef, Q, QuerySet
 
 from replication.bodies import body_requests, region_bodies, table_answers
 from rs3gw.storage import rows
@@ -12,6 +12,7 @@ from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.disks import disk_list
 from rs3gw.storage.models import BodyLocation, Bucket, ObjectState, ObjectVersion, PartReference
 
+SEARCH_ROWS = 20_000
 PAGE_ROWS = 200
 
 
@@ -64,8 +65,8 @@ def estimate_versions(disk_id: str, bodies: int, *, sample_size: int) -> int:
 def page(after: int = 0) -> LostObjects:
     """Return the next objects, and ask the other nodes and regions whether they have them."""
     failed = [disk.id for disk in disk_list.all_disks() if disk.has_marker and not disk.is_working]
-    listed = versions_on(failed).filter(pk__gt=after).values_list("pk", "bucket")
-    bucket_ids = dict(listed[:PAGE_ROWS])
+    listed, searched_to = _versions_after(failed, after)
+    bucket_ids = dict(listed.values_list("pk", "bucket")[:PAGE_ROWS])
     entries = rows.intact_entries(rows.read_rows(list(bucket_ids)))
     buckets = dict(Bucket.objects.filter(pk__in=bucket_ids.values()).values_list("pk", "name"))
     sizes = dict(body for entry in entries for body in entry.bodies())
@@ -87,7 +88,23 @@ def page(after: int = 0) -> LostObjects:
         )
         for entry in sorted(entries, key=lambda entry: entry.row_id or 0)
     ]
-    return LostObjects(results, max(bucket_ids) if len(bucket_ids) == PAGE_ROWS else None)
+    return LostObjects(results, max(bucket_ids) if len(bucket_ids) == PAGE_ROWS else searched_to)
+
+
+def _versions_after(
+    disk_ids: Sequence[str], after: int
+) -> tuple[QuerySet[ObjectVersion], int | None]:
+    """Return the next versions on these disks, and the last id searched unless that is the end."""
+    files = BodyLocation.objects.filter(disk__in=disk_ids)
+    if not files[SEARCH_ROWS:].exists():
+        return versions_on(disk_ids).filter(pk__gt=after), None
+    # Sorting the versions of millions of files takes minutes, so this goes along the index.
+    rest = ObjectVersion.objects.filter(pk__gt=after).order_by("pk")
+    last = rest.values_list("pk", flat=True)[SEARCH_ROWS:].first()
+    is_there = Exists(files.filter(sha256=OuterRef("sha256")))
+    has_part = Exists(PartReference.objects.filter(is_there, version=OuterRef("pk")))
+    searched = rest if last is None else rest.filter(pk__lte=last)
+    return searched.filter(is_there | has_part, state=ObjectState.LIVE), last
 
 
 def _without_other_copy(sizes: dict[str, int], disk_ids: Sequence[str]) -> set[str]:

@@ -110,12 +110,10 @@ def empty_bucket(request: HttpRequest) -> HttpResponse:
         with errors_as_messages(request):
             job = emptying.start(bucket=bucket, prefix=prefix, delete_bucket=deletes, author=author)
             return redirect_to_job(request, job)
-    count, size_bytes = Selection(bucket, prefix).count(all_versions=True)
     context = {
         "title": f"Empty{' and delete' * deletes} this {'folder' if prefix else 'bucket'}?",
-        "count": count,
+        **Selection(bucket, prefix).count_for_page(all_versions=True),
         "noun": "version" if bucket.versioning else "object",
-        "size_bytes": size_bytes,
         "deletes": deletes,
         "regions": regions_replicating_deletes(bucket, of_versions=bool(bucket.versioning)),
     }
@@ -221,19 +219,18 @@ def move_objects(request: HttpRequest) -> HttpResponse:
     form = MoveForm(request.POST if "to_bucket" in request.POST else None, initial=initial)
     if len(chosen.names) > 1:
         del form.fields["name"]
-    count, size_bytes = chosen.count()
-    if not count:
+    counted = chosen.count_for_page()
+    if not counted["count"]:
         return redirect_with_error(request, chosen, ALREADY_DELETED)
     if form.is_valid():
         try:
-            return _move_selection(request, chosen, form.cleaned_data, count)
+            return _move_selection(request, chosen, form.cleaned_data, counted["count"])
         except Rs3gwError as error:
             form.add_error(None, error.message)
     context = {
         "title": "Rename or move" if "name" in form.fields else "Move",
         "form": form,
-        "count": count,
-        "size_bytes": size_bytes,
+        **counted,
         "codes": [encode_key(chosen.prefix + name) for name in chosen.names],
         "regions": replication.regions_by_bucket([chosen.bucket.name]).get(chosen.bucket.name),
     }

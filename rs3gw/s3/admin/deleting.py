@@ -49,14 +49,14 @@ def delete_objects(request: HttpRequest) -> HttpResponse:
         with errors_as_messages(request):
             job = moving.start_delete(chosen, author=request.user.get_username())
             return bucket_jobs.redirect_to_job(request, job)
-    count = 1 if key else chosen.count()[0]
+    counted = {"count": 1, "is_complete": True} if key else chosen.count_for_page()
     version = version_id and selectors.find_version(bucket, key, version_id)
     context |= {
         "title": "Delete this version?" if version_id else "Delete?",
         "version_id": version_id,
-        "count": count,
+        **counted,
         "named": keys[:KEYS_SHOWN_MAX],
-        "unnamed_count": max(0, count - KEYS_SHOWN_MAX),
+        "unnamed_count": max(0, counted["count"] - KEYS_SHOWN_MAX),
         "codes": [encode_key(chosen.prefix + name) for name in chosen.names],
         "keeps_versions": bucket.versioning == "Enabled" and not version_id,
         "kept_days": days_versions_are_kept(bucket),

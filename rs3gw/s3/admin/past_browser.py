@@ -12,6 +12,7 @@ from replication.models import DeleteHold, HoldState
 from replication.regions.delete_guard import delete_counts
 from rs3gw.backup_status import node_backups
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.units import parse_count
 from rs3gw.common.web.form_fields import MomentField
 from rs3gw.common.web.pages import page, respond
 from rs3gw.people.core.roles import ADMIN_ONLY
@@ -35,7 +36,7 @@ from rs3gw.s3.setting_handlers import handlers
 from rs3gw.storage import listing, past_versions, selectors
 from rs3gw.storage.core.bucket_name_rules import point_in_time_name
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.models import Bucket
+from rs3gw.storage.models import Bucket, ObjectVersion
 
 
 class MomentForm(forms.Form):
@@ -76,20 +77,26 @@ def show_history(request: HttpRequest) -> Any:
         else:
             if request.method == "POST":
                 return _download_or_restore(request, replace(chosen, as_of=moment))
-            context |= _folder_as_of(bucket, prefix, moment, request.GET.get("after", ""))
+            context |= _folder_as_of(request, bucket, prefix, moment)
     return respond(request, "s3/history.html", context)
 
 
-def _folder_as_of(bucket: Bucket, prefix: str, moment: datetime, after: str) -> dict[str, Any]:
-    keys = listing.list_keys(
+def _folder_as_of(
+    request: HttpRequest, bucket: Bucket, prefix: str, moment: datetime
+) -> dict[str, Any]:
+    # The link names a row, because a policy may hide its key.
+    rows = ObjectVersion.objects.filter(bucket=bucket).order_by("key", "version_id")
+    resumed = rows.filter(pk=parse_count(request.GET.get("row", "")) or 0).first()
+    keys, resume_at = listing.search_past_folder(
         bucket=bucket,
         prefix=prefix,
-        delimiter=DELIMITER,
-        start_after=after,
+        start_after=request.GET.get("after", ""),
+        resume_at=resumed.key if resumed else "",
         max_keys=ITEMS_PER_PAGE,
         as_of=moment,
         is_visible=current_actor().listing_filter(bucket, prefix, DELIMITER, has_versions=True),
     )
+    next_row = rows.filter(key__gte=resume_at).first() if resume_at else None
     now = selectors.newest_entries(bucket, [entry.key for entry in keys.entries])
     since = past_versions.history_complete_since(bucket)
 
@@ -114,6 +121,7 @@ def _folder_as_of(bucket: Bucket, prefix: str, moment: datetime, after: str) -> 
             for one in keys.entries
         ],
         "here_url": url(prefix),
+        "resume_url": next_row and f"{url(prefix, keys.next_start_after)}&row={next_row.pk}",
         "next_url": keys.is_truncated and url(prefix, keys.next_start_after),
     }
 

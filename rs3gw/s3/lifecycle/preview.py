@@ -31,7 +31,7 @@ from rs3gw.s3.member_access import current_actor
 from rs3gw.storage import past_versions
 from rs3gw.storage.models import Bucket
 
-VERSIONS_MAX = 25_000
+VERSIONS_MAX = 10_000
 KEYS_NAMED_MAX = 10
 
 

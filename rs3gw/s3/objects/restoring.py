@@ -18,7 +18,7 @@ from rs3gw.storage import past_versions
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
-COUNTED_MAX = 50_000
+COUNTED_MAX = 10_000
 # As `since`: every deleted object of which a version is left.
 ANY_TIME = datetime.fromtimestamp(0, UTC)
 

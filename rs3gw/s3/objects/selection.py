@@ -23,6 +23,8 @@ from rs3gw.storage.models import Bucket
 
 # The directory of a ZIP file stays in memory until its end.
 ZIP_FILES_MAX = 100_000
+# A page counts no further, and says "at least".
+SHOWN_COUNT_MAX = 100_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,16 +83,25 @@ class Selection:
                 if is_visible is None or is_visible(entry):
                     yield entry
 
-    def count(self, *, all_versions: bool = False) -> tuple[int, int]:
+    def count(self, *, all_versions: bool = False, limit: int | None = None) -> tuple[int, int]:
         """Return how many objects there are now, or how many versions, and their bytes."""
         self.require_listing(all_versions=all_versions)
         which = {} if all_versions else {"is_latest": True, "state": "live"}
-        sums = [
-            usage.count_under_prefix(self.bucket, key, **which, **only)
-            for key, is_folder in self._paths()
-            for only in [{} if is_folder else {"key": key}]
-        ]
-        return sum(count for count, _ in sums), sum(size for _, size in sums)
+        count = size_bytes = 0
+        for key, is_folder in self._paths():
+            only = which if is_folder else {**which, "key": key}
+            found, size = usage.count_under_prefix(
+                self.bucket, key, limit and limit - count, **only
+            )
+            count, size_bytes = count + found, size_bytes + size
+            if count == limit:
+                break
+        return count, size_bytes
+
+    def count_for_page(self, *, all_versions: bool = False) -> dict[str, int]:
+        """Return `count` and `size_bytes` quickly; unless `is_complete`, there may be more."""
+        count, size_bytes = self.count(all_versions=all_versions, limit=SHOWN_COUNT_MAX)
+        return {"count": count, "size_bytes": size_bytes, "is_complete": count != SHOWN_COUNT_MAX}
 
     def folders(self) -> tuple[str, ...]:
         return tuple(key for key, is_folder in self._paths() if is_folder)
@@ -106,9 +117,9 @@ def zip_response(selection: Selection) -> StreamingHttpResponse:
     if selection.as_of:
         count = sum(1 for _ in islice(selection.entries(), ZIP_FILES_MAX + 1))
     else:
-        count, _ = selection.count()
+        count, _ = selection.count(limit=ZIP_FILES_MAX + 1)
     if not 0 < count <= ZIP_FILES_MAX:
-        message = f"Select 1 to {ZIP_FILES_MAX:,} objects, not {count:,}, or use an S3 client."
+        message = f"Select 1 to {ZIP_FILES_MAX:,} objects, or use an S3 client."
         raise S3Error("InvalidRequest", message)
     name = selection.prefix + (selection.names[0] if len(selection.names) == 1 else "")
     headers = {

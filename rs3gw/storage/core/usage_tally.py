@@ -7,6 +7,8 @@ from rs3gw.storage.core.quotas import Amount
 
 # The bits of a row's kind. `COVERED` is a null version that is not the latest of its key.
 CURRENT_OBJECT, HAS_VERSION_ID, COVERED, IS_STAND_IN = 1, 2, 4, 8
+# A kind of its own, without other bits.
+TOMBSTONE = 16
 # A damaged row may have any size, and the sums of all buckets must still fit into 64 bits.
 FIGURE_MAX = 2**58
 
@@ -57,6 +59,7 @@ def have_same_sums(first: Tally, second: Tally) -> bool:
 
 def contents_of(tally: Tally, region: str) -> Contents:
     """Return what a bucket with these rows holds, as this region sees it."""
+    tally = [one for one in tally if one.kind != TOMBSTONE]
     if not any(one.kind & HAS_VERSION_ID for one in tally):
         # Without versions, only a concurrent write that lost is covered. No client sees it.
         tally = [one for one in tally if not one.kind & COVERED]

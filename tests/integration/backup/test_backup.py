@@ -22,9 +22,10 @@ from rs3gw.common import identity, node_confirmation
 from rs3gw.config import services as config
 from rs3gw.s3.accounts import access_keys, sessions
 from rs3gw.s3.models import AccessKey
-from rs3gw.storage import clock_shards, selectors
+from rs3gw.storage import clock_shards, selectors, usage
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import blobs
+from rs3gw.storage.live_usage import LiveUsage
 from rs3gw.storage.models import Bucket, ObjectVersion
 from tests.integration.s3.in_process import client_with
 from tests.integration.s3.sample_policies import READ, allowed
@@ -100,6 +101,18 @@ def test_restored_node_has_all_data_and_new_writer_id(node):
     assert AppliedActor.objects.filter(actor=node.actor).exists()
     # In a region it would copy the index before it is a member.
     assert Node.objects.get(is_self=True).actor != identity.load().actor
+
+
+def test_usage_is_exact_right_after_a_restore(node):
+    usage.measure()
+    put("not yet in the sums", b"12")
+    data = made()
+    put("later", b"x")
+    restore(data)
+    for _ in range(2):
+        assert LiveUsage("account", "root").read().size_bytes == len(LARGE) + 7
+        usage.measure()
+    assert selectors.total_usage() == (3, len(LARGE) + 7)
 
 
 def test_backup_without_bodies_restores_everything_except_objects(node):

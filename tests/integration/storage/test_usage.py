@@ -79,7 +79,9 @@ def test_usage_is_exact_before_and_after_the_worker_runs(bucket, put):
     put("a", b"longer")
     add_versions(bucket, "b", 3, deleted=2)
     assert usage.of_bucket(bucket)[:3] == (2, 4, 6)
+    assert usage.tombstone_count() == 2
     measure()
+    assert usage.tombstone_count() == 2
     assert usage.of_bucket(bucket)[:3] == listed(bucket)[:3] == (2, 4, 6)
     others = [one.pk for one in add_buckets(["one", "two"])]
     put("c")

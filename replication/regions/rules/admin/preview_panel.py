@@ -25,7 +25,8 @@ from rs3gw.common.web.admin import AdminMixin
 from rs3gw.common.web.pages import respond
 
 # The form sends a request at every pause in typing, so the limit is lower than for REST.
-SECONDS_MAX = 0.7
+# A changed rule takes it twice.
+SECONDS_MAX = 0.35
 KEY_CHARS_MAX = 1024
 NEW_NAME = "new-rule"
 

@@ -74,6 +74,15 @@ def test_failed_disk_is_shown_everywhere(mounts, admin):
     assert f"photos/{affected[0]}" in admin.get("/admin/disks/lost-objects/").text
 
 
+def test_objects_of_a_large_failed_disk_are_listed_in_bounded_steps(mounts, admin, monkeypatch):
+    monkeypatch.setattr("replication.repair.healing.lost_objects.SEARCH_ROWS", 1)
+    affected = keys_on(mounts[0], put_many(40))
+    unmount(mounts[0])
+    checked(mounts[0])
+    assert len(admin.get("/api/disks/lost-objects/").json()["results"]) <= 2
+    assert [line.split()[-1] for line in command("lost").splitlines()[1:]] == affected
+
+
 def test_other_nodes_learn_of_failed_disk_and_of_its_repair(mounts, admin, settings):
     put_many(30)
     unmount(mounts[0])
