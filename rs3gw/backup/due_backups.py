@@ -18,7 +18,6 @@ from rs3gw.backup_status.core.backup_plans import Schedule
 from rs3gw.backup_status.core.backup_states import BackupState, Report
 from rs3gw.common import clock, identity, stopping
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.named_locks import NamedLock
 
 POLL_SECONDS = 1.0
 PROGRESS_SECONDS = 5.0
@@ -27,7 +26,7 @@ STOP_SECONDS_MAX = 10.0
 
 def run_all() -> None:
     """Make the backups that are due, and those that become due meanwhile."""
-    lock = NamedLock("backup.lock", "scheduled")
+    lock = source_upkeep.catalog_lock()
     if not lock.acquire():
         return
     runs: dict[str, Run] = {}

@@ -24,7 +24,7 @@ PRAGMA temp_store = MEMORY;
 PRAGMA secure_delete = OFF;
 PRAGMA wal_autocheckpoint = 64000;
 """
-# Stored up to bb614e83: only the first three tables.
+# Stored up to bb614e83: only the first two tables.
 _TABLES = """
 CREATE TABLE IF NOT EXISTS pack (id INTEGER PRIMARY KEY, name TEXT UNIQUE, size, smallest_body);
 CREATE TABLE IF NOT EXISTS piece (
@@ -101,6 +101,12 @@ class CatalogFile(sqlite3.Connection):
     def empty(self, *tables: str) -> None:
         for table in tables:
             self.execute(f"DELETE FROM {table}")  # noqa: S608  (our own text)
+
+    def erase(self, delete: str, *values: object) -> None:
+        """Delete rows that may have secrets, and overwrite their pages."""
+        self.execute("PRAGMA secure_delete = ON")
+        self.execute(delete, values)
+        self.execute("PRAGMA secure_delete = OFF")
 
     @contextmanager
     def transaction(self) -> Iterator[None]:

@@ -38,7 +38,8 @@ class IndexBlocks:
         """Begin again with no rows. The packs stay, and their bodies will be used again."""
         self._tables = [PACKS, *tables]
         with self._file.transaction():
-            self._file.empty("block", "block_keys", "unsent", "row", "stale", "arn")
+            self.forget_sent()
+            self._file.empty("block", "block_keys", "row", "stale", "arn")
             self._file.set_fact("tables", self._tables)
             self._uses.clear(small_bytes_max)
 
@@ -119,7 +120,7 @@ class IndexBlocks:
                     yield number, digests[number].hex(), body
 
     def forget_sent(self) -> None:
-        self._file.empty("unsent")
+        self._file.erase("DELETE FROM unsent")
 
     def blocks(self) -> Iterator[Block]:
         query = "SELECT part, first, second, size, dropped FROM block ORDER BY part, id"
@@ -206,5 +207,5 @@ class IndexBlocks:
         rows = [(key, block_id) for key in self._keys(block_id)]
         file.executemany("DELETE FROM row WHERE key = ? AND block = ?", rows)
         file.execute("DELETE FROM block_keys WHERE block = ?", (block_id,))
-        file.execute("DELETE FROM unsent WHERE block = ?", (block_id,))
+        file.erase("DELETE FROM unsent WHERE block = ?", block_id)
         file.execute("DELETE FROM block WHERE id = ?", (block_id,))

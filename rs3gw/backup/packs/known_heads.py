@@ -128,11 +128,11 @@ class KnownHeads:
 
     def _count_needs(self) -> None:
         if self._file.fact("heads_have_changed"):
-            for page in self._file.pages("SELECT id, length, needed FROM list WHERE id > ?", 0):
-                with self._file.transaction():
+            with self._file.transaction():
+                for page in self._file.pages("SELECT id, length, needed FROM list WHERE id > ?", 0):
                     for list_id, length, needed in page:
                         self._count_list(list_id, length, row_bits.from_text(needed))
-            self._file.set_fact("heads_have_changed", value=False)
+                self._file.set_fact("heads_have_changed", value=False)
 
     def _count_list(self, list_id: int, length: int, before: int) -> None:
         file, every = self._file, (1 << length) - 1

@@ -20,6 +20,7 @@ from rs3gw.backup_status.core.backup_health import BackupHealth
 from rs3gw.backup_status.core.backup_plans import Source
 from rs3gw.common import check_hours, clock, identity, process_state
 from rs3gw.common.errors import Rs3gwError, SealError
+from rs3gw.common.named_locks import NamedLock
 
 logger = logging.getLogger(__name__)
 RETRY_SECONDS = 600
@@ -30,6 +31,19 @@ CHECK_SECONDS = 25 * 3600
 
 def look_at_sources() -> bool:
     """Return False if it should be tried again after `RETRY_SECONDS`."""
+    lock = catalog_lock()
+    try:
+        return lock.acquire() and _look_at_all()
+    finally:
+        lock.release()
+
+
+def catalog_lock() -> NamedLock:
+    """Whoever changes a catalog holds it: by a catalog, a backup decides which packs to delete."""
+    return NamedLock("backup.lock", "scheduled")
+
+
+def _look_at_all() -> bool:
     own, sources, now = identity.load().node_id, node_backups.sources(), clock.monotonic()
     up, members = {node.node_id for node in cluster.routable()}, node_backups.node_ids()
     served, has_all = {one.id for one in sources if one.node_id in up}, True

@@ -282,3 +282,10 @@ def test_budget_is_set_by_rest_file_and_admin(folder, admin_client):
         form = fields | {"monthly_read_back_bytes": text}
         admin_client.post(reverse("admin:backup-change", args=["default"]), form)
         assert SCHEDULES.read("default").monthly_read_back_bytes == size
+
+
+def test_no_table_of_a_trial_refers_to_one_that_it_leaves_out():
+    for name, model in tables.backed_up_models(has_index=True).items():
+        targets = {f.related_model._meta.label_lower for f in model._meta.fields if f.is_relation}
+        is_left_out = name in row_changes.TABLES and name != VERSIONS
+        assert is_left_out or targets.isdisjoint(row_changes.TABLES), name

@@ -16,7 +16,7 @@ from rs3gw.common import clock
 from rs3gw.common.units import format_bytes
 
 # After this time, a request answers with its progress.
-STEP_SECONDS = 2.0
+STEP_SECONDS = 0.5
 FILES_MAX = 4
 UNUSED_SECONDS_MAX = 3600
 LOCK_SECONDS_MAX = 10.0

@@ -18,6 +18,8 @@ from rs3gw.storage import selectors
 
 # For so long, a search that ran out of time goes on with the next backup. Any other asks anew.
 RESUME_SECONDS = 120
+# The start of a restore has no progress to show, so it searches longer than a page.
+STEPS_UNTIL_FOUND = 4
 ANSWERS_MAX = 200_000
 _TABLES = """
 PRAGMA synchronous = OFF;
@@ -55,7 +57,8 @@ def search(bucket: str, path: str, backup: str = "", *, until_found: bool = Fals
     """Search one backup or all for a moment. While `percent` is below 100, call again."""
     names = backed_up_index.named(backup)
     with cache_files.open_cache("paths", _TABLES) as database:
-        return _Search(database, bucket, path).run(names, until_found=until_found)
+        seconds = cache_files.STEP_SECONDS * (STEPS_UNTIL_FOUND if until_found else 1)
+        return _Search(database, bucket, path, seconds).run(names, until_found=until_found)
 
 
 class _OutOfTime(Exception):
@@ -63,12 +66,14 @@ class _OutOfTime(Exception):
 
 
 class _Search:
-    def __init__(self, database: sqlite3.Connection, bucket: str, path: str) -> None:
+    def __init__(
+        self, database: sqlite3.Connection, bucket: str, path: str, seconds: float
+    ) -> None:
         self._database, self._bucket = database, bucket
         self._paths = backup_paths.readings(path, bucket)
         # A bucket may have been made again, but its objects must not go to another account.
         self._owner = now.owner if (now := selectors.find_bucket(bucket)) else ""
-        self._deadline = clock.monotonic() + cache_files.STEP_SECONDS
+        self._deadline = clock.monotonic() + seconds
         self._has_advanced, self._share_of_backup = False, 0.0
 
     def run(self, names: Sequence[HeadName], *, until_found: bool) -> PathSearch:
