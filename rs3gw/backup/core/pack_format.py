@@ -94,8 +94,8 @@ class PackCipher:
 
     def _places(self, offset: int, pieces: Iterable[Piece]) -> Iterator[Place]:
         for piece in pieces:
-            yield (place := Place(self._pack, offset, piece))
-            offset = place.end
+            yield Place(self._pack, offset, piece)
+            offset += piece.size_bytes + TAG_BYTES
 
     def _encrypt(self, offset: int, plain: bytes) -> bytes:
         return self._cipher.encrypt(offset.to_bytes(_NONCE_BYTES), plain, None)

@@ -70,8 +70,8 @@ class BodyUses:
 
     def refer(self, bodies: Iterable[tuple[bytes, int]], change: int) -> None:
         """Note a reference more or fewer to each hash and size; `settle` counts them."""
-        query = f"INSERT INTO reference VALUES (?, ?, {change:d})"  # noqa: S608
-        self._file.executemany(query, bodies)
+        query = f"INSERT INTO reference SELECT *, {change:d} FROM ({{rows}})"  # noqa: S608
+        self._file.with_rows(query, bodies)
 
     def settle(self, avoided: Collection[str]) -> Iterator[None]:
         """Count the references, and give wanted bodies the copies that exist; yield often."""
@@ -89,10 +89,11 @@ class BodyUses:
 
     def count_new_pack(self, pack_id: int) -> None:
         """Call this for a pack whose pieces were inserted with the counts of wanted bodies."""
-        query = "SELECT digest, size FROM piece WHERE pack = ? AND refs > 0"
-        taken = self._file.execute(query, (pack_id,)).fetchall()
-        self._end_wanting(digest for digest, _ in taken)
-        self._count((pack_id, 0, 1, size_bytes, 1) for _, size_bytes in taken)
+        taken = "FROM piece WHERE pack = ? AND refs > 0"
+        query = f"DELETE FROM wanted WHERE digest IN (SELECT digest {taken})"  # noqa: S608
+        self._file.execute(query, (pack_id,))
+        query = f"SELECT pack, 0, 1, size, COUNT(*) {taken} GROUP BY size"
+        self._count(self._file.execute(query, (pack_id,)).fetchall())
 
     def release(self, pack: str) -> None:
         """Let the bodies that use a pack be wanted again."""
@@ -140,7 +141,7 @@ class BodyUses:
             for one in [one for one in pieces if one.refs] or self._usable_copy(pieces, avoided)
         ]
         self._set_refs(counts)
-        self._end_wanting(one.digest for one, _ in counts)
+        file.executemany("DELETE FROM wanted WHERE digest = ?", [one[:1] for one, _ in counts])
         if any(n < 0 for _, n in counts) or file.value(
             f"SELECT 1 {within} AND refs < 0", after, last
         ):
@@ -155,9 +156,6 @@ class BodyUses:
         }
         return [usable[place] for copy in whole_copies(usable)[:1] for place in copy]
 
-    def _end_wanting(self, digests: Iterable[bytes]) -> None:
-        self._file.executemany("DELETE FROM wanted WHERE digest = ?", zip(digests, strict=True))
-
     def _set_refs(self, counts: Sequence[tuple[_Stored, int]]) -> None:
         query = "UPDATE piece SET refs = ? WHERE digest = ? AND pack = ? AND start = ?"
         self._file.executemany(query, [(refs, *one[:3]) for one, refs in counts])
@@ -167,14 +165,14 @@ class BodyUses:
         )
 
     def _count(self, pieces: Iterable[tuple[int, int, int, int, int]]) -> None:
-        """Take the pack, number, total and size of pieces, with 1 if their use begins, or -1."""
+        """Take the pack, number, total and size of pieces, and how many more of them are in use."""
         bodies, body_bytes, small_bytes, pack_bytes = before = self.amounts()
         used, small_bytes_max = Counter[int](), self._file.fact("small_bytes_max", 0)
-        for pack_id, number, total, size_bytes, sign in pieces:
-            used[pack_id] += sign * (size_bytes + PIECE_OVERHEAD_BYTES)
-            bodies += sign * (number == 0)
-            body_bytes += sign * size_bytes
-            small_bytes += sign * size_bytes * (total == 1 and size_bytes <= small_bytes_max)
+        for pack_id, number, total, size_bytes, more in pieces:
+            used[pack_id] += more * (size_bytes + PIECE_OVERHEAD_BYTES)
+            bodies += more * (number == 0)
+            body_bytes += more * size_bytes
+            small_bytes += more * size_bytes * (total == 1 and size_bytes <= small_bytes_max)
         pack_bytes += sum(map(self._change_use, used, used.values()))
         if (amounts := Amounts(bodies, body_bytes, small_bytes, pack_bytes)) != before:
             self._file.set_fact("amounts", amounts)

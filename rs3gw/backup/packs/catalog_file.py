@@ -6,15 +6,18 @@ be found again from the destination and the node's database.
 
 import json
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
+from rs3gw.backup.core import stream_batches
 from rs3gw.backup.core.backup_format import BackupError
 
 LOCK_SECONDS_MAX = 30.0
 PAGE_ROWS = 500
+ROWS_PER_STATEMENT = 128
 # Hashes scatter the changes, so that each one writes a page of its own: small pages are cheaper.
 _OPTIONS = """
 PRAGMA page_size = 1024;
@@ -89,6 +92,15 @@ class CatalogFile(sqlite3.Connection):
 
     def column(self, query: str, after: object, *values: object) -> Iterator[Any]:
         return (row[0] for page in self.pages(query, after, *values) for row in page)
+
+    def with_rows(self, statement: str, rows: Iterable[Sequence[object]]) -> None:
+        """Run a statement in which `{rows}` is a table of rows.
+
+        `executemany` gives up Python's lock for each row, which is slow beside busy threads.
+        """
+        for some in stream_batches.by_count(rows, ROWS_PER_STATEMENT):
+            marks = ",".join([f"({','.join('?' * len(some[0]))})"] * len(some))
+            self.execute(statement.format(rows=f"VALUES {marks}"), list(chain.from_iterable(some)))
 
     def fact(self, name: str, default: Any = None) -> Any:
         text = self.value("SELECT value FROM fact WHERE name = ?", name)

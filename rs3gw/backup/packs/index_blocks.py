@@ -11,7 +11,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
-from rs3gw.backup.core import batches, block_merging, row_bits
+from rs3gw.backup.core import block_merging, row_bits, stream_batches
 from rs3gw.backup.core.region_format import PACKS, Block, Twins, compress, decompress, twin_bodies
 from rs3gw.backup.packs.catalog_file import PAGE_ROWS
 from rs3gw.backup.packs.pack_catalog import Catalog
@@ -89,7 +89,7 @@ class IndexBlocks:
             The last ID and the size of each new block.
         """
         base, done = self._base(table), "DELETE FROM stale WHERE key BETWEEN ? AND ?"
-        for some in batches.by_size(rows, lambda row: len(row[1]), BLOCK_BYTES, BLOCK_ROWS):
+        for some in stream_batches.by_size(rows, lambda row: len(row[1]), BLOCK_BYTES, BLOCK_ROWS):
             with self._file.transaction():
                 size_bytes = self._add_block(table, some)
                 self._file.execute(done, (base, base + some[-1][0]))
@@ -150,10 +150,8 @@ class IndexBlocks:
         ).lastrowid
         file.execute("INSERT INTO unsent VALUES (?, ?)", (block_id, data))
         file.execute("INSERT INTO block_keys VALUES (?, ?)", (block_id, compress(keys.tobytes())))
-        file.executemany(
-            f"REPLACE INTO row VALUES (?, {block_id}, ?, ?, ?)",  # noqa: S608
-            zip(keys, range(len(rows)), bodies, arns, strict=True),
-        )
+        places = zip(keys, [block_id] * len(rows), range(len(rows)), bodies, arns, strict=True)
+        file.with_rows("REPLACE INTO row {rows}", places)
         self._uses.refer([(digest, len(data) + 1) for digest in digests], 1)
         self._refer(bodies, arns, 1)
         return len(data)
@@ -169,7 +167,7 @@ class IndexBlocks:
             file.executemany("INSERT OR IGNORE INTO stale VALUES (?)", zip(keys, strict=True))
             pages = (
                 file.execute(f"{_ROWS} WHERE key IN ({','.join('?' * len(some))})", some)
-                for some in batches.by_count(keys, PAGE_ROWS)
+                for some in stream_batches.by_count(keys, PAGE_ROWS)
             )
             self._drop(chain.from_iterable(pages))
 

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from itertools import chain
 
-from rs3gw.backup.core import batches
+from rs3gw.backup.core import stream_batches
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile
 from rs3gw.backup.core.pack_format import Place
 from rs3gw.backup.packs.catalog_file import PAGE_ROWS
@@ -37,7 +37,7 @@ class Inventory:
 
     def look_for(self, names: Iterable[str]) -> None:
         """Find the present sizes of these files, which must be sorted."""
-        for sizes in batches.by_count(self.store.sizes_of(names), PAGE_ROWS):
+        for sizes in stream_batches.by_count(self.store.sizes_of(names), PAGE_ROWS):
             self.on_read(0)
             self.catalog.set_sizes(sizes)
 
@@ -48,7 +48,7 @@ class Inventory:
         """Read those that the catalog lacks."""
         new = (pack for pack in packs if not self.catalog.state(pack).is_known)
         with ThreadPoolExecutor(READERS, "backup-tables") as readers:
-            for some in batches.by_count(new, READERS):
+            for some in stream_batches.by_count(new, READERS):
                 self.on_read(0)
                 for places in filter(None, readers.map(self._intact_table, some)):
                     self.catalog.add(places)
@@ -81,7 +81,7 @@ class Inventory:
     def _list(self, after: str, count_max: float) -> bool:
         """Return whether a needed pack was lost."""
         count, has_loss = 0, False
-        for page in chain(batches.by_count(self.store.walk(after), PAGE_ROWS), [[]]):
+        for page in chain(stream_batches.by_count(self.store.walk(after), PAGE_ROWS), [[]]):
             self.on_read(0)
             last = page[-1][0] if page else _AFTER_ALL
             has_loss |= self._compare(dict(page), after, last)

@@ -17,8 +17,10 @@ _STATES = (
     "SELECT name, file.size, needs > 0, is_whole, pack.id IS NOT NULL, IFNULL(used, 0) > 0 "
     "FROM file {index} LEFT JOIN pack USING (name)"
 )
-_INSERT_PIECE = "INSERT INTO piece VALUES (?, ?, ?, ?, ?, ?, ?, {refs})"
-_REFS_IF_WANTED = "IFNULL((SELECT refs FROM wanted WHERE digest = ?1 AND ?4 = 1 AND refs > 0), 0)"
+_INSERT_PIECES = "INSERT OR FAIL INTO piece SELECT *, {refs} FROM ({{rows}})"
+_REFS_IF_WANTED = (
+    "IFNULL((SELECT refs FROM wanted WHERE digest = column1 AND column4 = 1 AND refs > 0), 0)"
+)
 _SET_SIZE = """
 INSERT INTO file (name, size, is_whole)
 VALUES (?1, ?2, EXISTS (SELECT 1 FROM pack WHERE name = ?1 AND size = ?2))
@@ -127,7 +129,7 @@ class Catalog:
         query = "INSERT INTO pack (name, size, smallest_body) VALUES (?, ?, ?)"
         pack_id = self.file.execute(query, facts).lastrowid or 0
         rows = [(*piece, pack_id, offset) for _, offset, piece in places]
-        self.file.executemany(_INSERT_PIECE.format(refs=refs), rows)
+        self.file.with_rows(_INSERT_PIECES.format(refs=refs), rows)
         return pack_id
 
     def _delete(self, pack: str) -> None:

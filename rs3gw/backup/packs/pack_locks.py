@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from itertools import chain
 
-from rs3gw.backup.core import batches
+from rs3gw.backup.core import stream_batches
 from rs3gw.backup.destinations import Lock
 from rs3gw.backup.packs.inventory import READERS, Inventory
 from rs3gw.backup.packs.known_heads import KnownHeads
@@ -23,7 +23,7 @@ def extend_locks(inventory: Inventory, lock: Lock) -> None:
     file.execute("DELETE FROM lock WHERE until < ?", (lock.until.timestamp(),))
     due = chain.from_iterable(file.column(query, "") for query in _DUE)
     with ThreadPoolExecutor(READERS, "backup-locks") as requests:
-        for some in batches.by_count(due, READERS):
+        for some in stream_batches.by_count(due, READERS):
             inventory.on_read(0)
             ends = list(requests.map(partial(destination.extend_lock, lock=lock), some))
             with file.transaction():

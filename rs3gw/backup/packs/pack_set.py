@@ -3,7 +3,7 @@
 from contextlib import ExitStack, closing
 from dataclasses import replace
 
-from rs3gw.backup.core import batches
+from rs3gw.backup.core import stream_batches
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile
 from rs3gw.backup.core.region_format import PACKS, Head, HeadName
 from rs3gw.backup.packs import pack_lists
@@ -94,7 +94,7 @@ class PackSet:
 
     def _compact(self) -> None:
         """Copy the pieces in use out of mostly unused packs. None merge, so twins stay apart."""
-        for packs in batches.by_count(self._uses.mostly_unused_packs(), COMPACTED_PER_STEP):
+        for packs in stream_batches.by_count(self._uses.mostly_unused_packs(), COMPACTED_PER_STEP):
             for pack in packs:
                 self._copy_pieces(pack)
             self.packer.flush()

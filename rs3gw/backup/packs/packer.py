@@ -53,7 +53,8 @@ class Packer:
     def add_body(self, lane: Lane, sha256: str, size_bytes: int, chunks: Iterable[bytes]) -> bool:
         """Return False, and leave no whole copy, if the bytes do not match the hash."""
         wanted, found = bytes.fromhex(sha256), hashlib.sha256()
-        copy, total = secrets.randbits(63), -(-size_bytes // PIECE_BYTES)
+        total = -(-size_bytes // PIECE_BYTES)
+        copy = secrets.randbits(63) if total > 1 else 0
         for number, data in enumerate(in_pieces(chunks)):
             found.update(data)
             if number >= total - 1 and found.digest() != wanted:

@@ -12,7 +12,7 @@ from django.conf import settings
 
 from replication.bodies import body_reads
 from replication.bodies.core.body_spans import Span
-from rs3gw.backup.core import batches
+from rs3gw.backup.core import stream_batches
 from rs3gw.backup.packs.pack_set import PackSet
 from rs3gw.backup.packs.packer import Lane
 from rs3gw.common import database
@@ -56,7 +56,7 @@ def _send_one(packs: PackSet, sha256: str, size_bytes: int) -> None:
 
 
 def _send_small(packs: PackSet, bodies: Iterable[Body]) -> Iterator[str]:
-    for batch in batches.by_size(bodies, lambda body: body[1], BATCH_BYTES, SMALL_PER_BATCH):
+    for batch in stream_batches.by_size(bodies, lambda body: body[1], BATCH_BYTES, SMALL_PER_BATCH):
         found = dict[str, object](
             database.fetch_where_in(_SMALL, (), [sha256 for sha256, _ in batch])
         )
@@ -88,7 +88,9 @@ def _read_ahead(readers: ThreadPoolExecutor, bodies: Iterable[Body]) -> Iterator
                     yield Span(sha256, size_bytes, start, min(SPAN_BYTES, size_bytes - start))
 
     def results() -> Iterator[Read]:
-        for batch in batches.by_size(spans(), attrgetter("length"), BATCH_BYTES, LARGE_PER_BATCH):
+        for batch in stream_batches.by_size(
+            spans(), attrgetter("length"), BATCH_BYTES, LARGE_PER_BATCH
+        ):
             under_way.append(readers.submit(_read_batch, batch))
             if len(under_way) > READERS:
                 yield from under_way.popleft().result()

@@ -211,8 +211,8 @@ def _node_lines(node: Mapping[str, Any]) -> Iterator[str]:
         yield f"    It covers the whole region; {sent} were new. Last trial restore: {trial}."
         if month_bytes := node.get("monthly_check_bytes"):
             yield (
-                f"    Checks download about {format_bytes(month_bytes)} a month, and read all of "
-                f"it in {format_duration(node['full_check_seconds'])}."
+                f"    Checks download about {format_bytes(month_bytes)} a month, and cover the "
+                f"whole backup in {format_duration(node['full_check_seconds'])}."
             )
         yield f"    A restore needs the whole folder {node['last_file'].rpartition('/')[0]}."
     if keys := node.get("needed_keys"):

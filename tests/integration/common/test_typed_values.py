@@ -233,7 +233,7 @@ def test_every_numeric_command_option_uses_the_shared_parser():
                 assert isinstance(option.type, Number), (name, option.dest)
                 with_unit[option.dest] = option.type("1 week")
                 assert with_unit[option.dest] == unit.number("7d")
-    assert bare <= {"verbosity", "base_port", "port", "replication_factor", "disks"}
+    assert bare <= {"verbosity", "base_port", "port", "replication_factor", "disks", "trial_rows"}
     assert {"days": 7}.items() <= with_unit.items()
 
 
