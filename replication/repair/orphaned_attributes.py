@@ -9,7 +9,7 @@ from replication.log.status import selectors
 from rs3gw.common import clock, database, hlc
 from rs3gw.storage.models import VersionAttribute
 
-PAGE_ROWS = 500
+PAGE_ROWS = 100
 NEWEST = 2**62
 _PAGE = (
     "SELECT id, actor, seq, set_hlc < %s AND NOT EXISTS "

@@ -54,6 +54,8 @@ from rs3gw.storage.version_attributes import VersionDot
 
 logger = logging.getLogger(__name__)
 PAGE_ROWS = 200
+# Up to so many changes of a writer are sorted for each page. More are read in the order of rows.
+FEW_CHANGES = 5000
 MERGE_ROWS = 50
 ATOMIC_STEPS_MAX = 100
 REQUEST_TIMEOUT_SECONDS = 5.0
@@ -64,6 +66,16 @@ _PAGE = (
     "WHERE id > %s ORDER BY id LIMIT %s"
 )
 _BY_DOT = f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion WHERE actor = %s AND seq = %s"  # noqa: S608
+_WRITTEN_IDS = (
+    "SELECT id FROM storage_objectversion WHERE actor = %s AND seq > %s UNION ALL "
+    "SELECT v.id FROM storage_versionattribute a CROSS JOIN storage_objectversion v "
+    "WHERE v.actor = a.actor AND v.seq = a.seq AND a.set_actor = %s AND a.set_seq > %s"
+)
+_FIRST_WRITTEN = f"SELECT MIN(id + 0) FROM ({_WRITTEN_IDS}) w"  # noqa: S608
+_FEW_WRITTEN = (
+    f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608
+    f"WHERE id + 0 > %s AND id IN ({_WRITTEN_IDS}) ORDER BY id LIMIT %s"
+)
 _WRITTEN = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion v "  # noqa: S608
     "WHERE id > %s AND ((actor = %s AND seq > %s) OR EXISTS ("
@@ -82,8 +94,12 @@ def encode_writer_page(actor: int, after_seq: int, after_row_id: int) -> bytes:
 
     `after_row_id` is where the previous page ended; 0 for the first page.
     """
-    parameters = (after_row_id, actor, after_seq, actor, after_seq, PAGE_ROWS)
-    return _encode_rows(database.fetch_all(_WRITTEN, parameters))
+    later = actor, after_seq, actor, after_seq
+    are_many = database.fetch_all(f"{_WRITTEN_IDS} LIMIT 1 OFFSET %s", (*later, FEW_CHANGES))
+    if are_many and not after_row_id:
+        after_row_id = (database.fetch_all(_FIRST_WRITTEN, later)[0][0] or 1) - 1
+    query = _WRITTEN if are_many else _FEW_WRITTEN
+    return _encode_rows(database.fetch_all(query, (after_row_id, *later, PAGE_ROWS)))
 
 
 def encode_entries_by_dot(dots: Sequence[tuple[int, int]]) -> bytes:

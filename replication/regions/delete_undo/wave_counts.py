@@ -52,7 +52,9 @@ def _is_unusual(wave: Wave, deletes: int) -> bool:
         state=ObjectState.LIVE,
         hlc__lt=hlc.pack(wave.arrivals.began_ms + 1),
     )
-    objects = deletes + left.count()
+    objects = (
+        deletes + left.order_by()[: waves.objects_that_matter(deletes, limits.percent)].count()
+    )
     usual = waves.usual_limit(
         wave,
         wave_registers.earlier_waves(wave),

@@ -68,6 +68,8 @@ def _candidate_copies(store: "EndpointStore", sha256: str, known: list[Copy]) ->
 def scrub(turn: Turn[HealingJob], may_read: Callable[[], bool]) -> bool:
     """Check that this node's share of the copies exists; return whether all were checked."""
     tiers, this_node = StorageClass.objects.in_bulk(), identity.load().node_id
+    if not tiers:
+        return True
     for position, entry, mark, _ in moved_versions.iter_moved_versions(
         int(turn.job.cursor.removeprefix(MOVED))
     ):

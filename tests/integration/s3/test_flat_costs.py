@@ -14,6 +14,7 @@ from django.test.utils import CaptureQueriesContext
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log.core.batch_encoding import Batch
+from replication.log.receiving import copy_on_join
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending import lanes, operator_actions
 from replication.log.writes import quorum_reads
@@ -55,7 +56,14 @@ from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import Bucket, MultipartUpload, ObjectVersion, UploadPart
 from tests.fixtures.operator_node import no_worker_wakeups  # noqa: F401  (a fixture)
 from tests.integration.s3.in_process import client_of_views
-from tests.large_data import add_buckets, add_objects, add_versions, new_writers, sqlite_steps
+from tests.large_data import (
+    add_buckets,
+    add_objects,
+    add_small_objects,
+    add_versions,
+    new_writers,
+    sqlite_steps,
+)
 
 DENY_DELETES = (
     '{"Statement": [{"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteObject", '
@@ -450,3 +458,26 @@ def test_deliveries_of_a_lane_are_deleted_in_short_transactions(s3, transactions
     assert len(transactions) == 3
     assert not Lane.objects.filter(destination="gone").exists()
     assert Delivery.objects.count() == 5
+
+
+@pytest.mark.parametrize("condition", [{}, {"size_bytes__gt": 0}])
+def test_counting_rows_takes_a_step_for_each(db, condition):
+    [bucket] = add_buckets(["many"])
+    add_small_objects(bucket, map(str, range(500)))
+
+    with sqlite_steps() as steps:
+        assert ObjectVersion.objects.filter(**condition).count() == 500
+
+    assert steps.count >= 500
+
+
+def test_last_changes_of_a_writer_are_found_without_a_scan(db):
+    [bucket] = add_buckets(["many"])
+    add_small_objects(bucket, map(str, range(2000)))
+    writer = ObjectVersion.objects.first().actor
+    identity.ensure()
+
+    with sqlite_steps() as steps:
+        copy_on_join.encode_writer_page(writer, 1998, 0)
+
+    assert steps.count < 2000

@@ -2,7 +2,15 @@
 
 import pytest
 
-from replication.regions.kept_deletes.core.waves import DAY_MS, Arrivals, Tally, Wave, usual_limit
+from replication.regions.delete_guard.core import GuardLimits
+from replication.regions.kept_deletes.core.waves import (
+    DAY_MS,
+    Arrivals,
+    Tally,
+    Wave,
+    objects_that_matter,
+    usual_limit,
+)
 
 
 def wave(day, deletes=0, **tally):
@@ -24,3 +32,15 @@ def wave(day, deletes=0, **tally):
 )
 def test_limit_follows_the_ordinary_waves(earlier, limit):
     assert usual_limit(wave(30), earlier, objects=7000, has_own_limit=False) == limit
+
+
+@pytest.mark.parametrize("percent", [0, 0.3, 10, 100])
+@pytest.mark.parametrize("earlier", [[], [wave(1, 5)], [wave(1, 1000)]])
+def test_further_objects_do_not_change_the_verdict(percent, earlier):
+    limits, deletes = GuardLimits(count=100, percent=percent, window_seconds=1), 777
+
+    def is_unusual(objects):
+        usual = usual_limit(wave(30), earlier, objects=objects, has_own_limit=False)
+        return deletes > max(limits.allowed(objects), usual)
+
+    assert is_unusual(objects_that_matter(deletes, percent)) == is_unusual(10**9)

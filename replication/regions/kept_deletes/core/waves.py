@@ -156,6 +156,13 @@ class Wave:
         return self.is_open and is_recent and now_ms - self.arrivals.began_ms < DAY_MS
 
 
+def objects_that_matter(deletes: int, allowed_percent: float) -> int:
+    """Return the size of a bucket beyond which no limit judges so many deletes differently."""
+    if not allowed_percent:
+        return 4 * deletes
+    return int(min((deletes + 1) * 100 / allowed_percent, 2**62))
+
+
 def usual_limit(wave: Wave, earlier: Sequence[Wave], *, objects: int, has_own_limit: bool) -> int:
     """Return up to how many deletes are not far above what is usual in a bucket of `objects`."""
     confirmed = max((one.answer.usual for one in earlier if one.answer), default=0)

@@ -95,7 +95,7 @@ def test_scrub_deletes_orphaned_attributes_that_the_cleanup_does_not_reach(monke
     live, awaited = ObjectVersion.objects.values_list("actor", "seq").first(), (7, 5)
     for actor, seq in (live, awaited, (7, 1), (7, 2), (7, 3), (7, 4)):
         VersionAttribute.objects.create(
-            actor=actor, seq=seq, name="tags", value={}, set_actor=8, set_seq=seq, set_hlc=1
+            actor=actor, seq=seq, name="tagging", value={}, set_actor=8, set_seq=seq, set_hlc=1
         )
     dots = VersionAttribute.objects.values_list("actor", "seq")
 
