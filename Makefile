@@ -161,6 +161,9 @@ bench-nodes: setup ## compute the throughput of 1 to 15 nodes from measured cost
 bench-scale: setup apt ## measure a node with up to a million objects, OBJECTS=10000000 for more; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.scale_bench --write-docs $(if $(OBJECTS),--objects $(OBJECTS))
 
+bench-day: setup ## what each task costs in a day of two sites, beside up to ten million objects; WORDS=--help lists options; writes into docs/reference/benchmarks.md
+	$(BIN)/python -m tests.bench.day_bench --write-docs $(WORDS)
+
 bench-regions: setup ## a mirror on a long line beside MinIO; BEFORE=commit only prints a comparison, WORDS=--help lists options; writes into docs/reference/benchmarks.md
 	bash .ci/conda.sh minio-server minio-client
 	$(BIN)/python -m tests.bench.distance $(BENCH_OUTPUT) $(WORDS)
