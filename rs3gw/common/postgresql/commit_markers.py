@@ -16,7 +16,7 @@ logger = logging.getLogger(__name__)
 # Commits of other machines and programs are noticed after twice this time at most.
 POLL_SECONDS = 1.0
 # Unlike a row, a sequence makes no writer wait. It is missing until the first `migrate` ends.
-SEQUENCE = "rs3gw_settings_changes"
+SEQUENCE = "storage_settings_changes"
 _COUNT = f"SELECT nextval(to_regclass('{SEQUENCE}'))"
 _answers: dict[str, tuple[bytes, float, object]] = process_state.resettable({})
 _next_poll_at: dict[str, float] = process_state.resettable({})

@@ -35,11 +35,6 @@ class Result:
         """Nothing is open."""
 
 
-def commit(connection: Connection) -> None:
-    if connection.pgconn.transaction_status != _IDLE:
-        run(connection, "COMMIT", ())
-
-
 def run(connection: Connection, statement: str, parameters: Sequence[Any]) -> Result:
     """Run a statement in which `%s` marks the parameters; raise psycopg's errors."""
     server, transformer = connection.pgconn, _transformer_of(connection)
