@@ -12,9 +12,9 @@ import contextlib
 import json
 import logging
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import partial
 from itertools import islice
 from pathlib import Path
@@ -57,9 +57,11 @@ from rs3gw.s3.lifecycle.version_groups import (
     lifecycle_rules,
 )
 from rs3gw.s3.models import LifecycleAction
-from rs3gw.storage import rows, selectors, version_attributes
+from rs3gw.storage import past_versions, rows, selectors, version_attributes
 from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.siblings import Dot
+from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.errors import NodesUnreachable, NoSuchUpload
 from rs3gw.storage.models import Bucket, MultipartUpload
 from rs3gw.storage.version_attributes import VersionDot
@@ -279,39 +281,45 @@ class LifecycleScan:
                 return True
             if self._is_late():
                 return False
-            due = self._decide(bucket, rules, [one.key for one in page])
-            admitted = (self._request(bucket, *one, rules) for one in due if limit.admit(one[0]))
-            while batch := list(islice(admitted, BATCH_DELETES)):
-                self._catch_up(bucket)
+            for due in self._due_batches(bucket, rules, [one.key for one in page]):
+                batch = [self._request(bucket, *one, rules) for one in due if limit.admit(one[0])]
                 if not mirror_terms.is_main_for(bucket):
                     return True
                 # A page may be left half done after progress: deleted versions are not read again.
-                if self._delete(bucket, batch) and self._is_late():
+                if batch and self._delete(bucket, batch) and self._is_late():
                     return False
             self.position = Checkpoint(bucket.name, page[-1].key, page[-1].due_ms)
         return True
 
-    def _decide(
+    def _due_batches(
         self, bucket: Bucket, rules: RuleSet, keys: Sequence[str]
-    ) -> Iterator[tuple[Entry, Deletion]]:
+    ) -> Iterator[list[tuple[Entry, Deletion]]]:
         """Yield the versions of some keys that are due.
 
-        Other nodes are asked only when something is due. Its key is then read again.
+        Other nodes are asked only when something is due. All that is left is then decided again.
         """
-        asked_for = None
-        while True:
-            for group in groups_of_keys(bucket, rules, self._now, keys, skipped=set()):
-                deletions = group.deletions(rules, self._now, self._day_seconds)
-                if deletions and group.key != asked_for and self._catch_up(bucket):
-                    asked_for, keys = group.key, [key for key in keys if key >= group.key]
-                    break
-                if deletions:
-                    # Its first versions must not be yielded twice.
-                    asked_for = group.key
-                by_id = {entry.version_id: entry for entry in group.entries}
-                yield from ((by_id[one.version_id], one) for one in deletions)
-            else:
-                return
+        tried: set[Dot] = set()
+        due = self._decide(bucket, rules, keys, tried)
+        while batch := list(islice(due, BATCH_DELETES)):
+            if self._catch_up(bucket):
+                left = [key for key in keys if key >= batch[0][0].key]
+                due = self._decide(bucket, rules, left, tried)
+                batch = list(islice(due, BATCH_DELETES))
+            tried.update((entry.actor, entry.seq) for entry, _ in batch)
+            yield batch
+
+    def _decide(
+        self, bucket: Bucket, rules: RuleSet, keys: Sequence[str], tried: Container[Dot]
+    ) -> Iterator[tuple[Entry, Deletion]]:
+        history = timedelta(seconds=History.from_text(bucket.history).days * self._day_seconds)
+        history_hlc = past_versions.max_hlc_at(self._now - history)
+        for group in groups_of_keys(bucket, rules, self._now, keys, skipped=set()):
+            by_id = {entry.version_id: entry for entry in group.entries}
+            for deletion in group.deletions(rules, self._now, self._day_seconds):
+                entry = by_id[deletion.version_id]
+                is_in_history = history and not entry.is_latest and entry.hlc > history_hlc
+                if not is_in_history and (entry.actor, entry.seq) not in tried:
+                    yield entry, deletion
 
     def _catch_up(self, bucket: Bucket) -> bool:
         """Wait for the changes of other nodes, unless that was just done; return whether it did."""

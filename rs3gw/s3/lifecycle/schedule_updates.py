@@ -4,6 +4,7 @@ New rules cost one pass over their keys. After that, only the keys that `key_tri
 are read. Every node keeps its own schedules, also at a standby, so any of them can take over.
 """
 
+import logging
 import math
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -11,6 +12,7 @@ from contextlib import contextmanager
 from functools import partial
 
 from django.conf import settings
+from django.db import OperationalError
 
 from rs3gw.common import clock, database, stopping
 from rs3gw.common.named_locks import NamedLock
@@ -22,6 +24,7 @@ from rs3gw.s3.models import LifecycleSchedule
 from rs3gw.storage import commit, listing, selectors, short_transactions
 from rs3gw.storage.disks.body_locations import LOCK_NAME
 
+logger = logging.getLogger(__name__)
 CHANGE_ROWS = 1000
 DELETE_ROWS = 1000
 CHANGES_SECONDS_MAX = 20.0
@@ -49,10 +52,12 @@ def update(day_seconds: float, seconds_max: float) -> bool:
         if not is_locked:
             return False
         is_late = _time_limit(seconds_max)
-        current = _current_schedules(day_seconds)
+        current, missing = _current_schedules(day_seconds)
+        added = _add_schedules(missing)
+        current += added
         work = [_take_changes(day_seconds), _delete_retired()]
         work += [_read_unread(one, plan) for one, plan in current if one.unread]
-        has_read = _take_turns(work, is_late)
+        has_read = _take_turns(work, is_late) and len(added) == len(missing)
         return _take_turns([_read_unknown(current)], is_late) and has_read
 
 
@@ -94,21 +99,34 @@ def _take_turns(work: Sequence[_Steps], is_late: Callable[[], bool]) -> bool:
 
 def _current_schedules(
     day_seconds: float, bucket_ids: Sequence[int] | None = None
-) -> list[tuple[LifecycleSchedule, Plan]]:
-    """Return the schedules of some buckets, or of all, after replacing the outdated ones."""
+) -> tuple[list[tuple[LifecycleSchedule, Plan]], list[Plan]]:
+    """Replace outdated schedules; return those of some or all buckets, and the plans without."""
     rows = LifecycleSchedule.objects.filter(bucket_id__isnull=False)
     buckets = selectors.served_buckets(None)
     if bucket_ids is not None:
         rows, buckets = rows.filter(bucket_id__in=bucket_ids), buckets.filter(pk__in=bucket_ids)
-    stored, current, outdated = {(row.bucket_id, row.action): row for row in rows}, [], []
+    stored = {(row.bucket_id, row.action): row for row in rows}
+    current, outdated, missing = [], [], []
     for plan in plans_of(list(buckets), day_seconds):
         schedule = stored.pop((plan.bucket.pk, plan.action), None)
-        if schedule is None or schedule.basis != plan.basis:
+        if schedule is None:
+            missing.append(plan)
+        elif schedule.basis != plan.basis:
             outdated.append((schedule, plan))
         else:
             current.append((schedule, plan))
     short_transactions.run_each(list(stored.values()), _retire)
-    return current + short_transactions.run_each(outdated, lambda one: (_replace(*one), one[1]))
+    current += short_transactions.run_each(outdated, lambda one: (_replace(*one), one[1]))
+    return current, missing
+
+
+def _add_schedules(plans: Sequence[Plan]) -> list[tuple[LifecycleSchedule, Plan]]:
+    try:
+        return short_transactions.run_each(plans, lambda plan: (_replace(None, plan), plan))
+    except OperationalError as error:
+        # A long write has kept the lock. The other buckets must not wait for that.
+        logger.warning("new lifecycle rules wait for the next run: %s", error)
+        return []
 
 
 def _replace(former: LifecycleSchedule | None, plan: Plan) -> LifecycleSchedule:
@@ -144,7 +162,7 @@ def _take_changes(day_seconds: float) -> _Steps:
         for _, bucket_id, key in changes:
             changed[bucket_id].add(key)
         found = []
-        for schedule, plan in _current_schedules(day_seconds, list(changed)):
+        for schedule, plan in _current_schedules(day_seconds, list(changed))[0]:
             valid = filter(listing.is_valid_key, changed[plan.bucket.pk])
             found.append((schedule, _due_times(plan, sorted(filter(plan.rules.for_key, valid)))))
         commit.run(partial(_store_changes, found, [change[:1] for change in changes]))

@@ -5,9 +5,10 @@ from dataclasses import replace
 from datetime import timedelta
 
 import pytest
-from django.db import connection
+from django.db import OperationalError, connection
 
 from replication.log.writes import bucket_writes, object_writes
+from replication.regions.expiry.expiry_waits import ExpiryWaits
 from rs3gw.common import clock, database, hlc, process_state
 from rs3gw.s3 import tasks
 from rs3gw.s3.lifecycle import due_keys, key_triggers, schedule_updates
@@ -247,6 +248,40 @@ def test_deletes_share_their_commits(monkeypatch):
     monkeypatch.setattr(commit, "run", lambda change: commits.append(change) or run(change))
     walk()
     assert (keys(bucket), len(commits)) == ([], 2 * clock_shards.shard_count())
+
+
+def test_batch_is_decided_again_after_changes_of_other_nodes_have_arrived(monkeypatch):
+    keeps = replace(TIDIES, noncurrent_expiration=NoncurrentExpiration(newer_versions=2))
+    bucket = make("photos", keeps, versioning="Enabled")
+    large_data.add_versions(bucket, "a", 103)
+    written = large_data.add_versions(bucket, "b", 4)
+
+    def catch_up(*_):
+        if len(versions(bucket)) == 7:
+            object_writes.delete_object(bucket=bucket, key="b", version_id=written.pop(2))
+
+    monkeypatch.setattr(ExpiryWaits, "is_up_to_date", lambda *_: False)
+    monkeypatch.setattr(ExpiryWaits, "catch_up", catch_up)
+    walk()
+    assert [one[1] for one in versions(bucket)[3:]] == written[::-1]
+
+
+def test_lock_timeout_for_new_rules_delays_only_their_bucket(monkeypatch):
+    def time_out():
+        raise OperationalError("lock timeout")
+
+    old = make("old", EXPIRES)
+    walk()
+    new = make("new", EXPIRES)
+    put(old, "a")
+    put(new, "a")
+    with monkeypatch.context() as patch:
+        patch.setattr(key_triggers, "wait_for_writers", time_out)
+        walk()
+        assert not schedule_updates.update(10, seconds_max=600)
+    assert (keys(old), keys(new)) == ([], ["a"])
+    walk()
+    assert keys(new) == []
 
 
 def random_step(rng, bucket):
