@@ -69,13 +69,13 @@ def follow(name: str) -> str:
     return ""
 
 
-def advance(name: str, position: int) -> str:
-    """Release the notes up to a position; return a new token, "" if the follower was given up.
+def advance(name: str, token: str, position: int) -> str:
+    """Release the notes up to a position; return a new token, "" if the follower has another one.
 
     By the token, a backup notices that the database or its catalog was put back to an older state.
     """
-    token, own = secrets.token_hex(8), RowFollower.objects.filter(name=name)
-    return token if commit.run(partial(own.update, position=position, token=token)) else ""
+    new, own = secrets.token_hex(8), RowFollower.objects.filter(name=name, token=token)
+    return new if commit.run(partial(own.update, position=position, token=new)) else ""
 
 
 def settled_marks(pause: Callable[[float], None]) -> Marks:

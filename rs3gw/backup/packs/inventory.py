@@ -33,6 +33,7 @@ class Inventory:
         """List the next files in turn. A new catalog, or any loss, has all of them listed."""
         after = self.catalog.file.fact("listed_through")
         if after is None or count_max == math.inf or self._list(after, count_max):
+            self.catalog.file.set_fact("listed_through", None)
             self._list("", math.inf)
 
     def look_for(self, names: Iterable[str]) -> None:
@@ -84,7 +85,9 @@ class Inventory:
         for page in chain(stream_batches.by_count(self.store.walk(after), PAGE_ROWS), [[]]):
             self.on_read(0)
             last = page[-1][0] if page else _AFTER_ALL
-            has_loss |= self._compare(dict(page), after, last)
+            if self._compare(dict(page), after, last):
+                has_loss = True
+                self.catalog.file.set_fact("listed_through", None)
             count, after = count + len(page), last if page else ""
             if count >= count_max:
                 break

@@ -68,9 +68,13 @@ class Check:
             if left_bytes <= 0:
                 break
             self._inventory.read_pack(pack)
+            if not self._catalog.state(pack).is_whole:
+                file.set_fact("listed_through", None)
             after, left_bytes = turn, left_bytes - size_bytes
             file.set_fact("read_through", after)
         file.set_fact("overdrawn_bytes", max(0, -left_bytes))
+        if file.fact("listed_through") is None:
+            self._inventory.list_files()
         self._read_leftovers()
         return after
 

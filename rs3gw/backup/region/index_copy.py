@@ -4,11 +4,13 @@ Most rows are read without a snapshot. A short one then covers what has changed 
 go into the catalog first, so that no snapshot waits for a destination.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from itertools import chain
 
 from django.conf import settings
 
+from replication.bodies.errors import TransferInterrupted
 from rs3gw.backup import row_changes, tables
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.packs.index_blocks import ID_MAX, IndexRow
@@ -41,18 +43,19 @@ class IndexCopy:
     def prepare(self) -> None:
         self._begin()
         if not self._packs.is_plain:
-            self._copy_changes(row_changes.settled_marks(self._pause), is_snapshot=False)
+            marks = row_changes.settled_marks(self._pause)
+            with self._copying():
+                self._copy_changes(marks, is_snapshot=False)
 
     def take_snapshot(self) -> None:
         marks = row_changes.settled_marks(self._pause)
-        with tables.snapshot():
+        with self._copying(), tables.snapshot():
             self._copy_changes(marks, is_snapshot=True)
             with self._file.transaction():
                 for table, rows in self._tables.items():
                     if table not in row_changes.TABLES:
                         self._blocks.drop_after(table, 0)
                         self._add(table, rows.numbered())
-        self._renew_token()
 
     def _begin(self) -> None:
         """Go on from the last backup or attempt, if every change since then was noted."""
@@ -69,10 +72,22 @@ class IndexCopy:
                 self._file.set_fact("basis", basis)
                 self._file.set_fact("position", position)
                 self._file.set_fact("last_ids", {})
-        self._renew_token()
+        self._renew_token(token)
 
-    def _renew_token(self) -> None:
-        if not (token := row_changes.advance(self._follower, self._file.fact("position"))):
+    @contextmanager
+    def _copying(self) -> Iterator[None]:
+        """After a crash in here, the database may have gone back, so the next copy begins anew."""
+        token = self._file.fact("token")
+        self._file.set_fact("token", None)
+        try:
+            yield
+        except TransferInterrupted:
+            self._renew_token(token)
+            raise
+        self._renew_token(token)
+
+    def _renew_token(self, token: str) -> None:
+        if not (token := row_changes.advance(self._follower, token, self._file.fact("position"))):
             raise BackupError("The node has stopped noting changes. The backup is made again.")
         self._file.set_fact("token", token)
 

@@ -7,11 +7,15 @@ from rs3gw.backup import row_changes
 from rs3gw.backup.core.region_format import VERSIONS, Head
 
 WEEK_DAYS = 7
+# The tables of the packs for so many bytes cost about as much as a row.
+BODY_BYTES_PER_ROW = 128 * 1024
 
 
 def of(head: Head, row_count: int, made_at: datetime) -> Head:
-    """Return a head with about so many versions, and without the packs of objects."""
-    head, index = replace(head, pack_lists=[]), head.index
+    """Return a head with about so many versions. Only a small one keeps the packs of objects."""
+    index = head.index
+    if max(index.version_count, head.totals.body_bytes // BODY_BYTES_PER_ROW) > row_count:
+        head = replace(head, pack_lists=[])
     if index.version_count <= row_count:
         return head
     versions = [one for one in index.blocks if one.table == VERSIONS]

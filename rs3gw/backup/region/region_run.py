@@ -24,6 +24,7 @@ from rs3gw.backup_status.core.backup_states import BackupState, Report
 from rs3gw.common import clock
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.crypto import named_keys
+from rs3gw.storage.disks import body_references
 
 logger = logging.getLogger(__name__)
 TRIAL_SECONDS = 7 * DAY_SECONDS
@@ -90,13 +91,15 @@ class RegionRun(Run):
     def _look_after_older(
         self, care: Care, name: HeadName, damaged: set[str]
     ) -> tuple[list[str], list[str]]:
-        """Return notes and problems. The new backup is good whatever fails here."""
+        """Return notes and problems. Only damage to the new backup makes it fail."""
         notes: list[str] = []
         problems: list[str] = []
         self._begin(BackupState.CHECKING)
         with _noting(notes, "Older backups were not mended."):
             care.mend()
         care.check(reads_packs=False)
+        if str(name) in care.damaged():
+            raise BackupError("The destination has lost files during the backup. It is made again.")
         self._update(mended=_mended(care, damaged))
         # A destination may forbid deletes on purpose.
         with _noting(notes, "Older backups were not deleted."):
@@ -118,22 +121,31 @@ class RegionRun(Run):
 
         Only when such rounds get no shorter do the members keep all bodies, for a last one.
         """
-        index, uses = IndexCopy(packs, self.schedule.id, self._pause), packs.catalog.uses
+        index = IndexCopy(packs, self.schedule.id, self._pause)
         before_bytes = math.inf
         while True:
             name, manifest = self._copy_index(packs, index)
             new_bytes = self._send_new_bodies(packs)
-            if self.report.holds_bodies or not uses.wanted_amount()[0]:
-                break
+            if not self._lacks_deleted_body(packs):
+                body_sending.send_rest(packs)
+                if not self._lacks_deleted_body(packs):
+                    break
             if 2 * new_bytes > before_bytes:
                 self._update(holds_bodies=True)
                 self.publish()
             before_bytes = new_bytes
-        body_sending.send_rest(packs)
         self._update(holds_bodies=False)
         manifest["ended_lines"] = other_instances.ends(self.schedule)
         head = packs.finish(Head(manifest=manifest, index=Index(columns=index.columns)))
         return name, head_facts.added_to(head, packs)
+
+    def _lacks_deleted_body(self, packs: PackSet) -> bool:
+        """Return whether a later moment would lack less."""
+        uses = packs.catalog.uses
+        if self.report.holds_bodies or not uses.wanted_amount()[0]:
+            return False
+        missing_events.catch_up_with_members(CATCH_UP_SECONDS_MAX, self._pause)
+        return not all(body_references.is_referenced(sha256) for sha256, _ in uses.wanted())
 
     def _copy_index(self, packs: PackSet, index: IndexCopy) -> tuple[HeadName, dict[str, Any]]:
         self._begin(BackupState.WRITING)

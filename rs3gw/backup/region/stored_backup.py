@@ -79,6 +79,12 @@ class RegionBackup:
         for block in self.head.pack_lists:
             yield pack_reads.listed_packs(pack_reads.body_reader(self.store, catalog), block)
 
+    def _packs_or_all(self, catalog: Catalog) -> Iterator[str]:
+        try:
+            yield from chain.from_iterable(self._packs(catalog))
+        except DamagedBackup:
+            yield from (name for name, _ in self.store.walk())
+
     def _find_packs(self, catalog: Catalog) -> set[str]:
         """Put its packs into the catalog; return those that are missing or known to be damaged."""
         inventory, damaged = Inventory(self.store, catalog), set()
@@ -86,6 +92,10 @@ class RegionBackup:
             for packs in self._packs(catalog):
                 inventory.look_for(sorted(packs))
                 inventory.read_tables(packs)
+                for one in map(catalog.state, packs):
+                    # A person may have put it back.
+                    if one.size_bytes and one.is_known and not one.is_whole:
+                        inventory.read_pack(one.name)
                 for one in map(catalog.state, packs):
                     is_deleted = one.size_bytes is None and one.is_known
                     if not one.is_whole and not (
@@ -110,7 +120,7 @@ class RegionBackup:
     def _store_small_bodies(self, catalog: Catalog) -> set[str]:
         """Return the packs in which some of them are damaged."""
         size_max, now, damaged = self.head.manifest["small_body_max_bytes"], clock.utcnow(), set()
-        packs = chain.from_iterable(self._packs(catalog))
+        packs = self._packs_or_all(catalog)
         for pack in (one for one in packs if catalog.has_body_up_to(one, size_max)):
             small = {
                 place.piece.digest.hex(): data

@@ -289,3 +289,37 @@ def test_no_table_of_a_trial_refers_to_one_that_it_leaves_out():
         targets = {f.related_model._meta.label_lower for f in model._meta.fields if f.is_relation}
         is_left_out = name in row_changes.TABLES and name != VERSIONS
         assert is_left_out or targets.isdisjoint(row_changes.TABLES), name
+
+
+def test_database_that_goes_back_during_a_backup_spoils_no_later_one(folder, monkeypatch):
+    fill(40), schedule(folder), work()
+    row = ObjectVersion.objects.filter(key="k1")
+    row.update(content_type="undone")
+
+    def fail_over(*_):
+        raise BackupError("The connection is lost.")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(tables, "read_rows", fail_over)
+        assert back_up().state == "failed"
+    row.update(content_type=""), RowChange.objects.all().delete()
+
+    assert_equals_database(back_up())
+
+
+def test_backup_fails_if_an_old_pack_is_deleted_meanwhile(folder, monkeypatch):
+    put_some(cat=LARGE), schedule(folder), work()
+    pack = packs(folder)[-1]
+    before_sending(monkeypatch, lambda: pack.unlink(missing_ok=True))
+    assert "lost files" in back_up().problem
+    assert back_up().problem == "" and "is intact" in command(folder, "verify", folder)
+
+
+def test_pack_that_was_put_back_is_restored_from(folder):
+    objects = put_some(cat=LARGE)
+    schedule(folder)
+    first, pack = work().last_file, packs(folder)[-1]
+    copy = pack.read_bytes()
+    delete("cat"), collect(), flip(pack), back_up(), pack.write_bytes(copy)
+    command(folder, "restore", first, "--replace")
+    assert read_all(objects) == objects

@@ -371,8 +371,11 @@ def test_ten_times_the_packs_cost_no_more_listing_reading_or_sending(monkeypatch
         line = store.destination
         line.listed = line.read_bytes = 0
         bodies = dict(list(bodies.items())[20:]) | new_bodies(chance, 20, 200)
-        sent_bytes, _ = back_up(store, bodies, files_max=100)
-        return line.listed, line.read_bytes, sent_bytes
+        with inventory_of(store) as inventory:
+            steps = []
+            inventory.catalog.file.set_progress_handler(lambda: steps.append(1), 1)
+            *_, (sent_bytes, _) = steps_with(inventory, bodies, budget=5000, files_max=100)
+        return line.listed, line.read_bytes, sent_bytes, len(steps)
 
     small, large = costs(500), costs(5000)
     assert all(more < 1.5 * less for less, more in zip(small, large, strict=True)), (small, large)
