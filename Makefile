@@ -20,6 +20,7 @@ CI_SUITES := $(addprefix tests/,probe/one_node probe/shared_cluster probe/two_si
 # CI repeats these on PostgreSQL.
 WITH_OWN_SQL := $(addprefix tests/integration/,replication/clocks replication/jobs replication/log replication/repair storage \
 	backup/test_backup.py console/test_overview.py monitoring/test_metrics.py replication/regions/copying/test_copy_jobs.py \
+	backup/test_incremental.py \
 	replication/regions/test_concurrent_definitions.py s3/lifecycle/test_lifecycle_schedule.py s3/lifecycle/test_lifecycle_walk.py s3/test_versions.py \
 	$(addprefix server/test_,check.py commit_markers.py direct_statements.py traffic_tables.py)) \
 	$(addprefix --ignore tests/integration/storage/,disks s3_bodies test_storage_classes.py)

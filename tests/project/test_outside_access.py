@@ -46,6 +46,7 @@ ALLOWED = {
     "rs3gw/common/background_tasks/status_socket.py": "socket",
     "rs3gw/common/build_info.py": "run",
     "rs3gw/common/environment/socket_directory.py": "socket",
+    "rs3gw/common/postgresql/direct_statements.py": "OperationalError error_from_result",
     "rs3gw/server/broker.py": "Popen socket",
     "rs3gw/server/systemd.py": "run",
 }
