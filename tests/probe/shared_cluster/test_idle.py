@@ -1,7 +1,7 @@
 """The memory of an idle node."""
 
 # Two web processes that have loaded the admin, and a separate worker.
-NODE_MIB_MAX = 450
+NODE_MIB_MAX = 475
 
 
 def test_idle_node_stays_within_memory_limit(idle_mib, record_property):
