@@ -158,8 +158,9 @@ class RegionRun(Run):
         return name, manifest
 
     def _new_name(self, store: Store) -> HeadName:
-        taken = store.heads()
-        while (name := store.name_at(clock.utcnow(), other_instances.own_line())) in taken:
+        # The last one may be missing there, and must stay known as that.
+        taken = {*map(str, store.heads()), self.report.last and self.report.last.file}
+        while str(name := store.name_at(clock.utcnow(), other_instances.own_line())) in taken:
             self._pause(0.2)
         self._update(file=str(name))
         return name
