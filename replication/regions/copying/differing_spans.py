@@ -120,7 +120,7 @@ class SpanSearch:
         if bucket_sums.has_stand_ins(self.selection.bucket.pk):
             raise SumsUnusable
         there = self._ask(with_bodies=self.with_bodies)["sums"]
-        here = bucket_sums.of_sections(self.selection.bucket.pk)
+        here = index_sums.section_sums(self.selection.bucket.pk)
         accepted = self._skipped().values_list("actor", F("span") / SECTION_SPANS)
         explained = [(a, n, int(total)) for a, n, total in accepted.annotate(Sum("amount"))]
         sections = [

@@ -69,7 +69,7 @@ def handle_question(caller: Caller, question: SumQuestion) -> CopySums:
         sums = (
             index_sums.span_sums(sections, bucket.pk)
             if sections
-            else bucket_sums.of_sections(bucket.pk)
+            else index_sums.section_sums(bucket.pk)
         )
         answer["sums"] = [row for row in sums if is_shared or row[0] in writers]
     answer["is_usable"] = True

@@ -1,11 +1,10 @@
-"""Reads the sums of single buckets, which `index_sums` keeps, and the entries behind them.
+"""Reads the entries behind the sums that `index_sums` keeps for each bucket.
 
-They depend neither on the bucket's name nor on bodies, so a complete copy has the same sums.
+Those sums depend neither on the bucket's name nor on bodies, so a complete copy has the same.
 """
 
 from collections.abc import Iterable, Sequence
 
-from replication.repair.anti_entropy import index_sums
 from replication.repair.anti_entropy.database_triggers import COPIED_ATTRIBUTES, VERSIONS
 from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Addend, Range, entry_hash
 from replication.repair.index_repair import is_valid_text
@@ -27,11 +26,6 @@ _STAND_IN = (
 def has_stand_ins(bucket_id: int) -> bool:
     """Such a version has another dot than its original, so sums cannot tell that both are one."""
     return bool(fetch_all(_STAND_IN, (bucket_id,)))
-
-
-def of_sections(bucket_id: int) -> list[tuple[int, int, int]]:
-    """Return (writer, section, sum) as of the last `index_sums.update`."""
-    return index_sums.section_sums_by_bucket([bucket_id])[bucket_id]
 
 
 def addends(bucket_id: int, spans: Iterable[Range]) -> Sequence[Addend]:

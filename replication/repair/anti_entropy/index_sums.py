@@ -67,9 +67,9 @@ _NEXT_ACTORS = " UNION ALL ".join(
 )
 
 
-def section_sums() -> list[Row]:
-    """Return (writer, section, sum) of the whole index."""
-    return section_sums_by_bucket([WHOLE_INDEX])[WHOLE_INDEX]
+def section_sums(bucket_id: int = WHOLE_INDEX) -> list[Row]:
+    """Return (writer, section, sum) as of the last `update`."""
+    return section_sums_by_bucket([bucket_id])[bucket_id]
 
 
 def section_sums_by_bucket(bucket_ids: Sequence[int]) -> dict[int, list[Row]]:
