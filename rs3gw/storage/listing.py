@@ -59,6 +59,12 @@ _OLDER = (
     "AND hlc <= %s AND (hlc, actor, seq) < (%s, %s, %s) "
     "ORDER BY hlc DESC, actor DESC, seq DESC LIMIT %s"
 )
+_NEWER_NONCURRENT = (
+    "SELECT 1 FROM storage_objectversion "
+    "WHERE bucket_id = %s AND NOT (state = 'tombstone') AND key = %s "
+    "AND hlc >= %s AND (hlc, actor, seq) > (%s, %s, %s) AND NOT is_latest "
+    "AND (version_id <> 'null' OR id = %s) ORDER BY hlc DESC LIMIT 1 OFFSET %s"
+)
 _OF_KEYS = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
     "WHERE bucket_id = %s AND NOT (state = 'tombstone') AND key IN ({marks}) "
@@ -377,6 +383,15 @@ def versions_of_keys(bucket: Bucket, keys: Sequence[str]) -> Iterator[Entry]:
             page = _versions_older_than(bucket.pk, last.key, dot, BATCH_ROWS, None)
             yield from page
         keys = [key for key in keys if key > last.key]
+
+
+def has_newer_noncurrent(entry: Entry, count: int) -> bool:
+    """Return whether a listing has at least `count` > 0 noncurrent versions before this one."""
+    key = (entry.bucket_id, entry.key)
+    listed_null = conflict_strategies.winning_row(*key, NULL_VERSION)
+    stamp = (entry.hlc, entry.actor, entry.seq)
+    parameters = (*key, entry.hlc, *stamp, listed_null, count - 1)
+    return database.fetch_one(_NEWER_NONCURRENT, parameters) is not None
 
 
 def _older_versions(

@@ -57,7 +57,7 @@ from rs3gw.s3.lifecycle.version_groups import (
     lifecycle_rules,
 )
 from rs3gw.s3.models import LifecycleAction
-from rs3gw.storage import past_versions, rows, selectors, version_attributes
+from rs3gw.storage import listing, past_versions, rows, selectors, version_attributes
 from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import Dot
@@ -346,7 +346,7 @@ class LifecycleScan:
         return DeleteRequest(
             key=entry.key,
             version_id=None if is_current else entry.version_id,
-            condition=self._unchanged_condition(bucket, entry, is_current=is_current),
+            condition=self._unchanged_condition(bucket, entry, deletion),
             cause=_expiry_cause(entry, deletion, rules),
         )
 
@@ -374,7 +374,7 @@ class LifecycleScan:
         self.should_retry |= error.retryable
 
     def _unchanged_condition(
-        self, bucket: Bucket, entry: Entry, *, is_current: bool
+        self, bucket: Bucket, entry: Entry, deletion: Deletion
     ) -> Callable[[Entry | None], None]:
         def condition(current: Entry | None) -> None:
             if current is None or (current.actor, current.seq) != (entry.actor, entry.seq):
@@ -382,7 +382,10 @@ class LifecycleScan:
             tags = _own_tags(current) if bucket.resolution else current.headers.tags
             if current.is_latest != entry.is_latest or tags != entry.headers.tags:
                 raise _VersionChanged("Its tags or its newer versions have changed meanwhile.")
-            if not is_current:
+            kept = deletion.newer_versions
+            if kept and not listing.has_newer_noncurrent(current, kept):
+                raise _VersionChanged("It has become one of the versions to keep.")
+            if deletion.kind != DeletionKind.EXPIRE_CURRENT:
                 object_lock.check_delete(current.headers.lock, self._now, bypasses=False)
 
         return condition

@@ -170,11 +170,15 @@ class Deletion:
 
     EXPIRE_CURRENT deletes the key as a client would, by a delete marker where the bucket has
     versions. The other kinds delete the version permanently.
+
+    Attributes:
+        newer_versions: It is due only while so many newer noncurrent versions exist.
     """
 
     kind: DeletionKind
     version_id: str
     rule_id: str
+    newer_versions: int = 0
 
 
 def deletions_for_key(  # noqa: PLR0913  (the facts of one decision)
@@ -260,7 +264,11 @@ def _decide_version(
     for rule in _matching_rules(rules, facts):
         due = _deletion_time(rule, facts, time.day_seconds, newer_noncurrent, is_alone=is_alone)
         if time.now >= due:
-            return Deletion(kind=kind, version_id=facts.version_id, rule_id=rule.rule_id)
+            older = None if facts.is_latest else rule.noncurrent_expiration
+            kept = (older.newer_versions or 0) if older else 0
+            return Deletion(
+                kind=kind, version_id=facts.version_id, rule_id=rule.rule_id, newer_versions=kept
+            )
     return None
 
 

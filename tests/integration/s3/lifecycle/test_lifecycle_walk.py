@@ -1,5 +1,6 @@
 """Lifecycle rules carried out on the database of one node."""
 
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -15,6 +16,7 @@ from rs3gw.s3.lifecycle import due_keys, expiry_run, version_groups
 from rs3gw.s3.lifecycle.core.expiry_decisions import (
     LifecycleFilter,
     LifecycleRule,
+    NoncurrentExpiration,
     Transition,
 )
 from rs3gw.s3.lifecycle.expiry_run import Checkpoint
@@ -297,3 +299,25 @@ def test_version_is_not_noncurrent_since_an_expiry_that_it_has_beaten():
     expiry = version(2, is_delete_marker=True, headers=ObjectHeaders(cause="expiry"))
     [group] = group_by_key(iter([version(9), expiry, version(1)]), now=clock.utcnow())
     assert group.facts[-1].became_noncurrent_at.day == 9
+
+
+@pytest.mark.parametrize("null_at", [None, 2, 3])
+@pytest.mark.parametrize("deleted_at", [2, 3, 4])
+def test_newer_noncurrent_versions_stay_when_a_client_deletes_one_before_the_commit(
+    monkeypatch, deleted_at, null_at
+):
+    keeps = replace(TIDIES, noncurrent_expiration=NoncurrentExpiration(newer_versions=2))
+    bucket, written = make("photos", keeps), []
+    for number in range(5):
+        state = "Suspended" if number == null_at else "Enabled"
+        bucket_writes.put_bucket_setting(bucket=bucket, name="versioning", value=state)
+        written.append(put(bucket, "a").version_id)
+    delete_objects = object_writes.delete_objects
+
+    def delete_after_client(*arguments):
+        object_writes.delete_object(bucket=bucket, key="a", version_id=written.pop(deleted_at))
+        delete_objects(*arguments)
+
+    monkeypatch.setattr(object_writes, "delete_objects", delete_after_client)
+    walk()
+    assert [one[1] for one in reversed(versions(bucket))] == written[1:]
