@@ -105,7 +105,12 @@ _TICK = (
     "hlc = CASE WHEN hlc + 1 > %s THEN hlc + 1 ELSE %s END WHERE shard = %s"
 )
 _SHARD = "storage_clockshard WHERE shard = %s"
-_STAMP = Returning(_TICK, "actor, seq, position, hlc", source=_SHARD)
+_STAMPS = Returning(
+    "UPDATE storage_clockshard SET seq = seq + %s, position = position + %s, "
+    "hlc = %s + CASE WHEN hlc > %s THEN hlc ELSE %s END WHERE shard = %s",
+    "actor, seq, position, hlc",
+    source=_SHARD,
+)
 _FORWARD = Returning(
     "UPDATE storage_clockshard SET position = position + 1 WHERE shard = %s",
     "position",
@@ -127,11 +132,18 @@ def allocate_stamp(shard: int, now_ms: int) -> tuple[Stamp, int]:
 
     The row stays locked until the transaction ends, so numbers follow commit order.
     """
-    physical = hlc.pack(now_ms)
-    row = _STAMP.run((physical, physical, shard), key=(shard,))
+    return allocate_stamps(shard, now_ms, 1)[0]
+
+
+def allocate_stamps(shard: int, now_ms: int, count: int) -> list[tuple[Stamp, int]]:
+    """Like `count` calls of `allocate_stamp`."""
+    if not count:
+        return []
+    before = hlc.pack(now_ms) - 1
+    row = _STAMPS.run((count, count, count, before, before, shard), key=(shard,))
     assert row is not None, "init_node has not been run"
     actor, seq, position, stamp = row
-    return Stamp(actor, seq, stamp), position
+    return [(Stamp(actor, seq - n, stamp - n), position - n) for n in reversed(range(count))]
 
 
 def allocate_position(shard: int) -> int:

@@ -33,13 +33,15 @@ def run_each(items: Sequence[T], change: Callable[[T], R]) -> list[R]:
 
     If one raises an error, those of earlier transactions stay.
     """
-    return run_in_batches(items, partial(map, change))
+    return run_in_batches(items, lambda some: ([change(item)] for item in some))
 
 
-def run_in_batches(items: Sequence[T], changes: Callable[[Sequence[T]], Iterable[R]]) -> list[R]:
+def run_in_batches(
+    items: Sequence[T], changes: Callable[[Sequence[T]], Iterable[list[R]]]
+) -> list[R]:
     """Like `run_each`, for changes that share work within a transaction.
 
-    `changes` yields after each item, and may be left unfinished.
+    `changes` yields the results of the next few items, and may be left unfinished.
     """
     results: list[R] = []
     while len(results) < len(items):
@@ -48,10 +50,12 @@ def run_in_batches(items: Sequence[T], changes: Callable[[Sequence[T]], Iterable
     return results
 
 
-def _run_until_late(items: Sequence[T], changes: Callable[[Sequence[T]], Iterable[R]]) -> list[R]:
+def _run_until_late(
+    items: Sequence[T], changes: Callable[[Sequence[T]], Iterable[list[R]]]
+) -> list[R]:
     results, ends_at = [], clock.monotonic() + SECONDS_MAX
-    for result in changes(items):
-        results.append(result)
+    for some in changes(items):
+        results += some
         if clock.monotonic() > ends_at:
             break
     return results

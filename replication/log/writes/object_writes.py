@@ -46,12 +46,13 @@ from rs3gw.storage.core.objects import (
     ObjectHeaders,
     ResolvedConflict,
 )
-from rs3gw.storage.core.siblings import ConcurrentWinner, Dot, is_superseded
+from rs3gw.storage.core.siblings import ConcurrentWinner, Dot, Sibling, is_superseded
 from rs3gw.storage.disks.blobs import StagedBody
 from rs3gw.storage.errors import NoSuchBucket, NoSuchKey
 from rs3gw.storage.models import Bucket, BucketState
 from rs3gw.storage.version_attributes import VersionDot
 
+DELETES_PER_GROUP = 25
 # Called in the transaction with the version that a write replaces; raises to refuse the write.
 Condition = Callable[[Entry | None], None]
 Check = Callable[[Bucket], None]
@@ -271,12 +272,13 @@ class DeleteRequest:
     result: DeleteResult | Rs3gwError | None = None
     is_missing: bool = False
     cause: str = ""
+    has_parts: bool = False
 
     def make(self, bucket: Bucket) -> Entry:
         """Check the condition, and return the tombstone or delete marker."""
         write_holds.check_accepts_writes(bucket)
         found = selectors.find_version(bucket, self.key, self.version_id)
-        self.is_missing = found is None
+        self.is_missing, self.has_parts = found is None, bool(found and found.parts)
         if self.condition is not None:
             self.condition(found)
         if bucket.history and self.version_id is not None:
@@ -393,32 +395,60 @@ def _skippable_deletes(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> list
     return [one for one in deletes if one.condition is None and (bucket.id, one.key) in unknown]
 
 
+_CheckedDelete = tuple[DeleteRequest, Entry, list[Sibling]]
 _StoredDelete = tuple[DeleteRequest, Entry, ReplicationEvent]
 
 
 def _store_deletes(
     bucket: Bucket, shard: int, deletes: Sequence[DeleteRequest]
-) -> Iterator[_StoredDelete | None]:
+) -> Iterator[list[_StoredDelete | None]]:
+    """Yield an item for each delete, group by group; None for a refused one."""
     rows.observe_clock(shard, 0)
     current = None
-    for delete in deletes:
+    while deletes:
         # A bucket that was deleted elsewhere may end with its last object.
         if current is None or current.state != BucketState.LIVE:
             current = current_bucket(bucket)
-        yield _store_delete(current, shard, delete)
+        group = list(_check_next_group(current, deletes))
+        deletes = deletes[len(group) :]
+        # A refused delete must not take a number: other nodes would wait for it.
+        stored = iter(_store_group(current, shard, list(filter(None, group))))
+        yield [next(stored) if checked else None for checked in group]
 
 
-def _store_delete(current: Bucket, shard: int, delete: DeleteRequest) -> _StoredDelete | None:
-    try:
-        entry = delete.make(current)
-        siblings = key_heads.read_heads(current.id, delete.key, [entry.version_id])
-    except Rs3gwError as error:
-        delete.result = error
-        return None
-    # A refused delete must not take a number: other nodes would wait for it.
-    stamp, position = rows.allocate_stamp(shard, clock.now_ms())
-    stored = versions.write_entry(entry, stamp=stamp, inline=None, siblings=siblings)
-    return delete, stored, _append_to_log(stored, current, shard, position)
+def _check_next_group(
+    current: Bucket, deletes: Sequence[DeleteRequest]
+) -> Iterator[_CheckedDelete | None]:
+    """Check deletes until a key repeats: that delete must see what the earlier one has stored."""
+    keys = set()
+    for delete in deletes[:DELETES_PER_GROUP]:
+        if delete.key in keys:
+            return
+        keys.add(delete.key)
+        try:
+            entry = delete.make(current)
+            yield delete, entry, key_heads.read_heads(current.id, delete.key, [entry.version_id])
+        except Rs3gwError as error:
+            delete.result = error
+            yield None
+        # Thousands of parts may use up the time of a transaction.
+        if delete.has_parts:
+            return
+
+
+def _store_group(
+    current: Bucket, shard: int, group: Sequence[_CheckedDelete]
+) -> list[_StoredDelete]:
+    """Take each step for the whole group, which is much faster than all steps for each delete."""
+    stamps = rows.allocate_stamps(shard, clock.now_ms(), len(group))
+    written = [
+        (delete, versions.write_entry(entry, stamp=stamp, inline=None, siblings=heads), position)
+        for (delete, entry, heads), (stamp, position) in zip(group, stamps, strict=True)
+    ]
+    return [
+        (delete, stored, _append_to_log(stored, current, shard, position))
+        for delete, stored, position in written
+    ]
 
 
 def _new_entry(bucket: Bucket, key: str, headers: ObjectHeaders, **known: Any) -> Entry:

@@ -441,6 +441,6 @@ def _own_tags(entry: Entry) -> Mapping[str, str]:
 
 def _expiry_cause(entry: Entry, deletion: Deletion, rules: RuleSet) -> str:
     used = (rule for rule in rules.for_key(entry.key) if rule.rule_id == deletion.rule_id)
-    if not any(rule.effective_filter().tags for rule in used):
+    if not any(rule.filter and rule.filter.tags for rule in used):
         return write_causes.EXPIRY
     return write_causes.expiry_by_tags(version_attributes.read(VersionDot(entry.actor, entry.seq)))

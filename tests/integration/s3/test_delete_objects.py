@@ -10,7 +10,7 @@ from replication.log.writes import object_writes, write_modes
 from replication.models import ReplicationEventRecord
 from rs3gw.s3.objects import delete
 from rs3gw.storage import clock_shards
-from rs3gw.storage.models import ClockShard
+from rs3gw.storage.models import ClockShard, ObjectVersion
 from tests.integration.s3.in_process import client_of_views
 
 
@@ -43,6 +43,17 @@ def test_failed_key_does_not_stop_batch_or_leave_log_gap(s3):
     assert remaining_keys(s3) == "be"
     numbers = sum(ClockShard.objects.values_list("seq", flat=True))
     assert ReplicationEventRecord.objects.count() == numbers
+
+
+def test_deletes_of_a_batch_get_rising_stamps_and_see_each_other(s3, monkeypatch):
+    monkeypatch.setattr(delete, "BATCH_KEYS", 100)
+    monkeypatch.setattr(object_writes, "DELETES_PER_GROUP", 3)
+    assert results(s3, *"aabcdeb") == ("aabcdeb", {})
+    assert sorted(ObjectVersion.objects.values_list("key", flat=True)) == list("abcde")
+    for shard in ClockShard.objects.filter(seq__gt=0):
+        events = ReplicationEventRecord.objects.filter(shard=shard.shard).order_by("position")
+        assert [one.seq for one in events] == list(range(1, shard.seq + 1))
+        assert [one.hlc for one in events] == sorted({shard.hlc, *(one.hlc for one in events)})
 
 
 def test_batch_delete_skips_remaining_keys_after_indeterminate_write(s3, monkeypatch):

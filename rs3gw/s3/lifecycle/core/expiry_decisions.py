@@ -281,8 +281,10 @@ def _deletion_kind(facts: VersionFacts) -> DeletionKind:
 def _matching_rules(rules: Iterable[LifecycleRule], facts: VersionFacts) -> Iterator[LifecycleRule]:
     """Yield the rules whose filter a version matches; their prefix was checked before."""
     for rule in rules:
-        rule_filter = rule.effective_filter()
-        if facts.is_delete_marker:
+        rule_filter = rule.filter
+        if rule_filter is None:
+            yield rule
+        elif facts.is_delete_marker:
             if not rule_filter.has_tags_or_sizes():
                 yield rule
         elif rule_filter.matches_tags_and_size(facts.tags, facts.size_bytes):
