@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Iterator
 from functools import partial
 from typing import NamedTuple
 
-from django.db import OperationalError, connection, transaction
+from django.db import OperationalError, connection
 from django.db.models import Min
 
 from rs3gw.common import clock, database, triggers
@@ -124,17 +124,10 @@ def _install_triggers() -> None:
         for source, table in enumerate(_NAMES)
         for event in ("update", "delete")
     ]
-    if connection.vendor == "sqlite":
-        triggers.install(wanted, RowFollower.objects.all().delete)
-        return
-    for one in wanted:
-        try:
-            with transaction.atomic():
-                # While this waits for a long vacuum, all writes would wait behind it.
-                database.execute("SET LOCAL lock_timeout = '3s'", ())
-                triggers.install([one], RowFollower.objects.all().delete)
-        except OperationalError:
-            raise Rs3gwError(f"The table {one.table} is busy. The backup is made again.") from None
+    try:
+        triggers.install(wanted, RowFollower.objects.all().delete, is_serving=True)
+    except OperationalError as error:
+        raise Rs3gwError("The database is busy. The backup is made again.") from error
 
 
 def _last_id(table: str) -> int:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from django.db import connection, transaction
 
+from rs3gw.common import table_locks
 from rs3gw.common.database import fetch_all
 
 _EXISTING = {
@@ -33,12 +34,20 @@ class Trigger(NamedTuple):
     action: str
 
 
-def install(wanted: Iterable[Trigger], on_missing: Callable[[], object]) -> None:
-    """Create those that are missing, each in one transaction with a call of `on_missing`."""
+def install(
+    wanted: Iterable[Trigger], on_missing: Callable[[], object], *, is_serving: bool = False
+) -> None:
+    """Create those that are missing, each in one transaction with a call of `on_missing`.
+
+    Raises:
+        OperationalError: The node `is_serving`, and a table stays busy.
+    """
     existing = {name for (name,) in fetch_all(_EXISTING[connection.vendor], ())}
     for trigger in wanted:
         name = f"{trigger.table}_{trigger.purpose}_{trigger.event.split()[0]}"
         if name not in existing:
             with transaction.atomic(), connection.cursor() as cursor:
+                if is_serving:
+                    table_locks.keep_writers_out(trigger.table)
                 cursor.execute(_CREATE[connection.vendor].format(name=name, **trigger._asdict()))
                 on_missing()

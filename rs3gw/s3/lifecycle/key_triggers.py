@@ -5,7 +5,7 @@ They see every way into the index: clients, other nodes, repairs, imports and co
 
 from django.db import connection
 
-from rs3gw.common import database, triggers
+from rs3gw.common import table_locks, triggers
 from rs3gw.s3.models import LifecycleSchedule
 
 _NOTE = "INSERT INTO s3_changedkey (bucket_id, key) "
@@ -32,7 +32,5 @@ def install(**_: object) -> None:
 
 def wait_for_writers() -> None:
     """In the transaction that adds a schedule, wait for writes whose triggers did not see it."""
-    if connection.vendor == "postgresql":
-        # A trigger locks the table even if it adds no row. New writes wait meanwhile.
-        database.execute("SET LOCAL lock_timeout = '2s'", ())
-        database.execute("LOCK TABLE s3_changedkey IN SHARE MODE", ())
+    # A trigger locks the table even if it adds no row.
+    table_locks.keep_writers_out("s3_changedkey")

@@ -10,6 +10,7 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
+from itertools import chain
 
 from django.conf import settings
 from django.db import OperationalError
@@ -26,9 +27,15 @@ from rs3gw.storage.disks.body_locations import LOCK_NAME
 
 logger = logging.getLogger(__name__)
 CHANGE_ROWS = 1000
+# Older changes are dropped, and their buckets get a new pass.
+CHANGES_MAX = 10_000_000
 DELETE_ROWS = 1000
 CHANGES_SECONDS_MAX = 20.0
 _CHANGES = "SELECT id, bucket_id, key FROM s3_changedkey ORDER BY id LIMIT %s"
+_EXCESS_CHANGES = (
+    "SELECT id, bucket_id FROM s3_changedkey WHERE id <= (SELECT MAX(id) FROM s3_changedkey) - %s "
+    "ORDER BY id LIMIT %s"
+)
 # Not by range: on PostgreSQL, a row with a lower ID may be committed later.
 _DELETE_CHANGE = "DELETE FROM s3_changedkey WHERE id = %s"
 _SET_DUE = (
@@ -66,7 +73,7 @@ def take_changes() -> bool:
     if not database.fetch_all(_CHANGES, (1,)):
         return True
     with _lock(timeout_seconds=0.0) as is_locked:
-        steps = _take_changes(settings.RS3GW_LIFECYCLE_DAY_SECONDS)
+        steps = chain(_drop_excess_changes(), _take_changes(settings.RS3GW_LIFECYCLE_DAY_SECONDS))
         return is_locked and _take_turns([steps], _time_limit(CHANGES_SECONDS_MAX))
 
 
@@ -154,6 +161,20 @@ def _delete_retired() -> _Steps:
         while commit.run(partial(database.execute, _DELETE_SOME, (pk, DELETE_ROWS))) == DELETE_ROWS:
             yield
         commit.run(retired.filter(pk=pk).delete)
+
+
+def _drop_excess_changes() -> _Steps:
+    while changes := database.fetch_all(_EXCESS_CHANGES, (CHANGES_MAX, DELETE_ROWS)):
+        if commit.run(partial(_drop_changes, changes)):
+            logger.warning("too many changes were waiting, so lifecycle rules read a bucket again")
+        yield
+
+
+def _drop_changes(changes: Sequence[database.Row]) -> int:
+    """Delete changes unread; return how many schedules that has outdated."""
+    database.execute_many(_DELETE_CHANGE, [change[:1] for change in changes])
+    schedules = LifecycleSchedule.objects.filter(bucket_id__in={pk for _, pk in changes})
+    return schedules.exclude(basis="").update(basis="")
 
 
 def _take_changes(day_seconds: float) -> _Steps:

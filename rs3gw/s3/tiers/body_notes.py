@@ -17,6 +17,8 @@ from rs3gw.storage import commit, short_transactions
 
 FILES = ""
 PAGE_ROWS = 100
+# For each place, while the job is paused or an endpoint is down.
+NOTES_MAX = 10_000_000
 # A node that does not delete at the endpoints keeps so many notes for when it takes over.
 SPARE_NOTES_MAX = 10_000
 _NOTE = "INSERT INTO s3_notedbody (place, sha256) "
@@ -74,14 +76,18 @@ def finish(page: Mapping[int, str], unfinished: Collection[str]) -> None:
         commit.run(NotedBody.objects.filter(pk__in=done).delete)
 
 
-def keep_newest(place: str) -> None:
+def keep_newest(place: str, count: int) -> None:
     rows = NotedBody.objects.filter(place=place)
-    for pk in rows.order_by("-pk").values_list("pk", flat=True)[SPARE_NOTES_MAX:][:1]:
+    for pk in rows.order_by("-pk").values_list("pk", flat=True)[count:][:1]:
         short_transactions.delete_in_batches(rows.filter(pk__lte=pk))
 
 
-def forget_removed_classes() -> None:
+def trim() -> None:
+    """Forget removed classes, and the oldest notes beyond the limit."""
     uids = list(StorageClass.objects.values_list("uid", flat=True))
-    for check in ClassCheck.objects.exclude(place__in=[*uids, FILES] if uids else []):
+    places = [*uids, FILES] if uids else []
+    for check in ClassCheck.objects.exclude(place__in=places):
         short_transactions.delete_in_batches(NotedBody.objects.filter(place=check.place))
         check.delete()
+    for place in places:
+        keep_newest(place, NOTES_MAX)

@@ -28,7 +28,7 @@ def check_listings(run: JobRun) -> bool:
 
 def delete_noted(run: JobRun) -> bool:
     for uid in () if run.is_acting else run.tiers:
-        body_notes.keep_newest(uid)
+        body_notes.keep_newest(uid, body_notes.SPARE_NOTES_MAX)
     return _for_each_class(run, _delete_noted)
 
 

@@ -45,7 +45,7 @@ SCHEDULE_SECONDS_MAX = 5.0
 
 def start() -> HealingJob | None:
     """Return the open job or a new one; None without storage classes."""
-    body_notes.forget_removed_classes()
+    body_notes.trim()
     if not StorageClass.objects.exists() or not member_progress.is_active_member():
         return None
     jobs = HealingJob.objects.filter(kind=JobKind.TIERS)

@@ -13,7 +13,7 @@ from django.contrib.auth import get_user_model
 
 from cluster.services import joining
 from replication.bodies import body_reads
-from replication.jobs import turns
+from replication.jobs import controls, turns
 from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.sending.worker_wakeup import WorkerNotifier
@@ -683,6 +683,22 @@ def test_node_that_takes_over_deletes_the_copies_of_recent_deletes(tier, monkeyp
     run(2)
     [left] = remote_keys(tier)
     assert entries[0].sha256 in left
+
+
+def test_paused_job_keeps_few_notes_and_the_slow_check_finds_the_rest(tier, monkeypatch, settings):
+    entries = [put(f"old/{n}", DATA[n:]) for n in range(3)]
+    run()
+    controls.pause(transition_job.start(), author="admin")
+    for entry in entries:
+        delete(entry.key)
+    with monkeypatch.context() as patch:
+        patch.setattr(body_notes, "NOTES_MAX", 1)
+        paused = transition_job.start()
+    assert NotedBody.objects.filter(place=tier.uid).count() == 1
+    controls.resume(paused, author="admin")
+    settings.RS3GW_CLASS_CHECK_OBJECTS = 1000
+    run(2)
+    assert remote_keys(tier) == []
 
 
 def test_slow_check_frees_files_that_were_not_noted_within_its_budget(settings):

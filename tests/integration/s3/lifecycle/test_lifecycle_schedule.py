@@ -1,15 +1,19 @@
 """Lifecycle runs read only the keys that are due or have changed, and miss none."""
 
 import random
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import replace
 from datetime import timedelta
+from threading import Event
+from types import SimpleNamespace
 
 import pytest
-from django.db import OperationalError, connection
+from django.db import OperationalError, connection, transaction
 
 from replication.log.writes import bucket_writes, object_writes
 from replication.regions.expiry.expiry_waits import ExpiryWaits
-from rs3gw.common import clock, database, hlc, process_state
+from rs3gw.common import clock, database, hlc, process_state, table_locks
 from rs3gw.s3 import tasks
 from rs3gw.s3.lifecycle import due_keys, key_triggers, schedule_updates
 from rs3gw.s3.lifecycle.core.expiry_decisions import (
@@ -208,6 +212,19 @@ def test_write_while_a_trigger_was_missing_expires():
     assert keys(bucket) == []
 
 
+def test_changes_beyond_the_limit_are_dropped_and_their_keys_still_expire(monkeypatch, read_keys):
+    monkeypatch.setattr(schedule_updates, "CHANGES_MAX", 1)
+    early, late = make("early", EXPIRES), make("late", EXPIRES)
+    walk()
+    put(early, "a")
+    put(early, "b")
+    put(late, "c")
+    tasks.schedule_lifecycle()
+    assert (read_keys, ChangedKey.objects.count()) == (["c"], 0)
+    walk()
+    assert keys(early) == keys(late) == []
+
+
 def test_damaged_row_holds_up_only_its_own_key():
     bucket = make("photos", EXPIRES)
     for key in "abc":
@@ -323,3 +340,32 @@ def test_schedule_names_exactly_the_keys_that_a_full_scan_finds(seed):
             now, rules = clock.utcnow() + timedelta(seconds=10 * days), lifecycle_rules(bucket)
             groups = scan_version_groups(bucket, rules, now)
             assert due(bucket, days) == [one.key for one in groups if one.deletions(rules, now, 10)]
+
+
+@pytest.mark.django_db(transaction=True)
+def test_first_schedule_lets_writes_pass_while_it_waits_for_a_long_one(monkeypatch):
+    bucket, has_written, may_commit = make("photos", EXPIRES), Event(), Event()
+
+    def write_slowly():
+        with closing(connection), transaction.atomic():
+            put(bucket, "slow")
+            has_written.set()
+            # On SQLite, the long write itself holds up all others.
+            assert connection.vendor == "sqlite" or may_commit.wait(60)
+
+    def note_change():
+        with closing(connection):
+            ChangedKey.objects.create(bucket_id=bucket.pk, key="quick")
+        may_commit.set()
+
+    with ThreadPoolExecutor(2) as pool, monkeypatch.context() as patch:
+        slow = pool.submit(write_slowly)
+        assert has_written.wait(60)
+
+        def pause(_):
+            pool.submit(note_change).result(60)
+            slow.result(60)
+
+        patch.setattr(table_locks, "clock", SimpleNamespace(sleep=pause))
+        assert schedule_updates.update(10, seconds_max=600)
+    assert due(bucket, 100) == ["slow"]
