@@ -6,13 +6,14 @@ the sums, and only the buckets with newer changes are read.
 
 from typing import Literal, NamedTuple
 
-from rs3gw.common import cache, database
+from rs3gw.common import cache, clock, database
 from rs3gw.storage import usage
 from rs3gw.storage.core.quotas import Amount
 from rs3gw.storage.selectors import SERVED_STATES
 from rs3gw.storage.usage_sums import WHOLE
 
 ATTEMPTS_MAX = 5
+TOTAL_SECONDS_MAX = 60.0
 _IS_SERVED = "b.state IN ({})".format(", ".join(f"'{state}'" for state in SERVED_STATES))
 _REVISION = "SELECT COALESCE(MAX(revision), 0) FROM storage_usagestate"
 # A restore brings figures without sums. The changes then have all rows of the bucket.
@@ -31,6 +32,12 @@ class _Total(NamedTuple):
     cache_version: bytes
     revision: int
     amount: Amount
+    expires_at: float
+
+    @property
+    def is_outdated(self) -> bool:
+        # Each change of a bucket invalidates the cache, but only on the machine that makes it.
+        return self.cache_version != cache.version() or clock.monotonic() >= self.expires_at
 
 
 class LiveUsage:
@@ -48,8 +55,7 @@ class LiveUsage:
     def read(self) -> Amount:
         total = self._total
         for _ in range(ATTEMPTS_MAX):
-            # Each change of a bucket invalidates the cache.
-            if total is None or total.cache_version != cache.version():
+            if total is None or total.is_outdated:
                 total = self._total = self._read_total()
             changed = usage.changed_buckets(self._condition, self._name).values()
             amount = sum((one.now.amount - one.before.amount for one in changed), total.amount)
@@ -59,6 +65,6 @@ class LiveUsage:
         return amount
 
     def _read_total(self) -> _Total:
-        version = cache.version()
+        version, expires_at = cache.version(), clock.monotonic() + TOTAL_SECONDS_MAX
         [(revision, objects, size)] = database.fetch_all(_TOTAL + self._condition, (self._name,))
-        return _Total(version, revision, Amount(int(objects), int(size)))
+        return _Total(version, revision, Amount(int(objects), int(size)), expires_at)

@@ -116,7 +116,7 @@ def _to_changes(rows: list[database.Row]) -> dict[int, Change]:
     }
 
 
-def measure(*, seconds_max: float = usage_recount.TURN_SECONDS) -> None:
+def measure(*, seconds_max: float = usage_recount.FILL_TURN_SECONDS) -> None:
     """Bring the sums and `BucketUsage` up to date, as far as the time allows."""
     ends_at, has_more = clock.monotonic() + seconds_max, usage_sums.has_changes()
     while has_more:

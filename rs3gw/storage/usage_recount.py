@@ -8,12 +8,15 @@ import logging
 from collections import defaultdict
 from collections.abc import Mapping
 from datetime import datetime
+from functools import cache
 from typing import NamedTuple
 
 from django.conf import settings
 from django.db import connection
+from django.db.models import Max, Q
+from django.db.models.functions import Greatest
 
-from rs3gw.common import clock, database, triggers
+from rs3gw.common import clock, database, stopping, triggers
 from rs3gw.storage import commit, usage_sums, usage_triggers
 from rs3gw.storage.core import usage_tally
 from rs3gw.storage.core.usage_tally import Contents, Tally, add_up
@@ -24,13 +27,19 @@ from rs3gw.storage.usage_triggers import SPAN_ROWS
 logger = logging.getLogger(__name__)
 DAY_SECONDS = 86_400
 TURN_SECONDS = 2.0
+FILL_TURN_SECONDS = 10.0
+# A fill begins with these, because the last count of 0.3.0 lacks the newest rows.
+NEWEST_SPANS = 25
 # What a step takes of the budget at least: it commits, even if its span is nearly empty.
 STEP_ROWS_MIN = 500
 _GROUP, _SIZE, _HLC = usage_triggers.row_values("v")
+_COUNT_ROWS = (
+    f"SELECT {_GROUP}, COUNT(*), SUM({_SIZE}), MIN({_HLC}) FROM storage_objectversion v "  # noqa: S608
+    "WHERE id >= %s AND id < %s GROUP BY 1, 2, 3"
+)
 # One statement sees both tables at one moment, and later writes leave the difference as it is.
 _COUNT = (
-    f"SELECT {_GROUP}, COUNT(*), SUM({_SIZE}), MIN({_HLC}) FROM storage_objectversion v "  # noqa: S608
-    "WHERE id >= %s AND id < %s GROUP BY 1, 2, 3 UNION ALL "
+    f"{_COUNT_ROWS} UNION ALL "  # noqa: S608
     "SELECT bucket_id, origin, kind, -versions, -size_bytes, first_hlc "
     "FROM storage_usagechange WHERE span = %s"
 )
@@ -90,9 +99,17 @@ def _begin_fill() -> None:
 def fill(ends_at: float) -> None:
     """Go on with a quick pass, if there is one, until a monotonic time."""
     while (state := usage_sums.read_state()).is_filling:
-        _take_step(state)
-        if clock.monotonic() >= ends_at:
+        if state.is_between_passes:
+            _count_newest_spans()
+        _take_step(usage_sums.read_state())
+        if clock.monotonic() >= ends_at or stopping.is_stopping():
             return
+
+
+def _count_newest_spans() -> None:
+    last = ObjectVersion.objects.aggregate(last=Max("pk", default=0))["last"] // SPAN_ROWS
+    for span in range(last, max(0, last - NEWEST_SPANS), -1):
+        correct_span(span)
 
 
 def check() -> float:
@@ -152,14 +169,33 @@ def _corrections(state: UsageState, span: int) -> dict[Place, Tally]:
     for bucket_id, *values in database.fetch_all(_COUNT, (*_ids_of(span), span)):
         counted[bucket_id].append(usage_sums.to_group(values))
     kept = {pk: usage_sums.parse(text) for pk, text in database.fetch_all(_OF_SPAN, (span,))}
-    sums = {}
+    sums, found = {}, {}
     for pk in counted.keys() | kept.keys():
         right, stored = add_up(counted[pk]), kept.get(pk, [])
         if right != stored:
             sums[pk, span] = right
-        if not state.is_filling and not usage_tally.have_same_sums(right, stored):
+        if usage_tally.have_same_sums(right, stored):
+            continue
+        if not state.is_filling:
             others = database.fetch_all(f"{_OF_BUCKET} AND span <> %s", (pk, span))
             sums[pk, WHOLE] = add_up(right + _total(others))
+        elif state.ended_at is None:
+            found[pk] = right + usage_tally.negated(stored)
+    return sums | _raised_estimates(span, found)
+
+
+def _raised_estimates(span: int, found: Mapping[int, Tally]) -> dict[Place, Tally]:
+    """Add the rows that the first fill has found in a span, unless 0.3.0 had counted them."""
+    first, end = _ids_of(span)
+    counts = BucketUsage.objects.annotate(last_id=Greatest("counted_to_id", "through_id"))
+    # A count that does not say where it ended is taken to be complete.
+    lacking = counts.filter(Q(last_id__gt=0) | Q(measured_at=None), last_id__lt=end)
+    rows_before = cache(lambda stop: database.fetch_all(_COUNT_ROWS, (first, stop)))
+    sums = {}
+    for pk, last_id in lacking.filter(bucket__in=found).values_list("bucket", "last_id"):
+        known = [usage_sums.to_group(row[1:]) for row in rows_before(last_id + 1) if row[0] == pk]
+        added = found[pk] + usage_tally.negated(known)
+        sums[pk, WHOLE] = add_up(usage_sums.read((pk, WHOLE)) + added)
     return sums
 
 
@@ -199,7 +235,7 @@ def _store(state: UsageState, sums: Mapping[Place, Tally], **cursor: object) -> 
             for (pk, span), tally in sums.items()
             if span == WHOLE and not usage_tally.have_same_sums(tally, usage_sums.read((pk, span)))
         ]
-        usage_sums.save(sums, is_counted=True)
+        usage_sums.save(sums, is_counted=not state.is_filling or state.next_bucket is not None)
         return wrong
 
     if (wrong := commit.run(store)) and not state.is_filling:

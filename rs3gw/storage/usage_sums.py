@@ -128,5 +128,10 @@ def _save_figures(wholes: Mapping[int, Tally], *, is_counted: bool) -> None:
 
 
 def _existing_buckets(ids: Iterable[int]) -> set[int]:
-    found = database.fetch_where_in("SELECT id FROM storage_bucket WHERE id IN", (), list(ids))
+    """Return those that exist, and keep them from being removed until the transaction ends."""
+    select = "SELECT id FROM storage_bucket WHERE id"
+    if connection.vendor == "sqlite":
+        found = database.fetch_where_in(f"{select} IN", (), list(ids))
+    else:
+        found = database.fetch_all(f"{select} = ANY(%s) ORDER BY id FOR KEY SHARE", [list(ids)])
     return {pk for (pk,) in found}

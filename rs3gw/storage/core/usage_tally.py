@@ -49,6 +49,10 @@ def add_up(groups: Iterable[Group]) -> Tally:
     return sorted(Group(*name, *values) for name, values in sums.items() if any(values[:2]))
 
 
+def negated(tally: Tally) -> Tally:
+    return [one._replace(versions=-one.versions, size_bytes=-one.size_bytes) for one in tally]
+
+
 def is_possible(tally: Tally) -> bool:
     return all(one.versions > 0 and one.size_bytes >= 0 for one in tally)
 

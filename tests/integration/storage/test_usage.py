@@ -8,8 +8,8 @@ import pytest
 from django.db import connection
 from django.db.models import F
 
-from rs3gw.common import clock, database, process_state
-from rs3gw.storage import commit, tasks, usage, usage_recount
+from rs3gw.common import cache, clock, database, process_state
+from rs3gw.storage import commit, live_usage, tasks, usage, usage_recount
 from rs3gw.storage.core.quotas import Amount
 from rs3gw.storage.core.usage_tally import Contents
 from rs3gw.storage.live_usage import LiveUsage
@@ -52,13 +52,14 @@ def drop_triggers():
             cursor.execute(f"DROP TRIGGER storage_objectversion_usage_{event}{table}")
 
 
-def upgrade():
+def upgrade(ids_apart=SPAN_ROWS, **old_count):
     """Leave only the figures that the previous release had, with each row in a span of its own."""
     measure()
     drop_triggers()
     for model in (UsageChange, UsageSum, UsageState):
         model.objects.all().delete()
-    ObjectVersion.objects.update(id=F("id") * SPAN_ROWS)
+    ObjectVersion.objects.update(id=F("id") * ids_apart)
+    BucketUsage.objects.update(**old_count)
     connection.check_constraints()
     usage_recount.install_triggers()
 
@@ -133,6 +134,34 @@ def test_figures_of_the_previous_release_hold_until_the_rows_are_counted(bucket,
         usage.measure(seconds_max=0)
         assert listed(bucket) == Contents(2, 2, 8, 1, "far")
     assert usage.is_exact()
+
+
+@pytest.mark.parametrize("ids_apart", [1, SPAN_ROWS])
+@pytest.mark.parametrize("was_counted", [True, False])
+def test_rows_after_the_previous_releases_count_are_added_first(
+    bucket, put, ids_apart, was_counted
+):
+    first, *_ = (put(key).row_id for key in "abcd")
+    old_count = Contents()._asdict() | {"measured_at": None}
+    if was_counted:
+        old_count = Contents(1, 1, 4)._asdict() | {"counted_to_id": first * ids_apart}
+    upgrade(ids_apart, **old_count)
+    ObjectVersion.objects.filter(key="c").delete()
+    for _ in range(10):
+        usage.measure(seconds_max=0)
+        assert held() == Amount(3, 12)
+    assert usage.is_exact()
+
+
+def test_account_follows_an_owner_that_another_machine_has_changed(bucket, put, monkeypatch):
+    put("a")
+    measure()
+    monkeypatch.setattr(live_usage, "TOTAL_SECONDS_MAX", 0)
+    monkeypatch.setattr(cache, "version", lambda: b"")
+    alice = LiveUsage("account", "alice")
+    assert alice.read() == Amount()
+    Bucket.objects.update(owner="alice")
+    assert alice.read() == Amount(1, 4)
 
 
 @pytest.mark.parametrize("seed", range(3))
