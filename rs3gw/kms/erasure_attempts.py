@@ -17,13 +17,18 @@ from rs3gw.common.private_file import write_durably
 class Attempt(NamedTuple):
     at_ms: int = 0
     obstacle: str = ""
+    # When the obstacle was found; 0 unless that may have read the index.
+    found_ms: int = 0
 
 
 def read() -> dict[str, Attempt]:
     """Return the attempts by the IDs of their deletions."""
     try:
         stored = json.loads(unchanged_files.read_bytes(_path()))
-        return {name: Attempt(int(at_ms), str(why)) for name, (at_ms, why) in stored.items()}
+        return {
+            name: Attempt(int(at_ms), str(why), *map(int, more))
+            for name, (at_ms, why, *more) in stored.items()
+        }
     except (OSError, ValueError, TypeError, AttributeError):
         # Without them, no key is erased sooner.
         return {}

@@ -23,9 +23,11 @@ from rs3gw.kms import (
 )
 from rs3gw.kms.deletion_orders import Order
 from rs3gw.kms.erasure_attempts import Attempt
-from rs3gw.storage import selectors
+from rs3gw.storage import selectors, usage
 
 JUMP_SECONDS_MAX = 3600
+VERSIONS_PER_HOUR = 100_000
+_HOUR_MS = 3_600_000
 _CHANGED = "The order has changed meanwhile."
 # For each order, the wall clock less the monotonic one when this process first saw it.
 _clock_offsets: dict[str, float] = process_state.resettable({})
@@ -39,10 +41,27 @@ def erase_due_keys() -> None:
             # A time that is in doubt must not count as checked.
             attempts[order.id] = Attempt(order.last_attempt.at_ms)
             continue
-        obstacle = _clock_jump(order) or (_try_to_erase(order) if order.is_due else "")
-        attempts[order.id] = Attempt(clock.to_ms(clock.utcnow()), obstacle)
+        attempts[order.id] = _attempt(order)
     erasure_attempts.save(attempts)
     secret_repair.fetch_erased_secrets()
+
+
+def _attempt(order: Order) -> Attempt:
+    now_ms, last = clock.to_ms(clock.utcnow()), order.last_attempt
+    if (jump := _clock_jump(order)) or not order.is_due:
+        return Attempt(now_ms, jump)
+    if last.found_ms <= now_ms < last.found_ms + _pause_hours() * _HOUR_MS:
+        return last._replace(at_ms=now_ms)
+    obstacle = _try_to_erase(order)
+    if obstacle and (hours := _pause_hours()) > 1:
+        obstacle += f" This is checked every {hours:,} hours."
+    return Attempt(now_ms, obstacle, found_ms=now_ms)
+
+
+def _pause_hours() -> int:
+    """An attempt may read the whole index, and a lock may refuse it for years."""
+    versions, _ = usage.versions_and_bytes(bucket.pk for bucket in selectors.list_buckets())
+    return versions // VERSIONS_PER_HOUR
 
 
 def pending_deletions() -> list[tuple[str, str]]:

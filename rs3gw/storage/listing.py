@@ -10,7 +10,7 @@ from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
-from typing import Generic, NamedTuple, TypeVar, cast
+from typing import ClassVar, Generic, NamedTuple, TypeVar, cast
 
 from rs3gw.common import clock, database
 from rs3gw.storage import conflict_strategies, past_versions, rows, usage
@@ -143,6 +143,7 @@ class VersionPage(Page[Entry]):
 class _Scan(Generic[E]):
     """Reads the keys under a prefix in batches, and converts their rows."""
 
+    IS_BOUNDED: ClassVar[bool] = True
     bucket_id: int
     prefix: str
     template: str
@@ -164,9 +165,8 @@ class _Scan(Generic[E]):
         bounds: list[str] = [position] if end is None else [position, end]
         op = ">=" if is_inclusive else ">"
         statement = self.template.format(columns=self.columns, op=op, upper=upper)
-        with (
-            _sqlite_read_lock if database.thread_connection().vendor == "sqlite" else nullcontext()
-        ):
+        takes_turns = self.IS_BOUNDED and database.thread_connection().vendor == "sqlite"
+        with _sqlite_read_lock if takes_turns else nullcontext():
             return database.fetch_all(statement, self.parameters(bounds, limit))
 
     def parameters(self, bounds: Sequence[str], limit: int) -> tuple[object, ...]:
@@ -196,6 +196,9 @@ class _VersionScan(_Scan[Entry]):
 
 class _HistoryScan(_Scan[Entry]):
     """Reads the version that each key had at an earlier time."""
+
+    # It may pass over millions of keys, for which other listings must not wait.
+    IS_BOUNDED = False
 
     def shows(self, entry: Entry) -> bool:
         return not entry.is_delete_marker and super().shows(entry)

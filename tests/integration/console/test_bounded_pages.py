@@ -2,13 +2,14 @@
 
 import html
 import re
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from urllib.parse import urljoin
 
 import pytest
 
 from replication.log.writes import bucket_writes
-from rs3gw.common import clock
+from rs3gw.common import clock, database
 from rs3gw.kms import admin as key_pages
 from rs3gw.s3.objects import selection
 from rs3gw.storage import index_window, listing, usage
@@ -86,3 +87,17 @@ def test_page_of_a_key_counts_for_longer_on_request(console, monkeypatch):
     console.post("/api/encryption-keys/", {"account": "root", "name": "pay"})
     pages = follow(console, "/admin/encryption-keys/key/?account=root&name=pay", "Count for longer")
     assert [page["protected"].is_complete for page in pages] == [False, True]
+
+
+def test_listing_does_not_wait_for_one_of_a_past_time(bucket, monkeypatch):
+    others = []
+
+    def list_meanwhile(*_):
+        monkeypatch.setattr(database, "fetch_all", lambda *_: [])
+        others.append(pool.submit(listing.list_keys, bucket=bucket).result(30))
+        return []
+
+    with ThreadPoolExecutor(1) as pool:
+        monkeypatch.setattr(database, "fetch_all", list_meanwhile)
+        listing.list_keys(bucket=bucket, as_of=clock.utcnow())
+    assert others

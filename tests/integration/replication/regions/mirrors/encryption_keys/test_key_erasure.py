@@ -10,11 +10,12 @@ from replication.regions.sharing import share_comparison
 from replication.repair.anti_entropy import key_comparison
 from rs3gw.backup_status import kept_backups
 from rs3gw.common import cache, clock
-from rs3gw.kms import secret_repair
+from rs3gw.kms import key_erasure, secret_repair
 from rs3gw.kms.key_registers import CONSENTS, SECRETS
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role, TeamRole
 from rs3gw.s3.accounts import users
+from rs3gw.storage import selectors
 from tests.integration.replication.regions.mirrors.encryption_keys.key_requests import (
     PAY,
     create,
@@ -29,6 +30,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     restore,
     work,
 )
+from tests.large_data import add_objects
 from tests.team_members import PASSWORD, logged_in, make_member
 
 DELETION, SURE = f"{PAY}deletion/", {"wait_days": 7, "loses_objects": True}
@@ -97,6 +99,17 @@ def test_history_that_begins_during_the_wait_delays_the_erasure(us):
     us.api("PUT", "buckets/files/history/", {"days": 50}), us.put("files/a", "plain")
     assert "history of files" in wait_on_day(us, 30)
     assert erase_after(us, 51) == ERASED
+
+
+def test_delayed_erasure_is_checked_less_often_beside_more_objects(us, monkeypatch):
+    monkeypatch.setattr(key_erasure, "VERSIONS_PER_HOUR", 1)
+    with us.entered():
+        add_objects(selectors.get_bucket("files"), map(str, range(98)))
+    us.api("POST", DELETION, SURE)
+    us.api("PUT", "buckets/files/history/", {"days": 9}), us.put("files/a", "plain")
+    assert "checked every 100 hours" in wait_on_day(us, 8)
+    assert "history of files" in wait_on_day(us, 11)
+    assert erase_after(us, 13) == ERASED
 
 
 def test_policy_against_deletes_binds_an_owner(us, ada):
