@@ -17,6 +17,7 @@ from replication.regions.copying import local_versions
 from replication.regions.copying.local_versions import Dot, Page
 from replication.regions.core.copy_comparison import (
     ATTRIBUTE,
+    ITEMS_MAX,
     KeyRange,
     checksum_of,
     is_older_change,
@@ -36,7 +37,6 @@ from rs3gw.storage.core.siblings import Sibling
 from rs3gw.storage.models import Bucket, BucketState, ObjectVersion
 from rs3gw.storage.version_attributes import VersionDot
 
-ITEMS_MAX = 5000
 ROWS_MAX = 5000
 SEARCH_SECONDS_MAX = 30.0
 _NO_PAGE = Page((), "", {})

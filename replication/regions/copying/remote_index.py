@@ -4,7 +4,7 @@ An rs3gw region is compared by sums and dots, an S3 endpoint by listing its keys
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, cast
 
 from django.conf import settings
@@ -21,6 +21,7 @@ from replication.regions.core.copy_comparison import (
     checksum_of,
     item_from_json,
     item_to_json,
+    split_into_requests,
 )
 from replication.regions.delete_guard.delete_counts import GuardedSender
 from replication.regions.region_endpoints import COPIES
@@ -161,9 +162,24 @@ def _compare_with_region(
         and _request_comparison(sender, question).get("is_equal") is True
     ):
         return ComparisonResponse()
-    reply = _request_comparison(
-        sender, {**question, "items": [item_to_json(item) for item in items]}
-    )
+    # Only the first answer covers the range and names current versions, so the newest go first.
+    newest_first = sorted(expected, key=lambda one: -one.parcel.event.hlc)
+    first, *rest = split_into_requests(one.item for one in newest_first)
+    answer, named = _compare_items(sender, question, first), set(items)
+    lacking = {
+        item
+        for some in rest
+        for item in _compare_items(sender, question | {"has_same_keys": False}, some).lacking
+        if not answer.until or item.key <= answer.until
+    }
+    others = tuple(item for item in answer.others if item not in named)
+    return replace(answer, lacking=answer.lacking | lacking, others=others)
+
+
+def _compare_items(
+    sender: PeerSender, question: Mapping[str, object], items: Sequence[Item]
+) -> ComparisonResponse:
+    reply = _request_comparison(sender, {**question, "items": list(map(item_to_json, items))})
     return ComparisonResponse(
         until=str(reply["until"]),
         lacking=frozenset(items[int(index)] for index in reply["lacking"]),

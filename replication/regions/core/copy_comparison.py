@@ -12,6 +12,8 @@ from replication.core.index_digest import Cause, Difference, Item, Leaf
 from rs3gw.storage.core.siblings import NULL_VERSION
 
 ATTRIBUTE = "attribute"
+# In one request. One key may have more.
+ITEMS_MAX = 5000
 # Causes of differences that sending does not repair.
 UNKNOWN_WRITE = "unknown_write"
 LOST_THERE = "lost_there"
@@ -106,6 +108,19 @@ def checksum_of(items: Iterable[Item]) -> Leaf:
         total ^= item.hash()
         count += 1
     return total, count
+
+
+def split_into_requests(items: Iterable[Item]) -> list[list[Item]]:
+    """Return one list or more. A version and its attributes stay together."""
+    versions: dict[tuple[int, int], list[Item]] = {}
+    for item in items:
+        versions.setdefault((item.actor, item.seq), []).append(item)
+    requests: list[list[Item]] = [[]]
+    for together in versions.values():
+        if len(requests[-1]) + len(together) > ITEMS_MAX:
+            requests.append([])
+        requests[-1] += together
+    return requests
 
 
 def encode_attribute_change(name: str, stamp: tuple[int, int, int]) -> str:

@@ -17,10 +17,12 @@ from replication.models import (
 )
 from replication.regions.copying import (
     compare_and_copy,
+    copy_answers,
     differing_spans,
     job_scheduler,
     unsendable_gaps,
 )
+from replication.regions.core import copy_comparison
 from replication.regions.region_endpoints import COPY_SUMS
 from replication.regions.sending import region_routes
 from replication.repair.anti_entropy import index_sums
@@ -35,9 +37,10 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     mirror,
     work,
 )
-from tests.large_data import add_small_objects, sqlite_steps
+from tests.large_data import add_small_objects, add_versions, sqlite_steps
 
 TAGS = "<Tagging><TagSet><Tag><Key>a</Key><Value>1</Value></Tag></TagSet></Tagging>"
+VERSIONED = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 RENAMED = {"transforms": [{"kind": "prefix", "from": "", "to": "old/"}]}
 FILTERED = {"filter": {"prefix": "k00"}}
 
@@ -178,6 +181,28 @@ def test_lost_tags_missed_deletes_and_rows_lost_by_the_disk_are_found(sites, com
     assert compare().causes == {"attribute": 1, "deleted_here": 1, "missing_there": 1}
     work(us, eu)
     assert (eu.get("books/k00z"), eu.get("books/k00300"), compare().differing) == (404, "k00300", 0)
+
+
+def test_key_with_more_versions_than_fit_in_a_request_is_copied_and_compared(
+    sites, compare, monkeypatch
+):
+    for module in (copy_answers, copy_comparison):
+        monkeypatch.setattr(module, "ITEMS_MAX", 20)
+    us, eu = sites
+    assert us.put("books", VERSIONED, {"versioning": ""}) == 200
+    with us.entered():
+        ids = add_versions(selectors.find_bucket("books"), "state", 50)
+    for version in ids[:25]:
+        assert us.put("books/state", TAGS, {"tagging": "", "versionId": version}) == 200
+    copy(sites, None)
+    versions = ObjectVersion.objects.filter(key="state")
+    with eu.entered():
+        assert versions.count() == 50
+        versions.filter(version_id__in=[ids[0], ids[-2]]).delete()
+    assert compare().causes == {"missing_there": 1}
+    assert fail_over(us, eu)["main_site"] == EU
+    with eu.entered():
+        assert (versions.count(), VersionAttribute.objects.count()) == (50, 25)
 
 
 def test_change_in_transit_is_not_accepted_as_a_difference(sites, compare, settings):
