@@ -69,7 +69,9 @@ def append(event: ReplicationEvent, *, shard: int, position: int) -> None:
 
 def remove_event(event: ReplicationEvent) -> None:
     """Delete the earlier state of a change from the log, before the later one is appended."""
-    ReplicationEventRecord.objects.filter(actor=event.actor, seq=event.seq).delete()
+    # There seldom is one, and Django's delete costs as much as storing the version.
+    if logged_dots([(event.actor, event.seq)]):
+        ReplicationEventRecord.objects.filter(actor=event.actor, seq=event.seq).delete()
 
 
 def read_after(shard: int, position: int, limit: int) -> list[LogEntry]:
