@@ -85,6 +85,14 @@ def versions_and_bytes(bucket_ids: Iterable[int]) -> tuple[int, int]:
     return sum(one.version_count for one in found), sum(one.size_bytes for one in found)
 
 
+def has_rows_from(region: str, bucket_id: int) -> bool:
+    """Return whether a bucket has a version or a tombstone that a region has written."""
+    if not is_exact():
+        return ObjectVersion.objects.filter(bucket_id=bucket_id, origin_region=region).exists()
+    _, tally = _to_tallies(database.fetch_for_each(_OF_BUCKETS, [bucket_id], ()))[bucket_id]
+    return any(group.origin == region for group in tally)
+
+
 def tombstone_count() -> int:
     """Return how many tombstones all buckets have; too few unless `is_exact()`."""
     count = 0
@@ -104,16 +112,21 @@ def changed_buckets(condition: str = "TRUE", *parameters: object) -> dict[int, C
 
 
 def _to_changes(rows: list[database.Row]) -> dict[int, Change]:
+    region = settings.RS3GW_REGION
+    return {
+        pk: Change(contents_of(before, region), contents_of(now, region))
+        for pk, (before, now) in _to_tallies(rows).items()
+    }
+
+
+def _to_tallies(rows: list[database.Row]) -> dict[int, tuple[Tally, Tally]]:
+    """Return the sum of each bucket without its changes, and with them."""
     sums = {row[0]: usage_sums.parse(row[1]) for row in rows}
     added: dict[int, Tally] = defaultdict(list)
     for pk, _, *values in rows:
         if values[0] is not None:
             added[pk].append(usage_sums.to_group(values))
-    region = settings.RS3GW_REGION
-    return {
-        pk: Change(contents_of(tally, region), contents_of(add_up(tally + added[pk]), region))
-        for pk, tally in sums.items()
-    }
+    return {pk: (tally, add_up(tally + added[pk])) for pk, tally in sums.items()}
 
 
 def measure(*, seconds_max: float = usage_recount.FILL_TURN_SECONDS) -> None:

@@ -11,7 +11,9 @@ from replication.core.pause import Pause
 from replication.core.rules import OPTION_NAMES, may_widen_selection
 from replication.log.sending import lanes, link_breakers, new_rules, paused_rules
 from replication.models import (
+    AcceptedDifference,
     BucketReplicationConfig,
+    ComparisonCursor,
     CopyJob,
     DestinationKind,
     ForeignUpload,
@@ -107,8 +109,8 @@ def drop_region(name: str) -> None:
     ReplicationRegion.objects.filter(name=name).delete()
     Lane.objects.filter(destination_kind="region", destination=name).delete()
     CopyJob.objects.filter(region=name).delete()
-    UnconfirmedKey.objects.filter(region=name).delete()
-    ForeignUpload.objects.filter(region=name).delete()
+    for model in (UnconfirmedKey, ForeignUpload, AcceptedDifference, ComparisonCursor):
+        model.objects.filter(region=name).delete()
 
 
 def delete_waiting_work(name: str) -> int:
@@ -120,6 +122,7 @@ def _waiting_work(name: str) -> tuple[QuerySet[Any], ...]:
     return (
         lanes.deliveries_to(DestinationKind.REGION, name),
         UnconfirmedKey.objects.filter(region=name),
+        AcceptedDifference.objects.filter(region=name),
     )
 
 

@@ -7,7 +7,6 @@ from itertools import islice
 from typing import Any, TypeVar
 
 from django.conf import settings
-from django.db.models import Q
 
 from cluster.conf import s3_url
 from cluster.errors import BrokenAnswer, PeerError, PeerRefused
@@ -38,6 +37,8 @@ from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.slots import Slot
+from rs3gw.storage import usage
+from rs3gw.storage.core.copy_wanted import STAND_IN
 from rs3gw.storage.models import Bucket, ObjectVersion
 
 Request = TypeVar("Request")
@@ -237,8 +238,13 @@ def _reported_owner(region: str, decision: Decision) -> str:
 
 def _has_objects_from_region(region: str, bucket: str) -> bool:
     buckets = Bucket.objects.filter(name=bucket, delete_hlc=None)
-    written_there = Q(origin_region=region) | Q(headers__original__region=region)
-    return ObjectVersion.objects.filter(written_there, bucket__in=buckets).exists()
+    stand_ins = ObjectVersion.objects.filter(
+        placing__gte=STAND_IN, headers__original__region=region
+    )
+    return any(
+        usage.has_rows_from(region, pk) or stand_ins.filter(bucket_id=pk).exists()
+        for pk in buckets.values_list("pk", flat=True)
+    )
 
 
 def is_replicated_with(region: str, bucket: str) -> bool:

@@ -9,12 +9,14 @@ from cluster.errors import PeerRefused
 from cluster.rpc import call
 from replication.log.sending import event_transport
 from replication.models import (
+    AcceptedDifference,
     CopyJob,
     IndexChange,
     IndexSumState,
     ReplicationEventRecord,
     ReplicationRegion,
 )
+from replication.regions.connections import region_writes
 from replication.regions.copying import (
     compare_and_copy,
     copy_answers,
@@ -23,6 +25,7 @@ from replication.regions.copying import (
     unsendable_gaps,
 )
 from replication.regions.core import copy_comparison
+from replication.regions.failover import report_exchange
 from replication.regions.region_endpoints import COPY_SUMS
 from replication.regions.sending import region_routes
 from replication.repair.anti_entropy import index_sums
@@ -154,6 +157,35 @@ def test_failover_and_the_way_back_cost_the_same_beside_more_objects(sites, comp
 
     small, large = costs_at_two_sizes(sites, None, compare, there_and_back)
     assert large < 1.2 * small
+
+
+def test_finding_out_whether_a_bucket_has_copies_reads_none_of_its_own_objects(sites):
+    eu = sites[1]
+    assert eu.put("books") == 200
+    fill(eu, 0, 2000)
+    settle(sites)
+
+    def has_copies():
+        with eu.entered(), sqlite_steps() as steps:
+            found = report_exchange.is_replicated_with(US, "books")
+        assert steps.count < 2000
+        return found
+
+    assert not has_copies()
+    with eu.entered():
+        ObjectVersion.objects.filter(key="k01999").update(origin_region=US)
+    assert has_copies()
+
+
+def test_removed_region_leaves_no_accepted_differences(sites, compare):
+    us = sites[0]
+    fill(us, 1000, 1300)
+    copy(sites, FILTERED)
+    compare()
+    with us.entered():
+        assert AcceptedDifference.objects.exists()
+        region_writes.delete_region(region=ReplicationRegion.objects.get(), rules=["out"])
+        assert not AcceptedDifference.objects.exists()
 
 
 def test_way_back_is_refused_if_a_large_bucket_lacks_one_version(sites):
