@@ -30,6 +30,15 @@ def next_look_at(schedule: Schedule, now: float) -> float:
     return due_at
 
 
+def is_relieved(schedule: Schedule) -> bool:
+    """Return whether this is not the usual node, and another has made the region's last backup."""
+    own = identity.load().node_id
+    report = REPORTS.read(key_of(schedule, own))
+    if report is None or report.state is not backup_states.BackupState.DONE:
+        return False
+    return own not in (schedule.node_id, report.node_id)
+
+
 @process_state.resettable
 @lru_cache(maxsize=64)
 def _is_worker_down(node_id: str, _minute: float) -> bool:

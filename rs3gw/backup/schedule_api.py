@@ -48,7 +48,7 @@ serializer_of(
     last_sent_bytes="What that backup has added to the destination.",
     needed_keys="The encryption keys that objects needed at the last trial restore.",
     trial_passed_at="When a sample of a region's backup was last restored as a trial.",
-    monthly_check_bytes="About what checks download of older files in 30 days.",
+    monthly_check_bytes="About what checks download in 30 days.",
     full_check_seconds="How long they take to read all of the last backup; 0 if they read nothing.",
 )
 serializer_of(
@@ -102,7 +102,7 @@ class SaveBackupScheduleSerializer(BackupScheduleNameSerializer):
     limit_bytes_per_second = serializers.IntegerField(required=False, help_text="0 for none.")
     monthly_read_back_bytes = serializers.IntegerField(
         required=False,
-        help_text="What checks may read of older files in 30 days; by default 1 GiB.",
+        help_text="What checks may download in 30 days; by default 1 GiB.",
     )
     endpoint = _text("The address of the S3 endpoint.")
     signing_region = _text("By default `us-east-1`.")

@@ -93,7 +93,7 @@ class ScheduleForm(forms.Form):
     monthly_read_back_bytes = SizeField(
         label="Read back each month",
         required=False,
-        help_text="Checks download so much of the older files, in turn, to find damage. A provider "
+        help_text="Checks download so much of the new and older files to find damage. A provider "
         "may charge for it.",
     )
     limit_bytes_per_second = RateField(

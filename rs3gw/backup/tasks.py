@@ -44,5 +44,6 @@ def back_up(**_: object) -> NextRun:
 @background_task("rs3gw.backup.tasks.trim_row_changes", Every(600.0, "trim-row-changes"))
 def trim_row_changes(**_: object) -> NextRun:
     """Delete the notes of changed rows that no backup needs any more."""
-    row_changes.keep_only([one.id for one in SCHEDULES.read_all().values() if one.is_regional])
+    regional = (one for one in SCHEDULES.read_all().values() if one.is_regional)
+    row_changes.keep_only([one.id for one in regional if not backup_turns.is_relieved(one)])
     return IDLE

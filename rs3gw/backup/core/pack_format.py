@@ -5,10 +5,12 @@ key of its own, so the offset of a piece serves as its nonce.
 """
 
 import hmac
+import io
 import struct
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
+from itertools import accumulate, starmap
 from typing import NamedTuple
 
 from cryptography.exceptions import InvalidTag
@@ -52,6 +54,19 @@ class Place(NamedTuple):
         return self.offset + self.piece.size_bytes + TAG_BYTES
 
 
+# The fields of a `Piece`. Plain tuples cost a fraction to make and to collect.
+PieceRow = tuple[bytes, int, int, int, int]
+
+
+class Table(NamedTuple):
+    """The pieces of a pack of this size, and where each begins."""
+
+    pack: str
+    size_bytes: int
+    pieces: Sequence[PieceRow]
+    offsets: Sequence[int]
+
+
 class PackCipher:
     """Encrypts and decrypts one pack; raises `DamagedFile`."""
 
@@ -60,11 +75,15 @@ class PackCipher:
         self._cipher = AESGCM(hmac.digest(store_key, pack.encode(), "sha256"))
         self._marker = AESGCM(hmac.digest(store_key, f"fingerprint {pack}".encode(), "sha256"))
 
-    def seal(self, pieces: Sequence[tuple[Piece, bytes]]) -> tuple[bytes, list[Place]]:
-        table = self._encrypt(0, b"".join(_ROW.pack(*piece) for piece, _ in pieces))
-        places = list(self._places(_START_BYTES + len(table), (piece for piece, _ in pieces)))
-        sealed = (self._encrypt(at.offset, one[1]) for at, one in zip(places, pieces, strict=True))
-        return b"".join([len(table).to_bytes(_START_BYTES), table, *sealed]), places
+    def seal(self, pieces: Sequence[PieceRow], contents: Sequence[bytes]) -> tuple[bytes, Table]:
+        table = self._encrypt(0, b"".join(starmap(_ROW.pack, pieces)))
+        sizes = [len(data) + TAG_BYTES for data in contents]
+        *offsets, end = accumulate(sizes, initial=_START_BYTES + len(table))
+        # One buffer of the final size: joining the pieces would need the memory twice.
+        stored = io.BytesIO(bytes(end))
+        stored.write(len(table).to_bytes(_START_BYTES) + table)
+        stored.writelines(map(self._encrypt, offsets, contents))
+        return stored.getvalue(), Table(self._pack, end, pieces, offsets)
 
     def open_table(self, start: bytes) -> list[Place]:
         """Return the places of all pieces; `start` has the pack at least up to `table_end`."""

@@ -4,7 +4,8 @@ The count of a body is on the pieces of one copy. Until it has such a copy, the 
 """
 
 import sqlite3
-from collections import Counter
+import struct
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import groupby
 from operator import itemgetter
@@ -13,17 +14,23 @@ from typing import Any, NamedTuple
 from rs3gw.backup.core.pack_format import PIECE_OVERHEAD_BYTES, Piece, Place, whole_copies
 from rs3gw.backup.packs.catalog_file import CatalogFile
 
+# The hash and the size of a body.
+BODY = struct.Struct(">32sq")
 # They are sorted in memory.
 REFERENCES_PER_STEP = 250_000
+REFERENCES_PER_NOTE = 4096
 WANTED_PER_STEP = 2000
+# A step has the places of all their pieces in memory.
+WANTED_BYTES_PER_STEP = 16 * 2**30
 _ADD_UP = "ON CONFLICT (digest) DO UPDATE SET refs = refs + excluded.refs"
-_SUM_REFERENCES = f"""
-INSERT INTO wanted (digest, size, refs) SELECT digest, MAX(size), SUM(change) FROM reference
-WHERE rowid < ? GROUP BY digest HAVING SUM(change) <> 0 {_ADD_UP}
+_ADD_REFERENCES = f"""
+INSERT OR FAIL INTO wanted (digest, size, refs) SELECT *, {{change}} FROM ({{{{rows}}}}) WHERE TRUE
+{_ADD_UP}, size = MAX(size, excluded.size)
 """  # noqa: S608  (our own text)
 _WANT = f"INSERT INTO wanted (digest, size, refs) VALUES (?, ?, ?) {_ADD_UP}"  # noqa: S608
 _END_OF_STEP = (
-    "SELECT MAX(digest) FROM (SELECT digest FROM wanted WHERE digest > ? ORDER BY 1 LIMIT ?)"
+    "SELECT MAX(digest), TOTAL(size) "
+    "FROM (SELECT digest, size FROM wanted WHERE digest > ? ORDER BY 1 LIMIT ?)"
 )
 _PIECE = "p.digest, p.pack, p.start, p.copy, p.number, p.total, p.size, p.refs"
 _OF_WANTED = f"""
@@ -62,26 +69,26 @@ class BodyUses:
         self._file = file
 
     def clear(self, small_bytes_max: int) -> None:
-        self._file.empty("reference", "wanted", "unlisted")
+        self._file.empty("body_reference", "wanted", "unlisted")
         self._file.execute("UPDATE piece SET refs = 0 WHERE refs <> 0")
         self._file.execute("UPDATE pack SET used = 0")
         self._file.set_fact("amounts", Amounts())
         self._file.set_fact("small_bytes_max", small_bytes_max)
 
-    def refer(self, bodies: Iterable[tuple[bytes, int]], change: int) -> None:
-        """Note a reference more or fewer to each hash and size; `settle` counts them."""
-        query = f"INSERT INTO reference SELECT *, {change:d} FROM ({{rows}})"  # noqa: S608
-        self._file.with_rows(query, bodies)
+    def refer(self, bodies: bytes, change: int) -> None:
+        """Note a reference more or fewer to each `BODY`; `settle` counts them."""
+        step = REFERENCES_PER_NOTE * BODY.size
+        notes = ((bodies[at : at + step], change) for at in range(0, len(bodies), step))
+        self._file.executemany("INSERT INTO body_reference VALUES (?, ?)", notes)
 
     def settle(self, avoided: Collection[str]) -> Iterator[None]:
         """Count the references, and give wanted bodies the copies that exist; yield often."""
         file, after = self._file, b""
-        while (first := file.value("SELECT MIN(rowid) FROM reference")) is not None:
+        while file.value("SELECT 1 FROM body_reference"):
             with file.transaction():
-                for query in (_SUM_REFERENCES, "DELETE FROM reference WHERE rowid < ?"):
-                    file.execute(query, (first + REFERENCES_PER_STEP,))
+                self._add_references()
             yield
-        while last := file.value(_END_OF_STEP, after, WANTED_PER_STEP):
+        while last := self._end_of_step(after, WANTED_PER_STEP):
             with file.transaction():
                 self._settle_range(after, last, avoided)
             after = last
@@ -131,6 +138,27 @@ class BodyUses:
 
     def used_packs(self) -> Iterator[str]:
         return self._file.column("SELECT name FROM pack WHERE name > ? AND used > 0", "")
+
+    def _add_references(self) -> None:
+        """Move the oldest ones to `wanted` by hash, so that each of its pages is written once."""
+        file, by_change = self._file, defaultdict[int, list[bytes]](list)
+        oldest = "SELECT rowid, bodies, change FROM body_reference ORDER BY 1 LIMIT 1"
+        while sum(map(len, by_change.values())) < REFERENCES_PER_STEP and (
+            note := file.execute(oldest).fetchone()
+        ):
+            note_id, bodies, change = note
+            by_change[change] += [
+                bodies[n : n + BODY.size] for n in range(0, len(bodies), BODY.size)
+            ]
+            file.execute("DELETE FROM body_reference WHERE rowid = ?", (note_id,))
+        for change, some in by_change.items():
+            some.sort()
+            file.with_rows(_ADD_REFERENCES.format(change=change), map(BODY.unpack, some))
+
+    def _end_of_step(self, after: bytes, count: int) -> bytes | None:
+        last, size_bytes = self._file.execute(_END_OF_STEP, (after, count)).fetchone()
+        is_too_large = count > 1 and size_bytes > WANTED_BYTES_PER_STEP
+        return self._end_of_step(after, count // 2) if is_too_large else last
 
     def _settle_range(self, after: bytes, last: bytes, avoided: Collection[str]) -> None:
         file, within = self._file, "FROM wanted WHERE digest > ? AND digest <= ?"

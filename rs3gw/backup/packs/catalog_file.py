@@ -15,6 +15,7 @@ from typing import Any
 from rs3gw.backup.core import stream_batches
 from rs3gw.backup.core.backup_format import BackupError
 
+VERSION = 3
 LOCK_SECONDS_MAX = 30.0
 PAGE_ROWS = 500
 ROWS_PER_STATEMENT = 128
@@ -33,7 +34,6 @@ CREATE TABLE IF NOT EXISTS pack (id INTEGER PRIMARY KEY, name TEXT UNIQUE, size,
 CREATE TABLE IF NOT EXISTS piece (
     digest, copy, number, total, size, pack INTEGER, start, PRIMARY KEY (digest, pack, start)
 ) WITHOUT ROWID;
-CREATE TABLE IF NOT EXISTS lock (name PRIMARY KEY, until) WITHOUT ROWID;
 CREATE TABLE fact (name PRIMARY KEY, value) WITHOUT ROWID;
 
 -- pack_catalog. A file's size is as last listed, and NULL if it was not there.
@@ -51,11 +51,19 @@ CREATE TABLE head_list (head, list INTEGER, dropped, PRIMARY KEY (list, head)) W
 CREATE TABLE listed (list INTEGER, position, name TEXT, PRIMARY KEY (list, position)) WITHOUT ROWID;
 CREATE INDEX listed_name ON listed (name);
 
+-- pack_locks
+ALTER TABLE head ADD COLUMN locked_until DEFAULT 0;
+ALTER TABLE file ADD COLUMN locked_until DEFAULT 0;
+CREATE INDEX file_by_lock ON file (locked_until, name) WHERE needs > 0;
+
+-- known_damage
+CREATE TABLE damage (head PRIMARY KEY, record);
+
 -- body_uses
 ALTER TABLE piece ADD COLUMN refs DEFAULT 0;
 ALTER TABLE pack ADD COLUMN used DEFAULT 0;
 CREATE INDEX pack_mostly_unused ON pack (name) WHERE used > 0 AND 2 * used - size < 0;
-CREATE TABLE reference (digest, size, change);
+CREATE TABLE body_reference (bodies, change);
 CREATE TABLE wanted (digest PRIMARY KEY, size, refs, is_block DEFAULT 0) WITHOUT ROWID;
 CREATE TABLE unlisted (pack INTEGER PRIMARY KEY);
 
@@ -70,7 +78,6 @@ CREATE TABLE unsent (block INTEGER PRIMARY KEY, data);
 CREATE TABLE row (key INTEGER PRIMARY KEY, block INTEGER, position, bodies, arn);
 CREATE TABLE stale (key INTEGER PRIMARY KEY);
 CREATE TABLE arn (name PRIMARY KEY, refs) WITHOUT ROWID;
-PRAGMA user_version = 2
 """
 
 
@@ -140,6 +147,8 @@ def open_file(path: Path) -> Iterator[CatalogFile]:
             file.executescript(_OPTIONS)
             if not file.value("PRAGMA user_version"):
                 _create_tables(file)
+            if file.value("PRAGMA user_version") != VERSION:
+                raise sqlite3.DatabaseError("another release has written its catalog")
             yield file
     except sqlite3.DatabaseError as error:
         if not isinstance(error, sqlite3.OperationalError):
@@ -159,3 +168,4 @@ def _create_tables(file: CatalogFile) -> None:
         if not file.value("PRAGMA user_version"):
             for statement in _TABLES.split(";"):
                 file.execute(statement)
+            file.execute(f"PRAGMA user_version = {VERSION}")

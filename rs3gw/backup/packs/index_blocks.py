@@ -5,7 +5,6 @@ a new one. So the work is the same wherever the changed rows are.
 """
 
 import hashlib
-import struct
 from array import array
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
@@ -13,13 +12,12 @@ from itertools import chain
 
 from rs3gw.backup.core import block_merging, row_bits, stream_batches
 from rs3gw.backup.core.region_format import PACKS, Block, Twins, compress, decompress, twin_bodies
+from rs3gw.backup.packs.body_uses import BODY
 from rs3gw.backup.packs.catalog_file import PAGE_ROWS
 from rs3gw.backup.packs.pack_catalog import Catalog
 
 BLOCK_ROWS = 4096
 BLOCK_BYTES = 4 * 2**20
-# The hash and the size of a body.
-BODY = struct.Struct(">32sq")
 # A row's ID, its JSON, each `BODY` that it needs, and its encryption key if that has a name.
 IndexRow = tuple[int, str, bytes, str | None]
 # A row's key has the number of its table above so many bits of its ID.
@@ -152,12 +150,12 @@ class IndexBlocks:
         file.execute("INSERT INTO block_keys VALUES (?, ?)", (block_id, compress(keys.tobytes())))
         places = zip(keys, [block_id] * len(rows), range(len(rows)), bodies, arns, strict=True)
         file.with_rows("REPLACE INTO row {rows}", places)
-        self._uses.refer([(digest, len(data) + 1) for digest in digests], 1)
+        self._uses.refer(b"".join(BODY.pack(digest, len(data) + 1) for digest in digests), 1)
         self._refer(bodies, arns, 1)
         return len(data)
 
     def _refer(self, bodies: Iterable[bytes], arns: Iterable[str | None], change: int) -> None:
-        self._uses.refer(BODY.iter_unpack(b"".join(bodies)), change)
+        self._uses.refer(b"".join(bodies), change)
         counts = Counter(filter(None, arns)).items()
         self._file.executemany(_COUNT_ARN, [(arn, change * count) for arn, count in counts])
 
@@ -201,7 +199,7 @@ class IndexBlocks:
     def _delete(self, block_id: int) -> None:
         file, query = self._file, "SELECT size, first, second FROM block WHERE id = ?"
         size_bytes, *digests = file.execute(query, (block_id,)).fetchone()
-        self._uses.refer([(digest, size_bytes) for digest in digests], -1)
+        self._uses.refer(b"".join(BODY.pack(digest, size_bytes) for digest in digests), -1)
         rows = [(key, block_id) for key in self._keys(block_id)]
         file.executemany("DELETE FROM row WHERE key = ? AND block = ?", rows)
         file.execute("DELETE FROM block_keys WHERE block = ?", (block_id,))

@@ -98,7 +98,10 @@ class KnownHeads:
         outline = json.dumps(json_codec.encode(Head(manifest=manifest, totals=head.totals)))
         with self._file.transaction():
             self._forget(str(name))
-            query = "INSERT INTO head SELECT ?, ?, ?, ?, IFNULL(MAX(turn), 0) + 1 FROM head"
+            query = (
+                "INSERT INTO head (name, stamp, size, outline, turn) "
+                "SELECT ?, ?, ?, ?, IFNULL(MAX(turn), 0) + 1 FROM head"
+            )
             self._file.execute(query, (str(name), stamp, size_bytes, outline))
             rows = [(str(name), *one) for one in lists]
             self._file.executemany("INSERT INTO head_list VALUES (?, ?, ?)", rows)
@@ -122,6 +125,7 @@ class KnownHeads:
     def _forget(self, name: str) -> None:
         with self._file.transaction():
             self._file.execute("DELETE FROM head WHERE name = ?", (name,))
+            self._file.execute("DELETE FROM damage WHERE head = ?", (name,))
             query = "DELETE FROM head_list WHERE list IN (SELECT id FROM list) AND head = ?"
             self._file.execute(query, (name,))
             self._file.set_fact("heads_have_changed", value=True)

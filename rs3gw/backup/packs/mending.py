@@ -2,16 +2,16 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
-from functools import lru_cache, partial
+from functools import cached_property, lru_cache, partial
 
 from rs3gw.backup.core import row_bits
-from rs3gw.backup.core.region_format import KEPT_BODIES, Block, HeadName, Twins, twin_bodies
+from rs3gw.backup.core.region_format import KEPT_BODIES, Block, Head, HeadName, Twins, twin_bodies
 from rs3gw.backup.packs import pack_reads
+from rs3gw.backup.packs.known_damage import PACKS_CACHED, Damage, KnownDamage
 from rs3gw.backup.packs.known_heads import KnownHeads
 from rs3gw.backup.packs.pack_set import PackSet
 from rs3gw.backup.packs.packer import Lane
 
-PACKS_CACHED = 4096
 # Given a hash and a size, yields a body as far as it can be read.
 ReadChunks = Callable[[str, int], Iterable[bytes]]
 
@@ -21,9 +21,30 @@ class Mending:
         self._packs, self._name, self._read_live = packs, name, read_live
         self._store, self._catalog = packs.inventory.store, packs.catalog
         self._read = pack_reads.body_reader(self._store, self._catalog)
-        self._head = self._store.read_head(name)
 
     def run(self) -> None:
+        known = KnownDamage(self._packs.inventory, self._name)
+        if (damage := known.recall()) and damage.is_final and not self._has_new_chance(damage):
+            return
+        self._mend()
+        # A head that was replaced loses this record with the next check.
+        if damage := known.recall():
+            known.keep(replace(damage, is_final=not damage.at_risk))
+
+    @cached_property
+    def _head(self) -> Head:
+        return self._store.read_head(self._name)
+
+    def _has_new_chance(self, damage: Damage) -> bool:
+        """Store the first lost body that can be read again; a deleted head needs no body."""
+        for body in damage.lost.items():
+            self._packs.go_on()
+            if self._packs.packer.add_body(Lane.LARGE, *body, self._read_live(*body)):
+                self._packs.packer.flush()
+                return True
+        return self._name not in self._store.heads()
+
+    def _mend(self) -> None:
         """While anything is lost, the head also names the bad packs: a person may put them back."""
         self._store_again()
         head, (added, lost) = self._head, self._find_packs()

@@ -2,10 +2,12 @@
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from itertools import repeat
+from operator import concat
 from pathlib import Path
 from typing import NamedTuple
 
-from rs3gw.backup.core.pack_format import PIECE_BYTES, Piece, Place, whole_copies
+from rs3gw.backup.core.pack_format import PIECE_BYTES, Piece, Place, Table, whole_copies
 from rs3gw.backup.packs.body_uses import BodyUses
 from rs3gw.backup.packs.catalog_file import CatalogFile, open_file
 
@@ -88,13 +90,12 @@ class Catalog:
         """Record the table of a pack that was found."""
         self._replace(places[0].pack, places[-1].end, places)
 
-    def add_written(self, places: Sequence[Place], fingerprint: bytes) -> None:
+    def add_written(self, table: Table, fingerprint: bytes) -> None:
         """Record a new pack. The wanted bodies that are one piece of it use it at once."""
-        name, size_bytes = places[0].pack, places[-1].end
         with self.file.transaction():
-            self.uses.count_new_pack(self._insert(name, size_bytes, places, _REFS_IF_WANTED))
-            self.set_sizes([(name, size_bytes)])
-            self.set_fingerprint(name, fingerprint)
+            self.uses.count_new_pack(self._insert(table, _REFS_IF_WANTED))
+            self.set_sizes([(table.pack, table.size_bytes)])
+            self.set_fingerprint(table.pack, fingerprint)
 
     def record_damage(self, pack: str, intact: Sequence[Place]) -> None:
         self._replace(pack, _DAMAGED, intact)
@@ -120,15 +121,16 @@ class Catalog:
     def _replace(self, name: str, size_bytes: int, places: Sequence[Place]) -> None:
         with self.file.transaction():
             self._delete(name)
-            self._insert(name, size_bytes, places, refs="0")
+            pieces, offsets = [one.piece for one in places], [one.offset for one in places]
+            self._insert(Table(name, size_bytes, pieces, offsets), refs="0")
             self.set_sizes([(name, self.state(name).size_bytes)])
 
-    def _insert(self, name: str, size_bytes: int, places: Sequence[Place], refs: str) -> int:
-        whole = (one.piece.size_bytes for one in places if one.piece.total == 1)
-        facts = name, size_bytes, min(whole, default=PIECE_BYTES + 1)
+    def _insert(self, table: Table, refs: str) -> int:
+        whole = [size_bytes for _, _, _, total, size_bytes in table.pieces if total == 1]
+        facts = table.pack, table.size_bytes, min(whole, default=PIECE_BYTES + 1)
         query = "INSERT INTO pack (name, size, smallest_body) VALUES (?, ?, ?)"
         pack_id = self.file.execute(query, facts).lastrowid or 0
-        rows = [(*piece, pack_id, offset) for _, offset, piece in places]
+        rows = map(concat, table.pieces, zip(repeat(pack_id), table.offsets))
         self.file.with_rows(_INSERT_PIECES.format(refs=refs), rows)
         return pack_id
 

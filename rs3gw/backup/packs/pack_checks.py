@@ -1,14 +1,16 @@
 """Checks all backups of a store, and finds what each damaged one can no longer restore."""
 
 import math
-from collections.abc import Iterable
+from collections import deque
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
 
 from rs3gw.backup.core.backup_format import DamagedBackup, DamagedFile
 from rs3gw.backup.core.region_format import Head, HeadName
-from rs3gw.backup.packs import pack_reads
 from rs3gw.backup.packs.inventory import Inventory
+from rs3gw.backup.packs.known_damage import KnownDamage
 from rs3gw.backup.packs.known_heads import KnownHeads
 from rs3gw.backup.packs.pack_claims import retired_packs
 from rs3gw.backup.packs.pack_store import PACK_SUFFIX
@@ -16,6 +18,7 @@ from rs3gw.backup_status.core.backup_health import LOST_NAMED_MAX, BackupHealth,
 from rs3gw.common.connection_errors import printable
 
 NAME_CHARS_MAX = 120
+LEFTOVERS_READ_MAX = 8
 HEADS_SHARE_MAX = 0.25
 # By the random end of their names, or new packs would always come next.
 _IN_TURN = (
@@ -51,7 +54,7 @@ class Check:
         inventory.read_tables(one.name for one in there if one.is_needed)
 
     def read_packs(self, budget_bytes: float, after: str) -> str:
-        """Read heads and needed packs in turn, and all that an interrupted backup has left.
+        """Read heads and needed packs in turn, and learn what an interrupted backup has left.
 
         What the last file exceeds of the budget is taken from the next one.
 
@@ -103,11 +106,16 @@ class Check:
         return self._with_losses(verdict, name) if is_harmed else verdict
 
     def _read_leftovers(self) -> None:
-        """Their writer may not have read them back."""
+        """The last ones are read whole: their writer may have stopped because they were bad."""
+        for pack in deque(self._leftovers(), LEFTOVERS_READ_MAX):
+            self._inventory.read_pack(pack)
+        self._inventory.read_tables(self._leftovers())
+
+    def _leftovers(self) -> Iterator[str]:
         for one in self._catalog.in_doubt():
             is_new = one.size_bytes and not one.is_needed and not one.is_known
             if is_new and one.name.endswith(PACK_SUFFIX) and one.name not in self._retired:
-                self._inventory.read_pack(one.name)
+                yield one.name
 
     def _find_bad_packs(self) -> None:
         for pack in self._retired:
@@ -125,18 +133,10 @@ class Check:
         self.bad_packs = {one.name for one in self._catalog.in_doubt() if one.is_needed}
 
     def _with_losses(self, verdict: Verdict, backup: HeadName) -> Verdict:
-        count, first = 0, list[str]()
-        read = pack_reads.body_reader(self._store, self._catalog)
-        try:
-            head = self._store.read_head(backup)
-            for name, bodies in pack_reads.versions(read, head):
-                self._inventory.on_read(0)
-                if not all(self._catalog.copies(sha256) for sha256, _ in bodies):
-                    count += 1
-                    first = [*first, printable(name)[:NAME_CHARS_MAX]][:LOST_NAMED_MAX]
-            has_index = all(any(map(self._catalog.copies, one.names)) for one in head.twins)
-        except (DamagedBackup, DamagedFile):
-            has_index = False
-        if not has_index:
-            return Verdict(name=verdict.name, health=BackupHealth.UNREADABLE)
-        return replace(verdict, health=BackupHealth.DAMAGED, lost_count=count, lost=tuple(first))
+        known = KnownDamage(self._inventory, backup)
+        with suppress(DamagedBackup, DamagedFile):
+            if damage := known.recall() or known.find():
+                lost = tuple(printable(one)[:NAME_CHARS_MAX] for one in damage.first_versions)
+                count = damage.version_count
+                return replace(verdict, health=BackupHealth.DAMAGED, lost_count=count, lost=lost)
+        return Verdict(name=verdict.name, health=BackupHealth.UNREADABLE)

@@ -134,6 +134,11 @@ class Claim:
             if size_bytes is None or name in retired:
                 self._catalog.set_sizes([(name, size_bytes)])
                 raise _Overtaken(f"{name} was deleted during the backup. It is made again.")
+            if size_bytes != self._catalog.state(name).size_bytes:
+                self._catalog.set_sizes([(name, size_bytes)])
+                raise _Overtaken(
+                    f"{name} has another size than was written. Check the destination."
+                )
 
     def _unused(self, before: float | None) -> set[str]:
         """Return the next files to delete; raises `DamagedFile` if a head may need them."""

@@ -22,19 +22,28 @@ class PackSet:
     Args:
         stack: Ends the claim and the threads.
         is_plain: Write the first version of the format; `blocks` must then drop no row.
+        read_back_bytes: How much of the new packs to read back.
 
     Attributes:
         avoided: The packs that are bad or retired.
     """
 
     def __init__(
-        self, inventory: Inventory, stack: ExitStack, *, owner: str, is_plain: bool = False
+        self,
+        inventory: Inventory,
+        stack: ExitStack,
+        *,
+        owner: str,
+        is_plain: bool = False,
+        read_back_bytes: float = 0,
     ) -> None:
         self.inventory, self.catalog, self.is_plain = inventory, inventory.catalog, is_plain
         self._store, self._uses = inventory.store, inventory.catalog.uses
         self.claim = stack.enter_context(closing(Claim(inventory, owner)))
         self.claim.renew()
-        self.packer = Packer(self._store, self.catalog, is_flat=is_plain)
+        self.packer = Packer(
+            self._store, self.catalog, is_flat=is_plain, read_back_bytes=read_back_bytes
+        )
         stack.callback(self.packer.close)
         self.blocks = IndexBlocks(self.catalog)
         self.avoided = retired_packs(self._store)

@@ -8,7 +8,7 @@ from itertools import islice
 
 from rs3gw.backup.core import pack_format, region_format
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile
-from rs3gw.backup.core.pack_format import PackCipher, Piece, Place
+from rs3gw.backup.core.pack_format import PackCipher, PieceRow, Place, Table
 from rs3gw.backup.core.region_format import Head, HeadName
 from rs3gw.backup.destinations import UNFINISHED, Destination
 from rs3gw.common import clock
@@ -126,12 +126,17 @@ class Store:
     def cipher(self, pack: str) -> PackCipher:
         return PackCipher(self._pack_key, pack)
 
-    def write_pack(self, pack: str, pieces: list[tuple[Piece, bytes]]) -> tuple[list[Place], bytes]:
-        """Write a pack and read it back; return its fingerprint too. It empties the list."""
-        stored, places = self.cipher(pack).seal(pieces)
-        pieces.clear()
-        self._put_and_check(pack, stored)
-        return places, self.cipher(pack).fingerprint(stored)
+    def write_pack(
+        self, pack: str, pieces: list[PieceRow], contents: list[bytes], *, reads_back: bool
+    ) -> tuple[Table, bytes]:
+        """Write a pack; return its fingerprint too. It empties `contents`."""
+        stored, table = self.cipher(pack).seal(pieces, contents)
+        contents.clear()
+        if reads_back:
+            self._put_and_check(pack, stored)
+        else:
+            self.destination.put(pack, stored)
+        return table, self.cipher(pack).fingerprint(stored)
 
     def read_stored(self, name: str) -> bytes:
         return self._read(name, 0, None)

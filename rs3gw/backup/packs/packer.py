@@ -3,17 +3,20 @@
 import hashlib
 import math
 import secrets
-from collections import Counter, defaultdict, deque
+from collections import defaultdict, deque
 from collections.abc import Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
+from dataclasses import dataclass, field
 from enum import IntEnum
 
 from rs3gw.backup.core.pack_format import (
     PACK_BYTES,
     PIECE_BYTES,
+    PIECE_OVERHEAD_BYTES,
     PIECES_MAX,
     Piece,
-    Place,
+    PieceRow,
+    Table,
     in_pieces,
 )
 from rs3gw.backup.packs.pack_catalog import Catalog
@@ -33,22 +36,34 @@ class Lane(IntEnum):
     LARGE = 3
 
 
+@dataclass(slots=True)
+class _Draft:
+    pieces: list[PieceRow] = field(default_factory=list)
+    contents: list[bytes] = field(default_factory=list)
+    size_bytes: int = 0
+
+
 class Packer:
     """Close it after use.
 
+    Args:
+        read_back_bytes: New packs are read back while they fit into this. The next check reads
+            that much less.
+
     Attributes:
-        written_bytes: The size of the packs that were read back and are in the catalog.
+        written_bytes: The size of the packs that were written and are in the catalog.
     """
 
-    def __init__(self, store: Store, catalog: Catalog, *, is_flat: bool) -> None:
-        self.written_bytes = 0
+    def __init__(
+        self, store: Store, catalog: Catalog, *, is_flat: bool, read_back_bytes: float
+    ) -> None:
+        self.written_bytes, self._read_back_bytes = 0, read_back_bytes
         self._store, self._catalog = store, catalog
         flat_count = catalog.count_before(store.subfolders, FLAT_PACKS_MAX)
         self._flat_left = math.inf if is_flat else FLAT_PACKS_MAX - flat_count
         self._writers = ThreadPoolExecutor(WRITERS, "backup-packs")
-        self._under_way: deque[Future[tuple[list[Place], bytes]]] = deque()
-        self._pieces: dict[Lane, list[tuple[Piece, bytes]]] = defaultdict(list)
-        self._sizes: Counter[Lane] = Counter()
+        self._under_way: deque[Future[tuple[Table, bytes]]] = deque()
+        self._drafts: dict[Lane, _Draft] = defaultdict(_Draft)
 
     def add_body(self, lane: Lane, sha256: str, size_bytes: int, chunks: Iterable[bytes]) -> bool:
         """Return False, and leave no whole copy, if the bytes do not match the hash."""
@@ -67,23 +82,33 @@ class Packer:
         """Like `add_body`, but faster, and only for a body that is one piece."""
         digest = hashlib.sha256(data).digest()
         if is_right := digest.hex() == sha256 and len(data) <= PIECE_BYTES:
-            self.add_piece(Lane.SMALL, Piece(digest, 0, 0, 1, len(data)), data)
+            self.add_piece(Lane.SMALL, (digest, 0, 0, 1, len(data)), data)
         return is_right
 
-    def add_piece(self, lane: Lane, piece: Piece, data: bytes) -> None:
-        self._pieces[lane].append((piece, data))
-        self._sizes[lane] += len(data)
-        if self._sizes[lane] >= PACK_BYTES or len(self._pieces[lane]) == PIECES_MAX:
+    def add_piece(self, lane: Lane, piece: PieceRow, data: bytes) -> None:
+        draft = self._drafts[lane]
+        draft.pieces.append(piece)
+        draft.contents.append(data)
+        draft.size_bytes += len(data)
+        if draft.size_bytes >= PACK_BYTES or len(draft.pieces) == PIECES_MAX:
             self.end_pack(lane)
 
     def end_pack(self, lane: Lane) -> None:
         """Let the next piece begin a new pack."""
-        if pieces := self._pieces.pop(lane, None):
-            del self._sizes[lane]
+        if draft := self._drafts.pop(lane, None):
+            reads_back = self._spend(draft.size_bytes + len(draft.pieces) * PIECE_OVERHEAD_BYTES)
             self._wait(WRITERS - 1)
             name = self._store.new_pack_name(is_flat=self._flat_left > 0)
             self._flat_left -= 1
-            self._under_way.append(self._writers.submit(self._store.write_pack, name, pieces))
+            self._under_way.append(
+                self._writers.submit(
+                    self._store.write_pack,
+                    name,
+                    draft.pieces,
+                    draft.contents,
+                    reads_back=reads_back,
+                )
+            )
 
     def flush(self) -> None:
         for lane in Lane:
@@ -96,8 +121,16 @@ class Packer:
         self._under_way = deque(one for one in self._under_way if not one.exception())
         self._wait(0)
 
+    def _spend(self, size_bytes: int) -> bool:
+        """Take a pack from the budget for reading back, if it fits."""
+        if fits := size_bytes <= self._read_back_bytes:
+            self._read_back_bytes -= size_bytes
+            file = self._catalog.file
+            file.set_fact("overdrawn_bytes", file.fact("overdrawn_bytes", 0) + size_bytes)
+        return fits
+
     def _wait(self, under_way_max: int) -> None:
         while len(self._under_way) > under_way_max:
-            places, fingerprint = self._under_way.popleft().result()
-            self._catalog.add_written(places, fingerprint)
-            self.written_bytes += places[-1].end
+            table, fingerprint = self._under_way.popleft().result()
+            self._catalog.add_written(table, fingerprint)
+            self.written_bytes += table.size_bytes

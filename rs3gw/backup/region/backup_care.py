@@ -28,13 +28,15 @@ from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage.disks import body_references
 from rs3gw.storage.errors import StorageError
 
+NEW_PACKS_SHARE_MAX = 0.5
+
 
 class Care:
     """Backups of an earlier key get the same care. Those at a former destination are only checked.
 
     Args:
         on_read: Called often, with the bytes that were read; it may raise to stop.
-        budget_bytes: What it may read of old files, at all destinations together.
+        budget_bytes: What it may read back, at all destinations together.
 
     Attributes:
         store: Where the next backup goes.
@@ -82,7 +84,13 @@ class Care:
     @contextmanager
     def writing(self, source: Source | None = None) -> Iterator[PackSet]:
         with self._opened(source or self._source) as inventory, ExitStack() as stack:
-            yield PackSet(inventory, stack, owner=self._owner, is_plain=_needs_plain_format())
+            yield PackSet(
+                inventory,
+                stack,
+                owner=self._owner,
+                is_plain=_needs_plain_format(),
+                read_back_bytes=NEW_PACKS_SHARE_MAX * self._share_bytes,
+            )
 
     def mend(self) -> None:
         for source in self._sources():

@@ -1,20 +1,21 @@
 """Reads the bodies that no pack has, several at a time, and packs them."""
 
 import heapq
-from collections import deque
 from collections.abc import Iterable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from itertools import groupby
-from operator import attrgetter
+from itertools import accumulate, chain, groupby, pairwise
+from operator import attrgetter, itemgetter
 
 from django.conf import settings
+from django.db import connection
 
 from replication.bodies import body_reads
 from replication.bodies.core.body_spans import Span
 from rs3gw.backup.core import stream_batches
 from rs3gw.backup.packs.pack_set import PackSet
 from rs3gw.backup.packs.packer import Lane
+from rs3gw.backup.region import read_ahead
 from rs3gw.common import database
 from rs3gw.storage.disks import body_references
 from rs3gw.storage.disks.body_locations import Body
@@ -25,6 +26,11 @@ SPAN_BYTES = 8 * 2**20
 BATCH_BYTES = 4 * 2**20
 LARGE_PER_BATCH, SMALL_PER_BATCH = 16, 512
 _SMALL = "SELECT sha256, data FROM storage_inlinebody WHERE sha256 IN"
+# One row for all: Python's driver gives up the interpreter's lock for each row.
+_SMALL_JOINED = (
+    "SELECT group_concat(sha256), group_concat(length(data)), CAST(group_concat(data, '') AS BLOB) "
+    "FROM storage_inlinebody WHERE sha256 IN"
+)
 Read = tuple[Span, list[bytes]]
 
 
@@ -32,7 +38,7 @@ def send_wanted(packs: PackSet) -> None:
     """Those that cannot be read, or were deleted meanwhile, stay wanted."""
     uses, limit = packs.catalog.uses, settings.RS3GW_INLINE_BODY_MAX_BYTES
     with ThreadPoolExecutor(READERS, "backup-reads") as readers:
-        small = _send_small(packs, uses.wanted(0, limit))
+        small = _send_small(packs, readers, uses.wanted(0, limit))
         large = _send_large(packs, _read_ahead(readers, uses.wanted(limit + 1)))
         # In step by their hashes: the first kind keeps the processor busy, the second the disks.
         for _ in heapq.merge(small, large):
@@ -55,11 +61,11 @@ def _send_one(packs: PackSet, sha256: str, size_bytes: int) -> None:
         packs.packer.add_body(lane, sha256, size_bytes, _counted(packs, chunks))
 
 
-def _send_small(packs: PackSet, bodies: Iterable[Body]) -> Iterator[str]:
-    for batch in stream_batches.by_size(bodies, lambda body: body[1], BATCH_BYTES, SMALL_PER_BATCH):
-        found = dict[str, object](
-            database.fetch_where_in(_SMALL, (), [sha256 for sha256, _ in batch])
-        )
+def _send_small(
+    packs: PackSet, readers: ThreadPoolExecutor, bodies: Iterable[Body]
+) -> Iterator[str]:
+    batches = stream_batches.by_size(bodies, itemgetter(1), BATCH_BYTES, SMALL_PER_BATCH)
+    for batch, found in read_ahead.results(readers, lambda one: (one, _read_small(one)), batches):
         for sha256, size_bytes in batch:
             data = found.get(sha256)
             is_packed = isinstance(data, bytes) and packs.packer.add_small(sha256, data)
@@ -67,6 +73,18 @@ def _send_small(packs: PackSet, bodies: Iterable[Body]) -> Iterator[str]:
                 _send_one(packs, sha256, size_bytes)
         packs.go_on(sum(size_bytes for _, size_bytes in batch))
         yield batch[-1][0]
+
+
+def _read_small(bodies: list[Body]) -> dict[str, object]:
+    """Return what the database has under these hashes, unchecked."""
+    wanted = [sha256 for sha256, _ in bodies]
+    if connection.vendor != "sqlite":
+        return dict(database.fetch_where_in(_SMALL, (), wanted))
+    [(names, sizes, data)] = database.fetch_where_in(_SMALL_JOINED, (), wanted)
+    if not data:
+        return {}
+    spans = pairwise(accumulate(map(int, sizes.split(",")), initial=0))
+    return dict(zip(names.split(","), [data[start:end] for start, end in spans], strict=True))
 
 
 def _send_large(packs: PackSet, reads: Iterable[Read]) -> Iterator[str]:
@@ -78,7 +96,6 @@ def _send_large(packs: PackSet, reads: Iterable[Read]) -> Iterator[str]:
 
 def _read_ahead(readers: ThreadPoolExecutor, bodies: Iterable[Body]) -> Iterator[Read]:
     """Yield the spans of the bodies in their order; those of a body end where one has failed."""
-    under_way: deque[Future[list[Read]]] = deque()
     failed = ""
 
     def spans() -> Iterator[Span]:
@@ -87,26 +104,14 @@ def _read_ahead(readers: ThreadPoolExecutor, bodies: Iterable[Body]) -> Iterator
                 if sha256 != failed:
                     yield Span(sha256, size_bytes, start, min(SPAN_BYTES, size_bytes - start))
 
-    def results() -> Iterator[Read]:
-        for batch in stream_batches.by_size(
-            spans(), attrgetter("length"), BATCH_BYTES, LARGE_PER_BATCH
-        ):
-            under_way.append(readers.submit(_read_batch, batch))
-            if len(under_way) > READERS:
-                yield from under_way.popleft().result()
-        while under_way:
-            yield from under_way.popleft().result()
-
-    for span, chunks in results():
+    batches = stream_batches.by_size(spans(), attrgetter("length"), BATCH_BYTES, LARGE_PER_BATCH)
+    for span, chunks in chain.from_iterable(read_ahead.results(readers, _read_batch, batches)):
         failed = failed if chunks else span.sha256
         yield span, [] if span.sha256 == failed else chunks
 
 
 def _read_batch(spans: list[Span]) -> list[Read]:
-    try:
-        return [(span, _read(span)) for span in spans]
-    finally:
-        database.release_while_waiting()
+    return [(span, _read(span)) for span in spans]
 
 
 def _read(span: Span) -> list[bytes]:

@@ -106,7 +106,7 @@ class IndexCopy:
             if not is_snapshot:
                 self._blocks.merge_sparse(table, max(0, mark - last_id))
             stale = chain.from_iterable(map(rows.among, self._blocks.stale_ids(table)))
-            new = rows.between(last_id, ID_MAX if is_snapshot else mark)
+            new = rows.between(last_id, ID_MAX if is_snapshot else mark, is_snapshot=is_snapshot)
             self._add(table, chain(stale, new), mark)
 
     def _add(self, table: str, rows: Iterable[IndexRow], mark: int = 0) -> None:

@@ -42,7 +42,7 @@ class Order:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Checked:
-    """A backup that was read back."""
+    """A backup that was written and checked."""
 
     destination: str
     file: str

@@ -12,7 +12,7 @@ BYTES_PER_TRIAL_ROW = 32 * 1024
 
 @dataclass(frozen=True, slots=True)
 class ReadBack:
-    """What the checks of old files download, and how long they need for all; 0 if they are off."""
+    """What the checks download, and how long they need for all; 0 if they are off."""
 
     month_bytes: int
     pass_seconds: int

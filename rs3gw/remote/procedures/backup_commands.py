@@ -37,7 +37,7 @@ _NO_WAIT = flag("--no-wait", "Do not wait for the backups.")
     option("--keep-weeks", "Also keep one of each week."),
     option("--keep-months", "Also keep one of each month."),
     option("--limit", "The bandwidth for sending, such as 20MB/s; 0 for no limit."),
-    option("--read-back", "What checks may download of older files in a month; default 1GiB."),
+    option("--read-back", "What checks may download in a month; default 1GiB."),
     option("--scope", "region (default), or node for a full file of each node."),
     option("--contents", "everything (default), index or settings."),
     click.Option(["--key-file"], type=click.File("rb"), help="Your own backup key."),

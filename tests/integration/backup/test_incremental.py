@@ -5,6 +5,7 @@ import os
 import random
 import shutil
 import threading
+from dataclasses import replace
 from itertools import count
 from pathlib import Path
 
@@ -13,7 +14,9 @@ from django.db import connection, connections, transaction
 from django.urls import reverse
 
 from cluster import selectors as cluster
+from replication.bodies import body_reads
 from replication.log.writes import bucket_writes, object_writes
+from replication.log.writes.register_writes import write_register
 from rs3gw.backup import row_changes, scheduling, tables, tasks
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.core.region_format import PLAIN_MAGIC, VERSIONS, HeadName, bodies_of
@@ -21,13 +24,15 @@ from rs3gw.backup.destinations import FolderDestination
 from rs3gw.backup.packs import index_blocks, pack_reads, packer
 from rs3gw.backup.packs.pack_catalog import open_catalog
 from rs3gw.backup.region import backup_sources, body_sending
+from rs3gw.backup.s3_destination import S3Destination
 from rs3gw.backup_status import node_backups
-from rs3gw.backup_status.backup_registers import SCHEDULES
+from rs3gw.backup_status.backup_registers import REPORTS, SCHEDULES
 from rs3gw.common import node_confirmation
 from rs3gw.config import services as config
 from rs3gw.storage import selectors
+from rs3gw.storage.core.objects import PartInfo
 from rs3gw.storage.disks import blobs
-from rs3gw.storage.models import ObjectVersion, RowChange
+from rs3gw.storage.models import InlineBody, ObjectVersion, RowChange
 from tests.command_lines import run
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.integration.backup.schedules import (
@@ -257,7 +262,7 @@ def test_budget_decides_whether_rot_is_found_and_is_shown(folder, admin_client):
     put_some(cat=LARGE), schedule(folder, monthly_read_back_bytes=0), work()
     flip(packs(folder)[-1]), back_up()
     page = reverse("admin:backups")
-    assert not conditions() and "read no older files" in admin_client.get(page).text
+    assert not conditions() and "read no packs" in admin_client.get(page).text
 
     assert not run("backup schedule --read-back 30MiB --no-wait")[0]
 
@@ -323,3 +328,99 @@ def test_pack_that_was_put_back_is_restored_from(folder):
     delete("cat"), collect(), flip(pack), back_up(), pack.write_bytes(copy)
     command(folder, "restore", first, "--replace")
     assert read_all(objects) == objects
+
+
+@pytest.fixture
+def downloads(monkeypatch):
+    """The sizes of what is read of packs."""
+    sizes, real = [], FolderDestination.read
+
+    def counted(self, name, *span):
+        for chunk in real(self, name, *span):
+            sizes.append(len(chunk) * name.endswith(".pack"))
+            yield chunk
+
+    monkeypatch.setattr(FolderDestination, "read", counted)
+    return sizes
+
+
+def test_new_packs_are_read_back_within_the_budget(folder, monkeypatch, downloads):
+    monkeypatch.setattr(packer, "PACK_BYTES", 100_000)
+    schedule(folder, monthly_read_back_bytes=30 * 500_000)
+    for number in range(1, 5):
+        put_some(**dict.fromkeys("abcdefghijkl", 100_000))
+        assert back_up().problem == ""
+        assert (number - 0.7) * 500_000 < sum(downloads) < number * 500_000
+
+
+@pytest.mark.parametrize(
+    ("budget", "ending", "problem"), [(2**30, b"oops", "other bytes"), (0, b"", "another size")]
+)
+def test_pack_that_arrives_damaged_fails_the_backup(folder, monkeypatch, budget, ending, problem):
+    def spoil(self, name, data, real=FolderDestination.put, **options):
+        real(self, name, data[:-4] + ending if len(data) > LARGE else data, **options)
+
+    put_some(cat=LARGE), schedule(folder, monthly_read_back_bytes=budget)
+    with monkeypatch.context() as patch:
+        patch.setattr(FolderDestination, "put", spoil)
+        assert problem in work().problem and not any(folder.glob("*.rs3gw-region"))
+    assert back_up().problem == "" and "is intact" in command(folder, "verify", folder)
+
+
+def test_index_of_a_damaged_backup_is_read_again_only_if_it_can_be_mended(folder, monkeypatch):
+    cat = put_some(cat=LARGE)["cat"]
+    schedule(folder)
+    first = work().last_file
+    delete("cat"), collect(), packs(folder)[-1].unlink(), back_up()
+
+    with monkeypatch.context() as patch:
+        patch.delattr(pack_reads, "read_rows")
+        assert back_up().problem == "" and conditions() == {"backup_damaged"}
+
+    put("found again", cat), back_up()
+    assert conditions() == {"backup_mended"} and "is intact" in command(folder, "verify", first)
+
+
+@pytest.mark.parametrize("others", [[SCHEDULES], [REPORTS], [SCHEDULES, REPORTS]])
+def test_node_notes_changes_only_if_it_is_the_usual_or_the_last_one(folder, others):
+    put("cat"), schedule(folder), work()
+    for kind in others:
+        [(name, value)] = kind.read_all().items()
+        write_register(kind, name, replace(value, node_id="other"))
+    tasks.trim_row_changes(), put("cat")
+    assert RowChange.objects.exists() == (len(others) == 1)
+    assert_equals_database(back_up())
+
+
+def test_unusual_rows_and_small_bodies_are_read_in_batches(folder, monkeypatch):
+    objects = {key: put(key, b"\0\xff," + key.encode()) for key in ("a\nb", '",-\u2028', "-", "%s")}
+    part = PartInfo(number=1, etag="e", sha256=entry("-").sha256, size_bytes=4).to_json()
+    put("parts", b""), ObjectVersion.objects.filter(key="parts").update(parts=[part] * 100)
+    with monkeypatch.context() as patch:
+        patch.delattr(body_reads, "read_body_range"), schedule(folder)
+        assert_equals_database(work())
+    command(folder, "restore", folder, "--replace")
+    assert read_all(objects) == objects
+
+
+def test_small_body_with_wrong_bytes_is_not_stored(folder):
+    fill(5), InlineBody.objects.filter(sha256=entry("k2").sha256).update(data=b"wrong")
+    schedule(folder)
+    assert "can read: 1, of objects such as photos/k2" in work().problem
+
+
+def test_packs_go_to_a_bucket_side_by_side(folder, server, settings, monkeypatch):
+    monkeypatch.setattr(packer, "PACK_BYTES", 100_000)
+    settings.RS3GW_LOCAL_TARGETS, bucket = ["loopback"], f"vault-{os.urandom(4).hex()}"
+    client_of(server.url).create_bucket(Bucket=bucket)
+    all_under_way = threading.Barrier(4, timeout=30)
+
+    def put_together(self, name, data, real=S3Destination.put, **options):
+        if len(data) > 100_000:
+            all_under_way.wait()
+        real(self, name, data, **options)
+
+    monkeypatch.setattr(S3Destination, "put", put_together)
+    put_some(**dict.fromkeys("abcdefgh", 100_000))
+    schedule(f"s3://{bucket}", endpoint=server.url, access_key=ACCESS_KEY, secret_key=SECRET_KEY)
+    assert_equals_database(work())

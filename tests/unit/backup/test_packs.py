@@ -6,9 +6,9 @@ import math
 import os
 import random
 import threading
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import UTC, datetime, timedelta
-from itertools import count
+from itertools import count, islice
 from pathlib import Path
 from weakref import WeakKeyDictionary
 
@@ -18,7 +18,9 @@ from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile, Totals
 from rs3gw.backup.core.pack_format import PIECE_BYTES
 from rs3gw.backup.core.region_format import Head
-from rs3gw.backup.packs import expiry, index_blocks, pack_reads, packer
+from rs3gw.backup.destinations import Lock
+from rs3gw.backup.packs import expiry, index_blocks, pack_locks, pack_reads, packer
+from rs3gw.backup.packs.body_uses import BODY
 from rs3gw.backup.packs.inventory import Inventory
 from rs3gw.backup.packs.pack_catalog import open_catalog
 from rs3gw.backup.packs.pack_checks import Check
@@ -119,7 +121,7 @@ def write_rows(packs, bodies):
     packs.blocks.merge_sparse("bodies", 0)
     stale = [one for ids in packs.blocks.stale_ids("bodies") for one in ids if one in names]
     rows = [
-        (one, json.dumps([name, size]), index_blocks.BODY.pack(bytes.fromhex(name), size), None)
+        (one, json.dumps([name, size]), BODY.pack(bytes.fromhex(name), size), None)
         for one in stale
         for name, size in [(names[one], len(bodies[names[one]]))]
     ]
@@ -406,3 +408,37 @@ def test_blocks_stay_few_over_many_small_backups():
         back_up(store, bodies := bodies | new_bodies(chance, 2))
     head = store.read_head(store.heads()[-1])
     assert len(head.twins) < 14 and len(head.packs) < 28
+
+
+def test_packs_of_another_nodes_attempt_are_used_without_downloading_them(monkeypatch):
+    monkeypatch.setattr(packer, "PIECES_MAX", 1)
+    files, bodies = {}, new_bodies(random.Random(1), 100, 200_000)
+    with closing(steps_of_backup(store_of(files), bodies)) as steps:
+        list(islice(steps, 3))
+    sent_bytes, _ = back_up(store := store_of(files), bodies, owner="b")
+    assert sent_bytes < 200_000 and store.destination.read_bytes < 20 * 200_000
+    assert restore_all(files) == [set(bodies)]
+
+
+def test_only_locks_that_end_too_soon_cost_anything(monkeypatch):
+    monkeypatch.setattr(packer, "PACK_BYTES", 200)
+
+    def extend(store, day):
+        """Return the files that it asks for, and the catalog's work."""
+        asked, steps, until = [], [], datetime(2030, 1, day, tzinfo=UTC)
+        ends = dict.fromkeys(store.destination.files, until.timestamp() + 2 * 86_400)
+        store.destination.extend_lock = lambda name, lock: asked.append(name) or ends.get(name, 0)
+        with inventory_of(store) as inventory:
+            inventory.catalog.file.set_progress_handler(lambda: steps.append(1), 1)
+            pack_locks.extend_locks(inventory, Lock("COMPLIANCE", until, until))
+        return sorted(asked), len(steps)
+
+    def steps_between_renewals(pack_count):
+        back_up(store := store_of(files := {}), new_bodies(random.Random(1), pack_count, 200))
+        names = sorted(files)
+        del files[names[5]]
+        first, between, renewal = (extend(store, day) for day in (1, 2, 4))
+        assert first[0] == renewal[0] == names and between[0] == [names[5]]
+        return between[1]
+
+    assert steps_between_renewals(300) < 1.5 * steps_between_renewals(30)

@@ -1,0 +1,37 @@
+"""A backup of the release before this one restores, and the next backup uses its packs."""
+
+import os
+import shutil
+
+import pytest
+
+from tests.probe.cluster import MANAGE
+from tests.probe.old_node import BUCKET, OldNode
+from tests.probe.released_code import FORMAT_5, code_of
+
+pytestmark = pytest.mark.timeout(900)
+
+
+def test_old_backup_restores_and_its_packs_are_used_again(tmp_path):
+    node, old = OldNode(tmp_path), code_of(FORMAT_5, tmp_path / "code")
+    folder, key = tmp_path / "backups", ("--key-file", tmp_path / "key")
+    key[1].write_text(os.urandom(32).hex())
+    bodies = {str(size): os.urandom(size) for size in (100, 100_000, 20_000_000)}
+    with node.serving(old):
+        node.s3.create_bucket(Bucket=BUCKET)
+        for name, body in bodies.items():
+            node.s3.put_object(Bucket=BUCKET, Key=name, Body=body)
+        node.run(old, "backup", "schedule", folder, *key)
+    old_packs = set(folder.rglob("*.pack"))
+
+    with node.serving(MANAGE):
+        node.run(MANAGE, "backup", "now")
+
+    assert sum(one.stat().st_size for one in set(folder.rglob("*.pack")) - old_packs) < 100_000
+    first, *_, last = sorted(folder.glob("*.rs3gw-region"))
+    for head in (first, last):
+        shutil.rmtree(tmp_path / "data")
+        node.run(MANAGE, "backup", "restore", head, *key)
+        with node.serving(MANAGE):
+            for name, body in bodies.items():
+                assert node.s3.get_object(Bucket=BUCKET, Key=name)["Body"].read() == body
