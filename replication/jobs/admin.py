@@ -44,7 +44,7 @@ class JobAdmin(ReadOnlyModelAdmin):
     def some_keys(self, job: Any) -> SafeString | str:
         return key_trace_links(job.sample)
 
-    @admin.display(description="Last problem")
+    @admin.display(description="Explanation")
     def problem(self, job: Any) -> SafeString | str:
         return truncated_cell(job.explanation)
 

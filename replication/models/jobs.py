@@ -398,6 +398,17 @@ class CopyJob(DifferingKeys, Job):
             )
         return " ".join(filter(None, [self._problem(), *notes]))
 
+    @property
+    def status_label(self) -> str:
+        return "Partly done" if self._is_partly_done() else super().status_label
+
+    @property
+    def status_tone(self) -> str:
+        return STATE_TONES[JobState.RUNNING] if self._is_partly_done() else super().status_tone
+
+    def _is_partly_done(self) -> bool:
+        return self._has_stopped_at_budget() and self.outcome == JobOutcome.COMPLETE
+
     def _has_stopped_at_budget(self) -> bool:
         is_part = self.kind == CopyKind.VERIFY and self.phase and self.state == JobState.DONE
         return bool(is_part) and self.done_objects < self.total_objects

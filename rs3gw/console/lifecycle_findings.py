@@ -32,8 +32,8 @@ def lifecycle_findings() -> Iterator[Finding]:
         budget = format_exact_duration(settings.RS3GW_LIFECYCLE_RUN_MAX_SECONDS // 2)
         yield declared.LIFECYCLE_READS.finding(
             f"Lifecycle rules are reading {abbreviated_list(sorted(passes))}",
-            advice=f"{sum(passes.values()):,} keys were read so far. The others expire or move "
-            f"once they were read. Each run reads for up to {budget}, half of "
+            advice=f"{sum(passes.values()):,} keys have been read. The others expire or move "
+            f"when their turn comes. Each run reads for up to {budget}, half of "
             "RS3GW_LIFECYCLE_RUN_MAX.",
             value=len(passes),
         )

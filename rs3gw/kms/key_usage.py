@@ -73,6 +73,8 @@ class Protected:
         )
 
     def __str__(self) -> str:
+        if not self.objects and not self.is_complete:
+            return "an unknown number of objects"
         count = f"{self.objects:,} object{'' if self.objects == 1 else 's'}"
         return count if self.is_complete else f"at least {count}"
 

@@ -9,6 +9,7 @@ from urllib.parse import urljoin
 import pytest
 
 from replication.log.writes import bucket_writes
+from replication.models import CopyJob
 from rs3gw.common import clock, database
 from rs3gw.kms import admin as key_pages
 from rs3gw.s3.objects import selection
@@ -87,6 +88,14 @@ def test_page_of_a_key_counts_for_longer_on_request(console, monkeypatch):
     console.post("/api/encryption-keys/", {"account": "root", "name": "pay"})
     pages = follow(console, "/admin/encryption-keys/key/?account=root&name=pay", "Count for longer")
     assert [page["protected"].is_complete for page in pages] == [False, True]
+    assert str(pages[0]["protected"]) == "an unknown number of objects"
+
+
+def test_comparison_that_has_stopped_at_its_budget_is_not_shown_as_done():
+    job = CopyJob(kind="verify", state="done", phase="first", done_objects=1, total_objects=9)
+    assert job.status_label == "Partly done" and job.status_tone != "ok"
+    job.left = 1
+    assert job.status_tone == "warn"
 
 
 def test_listing_does_not_wait_for_one_of_a_past_time(bucket, monkeypatch):
