@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from django.db.models import Exists, OuterRef, Q, QuerySet
+from django.db.models import Exists, OuterRef, QuerySet
 
 from replication.bodies import body_requests, region_bodies, table_answers
 from rs3gw.storage import rows
@@ -42,7 +42,8 @@ def versions_on(disk_ids: Sequence[str]) -> QuerySet[ObjectVersion]:
     # SQLite uses the partial index only if the query repeats its condition.
     whole = ObjectVersion.objects.filter(sha256__in=names).exclude(sha256="").values("pk")
     parted = PartReference.objects.filter(sha256__in=names).values("version")
-    found = ObjectVersion.objects.filter(Q(pk__in=whole) | Q(pk__in=parted))
+    # For an OR of the two, PostgreSQL reads all versions.
+    found = ObjectVersion.objects.filter(pk__in=whole.order_by().union(parted.order_by()))
     return found.filter(state=ObjectState.LIVE).order_by("pk")
 
 
