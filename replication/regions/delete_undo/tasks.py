@@ -42,8 +42,11 @@ def work_on_kept_deletes(**_: object) -> NextRun:
     is_active = member_progress.is_active_member()
     if not is_active or not job_scheduler.is_assigned_to_this_node("kept-deletes"):
         return IDLE
-    run_steps(*(partial(deleted_buckets.remove_copy, name) for name in deleted), _give_turns)
-    return next_run.at(wave_registers.rows().aggregate(first=Min("work_due"))["first"])
+    pauses = {name: deleted_buckets.pause_seconds(name) for name in deleted}
+    due = (name for name in deleted if not pauses[name])
+    run_steps(*(partial(deleted_buckets.remove_copy, name) for name in due), _give_turns)
+    for_waves = next_run.at(wave_registers.rows().aggregate(first=Min("work_due"))["first"])
+    return NextRun(min([for_waves.idle_seconds, *filter(None, pauses.values())]))
 
 
 def _give_turns() -> None:

@@ -25,14 +25,17 @@ from replication.regions.kept_deletes import kept_versions, undo_choice, wave_re
 from replication.regions.kept_deletes.core.waves import DAY_MS, DeletedBucket, Wave
 from replication.regions.standby import held_changes
 from replication.regions.standby.held_changes import DELETION, HELD_CHANGES, WAITING
-from rs3gw.common import clock, hlc, stopping
+from rs3gw.common import clock, hlc, process_state, stopping
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import bucket_rows, clock_shards, rows, selectors, short_transactions
+from rs3gw.storage import bucket_rows, clock_shards, rows, selectors, short_transactions, usage
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket, MultipartUpload, ObjectState, ObjectVersion
 
 # A larger bucket is left to the worker.
 AT_ONCE_ROWS_MAX = 1000
+# A lock or an unseen write may keep a copy for years, and finding it reads the bucket.
+REREAD_ROWS_PER_SECOND = 2000
+_paused_until: dict[str, float] = process_state.resettable({})
 _waiting_deletes = HELD_CHANGES.prepared(value__can_undo=True, value__state=WAITING)
 
 
@@ -74,6 +77,11 @@ def waiting_names() -> list[str]:
     return [one.name.partition("/")[0] for one in _waiting_deletes()]
 
 
+def pause_seconds(name: str) -> float:
+    """Return how long to wait before the next `remove_copy` of a bucket."""
+    return max(0.0, _paused_until.get(name, 0.0) - clock.monotonic())
+
+
 def remove_copy(name: str) -> None:
     """Carry out the held deletion of a bucket, unless a person has to decide."""
     bucket = selectors.find_bucket(name)
@@ -86,7 +94,11 @@ def remove_copy(name: str) -> None:
         return
     is_made_again = len(deleted) < len(generations)
     seen = _deleted_changes(bucket, held, is_made_again=is_made_again)
-    if not is_made_again and bucket_rows.has_objects_beyond_clock(bucket, seen):
+    if _has_locks(bucket) or (
+        not is_made_again and bucket_rows.has_objects_beyond_clock(bucket, seen)
+    ):
+        if seconds := usage.of_bucket(bucket).version_count // REREAD_ROWS_PER_SECOND:
+            _paused_until[name] = clock.monotonic() + seconds
         return
     kept_versions.ensure_store()
     incarnation = str(deleted[-1].incarnation)
@@ -163,14 +175,15 @@ def _newest_hlc() -> int:
 
 
 def _is_protected(bucket: Bucket) -> bool:
+    holds = DeleteHold.objects.filter(bucket=bucket.name, state=HoldState.HELD, is_outgoing=False)
+    has_history = bool(bucket.history) and bucket_rows.live_versions(bucket).exists()
+    return has_history or holds.exclude(node_id="").exists()
+
+
+def _has_locks(bucket: Bucket) -> bool:
     live, now = bucket_rows.live_versions(bucket), clock.utcnow().isoformat()
     found = live.filter(headers__has_key="lock").values_list("headers__lock", flat=True)
-    holds = DeleteHold.objects.filter(bucket=bucket.name, state=HoldState.HELD, is_outgoing=False)
-    return (
-        holds.exclude(node_id="").exists()
-        or (bool(bucket.history) and live.exists())
-        or any(locks.describe_lock(lock, now) for lock in found.iterator())
-    )
+    return any(locks.describe_lock(lock, now) for lock in found.iterator())
 
 
 def _deleted_changes(bucket: Bucket, held: HeldValue, *, is_made_again: bool) -> VectorClock:

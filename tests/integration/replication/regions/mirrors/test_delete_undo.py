@@ -17,12 +17,15 @@ from replication.log.core.batch_encoding import Batch, ItemResult
 from replication.log.receiving import applier
 from replication.regions.agreed import mirror_terms
 from replication.regions.delete_undo import undoing
+from replication.regions.delete_undo.tasks import work_on_kept_deletes
+from replication.regions.gate import deleted_buckets
 from replication.regions.gate.batches import Gate
 from replication.regions.kept_deletes import undo_choice, wave_registers
 from replication.regions.kept_deletes.core import key_plan
 from replication.regions.mirrors import missed_deletions
 from rs3gw.common import clock
 from rs3gw.people import services as people
+from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
 from rs3gw.storage.models import InlineBody, ObjectVersion
 from tests import collector
@@ -39,6 +42,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     work,
 )
 from tests.integration.s3 import signing
+from tests.large_data import add_objects, sqlite_steps
 from tests.mirrors import fail_over
 
 KEYS = "abcd"
@@ -293,6 +297,28 @@ def test_undo_from_a_backup_goes_on_in_turns_after_an_outage(mirrored, network, 
     network.sites[US] = us
     work(eu, us)
     assert shown(us) == shown(eu) == KEYS
+
+
+def test_large_copy_whose_deletion_waits_is_read_again_only_after_a_pause(mirrored, monkeypatch):
+    us, eu = mirrored
+    monkeypatch.setattr(deleted_buckets, "REREAD_ROWS_PER_SECOND", 10)
+    unseen = ObjectVersion.objects.filter(key__startswith="unseen")
+    with eu.entered():
+        add_objects(selectors.get_bucket("files"), [f"unseen{n}" for n in range(2000)])
+        unseen.update(origin_region=EU, listed_sum=None, entry_sum=None)
+    delete(us, KEYS)
+    assert us.delete("files") == 204
+    work(us, eu)
+    with eu.entered():
+        work_on_kept_deletes()
+        with sqlite_steps() as steps:
+            work_on_kept_deletes()
+        assert steps.count < 2000
+        assert deleted_buckets.waiting_names() == ["files"]
+        unseen.delete()
+        monkeypatch.setattr(clock, "monotonic", lambda: time.monotonic() + 201)
+        work_on_kept_deletes()
+        assert selectors.find_bucket("files") is None
 
 
 def test_bucket_that_was_emptied_during_a_long_absence_is_emptied(mirrored):
