@@ -15,6 +15,7 @@ class AcceptedDifference(models.Model):
     actor = models.BigIntegerField()
     span = models.BigIntegerField()
     amount = models.BigIntegerField()
+    until_ms = models.BigIntegerField(default=0)
 
     class Meta:
         default_permissions = ()

@@ -135,6 +135,7 @@ _FREE_BYTES: Format[int | None] = text_of().converted(
 #: items that are current there. What was deleted with the bucket is `lacking` only if the question
 #: has `refills`. With `bodies`, a second list of items, it also answers which of those are
 #: `unreadable`, and which lacking items it has `never_applied`, and whether it `knows_bucket`.
+#: Locked writes are no `others`; `retained` has their keys, and when the first retention ends.
 #: `keys` narrows the range to up to 500 keys, if the answer has `knows_keys`.
 COPIES = Endpoint(
     "POST",

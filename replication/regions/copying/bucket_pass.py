@@ -115,7 +115,11 @@ class BucketPass:
         )
         actor, span = job.tally.get("span", _BEFORE_ALL_SPANS)
         batches: Iterable[list[Range]] = search.batches(after=(actor, span))
-        if job.kind != CopyKind.VERIFY and "span" not in job.tally:
+        if (
+            job.kind != CopyKind.VERIFY
+            and "failover" not in job.options
+            and "span" not in job.tally
+        ):
             batches = _unless_most_differ(batches, versions)
         for spans in batches:
             self._compare_spans(search, spans)
@@ -130,12 +134,14 @@ class BucketPass:
         differences = search.read(spans)
         keys = sorted({key for one in differences for key in one.keys} - self._unsettled)
         wanted_there: set[Dot] = set()
+        retained_until_ms: dict[str, int] = {}
         for start in range(0, len(keys), KEYS_MAX):
             some = replace(self._selection, keys=keys[start : start + KEYS_MAX])
             for page in compare_and_copy.pages(self._turn, self._sender, some):
                 self._count_page(page)
                 self._unsettled |= page.unsettled
                 wanted_there |= page.wanted_there
+                retained_until_ms |= page.retained_until_ms
                 if self._turn.is_halted():
                     raise TransferInterrupted
         self._job.tally["read"] += SPAN_COST * len(spans)
@@ -146,14 +152,14 @@ class BucketPass:
                 for one in differences
                 if self._unsettled.isdisjoint(one.keys)
                 # What has replaced a version in the copy lies in another span, and may get lost.
-                if wanted_there.isdisjoint((addend.actor, addend.seq) for addend in one.only_here)
+                if wanted_there.isdisjoint(one.versions_only_here)
             ]
-            search.accept(harmless, among=spans)
+            search.accept(harmless, retained_until_ms, among=spans)
 
     def _count_page(self, page: PageResult) -> None:
         self._count_done(page.objects, page.size_bytes)
         self._job.tally["left"] += page.left
-        self._job.tally["read"] += 0 if page.repaired else page.objects
+        self._job.tally["read"] += 0 if page.repaired else page.objects + page.unnamed
 
     def _count_done(self, objects: int, size_bytes: int) -> None:
         self._job.done_objects += objects

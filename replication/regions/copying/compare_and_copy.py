@@ -5,7 +5,7 @@ original dot, clock and context, as a lane would send them.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence, Set
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 from cluster import selectors as cluster_selectors
@@ -93,6 +93,7 @@ class PageResult:
         until: The last of them; "" at the end of the selection.
         unsettled: Those that differed, or have changes that may be in transit.
         wanted_there: Their versions that rules send.
+        unnamed, retained_until_ms: As in `ComparisonResponse`.
     """
 
     until: str = ""
@@ -102,6 +103,8 @@ class PageResult:
     left: int = 0
     unsettled: Set[str] = frozenset()
     wanted_there: Set[Dot] = frozenset()
+    unnamed: int = 0
+    retained_until_ms: Mapping[str, int] = field(default_factory=dict)
 
 
 def pages(
@@ -166,6 +169,8 @@ def _compare_next_page(
             for one in result.expected
             if one.item.kind != "tombstone"
         },
+        unnamed=result.answer.unnamed,
+        retained_until_ms=result.answer.retained_until_ms,
     )
 
 

@@ -97,12 +97,7 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
     deleted = EMPTY_CLOCK if span.refills else _clock_of_deleted_copy(name, incarnation)
     missed = [item for item in covered if not deleted.covers(item.actor, item.seq)]
     lacking = set(missed) if bucket is None else _missing_items(bucket, missed, asker)
-    others = [
-        item
-        for item in sorted(their_writes.keys() - set(items))
-        # The source would repeat a delete that is refused here.
-        if not lock_and_history_checks.is_locked(their_writes[item])
-    ]
+    others, retained = _split_by_lock(their_writes, sorted(their_writes.keys() - set(items)))
     shown = {item for item, entry in their_writes.items() if entry.is_latest}
     unreadable = _unreadable_items(bucket, with_bodies, asker) if bucket and with_bodies else set()
     never_applied = _never_applied(lacking) if "bodies" in question else set()
@@ -111,6 +106,7 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
         "until": page.until,
         "lacking": [index for index, item in enumerate(items) if item in lacking],
         "others": [item_to_json(item) for item in others],
+        "retained": list(retained.items()),
         "shown": [index for index, item in enumerate(items) if item in shown],
         "knows_bucket": bool(
             bucket or (incarnation and bucket_state.find_known_bucket(incarnation))
@@ -118,6 +114,22 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
         "never_applied": [index for index, item in enumerate(items) if item in never_applied],
         "unreadable": [index for index, item in enumerate(with_bodies) if item in unreadable],
     }
+
+
+def _split_by_lock(
+    entries: Mapping[Item, Entry], items: Sequence[Item]
+) -> tuple[list[Item], dict[str, int]]:
+    """Return the items without a lock, and when the first retention of each key ends.
+
+    For a locked item, the source would repeat a delete that is refused here.
+    """
+    unlocked, retained, now_ms = [], dict[str, int](), clock.now_ms()
+    for item in items:
+        if not lock_and_history_checks.is_locked(entries[item]):
+            unlocked.append(item)
+        elif (until_ms := lock_and_history_checks.retained_until_ms(entries[item])) > now_ms:
+            retained[item.key] = min(until_ms, retained.get(item.key, until_ms))
+    return unlocked, retained
 
 
 def _never_applied(items: Collection[Item]) -> set[Item]:

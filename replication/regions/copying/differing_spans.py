@@ -4,7 +4,7 @@ A copy may differ for good reasons: a filter, or deletes that are not copied. So
 were all found right keeps the difference of its two sums, and counts as equal while that stays.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import TypeVar
@@ -45,8 +45,9 @@ Request = TypeVar("Request")
 Answer = TypeVar("Answer", bound=SumState)
 SECTIONS_PER_REQUEST = 8
 RECHECK_DELAY_SECONDS = 1.0
-# A reason may end while both sums stay the same, as when a lock expires.
+# A reason may end while both sums stay the same, as when the copy begins to take ACLs.
 RECHECKED_SPANS = 8
+_NEVER_MS = 2**62
 PASSED_CHECK_SECONDS = 3600.0
 FAILED_CHECK_SECONDS = 120.0
 # By region and occasion: the result of `check_sums`, and until when it counts.
@@ -62,6 +63,10 @@ class SpanDifference:
     @property
     def keys(self) -> set[str]:
         return {one.key for one in (*self.only_here, *self.only_there) if one.key}
+
+    @property
+    def versions_only_here(self) -> set[tuple[int, int]]:
+        return {(one.actor, one.seq) for one in self.only_here if not one.is_attribute}
 
     @property
     def amount(self) -> int:
@@ -150,8 +155,14 @@ class SpanSearch:
             for span in spans
         ]
 
-    def accept(self, differences: Sequence[SpanDifference], *, among: Sequence[Range]) -> None:
-        """Accept some differences, in place of those that some spans had."""
+    def accept(
+        self,
+        differences: Sequence[SpanDifference],
+        until_ms: Mapping[str, int],
+        *,
+        among: Sequence[Range],
+    ) -> None:
+        """Accept differences in place of those of some spans; in some keys only until a time."""
         rows = [
             AcceptedDifference(
                 region=self.region,
@@ -160,6 +171,9 @@ class SpanSearch:
                 actor=one.span[0],
                 span=one.span[1],
                 amount=one.amount,
+                until_ms=min(
+                    (until_ms[key] for key in one.keys if key in until_ms), default=_NEVER_MS
+                ),
             )
             for one in differences
             if one.amount
@@ -176,7 +190,7 @@ class SpanSearch:
         return AcceptedDifference.objects.filter(bucket=self.selection.bucket, region=self.region)
 
     def _skipped(self) -> QuerySet[AcceptedDifference]:
-        valid = self._accepted().filter(basis=self.basis)
+        valid = self._accepted().filter(basis=self.basis, until_ms__gt=clock.now_ms())
         return valid if self.skips_accepted else valid.none()
 
     def _differing_spans(self, sections: Sequence[Range]) -> list[Range]:

@@ -173,7 +173,7 @@ def _compare_with_region(
         if not answer.until or item.key <= answer.until
     }
     others = tuple(item for item in answer.others if item not in named)
-    return replace(answer, lacking=answer.lacking | lacking, others=others)
+    return replace(answer, lacking=answer.lacking | lacking, others=others, unnamed=len(others))
 
 
 def _compare_items(
@@ -185,6 +185,7 @@ def _compare_items(
         lacking=frozenset(items[int(index)] for index in reply["lacking"]),
         others=tuple(map(item_from_json, reply["others"])),
         shown=frozenset(items[int(index)] for index in reply["shown"]),
+        retained_until_ms={str(key): int(ms) for key, ms in reply.get("retained", ())},
     )
 
 

@@ -6,7 +6,7 @@ not missing. A key that the source knows never counts as deleted.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from replication.core.index_digest import Cause, Difference, Item, Leaf
 from rs3gw.storage.core.siblings import NULL_VERSION
@@ -81,12 +81,16 @@ class ComparisonResponse:
         lacking: The named items that the copy lacks.
         others: The asking region's other writes in the copy.
         shown: The named items that are the current versions of their keys there.
+        retained_until_ms: By key, when the first retention ends that keeps a write out of `others`.
+        unnamed: How many objects were read there besides the named ones.
     """
 
     until: str = ""
     lacking: frozenset[Item] = frozenset()
     others: tuple[Item, ...] = ()
     shown: frozenset[Item] = frozenset()
+    retained_until_ms: Mapping[str, int] = field(default_factory=dict)
+    unnamed: int = 0
 
 
 def item_to_json(item: Item) -> list[str | int]:

@@ -1,7 +1,9 @@
 """Keeps the versions that a lock or a bucket's history protects from changes of other regions."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
+from datetime import datetime
 
 from django.conf import settings
 
@@ -46,6 +48,13 @@ def protection_reason(bucket: Bucket, entry: Entry) -> str:
 def is_locked(entry: Entry) -> bool:
     """Return whether a retention or a legal hold protects a version now."""
     return not entry.is_tombstone and bool(locks.describe_lock(entry.headers.lock, _now_iso()))
+
+
+def retained_until_ms(entry: Entry) -> int:
+    """Return when the retention of a version ends, which may have passed; 0 if it has none."""
+    with suppress(ValueError, OverflowError):
+        return clock.to_ms(datetime.fromisoformat(entry.headers.lock.get("until", "")))
+    return 0
 
 
 def check_change(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | Refusal:

@@ -163,7 +163,9 @@ def compare(copy: Copy, span: KeyRange, originals: Sequence[Original]) -> Compar
     for key, head in _head_all(copy, unnamed).items():
         if item := item_if_written_here(copy.incarnation, key, head.mark.identity):
             others.append(item)
-    return ComparisonResponse(until=until, lacking=frozenset(lacking), others=tuple(others))
+    return ComparisonResponse(
+        until=until, lacking=frozenset(lacking), others=tuple(others), unnamed=len(unnamed)
+    )
 
 
 def _list(copy: Copy, after: str) -> _Listing:

@@ -34,8 +34,8 @@ def addends(bucket_id: int, spans: Iterable[Range]) -> Sequence[Addend]:
     for actor, span in spans:
         bounds = actor, span * SPAN_ENTRIES, (span + 1) * SPAN_ENTRIES - 1, bucket_id
         found += [
-            Addend(actor, seq, entry_hash("", seq, text), key)
-            for key, _, _, seq, text in fetch_all(_ENTRIES, bounds * 2)
+            Addend(actor, seq, entry_hash("", seq, text), key, is_attribute=signed_bucket < 0)
+            for key, signed_bucket, _, seq, text in fetch_all(_ENTRIES, bounds * 2)
             if is_valid_text(key)
         ]
     return found

@@ -30,6 +30,7 @@ class Addend:
     seq: int
     amount: int
     key: str = field(compare=False)
+    is_attribute: bool = field(compare=False, default=False)
 
     @property
     def span(self) -> Range:

@@ -1,6 +1,7 @@
 """Comparisons and planned fail-overs read what differs, and find it in a bucket of any size."""
 
 from contextlib import ExitStack, contextmanager
+from datetime import timedelta
 from uuid import uuid4
 
 import pytest
@@ -8,6 +9,7 @@ import pytest
 from cluster.errors import PeerRefused
 from cluster.rpc import call
 from replication.log.sending import event_transport
+from replication.log.writes import object_writes
 from replication.models import (
     AcceptedDifference,
     CopyJob,
@@ -22,6 +24,7 @@ from replication.regions.copying import (
     copy_answers,
     differing_spans,
     job_scheduler,
+    remote_index,
     unsendable_gaps,
 )
 from replication.regions.core import copy_comparison
@@ -29,10 +32,12 @@ from replication.regions.failover import report_exchange
 from replication.regions.region_endpoints import COPY_SUMS
 from replication.regions.sending import region_routes
 from replication.repair.anti_entropy import index_sums
-from rs3gw.common import process_state
+from rs3gw.common import clock, process_state
 from rs3gw.storage import selectors, usage
+from rs3gw.storage.core.attribute_merging import RETENTION, retention_value
 from rs3gw.storage.models import Bucket, ObjectVersion, VersionAttribute
 from tests.integration import healing_rounds
+from tests.integration.replication.lock_settings import configure
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
@@ -107,6 +112,17 @@ def lose(site, key):
         assert ObjectVersion.objects.filter(
             bucket__in=list(Bucket.objects.all()), key=key
         ).delete()[0]
+
+
+def retain(key, until):
+    text = f"{until:%Y-%m-%dT%H:%M:%S}.000Z"
+    object_writes.set_attribute(
+        bucket=selectors.get_bucket("books"),
+        key=key,
+        version_id=None,
+        name=RETENTION,
+        value=lambda entry: retention_value("COMPLIANCE", text, entry.headers.lock),
+    )
 
 
 @contextmanager
@@ -188,6 +204,22 @@ def test_removed_region_leaves_no_accepted_differences(sites, compare):
         assert not AcceptedDifference.objects.exists()
 
 
+def test_failover_reads_only_the_keys_that_differ_even_if_they_are_scattered(sites, monkeypatch):
+    us, eu = sites
+    fill(us, 0, 1000)
+    copy(sites, None)
+    lost, asked, compare_keys = {"k00100", "k00400", "k00700"}, set(), remote_index.compare
+    for key in lost:
+        lose(eu, key)
+
+    def record(sender, destination, span, expected):
+        asked.update(one.item.key for one in expected)
+        return compare_keys(sender, destination, span, expected)
+
+    monkeypatch.setattr(remote_index, "compare", record)
+    assert (fail_over(us, eu)["main_site"], asked) == (EU, lost)
+
+
 def test_way_back_is_refused_if_a_large_bucket_lacks_one_version(sites):
     us, eu = sites
     fill(us, 0, 1000)
@@ -235,6 +267,39 @@ def test_key_with_more_versions_than_fit_in_a_request_is_copied_and_compared(
     assert fail_over(us, eu)["main_site"] == EU
     with eu.entered():
         assert (versions.count(), VersionAttribute.objects.count()) == (50, 25)
+
+
+def test_missed_delete_is_repeated_as_soon_as_the_copys_retention_has_ended(
+    sites, compare, monkeypatch
+):
+    us, eu = sites
+    with us.entered():
+        configure("books")
+    assert us.put("books/locked", "text") == 200
+    copy(sites, {})
+    with eu.entered():
+        retain("locked", clock.utcnow() + timedelta(seconds=200))
+    lose(us, "locked")
+    assert compare().differing == 0
+    with us.entered():
+        assert AcceptedDifference.objects.exists()
+    now_ms = clock.now_ms
+    monkeypatch.setattr(clock, "now_ms", lambda: now_ms() + 201_000)
+    monkeypatch.setattr(clock, "utcnow", lambda: clock.from_ms(clock.now_ms()))
+    assert compare().causes == {"deleted_here": 1}
+
+
+def test_newer_tags_of_the_copy_are_accepted_until_it_loses_them(sites, compare):
+    us, eu = sites
+    assert us.put("books/k00z", TAGS, {"tagging": ""}) == 200
+    copy(sites, {})
+    assert eu.put("books/k00z", TAGS, {"tagging": ""}) == 200
+    assert compare().differing == 0
+    with us.entered():
+        assert AcceptedDifference.objects.exists()
+    with eu.entered():
+        VersionAttribute.objects.all().delete()
+    assert compare().causes == {"attribute": 1}
 
 
 def test_change_in_transit_is_not_accepted_as_a_difference(sites, compare, settings):

@@ -214,6 +214,18 @@ def test_large_bucket_is_compared_in_bounded_listings(copied, monkeypatch):
     assert {"a", "b", "d"} == texts(copied).keys() & set(KEYS)
 
 
+def test_keys_that_only_the_endpoint_has_count_for_the_budget(copied, asked, settings, monkeypatch):
+    monkeypatch.setattr(listing_comparison, "LISTED_MAX", 2)
+    for number in range(12):
+        copied.client.put_object(Bucket=copied.bucket.name, Key=f"e{number}", Body=b"theirs")
+    settings.RS3GW_COMPARE_VERSIONS_MAX = 8
+    for heads in (4, 12):
+        settings.RS3GW_COMPARE_INTERVAL_SECONDS = 1e-6
+        job_scheduler.start_due_comparisons()
+        settings.RS3GW_COMPARE_INTERVAL_SECONDS = 0
+        assert (work("verify:far").state, asked.count("HeadObject")) == ("done", heads)
+
+
 def test_permanently_deleted_version_is_repaired_only_once(versioned, settings):
     settings.RS3GW_COMPARE_MARGIN_SECONDS = -60
     versioned.put("k", b"old")
