@@ -11,7 +11,8 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Any, NamedTuple
 
-from rs3gw.backup.core.pack_format import PIECE_OVERHEAD_BYTES, Piece, Place, whole_copies
+from rs3gw.backup.core import stream_batches
+from rs3gw.backup.core.pack_format import PIECE_OVERHEAD_BYTES, Piece, PieceRow, Place, whole_copies
 from rs3gw.backup.packs.catalog_file import CatalogFile
 
 # The hash and the size of a body.
@@ -94,13 +95,16 @@ class BodyUses:
             after = last
             yield
 
-    def count_new_pack(self, pack_id: int) -> None:
+    def count_new_pack(self, pack_id: int, pieces: Sequence[PieceRow]) -> None:
         """Call this for a pack whose pieces were inserted with the counts of wanted bodies."""
         taken = "FROM piece WHERE pack = ? AND refs > 0"
         query = f"DELETE FROM wanted WHERE digest IN (SELECT digest {taken})"  # noqa: S608
-        self._file.execute(query, (pack_id,))
-        query = f"SELECT pack, 0, 1, size, COUNT(*) {taken} GROUP BY size"
-        self._count(self._file.execute(query, (pack_id,)).fetchall())
+        if self._file.execute(query, (pack_id,)).rowcount == len(pieces):
+            sizes = list(Counter(map(itemgetter(-1), pieces)).items())
+        else:
+            query = f"SELECT size, COUNT(*) {taken} GROUP BY size"
+            sizes = self._file.execute(query, (pack_id,)).fetchall()
+        self._count((pack_id, 0, 1, size_bytes, count) for size_bytes, count in sizes)
 
     def release(self, pack: str) -> None:
         """Let the bodies that use a pack be wanted again."""
@@ -153,7 +157,10 @@ class BodyUses:
             file.execute("DELETE FROM body_reference WHERE rowid = ?", (note_id,))
         for change, some in by_change.items():
             some.sort()
-            file.with_rows(_ADD_REFERENCES.format(change=change), map(BODY.unpack, some))
+            for batch in stream_batches.by_count(some, REFERENCES_PER_NOTE):
+                sizes = [size_bytes for _, size_bytes in map(BODY.unpack, batch)]
+                digests = [one[:32] for one in batch]
+                file.with_hashes(_ADD_REFERENCES.format(change=change), digests, sizes)
 
     def _end_of_step(self, after: bytes, count: int) -> bytes | None:
         last, size_bytes = self._file.execute(_END_OF_STEP, (after, count)).fetchone()

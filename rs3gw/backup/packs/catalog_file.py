@@ -109,6 +109,11 @@ class CatalogFile(sqlite3.Connection):
             marks = ",".join([f"({','.join('?' * len(some[0]))})"] * len(some))
             self.execute(statement.format(rows=f"VALUES {marks}"), list(chain.from_iterable(some)))
 
+    def with_hashes(self, statement: str, digests: Iterable[bytes], numbers: list[int]) -> None:
+        """Like `with_rows`, but faster, for rows of a `hash` and a `value`."""
+        rows = "SELECT substr(?, 32 * key + 1, 32) AS hash, value FROM json_each(?)"
+        self.execute(statement.format(rows=rows), (b"".join(digests), json.dumps(numbers)))
+
     def fact(self, name: str, default: Any = None) -> Any:
         text = self.value("SELECT value FROM fact WHERE name = ?", name)
         return default if text is None else json.loads(text)

@@ -2,8 +2,6 @@
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from itertools import repeat
-from operator import concat
 from pathlib import Path
 from typing import NamedTuple
 
@@ -19,10 +17,12 @@ _STATES = (
     "SELECT name, file.size, needs > 0, is_whole, pack.id IS NOT NULL, IFNULL(used, 0) > 0 "
     "FROM file {index} LEFT JOIN pack USING (name)"
 )
-_INSERT_PIECES = "INSERT OR FAIL INTO piece SELECT *, {refs} FROM ({{rows}})"
-_REFS_IF_WANTED = (
-    "IFNULL((SELECT refs FROM wanted WHERE digest = column1 AND column4 = 1 AND refs > 0), 0)"
-)
+# The bodies that are one piece; a value has its offset above its size.
+_INSERT_WHOLE = """
+INSERT OR FAIL INTO piece SELECT hash, 0, 0, 1, value & 0xffffffff, {pack_id},
+value >> 32, {refs} FROM ({{rows}})
+"""
+_REFS_IF_WANTED = "IFNULL((SELECT refs FROM wanted WHERE digest = hash AND refs > 0), 0)"
 _SET_SIZE = """
 INSERT INTO file (name, size, is_whole)
 VALUES (?1, ?2, EXISTS (SELECT 1 FROM pack WHERE name = ?1 AND size = ?2))
@@ -93,7 +93,7 @@ class Catalog:
     def add_written(self, table: Table, fingerprint: bytes) -> None:
         """Record a new pack. The wanted bodies that are one piece of it use it at once."""
         with self.file.transaction():
-            self.uses.count_new_pack(self._insert(table, _REFS_IF_WANTED))
+            self.uses.count_new_pack(self._insert(table, _REFS_IF_WANTED), table.pieces)
             self.set_sizes([(table.pack, table.size_bytes)])
             self.set_fingerprint(table.pack, fingerprint)
 
@@ -126,12 +126,21 @@ class Catalog:
             self.set_sizes([(name, self.state(name).size_bytes)])
 
     def _insert(self, table: Table, refs: str) -> int:
-        whole = [size_bytes for _, _, _, total, size_bytes in table.pieces if total == 1]
-        facts = table.pack, table.size_bytes, min(whole, default=PIECE_BYTES + 1)
+        digests, sizes, values, others = [], [], [], []
+        for piece, offset in zip(table.pieces, table.offsets, strict=True):
+            digest, _, _, total, size_bytes = piece
+            if total == 1:
+                digests.append(digest)
+                sizes.append(size_bytes)
+                values.append(offset << 32 | size_bytes)
+            else:
+                others.append((piece, offset))
+        facts = table.pack, table.size_bytes, min(sizes, default=PIECE_BYTES + 1)
         query = "INSERT INTO pack (name, size, smallest_body) VALUES (?, ?, ?)"
         pack_id = self.file.execute(query, facts).lastrowid or 0
-        rows = map(concat, table.pieces, zip(repeat(pack_id), table.offsets))
-        self.file.with_rows(_INSERT_PIECES.format(refs=refs), rows)
+        self.file.with_hashes(_INSERT_WHOLE.format(pack_id=pack_id, refs=refs), digests, values)
+        rows = [(*piece, pack_id, offset, 0) for piece, offset in others]
+        self.file.with_rows("INSERT INTO piece {rows}", rows)
         return pack_id
 
     def _delete(self, pack: str) -> None:

@@ -78,12 +78,15 @@ class Packer:
             size_bytes -= len(data)
         return not size_bytes
 
-    def add_small(self, sha256: str, data: bytes) -> bool:
-        """Like `add_body`, but faster, and only for a body that is one piece."""
-        digest = hashlib.sha256(data).digest()
-        if is_right := digest.hex() == sha256 and len(data) <= PIECE_BYTES:
-            self.add_piece(Lane.SMALL, (digest, 0, 0, 1, len(data)), data)
-        return is_right
+    def add_small(self, bodies: Iterable[tuple[str, bytes]]) -> set[str]:
+        """Like `add_body`, but faster, for bodies that are one piece; return those that it took."""
+        taken, lane = set(), Lane.SMALL
+        for sha256, data in bodies:
+            digest = hashlib.sha256(data).digest()
+            if digest.hex() == sha256 and len(data) <= PIECE_BYTES:
+                self.add_piece(lane, (digest, 0, 0, 1, len(data)), data)
+                taken.add(sha256)
+        return taken
 
     def add_piece(self, lane: Lane, piece: PieceRow, data: bytes) -> None:
         draft = self._drafts[lane]

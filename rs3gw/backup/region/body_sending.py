@@ -1,9 +1,11 @@
 """Reads the bodies that no pack has, several at a time, and packs them."""
 
 import heapq
+import os
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 from itertools import accumulate, chain, groupby, pairwise
 from operator import attrgetter, itemgetter
 
@@ -13,11 +15,13 @@ from django.db import connection
 from replication.bodies import body_reads
 from replication.bodies.core.body_spans import Span
 from rs3gw.backup.core import stream_batches
+from rs3gw.backup.core.pack_format import PIECE_BYTES
 from rs3gw.backup.packs.pack_set import PackSet
 from rs3gw.backup.packs.packer import Lane
 from rs3gw.backup.region import read_ahead
 from rs3gw.common import database
-from rs3gw.storage.disks import body_references
+from rs3gw.storage.disks import blobs, body_references
+from rs3gw.storage.disks.body_folders import BodyFile, Wait
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import StorageError
 
@@ -66,25 +70,24 @@ def _send_small(
 ) -> Iterator[str]:
     batches = stream_batches.by_size(bodies, itemgetter(1), BATCH_BYTES, SMALL_PER_BATCH)
     for batch, found in read_ahead.results(readers, lambda one: (one, _read_small(one)), batches):
+        packed = packs.packer.add_small(found)
         for sha256, size_bytes in batch:
-            data = found.get(sha256)
-            is_packed = isinstance(data, bytes) and packs.packer.add_small(sha256, data)
-            if not is_packed and _may_exist(sha256):
+            if sha256 not in packed and _may_exist(sha256):
                 _send_one(packs, sha256, size_bytes)
-        packs.go_on(sum(size_bytes for _, size_bytes in batch))
+        packs.go_on(sum(map(itemgetter(1), batch)))
         yield batch[-1][0]
 
 
-def _read_small(bodies: list[Body]) -> dict[str, object]:
+def _read_small(bodies: list[Body]) -> Iterable[tuple[str, bytes]]:
     """Return what the database has under these hashes, unchecked."""
     wanted = [sha256 for sha256, _ in bodies]
     if connection.vendor != "sqlite":
-        return dict(database.fetch_where_in(_SMALL, (), wanted))
+        return sorted(database.fetch_where_in(_SMALL, (), wanted))
     [(names, sizes, data)] = database.fetch_where_in(_SMALL_JOINED, (), wanted)
     if not data:
-        return {}
+        return ()
     spans = pairwise(accumulate(map(int, sizes.split(",")), initial=0))
-    return dict(zip(names.split(","), [data[start:end] for start, end in spans], strict=True))
+    return zip(names.split(","), [data[start:end] for start, end in spans], strict=True)
 
 
 def _send_large(packs: PackSet, reads: Iterable[Read]) -> Iterator[str]:
@@ -111,7 +114,28 @@ def _read_ahead(readers: ThreadPoolExecutor, bodies: Iterable[Body]) -> Iterator
 
 
 def _read_batch(spans: list[Span]) -> list[Read]:
-    return [(span, _read(span)) for span in spans]
+    return [(span, _read_unchecked(span) or _read(span)) for span in spans]
+
+
+def _read_unchecked(span: Span) -> list[bytes]:
+    """Return this node's file of a body that is one span. Checking its sums would read it twice.
+
+    The packer refuses wrong bytes by their hash. `send_rest` then reports them, and asks elsewhere.
+    """
+    with suppress(StorageError, OSError):
+        if span.length == span.size_bytes and (
+            file := blobs.open_checked(*span.body, wait=Wait.BRIEFLY)[0]
+        ):
+            with file:
+                read = partial(_read_piece, file)
+                return file.run(
+                    lambda: list(map(read, range(0, span.length, PIECE_BYTES))), span.length
+                )
+    return []
+
+
+def _read_piece(file: BodyFile, start: int) -> bytes:
+    return os.pread(file.fileno(), min(PIECE_BYTES, file.size_bytes - start), start)
 
 
 def _read(span: Span) -> list[bytes]:

@@ -403,8 +403,11 @@ def test_unusual_rows_and_small_bodies_are_read_in_batches(folder, monkeypatch):
     assert read_all(objects) == objects
 
 
-def test_small_body_with_wrong_bytes_is_not_stored(folder):
-    fill(5), InlineBody.objects.filter(sha256=entry("k2").sha256).update(data=b"wrong")
+@pytest.mark.parametrize("size_bytes", [100, 100_000, LARGE])
+def test_body_with_wrong_bytes_is_not_stored(folder, size_bytes):
+    fill(2), put_some(k2=size_bytes)
+    if not InlineBody.objects.filter(sha256=entry("k2").sha256).update(data=b"wrong"):
+        flip(blobs.file_path(entry("k2").sha256), 0)
     schedule(folder)
     assert "can read: 1, of objects such as photos/k2" in work().problem
 
