@@ -145,9 +145,10 @@ def test_views_agree_while_other_region_fails(regions):
         regions.expect_lost(us, EU, "has not answered")
         regions.expect_lost(us_2, EU, "has not answered")
         regions.expect_lost(eu, US, "cannot reach this region")
-    for name in ("orders", "photos"):
+    # Every node has a small object. The other region rightly warns if an only copy goes down.
+    for name, size_bytes in (("orders", 100), ("photos", 300_000)):
         cluster.s3(us).create_bucket(Bucket=name)
-        cluster.s3(us).put_object(Bucket=name, Key="a", Body=b"a" * 300_000)
+        cluster.s3(us).put_object(Bucket=name, Key="a", Body=b"a" * size_bytes)
     regions.api(us, "POST", "/api/rules/", {"name": "orders", "bucket": "orders", "region": EU})
     regions.expect(us, "warning", "1 of 2 buckets", rs3gw_buckets_without_remote_copy=1)
     wait_until(
