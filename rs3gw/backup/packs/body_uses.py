@@ -33,6 +33,13 @@ _END_OF_STEP = (
     "SELECT MAX(digest), TOTAL(size) "
     "FROM (SELECT digest, size FROM wanted WHERE digest > ? ORDER BY 1 LIMIT ?)"
 )
+# One row for all: Python's driver gives up the interpreter's lock for each row.
+_WANTED_JOINED = """
+SELECT MAX(digest), group_concat(hex(digest)), group_concat(size) FROM (
+    SELECT digest, size FROM wanted WHERE digest > ? AND size BETWEEN ? AND ? AND NOT is_block
+    ORDER BY digest LIMIT ?
+)
+"""
 _PIECE = "p.digest, p.pack, p.start, p.copy, p.number, p.total, p.size, p.refs"
 _OF_WANTED = f"""
 SELECT {_PIECE}, w.refs FROM wanted w CROSS JOIN piece p ON p.digest = w.digest
@@ -119,9 +126,15 @@ class BodyUses:
 
     def wanted(self, low_bytes: int = 0, high_bytes: int = 2**62) -> Iterator[tuple[str, int]]:
         """Yield hash and size of the objects' bodies with such a size that no pack has."""
-        query = "SELECT digest, size FROM wanted WHERE digest > ? AND size BETWEEN ? AND ?"
-        for page in self._file.pages(f"{query} AND NOT is_block", b"", low_bytes, high_bytes):
-            yield from [(digest.hex(), size_bytes) for digest, size_bytes in page]
+        after = b""
+        while True:
+            bounds = after, low_bytes, high_bytes, WANTED_PER_STEP
+            after, names, sizes = self._file.execute(_WANTED_JOINED, bounds).fetchone()
+            if after is None:
+                return
+            yield from sorted(
+                zip(names.lower().split(","), map(int, sizes.split(",")), strict=True)
+            )
 
     def wanted_amount(self, high_bytes: int = 2**62) -> tuple[int, int]:
         """Return how many those are, and their size."""

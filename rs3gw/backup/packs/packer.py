@@ -4,7 +4,7 @@ import hashlib
 import math
 import secrets
 from collections import defaultdict, deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from enum import IntEnum
@@ -77,6 +77,13 @@ class Packer:
             self.add_piece(lane, Piece(wanted, copy, number, total, len(data)), data)
             size_bytes -= len(data)
         return not size_bytes
+
+    def add_checked(self, lane: Lane, sha256: str, pieces: Sequence[bytes]) -> None:
+        """Add all pieces of a body, which the caller has compared with its hash."""
+        digest, total = bytes.fromhex(sha256), len(pieces)
+        copy = secrets.randbits(63) if total > 1 else 0
+        for number, data in enumerate(pieces):
+            self.add_piece(lane, Piece(digest, copy, number, total, len(data)), data)
 
     def add_small(self, bodies: Iterable[tuple[str, bytes]]) -> set[str]:
         """Like `add_body`, but faster, for bodies that are one piece; return those that it took."""

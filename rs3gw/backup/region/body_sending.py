@@ -1,5 +1,6 @@
 """Reads the bodies that no pack has, several at a time, and packs them."""
 
+import hashlib
 import heapq
 import os
 from collections.abc import Iterable, Iterator
@@ -15,7 +16,7 @@ from django.db import connection
 from replication.bodies import body_reads
 from replication.bodies.core.body_spans import Span
 from rs3gw.backup.core import stream_batches
-from rs3gw.backup.core.pack_format import PIECE_BYTES
+from rs3gw.backup.core.pack_format import PIECE_BYTES, in_pieces
 from rs3gw.backup.packs.pack_set import PackSet
 from rs3gw.backup.packs.packer import Lane
 from rs3gw.backup.region import read_ahead
@@ -93,7 +94,10 @@ def _read_small(bodies: list[Body]) -> Iterable[tuple[str, bytes]]:
 def _send_large(packs: PackSet, reads: Iterable[Read]) -> Iterator[str]:
     for (sha256, size_bytes), spans in groupby(reads, lambda read: read[0].body):
         chunks = (chunk for _, some in spans for chunk in some)
-        packs.packer.add_body(Lane.LARGE, sha256, size_bytes, _counted(packs, chunks))
+        if size_bytes <= SPAN_BYTES:
+            packs.packer.add_checked(Lane.LARGE, sha256, list(in_pieces(_counted(packs, chunks))))
+        else:
+            packs.packer.add_body(Lane.LARGE, sha256, size_bytes, _counted(packs, chunks))
         yield sha256
 
 
@@ -114,18 +118,23 @@ def _read_ahead(readers: ThreadPoolExecutor, bodies: Iterable[Body]) -> Iterator
 
 
 def _read_batch(spans: list[Span]) -> list[Read]:
-    return [(span, _read_unchecked(span) or _read(span)) for span in spans]
+    return [
+        (one, _read_whole(one) if one.size_bytes <= SPAN_BYTES else _read(one)) for one in spans
+    ]
+
+
+def _read_whole(span: Span) -> list[bytes]:
+    """Return a body that is one span if it has its hash. `send_rest` reports the others."""
+    chunks, found = _read_unchecked(span) or _read(span), hashlib.sha256()
+    for chunk in chunks:
+        found.update(chunk)
+    return chunks if found.hexdigest() == span.sha256 else []
 
 
 def _read_unchecked(span: Span) -> list[bytes]:
-    """Return this node's file of a body that is one span. Checking its sums would read it twice.
-
-    The packer refuses wrong bytes by their hash. `send_rest` then reports them, and asks elsewhere.
-    """
+    """Return this node's file of a body. Checking its sums would read it twice."""
     with suppress(StorageError, OSError):
-        if span.length == span.size_bytes and (
-            file := blobs.open_checked(*span.body, wait=Wait.BRIEFLY)[0]
-        ):
+        if file := blobs.open_checked(*span.body, wait=Wait.BRIEFLY)[0]:
             with file:
                 read = partial(_read_piece, file)
                 return file.run(
