@@ -11,7 +11,7 @@ from rs3gw.backup.packs.index_blocks import IndexBlocks
 from rs3gw.backup.packs.inventory import Inventory
 from rs3gw.backup.packs.known_heads import KnownHeads
 from rs3gw.backup.packs.pack_claims import Claim, retired_packs
-from rs3gw.backup.packs.packer import Lane, Packer
+from rs3gw.backup.packs.packer import IS_SUSPECT, Lane, Packer
 
 COMPACTED_PER_STEP = 64
 
@@ -49,6 +49,8 @@ class PackSet:
         self.avoided = retired_packs(self._store)
         KnownHeads(inventory).update()
         inventory.look_for_doubtful()
+        if self.catalog.file.fact(IS_SUSPECT):
+            self._read_packs_of_failed_attempts()
         self._give_up_bad_packs()
         self.settle()
         self.blocks.dissolve_lost()
@@ -92,7 +94,14 @@ class PackSet:
     def commit(self, name: HeadName, head: Head) -> tuple[int, int]:
         """Write a finished head; return the size of all its packs, and of the new ones."""
         self.claim.commit(name, head)
+        self.catalog.file.set_fact(IS_SUSPECT, False)
         return self._uses.amounts().pack_bytes, self.packer.written_bytes
+
+    def _read_packs_of_failed_attempts(self) -> None:
+        for one in self.catalog.in_doubt():
+            if one.is_whole:
+                self.inventory.read_pack(one.name)
+                self.claim.renew()
 
     def _give_up_bad_packs(self) -> None:
         bad = [one for one in self.catalog.in_doubt() if one.is_known and not one.is_whole]
@@ -104,9 +113,9 @@ class PackSet:
     def _compact(self) -> None:
         """Copy the pieces in use out of mostly unused packs. None merge, so twins stay apart."""
         for packs in stream_batches.by_count(self._uses.mostly_unused_packs(), COMPACTED_PER_STEP):
-            for pack in packs:
-                self._copy_pieces(pack)
-            self.packer.flush()
+            with self.packer.replacing():
+                for pack in packs:
+                    self._copy_pieces(pack)
             self.avoided.update(packs)
             for pack in packs:
                 self._uses.release(pack)

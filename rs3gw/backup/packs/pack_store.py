@@ -21,6 +21,10 @@ SKIPPED_FILES_MAX = 200
 PIECES_PER_READ = 4
 
 
+class OtherBytesReadBack(BackupError):
+    """The destination has changed a file that it had accepted."""
+
+
 def key_id(secret: str, schedule_id: str) -> str:
     return derive_key(secret, f"backup-name/{schedule_id}")[:4].hex()
 
@@ -184,6 +188,6 @@ class Store:
         if not is_same or offset != len(stored):
             with suppress(BackupError):
                 self.destination.delete(name)
-            raise BackupError(
+            raise OtherBytesReadBack(
                 f"{name} was written, but other bytes were read back. Check the destination's disk."
             )

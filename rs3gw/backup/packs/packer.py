@@ -4,8 +4,9 @@ import hashlib
 import math
 import secrets
 from collections import defaultdict, deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from enum import IntEnum
 
@@ -20,11 +21,13 @@ from rs3gw.backup.core.pack_format import (
     in_pieces,
 )
 from rs3gw.backup.packs.pack_catalog import Catalog
-from rs3gw.backup.packs.pack_store import Store
+from rs3gw.backup.packs.pack_store import OtherBytesReadBack, Store
 
 WRITERS = 4
 # Further packs go into subfolders: each backup lists the store's own folder for claims.
 FLAT_PACKS_MAX = 100
+# A fact of the catalog: the destination has changed a pack since the last backup.
+IS_SUSPECT = "is_suspect"
 
 
 class Lane(IntEnum):
@@ -59,6 +62,7 @@ class Packer:
     ) -> None:
         self.written_bytes, self._read_back_bytes = 0, read_back_bytes
         self._store, self._catalog = store, catalog
+        self._reads_all = bool(catalog.file.fact(IS_SUSPECT))
         flat_count = catalog.count_before(store.subfolders, FLAT_PACKS_MAX)
         self._flat_left = math.inf if is_flat else FLAT_PACKS_MAX - flat_count
         self._writers = ThreadPoolExecutor(WRITERS, "backup-packs")
@@ -106,7 +110,8 @@ class Packer:
     def end_pack(self, lane: Lane) -> None:
         """Let the next piece begin a new pack."""
         if draft := self._drafts.pop(lane, None):
-            reads_back = self._spend(draft.size_bytes + len(draft.pieces) * PIECE_OVERHEAD_BYTES)
+            size_bytes = draft.size_bytes + len(draft.pieces) * PIECE_OVERHEAD_BYTES
+            reads_back = self._reads_all or self._spend(size_bytes)
             self._wait(WRITERS - 1)
             name = self._store.new_pack_name(is_flat=self._flat_left > 0)
             self._flat_left -= 1
@@ -120,6 +125,16 @@ class Packer:
                 )
             )
 
+    @contextmanager
+    def replacing(self) -> Iterator[None]:
+        """Write and read back all that is added meanwhile, because older copies go for it."""
+        before, self._reads_all = self._reads_all, True
+        try:
+            yield
+            self.flush()
+        finally:
+            self._reads_all = before
+
     def flush(self) -> None:
         for lane in Lane:
             self.end_pack(lane)
@@ -128,6 +143,8 @@ class Packer:
     def close(self) -> None:
         """After an error, the next attempt can use the packs that were under way."""
         self._writers.shutdown()
+        if any(isinstance(one.exception(), OtherBytesReadBack) for one in self._under_way):
+            self._catalog.file.set_fact(IS_SUSPECT, True)
         self._under_way = deque(one for one in self._under_way if not one.exception())
         self._wait(0)
 
@@ -141,6 +158,7 @@ class Packer:
 
     def _wait(self, under_way_max: int) -> None:
         while len(self._under_way) > under_way_max:
-            table, fingerprint = self._under_way.popleft().result()
+            table, fingerprint = self._under_way[0].result()
+            self._under_way.popleft()
             self._catalog.add_written(table, fingerprint)
             self.written_bytes += table.size_bytes

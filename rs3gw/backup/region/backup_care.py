@@ -99,7 +99,7 @@ class Care:
                 with self.writing(source) as packs:
                     for name in reversed(HeadName.among(names)):
                         # The next check names a backup that was lost meanwhile.
-                        with suppress(DamagedBackup, DamagedFile):
+                        with suppress(DamagedBackup, DamagedFile), packs.packer.replacing():
                             Mending(packs, name, _live_bytes).run()
 
     def make_room(self) -> None:

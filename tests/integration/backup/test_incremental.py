@@ -367,6 +367,31 @@ def test_pack_that_arrives_damaged_fails_the_backup(folder, monkeypatch, budget,
     assert back_up().problem == "" and "is intact" in command(folder, "verify", folder)
 
 
+def spoil_packs(patch, size_bytes_min):
+    def spoil(self, name, data, real=FolderDestination.put, **options):
+        real(self, name, data[:-4] + b"oops" if len(data) > size_bytes_min else data, **options)
+
+    patch.setattr(FolderDestination, "put", spoil)
+
+
+def test_destination_that_has_changed_a_pack_must_prove_all_new_ones(folder, monkeypatch):
+    monkeypatch.setattr(packer, "PACK_BYTES", 100_000)
+    put_some(**dict.fromkeys("abcdef", 100_000))
+    schedule(folder, monthly_read_back_bytes=30 * 250_000)
+    with monkeypatch.context() as patch:
+        spoil_packs(patch, 100_000)
+        assert "other bytes" in work().problem
+        schedule(folder, monthly_read_back_bytes=0)
+        assert "other bytes" in back_up().problem
+    assert back_up().problem == "" and "is intact" in command(folder, "verify", folder)
+
+
+def test_compacted_pack_is_read_back_without_a_budget(folder, monkeypatch):
+    put_some(cat=100_000, dog=900_000), schedule(folder, monthly_read_back_bytes=0), work()
+    delete("dog"), spoil_packs(monkeypatch, 100_000)
+    assert "other bytes" in back_up().problem
+
+
 def test_index_of_a_damaged_backup_is_read_again_only_if_it_can_be_mended(folder, monkeypatch):
     cat = put_some(cat=LARGE)["cat"]
     schedule(folder)
