@@ -115,9 +115,9 @@ def checksum_of(items: Iterable[Item]) -> Leaf:
 
 
 def split_into_requests(items: Iterable[Item]) -> list[list[Item]]:
-    """Return one list or more. A version and its attributes stay together."""
+    """Return one list or more. Attributes follow their version, as the answer needs it."""
     versions: dict[tuple[int, int], list[Item]] = {}
-    for item in items:
+    for item in sorted(items, key=lambda one: one.kind == ATTRIBUTE):
         versions.setdefault((item.actor, item.seq), []).append(item)
     requests: list[list[Item]] = [[]]
     for together in versions.values():
