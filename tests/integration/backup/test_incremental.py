@@ -344,6 +344,13 @@ def downloads(monkeypatch):
     return sizes
 
 
+def spoil_packs(patch, size_bytes_min, ending=b"oops"):
+    def spoil(self, name, data, real=FolderDestination.put, **options):
+        real(self, name, data[:-4] + ending if len(data) > size_bytes_min else data, **options)
+
+    patch.setattr(FolderDestination, "put", spoil)
+
+
 def test_new_packs_are_read_back_within_the_budget(folder, monkeypatch, downloads):
     monkeypatch.setattr(packer, "PACK_BYTES", 100_000)
     schedule(folder, monthly_read_back_bytes=30 * 500_000)
@@ -357,21 +364,11 @@ def test_new_packs_are_read_back_within_the_budget(folder, monkeypatch, download
     ("budget", "ending", "problem"), [(2**30, b"oops", "other bytes"), (0, b"", "another size")]
 )
 def test_pack_that_arrives_damaged_fails_the_backup(folder, monkeypatch, budget, ending, problem):
-    def spoil(self, name, data, real=FolderDestination.put, **options):
-        real(self, name, data[:-4] + ending if len(data) > LARGE else data, **options)
-
     put_some(cat=LARGE), schedule(folder, monthly_read_back_bytes=budget)
     with monkeypatch.context() as patch:
-        patch.setattr(FolderDestination, "put", spoil)
+        spoil_packs(patch, LARGE, ending)
         assert problem in work().problem and not any(folder.glob("*.rs3gw-region"))
     assert back_up().problem == "" and "is intact" in command(folder, "verify", folder)
-
-
-def spoil_packs(patch, size_bytes_min):
-    def spoil(self, name, data, real=FolderDestination.put, **options):
-        real(self, name, data[:-4] + b"oops" if len(data) > size_bytes_min else data, **options)
-
-    patch.setattr(FolderDestination, "put", spoil)
 
 
 def test_destination_that_has_changed_a_pack_must_prove_all_new_ones(folder, monkeypatch):
