@@ -72,7 +72,7 @@ from rs3gw.common import clock, crowd, database
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.plain_response import PlainResponse
 from rs3gw.storage import selectors
-from rs3gw.storage.disks import blobs, body_pieces, disk_priority, incoming_files
+from rs3gw.storage.disks import blobs, disk_priority, incoming_files, partial_bodies
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, DiskUnavailable, StorageFull
 
 # How long a sender is asked to wait while batches, or the same body, are being received.
@@ -227,7 +227,7 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     for sha256 in set(sizes).difference(wanted, must_take):
         # The upload may take hours, and until it ends nothing keeps the collector away.
         blobs.reset_age(sha256)
-    missing = body_pieces.missing_ranges((name, sizes[name]) for name in wanted)
+    missing = partial_bodies.missing_ranges((name, sizes[name]) for name in wanted)
     answer = WantedBodies(wanted=wanted, missing=missing)
     if full := [name for name in lacking if incoming_files.is_full(sizes[name])]:
         answer["full"] = full

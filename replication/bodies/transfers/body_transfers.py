@@ -27,7 +27,7 @@ from replication.bodies.sources.member_disks import MemberDisk
 from replication.bodies.transfers import span_streams
 from replication.bodies.transfers.stream_encoding import StreamEncoding
 from rs3gw.storage.core.byte_ranges import ByteRange
-from rs3gw.storage.disks import body_pieces
+from rs3gw.storage.disks import partial_bodies
 from rs3gw.storage.disks.body_folders import BYTES_PER_SECOND_MIN
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import StorageError
@@ -145,7 +145,7 @@ class Pull(Transfer):
     def __init__(
         self, client: PeerClient, wanted: Sequence[Body], disk: MemberDisk | None = None
     ) -> None:
-        super().__init__(client, wanted, body_pieces.missing_ranges(wanted))
+        super().__init__(client, wanted, partial_bodies.missing_ranges(wanted))
         self.disk = disk
 
     def move(self, spans: Sequence[Span], paced: Paced) -> SpanResults:

@@ -15,7 +15,7 @@ from replication.bodies.core.body_spans import Span
 from replication.bodies.core.encrypted_streams import BrokenStream, LinkKey
 from replication.bodies.transfers.stream_encoding import StreamEncoding
 from rs3gw.storage import commit, rows
-from rs3gw.storage.disks import blobs, body_pieces, disk_totals
+from rs3gw.storage.disks import blobs, disk_totals, partial_bodies
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, BodyStoreDown
 
@@ -106,11 +106,11 @@ def _store_span(span: Span, chunks: Iterable[bytes], arrived: list[blobs.StagedB
             arrived.append(staged)
         return True
     if not span.length:
-        return body_pieces.finish(span.body)
-    body_pieces.write_piece(span.body, span.start, chunks)
+        return partial_bodies.finish(span.body)
+    partial_bodies.write_span(span.body, span.start, chunks)
     with suppress(BodyBusy):
         is_quick = span.size_bytes <= CHECKED_AT_ONCE_BYTES_MAX
-        return is_quick and body_pieces.finish(span.body, waits=False)
+        return is_quick and partial_bodies.finish(span.body, waits=False)
     return False
 
 

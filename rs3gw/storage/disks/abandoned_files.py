@@ -47,15 +47,15 @@ def delete_at_start() -> None:
     # The original of a restored or copied node may use the same disks.
     for folder in working_folders() if node_confirmation.is_confirmed() else ():
         with suppress(OSError):
-            delete(folder, pieces_before=0.0, others_before=0.0)
+            delete(folder, partial_before=0.0, others_before=0.0)
 
 
-def delete(folder: Folder, *, pieces_before: float, others_before: float) -> None:
+def delete(folder: Folder, *, partial_before: float, others_before: float) -> None:
     """Delete the files of dead processes, and those last written before these Unix times."""
     for name in folder.list_names("incoming"):
         path, is_resumable = folder.incoming / name, name.startswith(_RESUMABLE)
         if is_resumable or _has_live_writer(name):
             status = folder.stat(path, Wait.BRIEFLY)
-            if not status or status.st_mtime >= (pieces_before if is_resumable else others_before):
+            if not status or status.st_mtime >= (partial_before if is_resumable else others_before):
                 continue
         folder.run(partial(path.unlink, missing_ok=True))

@@ -30,7 +30,7 @@ def tidy(*, now: float, grace_seconds: float) -> None:
     for folder in sorted(working_folders(), key=_is_slow):
         # Its probe reports a disk that fails.
         with suppress(OSError):
-            abandoned_files.delete(folder, pieces_before=cutoff, others_before=cutoff)
+            abandoned_files.delete(folder, partial_before=cutoff, others_before=cutoff)
             _tidy_trash(folder, cutoff)
     # If the endpoint is down, that is logged, and the next run tries again.
     with suppress(BodyStoreDown):
@@ -50,7 +50,9 @@ def make_room(*, now: float) -> None:
         grace_seconds = unused_bodies.grace_on(folder, settings.RS3GW_BLOB_GRACE_SECONDS)
         waiting_deletes.wake([folder.id], grace_seconds, waiting_deletes.HELD_SECONDS)
         with suppress(OSError):
-            abandoned_files.delete(folder, pieces_before=now - 2 * grace_seconds, others_before=0.0)
+            abandoned_files.delete(
+                folder, partial_before=now - 2 * grace_seconds, others_before=0.0
+            )
 
 
 def _is_slow(folder: Folder) -> bool:

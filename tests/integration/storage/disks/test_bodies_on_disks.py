@@ -21,7 +21,7 @@ from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.common import clock, identity
 from rs3gw.storage import selectors
-from rs3gw.storage.disks import blobs, body_locations, body_pieces, disk_probes
+from rs3gw.storage.disks import blobs, body_locations, disk_probes, partial_bodies
 from rs3gw.storage.disks.incoming_files import folders_for_writing
 from rs3gw.storage.models import BodyLocation, ObjectVersion
 from tests import collector
@@ -209,10 +209,10 @@ def test_transfer_begins_and_resumes_on_a_disk_that_has_room(mounts, monkeypatch
         raise ConnectionResetError
 
     with pytest.raises(ConnectionResetError):
-        body_pieces.write_piece(body := (sha256, len(data)), 0, interrupted())
-    assert body_pieces.missing_ranges([body]) == {sha256: [(1000, len(data))]}
-    body_pieces.write_piece(body, 1000, [data[1000:]])
-    assert body_pieces.finish(body)
+        partial_bodies.write_span(body := (sha256, len(data)), 0, interrupted())
+    assert partial_bodies.missing_ranges([body]) == {sha256: [(1000, len(data))]}
+    partial_bodies.write_span(body, 1000, [data[1000:]])
+    assert partial_bodies.finish(body)
     assert (count_files(mounts[:1]), count_files(mounts)) == (0, 1)
 
 

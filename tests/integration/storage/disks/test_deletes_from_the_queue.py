@@ -18,8 +18,8 @@ from rs3gw.storage.disks import (
     abandoned_files,
     backup_holds,
     blobs,
-    body_pieces,
     collector_lock,
+    partial_bodies,
     unknown_files,
     unused_bodies,
 )
@@ -145,11 +145,11 @@ def test_trash_of_an_earlier_release_is_emptied_or_restored(files_after):
 @pytest.mark.parametrize("is_confirmed", [True, False])
 def test_start_deletes_only_the_temporary_files_of_dead_processes(node, is_confirmed):
     live, resumable = blobs.stage([os.urandom(SIZE_BYTES)]), ("a" * 64, SIZE_BYTES)
-    body_pieces.write_piece(resumable, 0, [b"begun"])
+    partial_bodies.write_span(resumable, 0, [b"begun"])
     (dead := data_folder().incoming / "new-0123-4567").touch()
     if not is_confirmed:
         node_confirmation.mark_unconfirmed()
     abandoned_files.delete_at_start()
     assert dead.exists() != is_confirmed
     assert live.temporary.exists()
-    assert body_pieces.missing_ranges([resumable])
+    assert partial_bodies.missing_ranges([resumable])

@@ -28,8 +28,8 @@ from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import (
     blobs,
     body_locations,
-    body_pieces,
     body_upkeep,
+    partial_bodies,
     s3_bodies,
     s3_body_client,
     unknown_files,
@@ -160,8 +160,8 @@ def test_recently_written_body_is_not_deleted(store, put):
 
 
 def test_body_received_in_chunks_is_assembled(store):
-    body_pieces.write_piece((SHA256, len(DATA)), 0, [DATA[:100], DATA[100:]])
-    assert body_pieces.finish((SHA256, len(DATA)))
+    partial_bodies.write_span((SHA256, len(DATA)), 0, [DATA[:100], DATA[100:]])
+    assert partial_bodies.finish((SHA256, len(DATA)))
     held = open_local(SHA256)
     assert b"".join(held.read(0, held.size_bytes)) == DATA
     assert incoming_files() == []
@@ -273,11 +273,11 @@ def test_endpoint_outage_refuses_only_large_objects(at_endpoint, put, server, mo
         assert sweep(2) == 0
         other = hashlib.sha256(DATA[1:]).hexdigest(), len(DATA) - 1
         with pytest.raises(BodyStoreDown):
-            body_pieces.write_piece(other, 0, [DATA[1:]])
+            partial_bodies.write_span(other, 0, [DATA[1:]])
     finally:
         server.start()
-    body_pieces.write_piece(other, 0, [DATA[1:]])
-    assert body_pieces.finish(other)
+    partial_bodies.write_span(other, 0, [DATA[1:]])
+    assert partial_bodies.finish(other)
     assert read(entry) == DATA
 
 

@@ -1,4 +1,4 @@
-"""Puts a body together from pieces, which arrive in any order and in any process of this node.
+"""Puts a body together from spans, which arrive in any order and in any process of this node.
 
 The file has the size of the body, followed by a record of each range that was written. Nothing is
 synced before the end, so a loss of power can leave records without their bytes. The hash of the
@@ -36,7 +36,7 @@ _RECORD = struct.Struct("<QQ")
 
 
 def missing_ranges(bodies: Iterable[Body]) -> dict[str, list[ByteRange]]:
-    """Return what is missing of those bodies of which pieces are here."""
+    """Return what is missing of those bodies of which spans are here."""
     by_name, found = {_file_name(body): body for body in bodies}, set[str]()
     for folder in _folders_for("") if by_name else ():
         with suppress(OSError):
@@ -49,7 +49,7 @@ def missing_ranges(bodies: Iterable[Body]) -> dict[str, list[ByteRange]]:
     return missing
 
 
-def write_piece(body: Body, start: int, chunks: Iterable[bytes]) -> None:
+def write_span(body: Body, start: int, chunks: Iterable[bytes]) -> None:
     """Write bytes from `start` on, which must end within the body; do nothing if it is complete.
 
     If `chunks` raises an error, the bytes so far are kept.
@@ -72,13 +72,13 @@ def write_piece(body: Body, start: int, chunks: Iterable[bytes]) -> None:
 
 
 def finish(body: Body, *, waits: bool = True) -> bool:
-    """Check and install a body if all its pieces are here; return whether this node has it now.
+    """Check and install a body if all its spans are here; return whether this node has it now.
 
     Raises:
         BodyBusy: Others still write or check it; at once unless it `waits`.
         BodyMismatch: The bytes are not those of the hash, and were deleted.
         StorageFull: The disk is full or fails.
-        BodyStoreDown: It belongs to an S3 endpoint that does not take it; the pieces are kept.
+        BodyStoreDown: It belongs to an S3 endpoint that does not take it; the spans are kept.
     """
     if _find(body) is None:
         return _is_installed(*body)
@@ -114,7 +114,7 @@ def _install(file: BodyFile, body: Body) -> None:
 
 @contextmanager
 def _locked_file(body: Body, kind: int, seconds_max: float) -> Iterator[BodyFile | None]:
-    """Yield the file of a body's pieces; None if the body is installed already."""
+    """Yield the file of a body's spans; None if the body is installed already."""
     file = None
     try:
         file = _wait_for_lock(body, kind, seconds_max)
@@ -173,7 +173,7 @@ def _folders_for(sha256: str) -> list[Folder]:
 
 
 def _find(body: Body) -> Folder | None:
-    """Return the folder with the pieces. Once there are any, it is usually the first one asked."""
+    """Return the folder with the spans. Once there are any, it is usually the first one asked."""
     return next((one for one in _folders_for(body[0]) if _has_file(one, body)), None)
 
 
