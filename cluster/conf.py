@@ -8,11 +8,12 @@ from django.conf import settings
 from django.core.signals import setting_changed
 from django.dispatch import receiver
 
-from cluster.core import announced_levels, tls_policy
+from cluster.core import announced_levels, disk_labels, tls_policy
 from cluster.core.config import ClusterConfig, ReplicationMode
 from cluster.core.node import (
     LABEL_AUTO_WEIGHT,
     LABEL_COMMIT,
+    LABEL_DISKS,
     LABEL_SECRETS,
     LABEL_SET,
     LABEL_SETTINGS,
@@ -111,10 +112,16 @@ def shared_settings() -> dict[str, str]:
 CAPACITY_WEIGHT_MAX = 999.0
 # The size of the node's disks.
 capacity_bytes: Slot[[], int] = Slot()
+# That of each disk that fails on its own; negative if it has failed.
+disk_sizes: Slot[[], list[int]] = Slot()
 
 
 def size_bytes() -> int:
     return 0 if settings.RS3GW_BODY_STORE == "s3" else capacity_bytes()
+
+
+def disks_label() -> str:
+    return "" if settings.RS3GW_BODY_STORE == "s3" else disk_labels.to_label(disk_sizes())
 
 
 def weight_label() -> str:
@@ -133,6 +140,7 @@ def configured_labels() -> Mapping[str, str]:
         labels[LABEL_AUTO_WEIGHT] = LABEL_SET
     if is_enabled():
         labels[LABEL_SIZE] = str(size_bytes())
+        labels[LABEL_DISKS] = disks_label()
     if settings.RS3GW_CLUSTER_TLS != "off":
         labels[LABEL_TLS] = settings.RS3GW_CLUSTER_TLS
     if keys.label:

@@ -5,7 +5,8 @@ from django.urls import path
 from cluster.peer.serving import routes
 from replication.bodies import awaited_objects, copy_proofs
 from replication.bodies.census import table_reports
-from replication.bodies.sources import member_disks
+from replication.bodies.sources import member_disks, piece_places
+from replication.bodies.steps import piece_proofs
 from replication.clocks import peer_clocks
 from replication.log import peer_views as log
 from replication.log.visibility import peer_views as visibility
@@ -33,6 +34,9 @@ urlpatterns = [
         awaited_objects.handle_reference_request,
         copy_proofs.handle_proof_request,
         member_disks.handle_locate_request,
+        piece_places.handle_list_request,
+        piece_places.handle_read_request,
+        piece_proofs.handle_check_request,
         table_reports.handle_table_request,
     ),
     *routes(body_answers.handle_search),

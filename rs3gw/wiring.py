@@ -98,7 +98,7 @@ from replication.repair import eviction, index_repair, returned_members, writer_
 from replication.repair.anti_entropy import comparison_jobs, missing_events
 from replication.repair.healing import disk_reports, leave_handover, scrub
 from replication.repair.placement import map_versions, node_maintenance, room_checks
-from replication.repair.protection import repair_progress
+from replication.repair.protection import protection_goal, repair_progress
 from rs3gw.alerts import alert_registers, measuring
 from rs3gw.backup_status import backup_registers, node_backups
 from rs3gw.common.background_tasks import clock_jumps
@@ -167,6 +167,7 @@ def connect() -> None:
 
 
 def _connect_membership() -> None:
+    conf.disk_sizes.connect(member_room.own_disk_sizes)
     conf.capacity_bytes.connect(disk_reports.capacity_bytes)
     unused_bodies.absent_writer_may_need.connect(absent_writers.may_need)
     disk_reserve.others_have_room.connect(write_room.others_have_room)
@@ -175,6 +176,8 @@ def _connect_membership() -> None:
     disk_space.space_of_disks.connect(disk_reports.body_space)
     disk_space.own_room_bytes.connect(lambda: member_room.own_room().free_bytes)
     body_holders.stored_map.connect(map_versions.stored)
+    body_holders.stored_piece_map.connect(map_versions.stored_piece_map)
+    body_holders.protection_goal.connect(protection_goal.current)
     body_holders.under_maintenance.connect(node_maintenance.current)
     hooks.copy_from.connect(returned_members.copy_from)
     hooks.catch_up_from.connect(missing_events.fetch_missing)
@@ -469,6 +472,7 @@ def _define_registers() -> None:
         applied_registers.LIMITS,
         write_holds.HOLDS,
         map_versions.MAPS,
+        protection_goal.GOALS,
         node_maintenance.PERIODS,
         job_registers.JOBS,
         job_registers.PROGRESS,

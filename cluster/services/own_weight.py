@@ -1,9 +1,9 @@
-"""Announces this node's size, and with `auto` its weight, when its capacity has changed."""
+"""Announces this node's size and disks, and with `auto` its weight, when they have changed."""
 
 import math
 
 from cluster import conf, selectors
-from cluster.core.node import LABEL_WEIGHT, Lifecycle
+from cluster.core.node import LABEL_DISKS, LABEL_WEIGHT, Lifecycle
 from cluster.services import member_table
 from cluster.services.broadcast import broadcast_record
 
@@ -15,7 +15,8 @@ def announce_if_changed() -> None:
     if not conf.is_enabled() or own.lifecycle != Lifecycle.ACTIVE:
         return
     is_same_size = math.isclose(own.size_bytes, conf.size_bytes(), rel_tol=SIZE_CHANGE_FRACTION_MIN)
-    if not is_same_size or own.metadata.get(LABEL_WEIGHT, "1") != conf.weight_label():
+    announced = own.metadata.get(LABEL_WEIGHT, "1"), own.metadata.get(LABEL_DISKS, "")
+    if not is_same_size or announced != (conf.weight_label(), conf.disks_label()):
         member_table.update_own_state(
             own.lifecycle, is_member=own.is_member, reason="has another capacity"
         )

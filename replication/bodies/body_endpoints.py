@@ -3,6 +3,7 @@
 from typing import NotRequired, TypedDict
 
 from cluster.rpc import MEMBERS_AND_REGIONS, Endpoint, bytes_of, json_of
+from rs3gw.common.json_codec import Count
 
 # The longest silence of a node that sends a body.
 READ_TIMEOUT_SECONDS = 10.0
@@ -49,6 +50,15 @@ class HeldBodies(TypedDict):
     present: list[str]
 
 
+class BlockQuery(TypedDict):
+    """The name of a file, the size of its body, and the first stripe and that after the last."""
+
+    name: str
+    body_bytes: Count
+    stripes: tuple[Count, Count]
+    is_background: bool
+
+
 # These carry streams, so they are no `Endpoint`.
 BLOB_PATH = "/_cluster/blob/"
 SPANS_PATH = "/_cluster/bodies"
@@ -84,6 +94,23 @@ READ_BODY = Endpoint(
     request=json_of(tuple[str, int]),
     answer=bytes_of("application/octet-stream"),
     is_frequent=True,
+)
+#: Answers up to four blocks of a piece, with their checksums; nothing without an intact piece.
+READ_PIECE = Endpoint(
+    "POST",
+    "/_cluster/pieces/read",
+    request=json_of(BlockQuery),
+    answer=bytes_of("application/octet-stream"),
+    timeout_seconds=READ_TIMEOUT_SECONDS,
+    is_frequent=True,
+)
+#: Answers the names of the files that this node has of a body, on disks that can be read.
+LIST_PIECES = Endpoint(
+    "POST",
+    "/_cluster/pieces/list",
+    request=json_of(str),
+    answer=json_of(list[str]),
+    timeout_seconds=5.0,
 )
 #: Stores a body of about 1 MiB at most, ahead of its event. Answers its SHA-256, or an empty text
 #: if the node has no room for it.

@@ -2,14 +2,16 @@
 
 import threading
 from collections.abc import Collection
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from django.conf import settings
 
 from cluster import conf
 from cluster import selectors as cluster_selectors
+from cluster.core import disk_labels
 from cluster.core.node import (
     LABEL_AUTO_WEIGHT,
+    LABEL_DISKS,
     LABEL_WEIGHT,
     Lifecycle,
     Liveness,
@@ -26,13 +28,17 @@ from replication.bodies.core.body_placement import (
     violations,
     write_targets,
 )
+from replication.bodies.core.schemes import Goal
 from replication.bodies.core.stored_map import StoredMap, apply_map, backdate_given_up, resized
+from replication.bodies.core.stored_pieces import apply_goal
 from rs3gw.common import cache, clock
 from rs3gw.common.environment import env
 from rs3gw.common.slots import Slot
 
-# Both are registers, read through `cache`.
+# All are registers, read through `cache`.
 stored_map: Slot[[], StoredMap | None] = Slot()
+stored_piece_map: Slot[[], StoredMap | None] = Slot()
+protection_goal: Slot[[], Goal | None] = Slot()
 under_maintenance: Slot[[], Collection[str]] = Slot()
 
 _latest: tuple[Snapshot, bytes, Plan] | None = None
@@ -42,17 +48,25 @@ _adapting = threading.Lock()
 
 @dataclass(frozen=True, slots=True)
 class PlanInputs:
-    """All that decides where bodies belong. Until a map is stored, `stored` has version 0."""
+    """All that decides where bodies belong. Until a map is stored, `stored` has version 0.
+
+    `factor` is `RS3GW_REPLICATION_FACTOR`, which a `goal` overrules.
+    """
 
     nodes: tuple[NodeView, ...]
     stored: StoredMap
     factor: int
+    goal: Goal | None = None
+    stored_pieces: StoredMap = field(default_factory=StoredMap)
 
     def plan(self) -> Plan:
         wait_seconds = settings.RS3GW_REBUILD_AFTER_SECONDS
         nodes = backdate_given_up(self.nodes, self.stored, clock.now() - wait_seconds - 1)
         ranked = make_plan(nodes, now=clock.now(), rebuild_after_seconds=wait_seconds)
-        return apply_map(ranked, self.nodes, self.stored, self.factor)
+        if self.goal is None:
+            return apply_map(ranked, self.nodes, self.stored, self.factor)
+        pieces = apply_goal(self.goal, nodes, ranked.given_up, self.stored_pieces, self.factor)
+        return replace(apply_map(ranked, self.nodes, self.stored, pieces.factor), pieces=pieces)
 
     def by_size(self) -> "PlanInputs":
         """Return these inputs with a map for the sizes that the nodes have now."""
@@ -72,9 +86,16 @@ def current_plan() -> Plan:
     return known[2]
 
 
+def replication_factor(plan: Plan | None = None) -> int:
+    """Return how many members get a whole copy of a body; 0 for all."""
+    pieces = (plan or current_plan()).pieces
+    return pieces.factor if pieces else int(settings.RS3GW_REPLICATION_FACTOR)
+
+
 def holder_ids(sha256: str) -> list[str]:
     """Return the members that should keep a body, best first."""
-    return current_plan().holders(sha256, settings.RS3GW_REPLICATION_FACTOR)
+    plan = current_plan()
+    return plan.holders(sha256, replication_factor(plan))
 
 
 def is_holder(sha256: str) -> bool:
@@ -85,15 +106,13 @@ def is_holder(sha256: str) -> bool:
 
 def is_every_member_a_holder() -> bool:
     """Return whether all bodies have the same holders, whatever their hash."""
-    factor = settings.RS3GW_REPLICATION_FACTOR
+    factor = replication_factor()
     return not factor or factor >= sum(member.weight > 0 for member in current_plan().members)
 
 
 def write_target_ids(sha256: str, reachable: Collection[str]) -> list[str]:
     """Return the members that store the replicas of a new body, given the reachable ones."""
-    return write_targets(
-        current_plan().holders(sha256, 0), reachable, settings.RS3GW_REPLICATION_FACTOR
-    )
+    return write_targets(current_plan().holders(sha256, 0), reachable, replication_factor())
 
 
 def current_violations() -> tuple[str, ...]:
@@ -106,7 +125,7 @@ def current_violations() -> tuple[str, ...]:
     plan = current_plan()
     if len(plan.members) == 1 and not env.is_set("RS3GW_REPLICATION_FACTOR"):
         return ()
-    return violations(plan, settings.RS3GW_REPLICATION_FACTOR)
+    return violations(plan, replication_factor(plan))
 
 
 def current_inputs() -> PlanInputs:
@@ -122,7 +141,9 @@ def current_inputs() -> PlanInputs:
         # A member that joins again with an empty disk keeps its place meanwhile.
         if node.is_counted or (node.node_id in stored.sizes and node.lifecycle != Lifecycle.LEFT)
     )
-    return PlanInputs(nodes, stored, settings.RS3GW_REPLICATION_FACTOR)
+    goal = protection_goal()
+    stored_pieces = (stored_piece_map() if goal else None) or StoredMap()
+    return PlanInputs(nodes, stored, settings.RS3GW_REPLICATION_FACTOR, goal, stored_pieces)
 
 
 def _view_of(node: NodeInfo, snapshot: Snapshot, maintained: Collection[str]) -> NodeView:
@@ -136,6 +157,9 @@ def _view_of(node: NodeInfo, snapshot: Snapshot, maintained: Collection[str]) ->
         is_leaving=node.lifecycle == Lifecycle.LEAVING,
         failed_since=row.state_changed_at.timestamp() if has_failed and row else None,
         size_bytes=node.size_bytes,
+        disks=disk_labels.parse(
+            conf.disks_label() if node.is_self else labels.get(LABEL_DISKS, "")
+        ),
         weighing=Weighing.TERABYTES if LABEL_AUTO_WEIGHT in labels else weighing,
         is_under_maintenance=node.node_id in maintained,
     )

@@ -17,6 +17,7 @@ from replication.models import HealingCount, HealingItem, HealingJob, ItemKind
 from replication.models.jobs import RUNNABLE_STATES
 from rs3gw.common import clock, database
 from rs3gw.storage import commit
+from rs3gw.storage.core import pieces
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import StorageError
@@ -74,7 +75,7 @@ def note_changes(names: Iterable[str]) -> None:
 
 
 def request(kind: ItemKind, bodies: Iterable[Body], *, why: str = "", job: int = NO_JOB) -> None:
-    """Queue a step for these bodies, before all other work and in place of the step they had."""
+    """Queue a step for these bodies or files, before all other work and in place of any other."""
     sizes, now = dict(bodies), clock.utcnow()
     fields = {"kind": kind, "job": job, "is_requested": True, "next_attempt_at": now}
 
@@ -82,14 +83,14 @@ def request(kind: ItemKind, bodies: Iterable[Body], *, why: str = "", job: int =
         disks = {row[0]: row[1] for row in database.fetch_where_in(_DISKS, (), names)}
         items = [
             HealingItem(
-                sha256=name,
+                sha256=pieces.hash_of(name),
                 size_bytes=sizes[name],
                 disk=disks.get(name, DATA_DIRECTORY_ID) if kind in DISK_KINDS else "",
                 last_error=why,
                 created_at=now,
                 **fields,
             )
-            for name in names
+            for name in {pieces.hash_of(name): name for name in names}.values()
         ]
         HealingItem.objects.bulk_create(
             items,
@@ -108,13 +109,17 @@ def batches(names: Sequence[str]) -> list[Sequence[str]]:
 
 
 def report_damage(sha256: str, size_bytes: int, why: str) -> None:
-    """Record that a body is damaged on this node; never raises.
+    """Record that a copy or a piece is damaged on this node; never raises.
 
     The caller goes on with another copy, so it must not fail because the database does.
     """
     logger.error("the body %s is damaged here: %s", sha256, why)
     try:
-        if not suspects().filter(sha256=sha256, attempts=0, is_requested=True).exists():
+        if (
+            not suspects()
+            .filter(sha256=pieces.hash_of(sha256), attempts=0, is_requested=True)
+            .exists()
+        ):
             request(ItemKind.CHECK, [(sha256, size_bytes)], why=why)
     except (DatabaseError, OSError, StorageError):
         logger.exception("the damage to %s could not be recorded", sha256)

@@ -16,6 +16,7 @@ from rs3gw.common.crypto import named_keys
 from rs3gw.storage import commit, rows
 from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.pieces import CODED_BYTES_MIN
 from rs3gw.storage.disks import blobs, body_locations
 from rs3gw.storage.disks.body_folders import BodyFile, Wait
 from rs3gw.storage.errors import (
@@ -89,6 +90,8 @@ def modest_remote_body(entry: Entry, start: int, length: int) -> bytes | None:
         return None
     data = hot_bodies.find(sha256)
     is_worth_it = 2 * length > size_bytes and settings.RS3GW_BODY_ENDPOINT is None
+    if size_bytes >= CODED_BYTES_MIN and (plan := body_holders.current_plan().pieces):
+        is_worth_it &= plan.scheme is None
     if data is None and is_worth_it and (data := member_copies.read_modest(sha256, size_bytes)):
         hot_bodies.offer(sha256, data)
     return data and data[start : start + length]

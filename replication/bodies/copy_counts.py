@@ -3,9 +3,8 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from django.conf import settings
-
 from cluster import selectors as cluster_selectors
+from replication.bodies import body_holders
 from replication.bodies.body_holders import current_plan
 from replication.bodies.body_queue import batches
 from replication.bodies.census import member_tables
@@ -39,6 +38,7 @@ _GROUP_AND_NEW = (
     "FROM (SELECT size_bytes, was_protected FROM replication_regionbody "
     "WHERE is_needed AND nodes = %s AND since_ms > %s LIMIT %s) recent WHERE NOT was_protected"
 )
+_large_groups = prepared(CopyGroup.objects.values_list("nodes", "large_bodies", "large_bytes"))
 _groups = prepared(CopyGroup.objects.values_list("nodes", "bodies", "size_bytes"))
 
 
@@ -62,6 +62,11 @@ class Coverage:
 def groups() -> dict[frozenset[str], Load]:
     """Return the needed bodies by the set of nodes that have them, whether up or not."""
     return {frozenset(nodes.split()): Load(bodies, size) for nodes, bodies, size in _groups()}
+
+
+def large_groups() -> dict[frozenset[str], Load]:
+    """Like `groups`, for the bodies that are large enough to be coded."""
+    return {frozenset(nodes.split()): Load(n, size) for nodes, n, size in _large_groups() if n > 0}
 
 
 def total() -> Load:
@@ -108,7 +113,8 @@ def tally() -> Tally:
     up = frozenset({own, *(node.node_id for node in snapshot.routable)})
     plan = current_plan()
     down = frozenset(member.node_id for member in plan.members) - up
-    wanted = copy_tally.wanted_copies(plan, settings.RS3GW_REPLICATION_FACTOR)
+    copies = copy_tally.wanted_copies(plan, body_holders.replication_factor(plan))
+    wanted = copies, plan.pieces.node_copies if plan.pieces else 0
     found = _cached_tally(own, up, down, wanted, member_tables.failed_disks())
     if node_confirmation.is_confirmed() and (snapshot.own.is_routable or not snapshot.peers):
         return found
@@ -116,12 +122,15 @@ def tally() -> Tally:
     return replace(found, unknown=found.unknown | {own})
 
 
-def _read_tally(own: str, up: Nodes, down: Nodes, wanted: int, _failed_disks: object) -> Tally:
+def _read_tally(
+    own: str, up: Nodes, down: Nodes, wanted: tuple[int, int], _failed_disks: object
+) -> Tally:
     # Before the groups: a loss that the census records in between is then counted twice, not never.
     known = coverage()
     found = Tally(
         own=own,
-        wanted_copies=wanted,
+        wanted_copies=wanted[0],
+        node_copies=wanted[1],
         groups=groups(),
         live=up & known.trusted,
         unknown=up.intersection(known.incomplete),

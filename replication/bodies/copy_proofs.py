@@ -16,13 +16,14 @@ from replication.models import DropMark, HealingItem, ItemKind
 from rs3gw.common import clock
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import rows
-from rs3gw.storage.core.checksums import is_hash
-from rs3gw.storage.disks import blobs, body_locations, body_references, body_upkeep
+from rs3gw.storage.core import pieces
+from rs3gw.storage.disks import blobs, body_locations, body_references, body_upkeep, disk_devices
 from rs3gw.storage.disks.body_folders import BYTES_PER_SECOND_MIN, SLOW_SECONDS, Wait
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import StorageError
 
 BODIES_MAX = 200
+FILES_MAX = BODIES_MAX * (pieces.K_MAX + pieces.PARITY_MAX)
 # A busy hard disk opens a file within this time.
 SECONDS_PER_BODY = 0.2
 
@@ -33,7 +34,8 @@ class ProvenBodies(TypedDict):
 
 
 #: Reads up to 200 bodies from this node's disks. Answers those that are `intact` and not about to
-#: be dropped, and which of them are `needed` by its index. A leaving node answers none.
+#: be dropped, and which of them are `needed` by its index. A leaving node answers none. Of the
+#: pieces of a body, named by their files, one on each disk counts.
 PROVE_BODIES = Endpoint(
     "POST",
     "/_cluster/blobs/prove",
@@ -69,8 +71,12 @@ def _ask_for_sizes(node: NodeInfo, bodies: Sequence[Body]) -> BodyInventory:
 
 @serve(PROVE_BODIES)
 def handle_proof_request(_: Caller, request: OfferedBodies) -> ProvenBodies:
+    return prove(dict(one for one in request["bodies"][:FILES_MAX] if pieces.is_file_name(one[0])))
+
+
+def prove(sizes: Mapping[str, int]) -> ProvenBodies:
+    """Read some of this node's files, given with their sizes."""
     is_leaving = cluster_selectors.read_fresh_snapshot().own.lifecycle == Lifecycle.LEAVING
-    sizes = dict(body for body in request["bodies"][:BODIES_MAX] if is_hash(body[0]))
     # Before the disk, or a copy could count that was marked, dropped and unmarked in between.
     doubtful = sizes.keys() if is_leaving else doubtful_among(list(sizes))
     intact = _intact_among({name: size for name, size in sizes.items() if name not in doubtful})
@@ -78,22 +84,28 @@ def handle_proof_request(_: Caller, request: OfferedBodies) -> ProvenBodies:
 
 
 def doubtful_among(names: Sequence[str]) -> set[str]:
-    """Return those bodies that are about to be dropped here, or may be damaged."""
-    marked = DropMark.objects.filter(sha256__in=names)
-    suspects = HealingItem.objects.filter(sha256__in=names, kind=ItemKind.CHECK)
-    return {name for some in (marked, suspects) for name in some.values_list("sha256", flat=True)}
+    """Return those files that are about to be dropped here, or may be damaged."""
+    marked = set(DropMark.objects.filter(sha256__in=names).values_list("sha256", flat=True))
+    checks = HealingItem.objects.filter(
+        sha256__in=set(map(pieces.hash_of, names)), kind=ItemKind.CHECK
+    )
+    suspects = set(checks.values_list("sha256", flat=True))
+    return marked.union(name for name in names if pieces.hash_of(name) in suspects)
 
 
 def _intact_among(sizes: Mapping[str, int]) -> list[str]:
     """After one slow read, the other files of that disk wait for the next request."""
-    disks, slow, intact = body_locations.disks_of(list(sizes)), set[str | None](), []
+    disks, slow, devices = dict[str, str](), set[str | None](), disk_devices.by_disk()
+    for names in body_queue.batches(list(sizes)):
+        disks |= body_locations.disks_of(names)
+    intact = {}
     for name in (name for name in sizes if disks.get(name) not in slow):
         due_at = clock.monotonic() + SLOW_SECONDS + sizes[name] / BYTES_PER_SECOND_MIN
         if _is_intact(name, sizes[name]):
-            intact.append(name)
+            intact[pieces.hash_of(name), devices.get(disks.get(name, ""))] = name
         if clock.monotonic() >= due_at:
             slow.add(disks.get(name))
-    return intact
+    return list(intact.values())
 
 
 def _is_intact(sha256: str, size_bytes: int) -> bool:

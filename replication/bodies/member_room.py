@@ -6,7 +6,7 @@ from cluster import selectors as cluster_selectors
 from cluster.services import disk_space
 from replication.bodies.core.node_room import UNLIMITED, Room
 from rs3gw.common import identity
-from rs3gw.storage.core.disk_states import Disk, DiskUse, space_of
+from rs3gw.storage.core.disk_states import Disk, DiskUse, separate_sizes, space_of
 from rs3gw.storage.disks import disk_list, disk_reserve
 
 
@@ -39,6 +39,17 @@ def own_room() -> Room:
         if disk.takes_writes
     }
     return Room(sum(by_file_system.values()), space_of(in_use)[1])
+
+
+def own_disk_sizes() -> list[int]:
+    disks = disk_list.all_disks()
+    return separate_sizes(disks) if disks else [disk_space.measure_data_directory()[1]]
+
+
+def own_devices() -> dict[int, Room]:
+    """Return the room on each file system that takes bodies."""
+    disks = disk_list.all_disks()
+    return {d.device: room_on(d) for d in disks if d.takes_writes} if disks else {0: own_room()}
 
 
 def room_on(disk: Disk) -> Room:

@@ -60,7 +60,7 @@ def taker_ids() -> list[str]:
 
 def copies_needed(takers: Collection[str]) -> int:
     """Return how many members must have room; a majority if every one is to have a copy."""
-    return int(min(settings.RS3GW_REPLICATION_FACTOR or len(takers) // 2 + 1, len(takers)))
+    return int(min(body_holders.replication_factor() or len(takers) // 2 + 1, len(takers)))
 
 
 def require_room(size_bytes: int) -> None:
@@ -97,4 +97,4 @@ def has_stand_ins() -> bool:
     # A restore writes files before the node has a table of members.
     if not settings.RS3GW_CLUSTER_ENABLED or not node_confirmation.is_confirmed():
         return False
-    return bool(0 < settings.RS3GW_REPLICATION_FACTOR < len(cluster_selectors.registered_members()))
+    return bool(0 < body_holders.replication_factor() < len(cluster_selectors.registered_members()))

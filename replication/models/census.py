@@ -20,7 +20,8 @@ class RegionBody(models.Model):
     """A body that is a file on some member, or should be.
 
     Attributes:
-        nodes: The members that have it, sorted and with spaces between them.
+        nodes: Its `holdings.group_of`, sorted and with spaces: without pieces, the members.
+        holdings: The files of each member, unless `nodes` says all.
         is_needed: Whether an object or an upload wants copies of it on the nodes.
         is_settled: Whether it is exactly on its holders, or needs no copies.
         has_right_count: Whether it is settled, or has just enough copies with its stand-ins.
@@ -31,6 +32,7 @@ class RegionBody(models.Model):
     sha256 = models.CharField(primary_key=True, max_length=64)
     size_bytes = models.BigIntegerField()
     nodes = models.TextField()
+    holdings = models.TextField(db_default="")
     is_needed = models.BooleanField()
     is_settled = models.BooleanField()
     has_right_count = models.BooleanField(db_default=True)
@@ -63,11 +65,16 @@ class RegionBody(models.Model):
 
 
 class CopyGroup(models.Model):
-    """The total of the needed bodies that are on exactly these `nodes`."""
+    """The total of the needed bodies that are on exactly these `nodes`.
+
+    The `large` ones among them can be coded.
+    """
 
     nodes = models.TextField(primary_key=True)
     bodies = models.BigIntegerField()
     size_bytes = models.BigIntegerField()
+    large_bodies = models.BigIntegerField(db_default=0)
+    large_bytes = models.BigIntegerField(db_default=0)
 
     class Meta:
         default_permissions = ()
@@ -77,7 +84,7 @@ class CopyGroup(models.Model):
 
 
 class BodyReport(models.Model):
-    """Changes of this node's table, for the other members: the size of each body, 0 if it is gone.
+    """Changes of this node's table, for the other members: a `holdings.Report` of each body.
 
     `position` counts all changes up to its last. `token` is random, so a reader notices if an older
     copy of the database has used the position again. `loss_position` is that of the last report

@@ -4,7 +4,7 @@ from django.db import models
 
 
 class ItemKind(models.TextChoices):
-    FETCH = "fetch", "To be fetched"
+    FETCH = "fetch", "To be fetched or coded"
     CHECK = "check", "To be read and compared with its hash"
     STAT = "stat", "To be looked for on its disk"
     SEND = "send", "To be sent to the nodes that stay"
@@ -59,9 +59,9 @@ class HealingItem(models.Model):
 
 
 class DropMark(models.Model):
-    """Marks a body that this node is about to drop, and no longer reports to have."""
+    """Marks a file that this node is about to drop, and confirms to nobody."""
 
-    sha256 = models.CharField(primary_key=True, max_length=64)
+    sha256 = models.CharField(primary_key=True, max_length=72)
     marked_at = models.DateTimeField()
 
     def __str__(self) -> str:

@@ -8,6 +8,7 @@ from rest_framework.views import APIView
 
 from cluster import selectors as cluster
 from cluster.conf import cluster_id, is_enabled
+from replication.bodies import body_holders
 from replication.log.api.lanes import LaneSerializer
 from replication.log.status import selectors as replication
 from replication.log.writes import durability_report
@@ -107,7 +108,7 @@ class StatusView(APIView):
             "state": node.shown_state.value,
             "enabled": is_enabled(),
             "mode": settings.RS3GW_REPLICATION_MODE,
-            "replication_factor": settings.RS3GW_REPLICATION_FACTOR,
+            "replication_factor": body_holders.replication_factor(),
             "health": cluster.health(),
             "quorum_available": cluster.is_quorum_available(),
             "quorum_size": cluster.quorum_size(),

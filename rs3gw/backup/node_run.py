@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Iterator
 from contextlib import closing, nullcontext, suppress
 
-from django.conf import settings
 from django.db.models import Sum
 
+from replication.bodies import body_holders
 from rs3gw.backup import (
     body_inventory,
     chunk_reader,
@@ -94,7 +94,7 @@ class NodeRun(Run):
         if self.schedule.contents is not Contents.EVERYTHING:
             return last_bytes
         nodes = len(node_backups.node_ids())
-        copies: int = min(settings.RS3GW_REPLICATION_FACTOR or nodes, nodes)
+        copies: int = min(body_holders.replication_factor() or nodes, nodes)
         region_bytes: int = ObjectVersion.objects.aggregate(size=Sum("size_bytes", default=0))[
             "size"
         ]

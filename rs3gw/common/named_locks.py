@@ -7,6 +7,8 @@ import fcntl
 import hashlib
 import os
 import struct
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager
 from io import FileIO
 
 from django.conf import settings
@@ -22,7 +24,7 @@ class NamedLock:
 
     def __init__(self, file_name: str, name: str) -> None:
         self._file_name = file_name
-        self._offset = int.from_bytes(hashlib.sha256(name.encode()).digest()[:7])
+        self._name = name
         self._file: FileIO | None = None
 
     def acquire(self, timeout_seconds: float = 0.0) -> bool:
@@ -39,16 +41,11 @@ class NamedLock:
         return True
 
     def _try_acquire(self) -> bool:
-        path = settings.RS3GW_DATA_DIR / self._file_name
-        file = FileIO(os.open(path, os.O_RDWR | os.O_CREAT, 0o600), "r+")
-        request = _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, self._offset, 1, 0)
-        try:
-            fcntl.fcntl(file, fcntl.F_OFD_SETLK, request)
-        except OSError as error:
-            file.close()
-            if isinstance(error, BlockingIOError):
+        with ExitStack() as opened:
+            file = opened.enter_context(_open(self._file_name))
+            if not _try_lock(file, self._name):
                 return False
-            raise
+            opened.pop_all()
         self._file = file
         return True
 
@@ -57,3 +54,23 @@ class NamedLock:
         file, self._file = self._file, None
         if file is not None:
             file.close()
+
+
+@contextmanager
+def try_lock_each(file_name: str, names: Iterable[str]) -> Iterator[list[str]]:
+    """Take those of many locks that are free, with one descriptor; yield their names."""
+    with _open(file_name) as file:
+        yield [name for name in names if _try_lock(file, name)]
+
+
+def _open(file_name: str) -> FileIO:
+    return FileIO(os.open(settings.RS3GW_DATA_DIR / file_name, os.O_RDWR | os.O_CREAT, 0o600), "r+")
+
+
+def _try_lock(file: FileIO, name: str) -> bool:
+    offset = int.from_bytes(hashlib.sha256(name.encode()).digest()[:7])
+    try:
+        fcntl.fcntl(file, fcntl.F_OFD_SETLK, _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, offset, 1, 0))
+    except BlockingIOError:
+        return False
+    return True

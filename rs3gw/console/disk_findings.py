@@ -3,11 +3,9 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from django.conf import settings
-
 from cluster import selectors as cluster
 from cluster.core.node import NodeInfo
-from replication.bodies import region_bodies
+from replication.bodies import body_holders, region_bodies
 from replication.repair.healing import disk_reports
 from replication.repair.healing.disk_reports import DATA_DIRECTORY_FULL, SHARED, DiskProblem
 from rs3gw.common import identity
@@ -97,7 +95,7 @@ def other_regions_text() -> str:
 
 
 def _was_only_copy(disk: DiskProblem) -> bool:
-    copies: int = min(cluster.quorum_size(), settings.RS3GW_REPLICATION_FACTOR)
+    copies: int = min(cluster.quorum_size(), body_holders.replication_factor())
     return copies <= 1 and disk["kind"] not in ("read_only", "failing")
 
 

@@ -178,7 +178,7 @@ def _node_rows() -> list[NodeRow]:
     members = selectors.members()
     names, views = reachability.reachability_matrix()
     by_name = {node.node_id: node for node in members}
-    shares = move_previews.shares_of(body_holders.current_plan(), settings.RS3GW_REPLICATION_FACTOR)
+    shares = move_previews.shares_of(body_holders.current_plan(), body_holders.replication_factor())
     _, total_bytes = total_usage()
     db_rows, failed_disks = selectors.snapshot().rows, failed_disk_counts()
     rows = []
@@ -253,7 +253,7 @@ def _activity_note(node: NodeInfo) -> str:
     down_seconds = (clock.utcnow() - row.state_changed_at).total_seconds()
     left_seconds = settings.RS3GW_REBUILD_AFTER_SECONDS - down_seconds
     others = sum(m.weight > 0 for m in plan.members if m.node_id != node.node_id)
-    if left_seconds <= 0 or others < (settings.RS3GW_REPLICATION_FACTOR or others + 1):
+    if left_seconds <= 0 or others < (body_holders.replication_factor() or others + 1):
         return ""
     return (
         f"If it is not back within {format_duration(left_seconds)}, the other nodes rebuild its "
@@ -319,7 +319,7 @@ def _replication_factor_tile(plan: Plan) -> Tile:
     if not conf.is_enabled():
         return Tile(label=label, value="1", detail="on this node")
     storing = sum(member.weight > 0 for member in plan.members)
-    wanted = settings.RS3GW_REPLICATION_FACTOR or storing
+    wanted = body_holders.replication_factor() or storing
     if storing < wanted:
         detail = f"{wanted} are configured: add a node"
         return Tile(label=label, value=str(storing), detail=detail, tone="warn")

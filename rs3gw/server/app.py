@@ -25,7 +25,7 @@ from django.urls import Resolver404, ResolverMatch, resolve, set_urlconf
 from django.utils.module_loading import import_string
 
 from replication.bodies import backup_bodies, region_bodies
-from replication.bodies.body_endpoints import BLOB_PATH, READ_BODY
+from replication.bodies.body_endpoints import BLOB_PATH, READ_BODY, READ_PIECE
 from replication.clocks.peer_clocks import CLOCK
 from replication.log.visibility import change_notes, latest_changes
 from rs3gw.common import clock
@@ -252,7 +252,7 @@ def cluster_admission(*, threads: int, waiting_max: int) -> Admission:
             wait_seconds=WAIT_SECONDS_MAX,
             is_limited=lambda request: (
                 (request.method == b"GET" and request.target.startswith(paths))
-                or request.target == READ_BODY.path.encode()
+                or request.target in (READ_BODY.path.encode(), READ_PIECE.path.encode())
             ),
             shed_app=_refuse_peer,
             on_shed=lambda _: None,

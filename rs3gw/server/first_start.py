@@ -14,6 +14,7 @@ from cluster.models import Node
 from cluster.services import joining
 from replication.log.receiving import copy_on_join
 from replication.log.sending import lanes
+from replication.repair.protection import protection_goal
 from rs3gw.common import identity
 from rs3gw.common.crypto import keyring, secretbox
 from rs3gw.common.environment import env, join_grant
@@ -31,6 +32,7 @@ from rs3gw.server import (
     unconfirmed_start,
 )
 from rs3gw.storage import clock_shards
+from rs3gw.storage.core import erasure_code
 from rs3gw.storage.disks import (
     abandoned_files,
     disk_probes,
@@ -244,6 +246,7 @@ def check(*, has_tables: bool = False) -> None:
         TablesNewer: They are of a newer one.
         SettingError: The keyring or the S3 endpoint for bodies cannot be used.
         UnusableDatabase: A node cannot run on this database.
+        CodeBroken: The region may have pieces, and this machine cannot compute them.
     """
     database_checks.check()
     database_checks.log_warnings()
@@ -256,6 +259,8 @@ def check(*, has_tables: bool = False) -> None:
     clock_shards.init_clock()
     unconfirmed_start.prepare()
     _check_body_endpoint()
+    if protection_goal.current():
+        erasure_code.self_test()
     disk_probes.check_all()
     abandoned_files.delete_at_start()
     unused_bodies.create_lock_file()

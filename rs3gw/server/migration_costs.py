@@ -7,6 +7,7 @@ from django.db.migrations import Migration, operations
 from django.db.migrations.operations.base import Operation
 
 from rs3gw.common.database import fetch_all
+from rs3gw.common.wider_columns import WidenText
 
 # SQLite rewrites a table that changes. These are pessimistic estimates.
 ROWS_PER_SECOND = 50_000
@@ -49,7 +50,9 @@ def _touches_rows(operation: Operation) -> bool:
         field.set_attributes_from_name(operation.name)
         is_checked = field.unique or field.db_index or field.db_check(connection)
         return bool(is_checked or field.has_default() or not field.null)
-    return not isinstance(operation, operations.CreateModel | operations.AlterModelOptions)
+    return not isinstance(
+        operation, operations.CreateModel | operations.AlterModelOptions | WidenText
+    )
 
 
 def _model_name(operation: Operation) -> str:

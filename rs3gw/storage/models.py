@@ -335,9 +335,12 @@ class InlineBody(models.Model):
 
 
 class BodyLocation(models.Model):
-    """Where the file of a body is: on a disk, in the data directory or at the S3 body store."""
+    """Where the file of a body is: on a disk, in the data directory or at the S3 body store.
 
-    sha256 = models.CharField(primary_key=True, max_length=64)
+    `sha256` is the name of the file. That of a piece goes on after the hash.
+    """
+
+    sha256 = models.CharField(primary_key=True, max_length=72)
     disk = models.CharField(max_length=16)
     size_bytes = models.BigIntegerField()
 

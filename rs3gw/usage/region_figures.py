@@ -3,7 +3,6 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from django.conf import settings
 from django.db.models import Count, Q, Sum
 
 from cluster import selectors as cluster
@@ -110,7 +109,7 @@ def storage_figures() -> StorageFigures:
         disk_free_bytes=sum(disk["free_bytes"] for disk in distinct.values()) if disks else None,
         disk_total_bytes=sum(disk["total_bytes"] for disk in distinct.values()) if disks else None,
         disk_count=len(distinct),
-        copy_count=wanted_copies(body_holders.current_plan(), settings.RS3GW_REPLICATION_FACTOR),
+        copy_count=wanted_copies(body_holders.current_plan(), body_holders.replication_factor()),
         growth_bytes_per_day=None if growth is None else round(growth),
         full_in_days=days_until_full(free_bytes, growth),
         requests_per_second=round(sum(one["requests_per_second"] for one in fresh), 1),

@@ -5,10 +5,10 @@ from dataclasses import replace
 from datetime import date, timedelta
 from typing import Any
 
-from django.conf import settings
 from django.db.models import QuerySet, Sum
 
 from cluster import selectors as cluster
+from replication.bodies import body_holders
 from replication.bodies.body_holders import current_plan
 from replication.bodies.core import region_room
 from replication.bodies.core.node_room import UNLIMITED, Room
@@ -55,7 +55,7 @@ def _writable_bytes(
         return None if own == UNLIMITED else own.free_bytes
     shared = file_systems or member_figures.known_disk_ids()
     return region_room.writable_bytes(
-        current_plan(), rooms, settings.RS3GW_REPLICATION_FACTOR, shared
+        current_plan(), rooms, body_holders.replication_factor(), shared
     )
 
 

@@ -11,20 +11,31 @@ from cluster.core.node import Lifecycle
 from cluster.core.placement import Member
 from replication.bodies import body_holders, body_queue, indexed_sizes, member_room, tiered_bodies
 from replication.bodies.census import member_tables
-from replication.bodies.core import body_steps
+from replication.bodies.core import body_facts, body_steps, holdings
+from replication.bodies.core.body_facts import (
+    BodyState,
+    MemberState,
+    OwnFile,
+    PieceState,
+    Place,
+    RegionState,
+    Step,
+    Use,
+)
 from replication.bodies.core.body_placement import Plan
-from replication.bodies.core.body_steps import BodyState, MemberState, Place, RegionState, Step, Use
+from replication.bodies.core.holdings import Holding
 from replication.models import OPEN_STATES, HealingItem, HealingJob, JobKind
 from rs3gw.common import clock, database
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.core.disk_states import DiskUse
-from rs3gw.storage.disks import body_locations, disk_list
+from rs3gw.storage.core.pieces import CODED_BYTES_MIN, WHOLE, Piece
+from rs3gw.storage.disks import body_locations, disk_devices, disk_list
 from rs3gw.storage.disks.blobs import EMPTY_SHA256
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
 
-# The size of a body at each member that has reported on it, 0 if it is gone; by the body's hash.
-Reported = Mapping[str, Mapping[str, int]]
+# What each member has reported on a body, by its hash.
+Reported = Mapping[str, Mapping[str, holdings.Report]]
 STALE_SECONDS = 5.0
 # A body that has lacked a copy for longer is no new write, even if this node never saw that copy.
 NEW_BODY_MS_MAX = 600_000
@@ -37,12 +48,14 @@ _FACTS = (
     "(SELECT 0 FROM storage_partreference WHERE sha256 = column1 LIMIT 1)), "
     "EXISTS (SELECT 1 FROM storage_uploadpart WHERE sha256 = column1), "
     "EXISTS (SELECT 1 FROM storage_keptbody WHERE sha256 = column1), "
-    "EXISTS (SELECT 1 FROM replication_dropmark WHERE sha256 = column1), "
+    "EXISTS (SELECT 1 FROM replication_dropmark WHERE sha256 BETWEEN column1 AND column1 || 'z'), "
     "EXISTS (SELECT 1 FROM replication_storageclass), "
     "(SELECT length(data) FROM storage_inlinebody WHERE sha256 = column1), l.disk, l.size_bytes, "
     "r.size_bytes, r.nodes, r.is_needed, r.is_settled, r.has_right_count, r.was_protected, "
-    "r.since_ms, r.had_object, "
-    "i.id, i.kind, i.is_requested, i.disk, i.job, i.live_copies "
+    "r.since_ms, r.had_object, r.holdings, "
+    "i.id, i.kind, i.is_requested, i.disk, i.job, i.live_copies, "
+    "EXISTS (SELECT 1 FROM storage_bodylocation "
+    "WHERE sha256 > column1 AND sha256 < column1 || 'z') "
     "FROM {keys} wanted "
     "LEFT JOIN storage_bodylocation l ON l.sha256 = column1 "
     "LEFT JOIN replication_regionbody r ON r.sha256 = column1 "
@@ -66,6 +79,11 @@ class Count(NamedTuple):
     was_protected: bool
     since_ms: int
     had_object: bool
+    holdings: str
+
+    @property
+    def held(self) -> dict[str, Holding]:
+        return holdings.from_row(self.nodes, self.holdings)
 
 
 class Item(NamedTuple):
@@ -90,6 +108,7 @@ class Known:
     has_object: bool
     count: Count | None
     item: Item | None
+    held: dict[str, Holding]
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,6 +119,7 @@ class View:
     region: RegionState
     places: Mapping[str, Place]
     jobs: Mapping[tuple[str, str], int]
+    devices: Mapping[str, int]
 
 
 def current_view() -> View:
@@ -112,7 +132,7 @@ def current_view() -> View:
         if kind == JobKind.UNLOAD and places.get(disk_id) is Place.DISK:
             places[disk_id] = Place.DRAINING_DISK
     plan = body_holders.current_plan()
-    return View(plan, _region_state(plan), places, jobs)
+    return View(plan, _region_state(plan), places, jobs, disk_devices.by_disk())
 
 
 def _region_state(plan: Plan) -> RegionState:
@@ -133,10 +153,20 @@ def _region_state(plan: Plan) -> RegionState:
             is_known=name in known,
             is_under_maintenance=name in plan.maintained,
             is_leaving=name in nodes and nodes[name].lifecycle == Lifecycle.LEAVING,
+            working_disks=plan.pieces.working_disks.get(name, 0) if plan.pieces else 1,
         )
         for name, zone in zones.items()
     }
-    return RegionState(own=own, members=members, factor=settings.RS3GW_REPLICATION_FACTOR)
+    region = RegionState(own=own, members=members, factor=body_holders.replication_factor(plan))
+    if plan.pieces is None:
+        return region
+    return replace(
+        region,
+        copies=plan.pieces.copies,
+        node_copies=plan.pieces.node_copies,
+        k=plan.pieces.scheme.k if plan.pieces.scheme else 1,
+        devices=member_room.own_devices(),
+    )
 
 
 def read(names: Sequence[str], view: View, reported: Reported | None = None) -> list[Known]:
@@ -150,41 +180,89 @@ def read(names: Sequence[str], view: View, reported: Reported | None = None) -> 
         size_bytes = sizes.get(one.sha256, 0)
         is_small = 0 < size_bytes <= settings.RS3GW_INLINE_BODY_MAX_BYTES
         one.state = replace(one.state, size_bytes=size_bytes, is_small=is_small)
+    with_pieces = [one for one in found if rows[one.sha256][-1] or _needs_pieces(one, view.region)]
+    files: dict[str, dict[Piece, str]] = {}
+    for some in body_queue.batches([one.sha256 for one in with_pieces]):
+        files |= body_locations.files_of(some)
+    for one in with_pieces:
+        _add_pieces(one, files.get(one.sha256, {}), view)
     return found
 
 
-def _known(row: Sequence[Any], view: View, reported: Mapping[str, int]) -> Known:
+def _needs_pieces(body: Known, region: RegionState) -> bool:
+    state = body.state
+    if state.is_small or state.place is Place.DATABASE:
+        return False
+    wants_more = _is_to_be_coded(state, region) or len(state.order) < region.copies
+    return (wants_more and state.use is Use.NEEDED) or not holdings.are_plain(body.held)
+
+
+def _is_to_be_coded(state: BodyState, region: RegionState) -> bool:
+    return region.k > 1 and state.size_bytes >= CODED_BYTES_MIN
+
+
+def _add_pieces(body: Known, disks: Mapping[Piece, str], view: View) -> None:
+    state, own, plan = body.state, view.region.own, view.plan.pieces
+    files = {
+        piece: OwnFile(disk, view.devices.get(disk, -1), view.places.get(disk, Place.REPLACED_DISK))
+        for piece, disk in disks.items()
+    }
+    asked = body.item.disk if body.item and state.requested else ""
+    suspect = asked if state.requested is Step.CHECK else None
+    counted = {
+        piece: file.device
+        for piece, file in files.items()
+        if file.place in body_facts.COUNTED_PLACES and file.disk != suspect
+    }
+    held = body.held | {own: holdings.holding_of(counted)}
+    body.held = {node: holding for node, holding in held.items() if holding}
+    state.nodes = _with_first_copy(body.held)
+    slots = plan.slots(body.sha256) if plan and _is_to_be_coded(state, view.region) else ()
+    state.pieces = PieceState(held=body.held, files=files, slots=slots, requested_disk=asked)
+
+
+def _with_first_copy(held: Mapping[str, Holding]) -> frozenset[str]:
+    return frozenset(node for node, holding in held.items() if WHOLE in holding[0])
+
+
+def _known(row: Sequence[Any], view: View, reported: Mapping[str, holdings.Report]) -> Known:
     sha256, object_bytes, has_upload, is_kept, is_marked, has_classes = row[:6]
     inline_bytes, disk, file_bytes, counted_bytes = row[6:10]
-    count = None if counted_bytes is None else Count(*row[9:17])
-    item = None if row[17] is None else Item(*row[17:])
+    count = None if counted_bytes is None else Count(*row[9:18])
+    item = None if row[18] is None else Item(*row[18:-1])
     has_object = object_bytes is not None
     is_named = has_object or has_upload
     place = Place.NOWHERE if inline_bytes is None else Place.DATABASE
     if disk is not None:
         place = view.places.get(disk, Place.REPLACED_DISK)
-    has_copy = dict.fromkeys(count.nodes.split() if count else (), 1) | dict(reported)
+    held, reported_bytes = count.held if count else {}, 0
+    for node, report in reported.items():
+        size_bytes, held[node] = holdings.from_report(report)
+        reported_bytes = max(reported_bytes, size_bytes)
     is_suspect = item is not None and item.kind == Step.CHECK
-    has_copy[view.region.own] = place in body_steps.COUNTED_PLACES and not is_suspect
+    is_here = place in body_facts.COUNTED_PLACES and not is_suspect
+    held[view.region.own] = holdings.ONE_COPY if is_here else ()
+    held = {node: holding for node, holding in held.items() if holding}
     use = Use.NEEDED if is_named else Use.KEPT if is_kept else Use.UNUSED
     if is_named and has_classes and not tiered_bodies.is_needed_on_disk(sha256):
         use = Use.KEPT
-    size_bytes = (
-        file_bytes or inline_bytes or max(reported.values(), default=0) or counted_bytes or 0
-    )
-    if not size_bytes and has_object and object_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES:
+    size_bytes = file_bytes or inline_bytes or reported_bytes or counted_bytes or 0
+    is_file = has_object and object_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES
+    if not size_bytes and is_file and not row[-1]:
         # Near enough until a member reports it: encryption adds little.
         size_bytes = object_bytes
     state = BodyState(
         size_bytes=size_bytes,
         use=use,
         place=place,
-        nodes=frozenset(node for node, has in has_copy.items() if has),
+        nodes=_with_first_copy(held),
         order=view.plan.holders(sha256, 0),
         was_protected=count is not None and _was_protected(count),
         requested=Step(item.kind) if item and item.is_requested else None,
     )
-    return Known(sha256, state, disk or DATA_DIRECTORY_ID, bool(is_marked), has_object, count, item)
+    return Known(
+        sha256, state, disk or DATA_DIRECTORY_ID, bool(is_marked), has_object, count, item, held
+    )
 
 
 def _was_protected(count: Count) -> bool:

@@ -5,6 +5,7 @@ from collections import defaultdict
 from collections.abc import Mapping
 from datetime import timedelta
 from functools import cached_property
+from operator import itemgetter
 from typing import Any
 
 from django.conf import settings
@@ -13,12 +14,14 @@ from replication.bodies import body_queue
 from replication.bodies.body_queue import NO_JOB
 from replication.bodies.census import body_states, member_tables
 from replication.bodies.census.body_states import Count, Known, Reported, View
-from replication.bodies.core import body_steps
+from replication.bodies.core import body_steps, holdings
+from replication.bodies.core.body_facts import COUNTED_PLACES, Place, Step, Use
 from replication.bodies.core.body_placement import Load
-from replication.bodies.core.body_steps import COUNTED_PLACES, Place, Step, Use
+from replication.bodies.core.piece_steps import PieceWork
 from replication.models import BodyReport, JobKind
 from rs3gw.common import clock, database
 from rs3gw.storage import commit
+from rs3gw.storage.core import pieces
 
 # A member that is further behind reads the whole table.
 REPORTED_CHANGES_MAX = 250_000
@@ -27,14 +30,16 @@ HEAD_START_SECONDS = 10.0
 
 _SAVE_COUNT = (
     f"INSERT INTO replication_regionbody (sha256, {', '.join(Count._fields)}) "  # noqa: S608
-    "VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s) ON CONFLICT (sha256) DO UPDATE SET "
+    "VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, %s) ON CONFLICT (sha256) DO UPDATE SET "
     + ", ".join(f"{name} = excluded.{name}" for name in Count._fields)
 )
 _DELETE_COUNT = "DELETE FROM replication_regionbody WHERE sha256 = %s"
 _ADD_TO_GROUP = (
-    "INSERT INTO replication_copygroup AS g (nodes, bodies, size_bytes) VALUES (%s, %s, %s) "
-    "ON CONFLICT (nodes) DO UPDATE "
-    "SET bodies = g.bodies + excluded.bodies, size_bytes = g.size_bytes + excluded.size_bytes"
+    "INSERT INTO replication_copygroup AS g (nodes, bodies, size_bytes, large_bodies, large_bytes) "
+    "VALUES (%s, %s, %s, %s, %s) ON CONFLICT (nodes) DO UPDATE "
+    "SET bodies = g.bodies + excluded.bodies, size_bytes = g.size_bytes + excluded.size_bytes, "
+    "large_bodies = g.large_bodies + excluded.large_bodies, "
+    "large_bytes = g.large_bytes + excluded.large_bytes"
 )
 _DELETE_GROUP = "DELETE FROM replication_copygroup WHERE nodes = %s AND bodies = 0"
 _TRIM_REPORTS = "DELETE FROM replication_bodyreport WHERE position < %s"
@@ -53,7 +58,7 @@ _INSERT_ITEM = (
     "live_copies, next_attempt_at, created_at, attempts, last_error) "
     "VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, 0, '') ON CONFLICT (sha256) DO NOTHING"
 )
-_UNMARK = "DELETE FROM replication_dropmark WHERE sha256 = %s"
+UNMARK = "DELETE FROM replication_dropmark WHERE sha256 BETWEEN %s AND %s"
 _OPEN_DAMAGE = "WHERE sha256 = %s AND repaired_at IS NULL"
 _REPAIRED = f"UPDATE replication_damagedbody SET repaired_at = %s {_OPEN_DAMAGE}"  # noqa: S608
 _NOT_NEEDED = f"UPDATE replication_damagedbody SET is_needed = FALSE {_OPEN_DAMAGE}"  # noqa: S608
@@ -65,18 +70,22 @@ def look_at(
     *,
     reported: Reported | None = None,
     requested: Step | None = None,
+    disk: str = "",
 ) -> None:
     """Count some bodies, and queue their steps. Only the holder of the census's lock may call it.
 
     Args:
-        jobs: The job for which each body is looked at, by its hash.
-        requested: What that job asks for.
+        jobs: The job for which each body is looked at, by its hash or the name of a file.
+        requested: What that job asks for; with `disk`, for the files there.
     """
+    jobs = {pieces.hash_of(name): job for name, job in sorted(jobs.items(), key=itemgetter(1))}
     for names in body_queue.batches(list(jobs)):
         changes = _Changes(view)
         for body in body_states.read(names, view, reported):
             if wanted := _request_for(body, requested):
                 body.state.requested = wanted
+                if body.state.pieces:
+                    body.state.pieces.requested_disk = disk
             changes.count(body)
             changes.queue(body, jobs[body.sha256])
         changes.save()
@@ -101,8 +110,9 @@ class _Changes:
         # An item is deleted before its successor is inserted.
         self._rows: dict[str, list[tuple[Any, ...]]] = defaultdict(list, {_DELETE_ITEM: []})
         self._groups: dict[str, Load] = defaultdict(Load)
+        self._large: dict[str, Load] = defaultdict(Load)
         self._done: dict[int, Load] = defaultdict(Load)
-        self._report: dict[str, int] = {}
+        self._report: dict[str, holdings.Report] = {}
         self._reports_loss = False
 
     def count(self, body: Known) -> None:
@@ -119,22 +129,25 @@ class _Changes:
             if count and count.is_needed:
                 change = Load(sign, sign * count.size_bytes)
                 self._groups[count.nodes] = self._groups[count.nodes].plus(change)
-        had, has = (bool(one and self._region.own in one.nodes.split()) for one in (old, new))
+                if count.size_bytes >= pieces.CODED_BYTES_MIN:
+                    self._large[count.nodes] = self._large[count.nodes].plus(change)
+        had, has = (one.held.get(self._region.own, ()) if one else () for one in (old, new))
         if had != has:
-            self._report[body.sha256] = max(1, body.state.size_bytes) if has else 0
-            if had and body.state.use is Use.NEEDED:
+            self._report[body.sha256] = holdings.to_report(body.state.size_bytes, has)
+            if holdings.pieces_in(had) - holdings.pieces_in(has) and body.state.use is Use.NEEDED:
                 self._reports_loss |= not body_steps.is_protected(body.state, self._region)
 
     def _new_count(self, body: Known) -> Count | None:
         state, old = body.state, body.count
         is_needed = state.use is Use.NEEDED
-        is_inline = state.is_small or state.place is Place.DATABASE
-        if (is_inline and state.nodes <= {self._region.own}) or not (is_needed or state.nodes):
+        is_inline = (state.is_small or state.place is Place.DATABASE) and not state.pieces
+        if (is_inline and state.nodes <= {self._region.own}) or not (is_needed or body.held):
             return None
-        nodes, since_ms = " ".join(sorted(state.nodes)), self._now_ms
+        (nodes, files), since_ms = holdings.to_row(body.held), self._now_ms
         if old and old.is_needed == is_needed:
             wanted = body_steps.wanted_copies(state, self._region)
-            stays_short = nodes == old.nodes or len(old.nodes.split()) < wanted
+            was_short = not old.is_settled if state.pieces else len(old.nodes.split()) < wanted
+            stays_short = nodes == old.nodes or was_short
             since_ms = old.since_ms if stays_short else since_ms
         is_settled = body_steps.is_settled(state, self._region)
         return Count(
@@ -146,10 +159,13 @@ class _Changes:
             was_protected=state.was_protected,
             since_ms=since_ms,
             had_object=body.has_object or bool(old and old.had_object),
+            holdings=files,
         )
 
     def queue(self, body: Known, for_job: int) -> None:
         step, item = self._step(body), body.item
+        if body.state.pieces and step not in (Step.KEEP, Step.WATCH):
+            body.disk = PieceWork(body.state, self._region).disk_for(step)
         job = self._job(body, step, for_job)
         is_queued = step not in (Step.KEEP, Step.WATCH) and (step is not Step.WAIT or job != NO_JOB)
         for ended in {for_job, item.job if item else NO_JOB} - {NO_JOB, job if is_queued else 0}:
@@ -174,8 +190,9 @@ class _Changes:
 
     def _step(self, body: Known) -> Step:
         step = body_steps.decide(body.state, self._region)
-        if body.is_marked and body.state.place not in COUNTED_PLACES:
-            self._rows[_UNMARK].append((body.sha256,))
+        files = body.state.pieces.files.values() if body.state.pieces else [body.state]
+        if body.is_marked and not any(one.place in COUNTED_PLACES for one in files):
+            self._rows[UNMARK].append((body.sha256, f"{body.sha256}z"))
         elif body.is_marked and step not in (Step.CHECK, Step.SEND):
             # A drop is under way, or has crashed. Only that step may remove its mark.
             return Step.DROP
@@ -213,7 +230,7 @@ class _Changes:
         assert item is not None
         if fields != (item.disk, item.job, item.live_copies):
             self._rows[_UPDATE_ITEM].append((*fields, *item[:3]))
-        if body.count and not body.state.nodes.issubset(body.count.nodes.split()):
+        if body.count and not body.held.items() <= body.count.held.items():
             self._rows[_RETRY_ITEM].append((self._now, item.id))
 
     def _delete_item(self, body: Known, step: Step) -> None:
@@ -228,13 +245,17 @@ class _Changes:
         if step is Step.DELETE:
             return min(HEAD_START_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
         is_new = not body.state.was_protected and body.state.place is Place.NOWHERE
+        if body.state.pieces and not body.state.requested:
+            since_ms = body.count.since_ms if body.count else self._now_ms
+            is_new = self._now_ms - since_ms < 1000 * HEAD_START_SECONDS
         if step is Step.FETCH and is_new and job == NO_JOB:
             return min(HEAD_START_SECONDS, settings.RS3GW_HEAL_INTERVAL_SECONDS)
         return 0.0
 
     def save(self) -> None:
         for nodes, load in self._groups.items():
-            self._rows[_ADD_TO_GROUP].append((nodes, load.bodies, load.size_bytes))
+            large = self._large[nodes].bodies, self._large[nodes].size_bytes
+            self._rows[_ADD_TO_GROUP].append((nodes, load.bodies, load.size_bytes, *large))
             self._rows[_DELETE_GROUP].append((nodes,))
         if self._done or any(self._rows.values()):
             commit.run(self._write)

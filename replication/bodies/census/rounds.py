@@ -9,7 +9,8 @@ from cluster.errors import PeerError
 from replication.bodies.body_queue import NO_JOB
 from replication.bodies.census import recording, table_reports
 from replication.bodies.census.body_states import View
-from replication.bodies.core.body_steps import Step
+from replication.bodies.core.body_facts import Step
+from replication.bodies.core.holdings import Report
 from replication.models import JobKind
 from rs3gw.common import database
 from rs3gw.common.named_locks import NamedLock
@@ -45,10 +46,10 @@ def take_changes(view: View, finished: set[str]) -> bool:
         finished: The members that are not to be asked again in this round; it is added to.
     """
     readings = _read_tables(finished)
-    reported: dict[str, dict[str, int]] = defaultdict(dict)
+    reported: dict[str, dict[str, Report]] = defaultdict(dict)
     for reading in readings:
-        for name, size_bytes in reading.sizes.items():
-            reported[name][reading.table.node_id] = size_bytes
+        for name, report in reading.sizes.items():
+            reported[name][reading.table.node_id] = report
     changes, jobs = database.fetch_all(_CHANGES, (PAGE_ROWS,)), dict.fromkeys(reported, NO_JOB)
     for _, name, job in changes:
         jobs[name] = job or jobs.get(name, NO_JOB)

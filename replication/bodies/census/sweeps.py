@@ -12,7 +12,7 @@ from replication.bodies.body_queue import NO_JOB
 from replication.bodies.census import member_tables, recording
 from replication.bodies.census.body_states import View
 from replication.bodies.census.member_tables import DISK_PREFIX, FAILED, INDEX
-from replication.bodies.core.body_steps import MemberState, Place, Step
+from replication.bodies.core.body_facts import MemberState, Place, Step
 from replication.models import BodySweep, HealingItem, RegionBody
 from rs3gw.common import clock, database
 from rs3gw.storage.disks import body_locations
@@ -63,14 +63,23 @@ def start_for_map(view: View, job_for: Callable[[float, list[str]], int]) -> Non
     basis = f"{view.region.factor} {view.plan.key()}"
     if any(row[:2] == (MAP, basis) for row in member_tables.all_sweeps()):
         return
-    holders = (view.plan.holders(f"{shard:03x}", view.region.factor) for shard in range(SHARDS))
-    sums = [zlib.crc32(" ".join(sorted(nodes)).encode()) for nodes in holders]
+    sums = [zlib.crc32(_layout_of(f"{shard:03x}", view).encode()) for shard in range(SHARDS)]
     last = BodySweep.objects.filter(name=MAP).first() or BodySweep(notes={"sums": sums})
     changed = {shard for shard in range(SHARDS) if sums[shard] != last.notes["sums"][shard]}
     left = sorted(changed.union(last.notes.get("left", ())))
     given_up = sorted(set(view.plan.given_up).difference(last.notes.get("given_up", ())))
     job = job_for(len(changed) / SHARDS, given_up) if changed else last.job
     start(MAP, job, basis=basis, notes={"sums": sums, "left": left, "given_up": view.plan.given_up})
+
+
+def _layout_of(prefix: str, view: View) -> str:
+    holders, plan = view.plan.holders(prefix, view.region.factor), view.plan.pieces
+    text = " ".join(sorted(holders))
+    if plan is None:
+        return text
+    # Their order and their disks decide who keeps the further copies.
+    disks = [(node, min(plan.copies, plan.working_disks.get(node, 0))) for node in holders]
+    return f"{text} {plan.form} {plan.slots(prefix)} {disks if len(disks) < plan.copies else ''}"
 
 
 def start_due(view: View) -> bool:
@@ -85,6 +94,9 @@ def start_due(view: View) -> bool:
     members, own = sorted(view.region.members.items()), view.region.members[view.region.own]
     leaving = [name for name, one in members if one.is_leaving and one.is_up]
     rooms = [_coarse(one.room.certain_bytes, 1) for _, one in members]
+    if view.region.copies:
+        all_rooms = [*(one.room for _, one in members), *view.region.devices.values()]
+        rooms += (_coarse(n, 1) for one in all_rooms for n in (one.coding_bytes, one.rebuild_bytes))
     own_room = _coarse(own.room.free_bytes, 3), _coarse(own.room.rebuild_bytes, 3)
     bases = {
         UNSETTLED: ((view.plan.key(), leaving, _flags(own)), _coarse(own.room.certain_bytes, 1)),

@@ -14,6 +14,8 @@ from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, call, json_of
 from replication.bodies.census import member_tables
 from replication.bodies.census.member_tables import TableStatus
+from replication.bodies.core import holdings
+from replication.bodies.core.holdings import Report
 from replication.models import BodyReport, MemberTable
 from rs3gw.common import clock, database, identity, json_codec
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -26,7 +28,7 @@ SECTION = "body-table"
 PAGE_ROWS = 4000
 _LAST = "f" * 64
 _PAGE = (
-    "SELECT sha256, size_bytes, nodes FROM replication_regionbody "
+    "SELECT sha256, size_bytes, nodes, holdings FROM replication_regionbody "
     "WHERE sha256 > %s AND sha256 <= %s ORDER BY sha256 LIMIT %s"
 )
 OLDER_MS = 60_000
@@ -57,13 +59,13 @@ class TableAnswer(TypedDict):
     status: TableStatus
     position: int
     token: str
-    changes: dict[str, int] | None
-    page: dict[str, int]
+    changes: dict[str, Report] | None
+    page: dict[str, Report]
     page_end: str
 
 
 #: Answers the changes of this node's table of bodies after a report, each with its size or 0 if it
-#: is gone, and a page of that table.
+#: is gone, and a page of that table. With pieces, a text has the size and those of each disk.
 READ_TABLE = Endpoint(
     "POST",
     "/_cluster/blobs/table",
@@ -76,7 +78,7 @@ READ_TABLE = Endpoint(
 @serve(READ_TABLE)
 def handle_table_request(_: Caller, query: TableQuery) -> TableAnswer:
     status, (position, token) = member_tables.own_status(), (query["position"], query["token"])
-    changes: dict[str, int] = {}
+    changes: dict[str, Report] = {}
     is_known = not position and not status["position"]
     following = BodyReport.objects.filter(position__range=(position, position + PAGE_ROWS))
     for report in following.order_by("position"):
@@ -98,10 +100,11 @@ def handle_table_request(_: Caller, query: TableQuery) -> TableAnswer:
     )
 
 
-def _page(node_id: str, after: str, through: str = _LAST) -> tuple[dict[str, int], str]:
+def _page(node_id: str, after: str, through: str = _LAST) -> tuple[dict[str, Report], str]:
     """Return a node's bodies in the next rows of the census, and the hash where those rows end."""
     rows = database.fetch_all(_PAGE, (after, through, PAGE_ROWS))
-    sizes = {name: max(1, size) for name, size, nodes in rows if node_id in nodes.split()}
+    held = ((name, size, holdings.from_row(*rest).get(node_id)) for name, size, *rest in rows)
+    sizes = {name: holdings.to_report(size, own) for name, size, own in held if own}
     return sizes, rows[-1][0] if len(rows) == PAGE_ROWS else through
 
 
@@ -110,7 +113,7 @@ class Reading:
     """What was learnt about a member's bodies. `save` it when the census has recorded that."""
 
     table: MemberTable
-    sizes: dict[str, int]
+    sizes: dict[str, Report]
     # None for a former member.
     status: TableStatus | None
     # Those from a page of its table. They are no new writes, even if this node has just met them.
@@ -163,7 +166,7 @@ def read_next(table: MemberTable, node: NodeInfo | None) -> Reading:
         table.read_to = ""
     elif after is not None:
         gone = {name: 0 for name in believed if name <= end and name not in answer["page"]}
-        new = {name: size for name, size in answer["page"].items() if name not in believed}
+        new = {name: one for name, one in answer["page"].items() if believed.get(name) != one}
         sizes |= gone | new
         table.read_to = None if end == _LAST else end
     return Reading(table, sizes, status, older=answer["page"].keys() - believed.keys())

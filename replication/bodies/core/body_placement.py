@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from cluster.core.placement import SHARDS, Member, holders, shard_of
+from replication.bodies.core.piece_plans import PiecePlan
 from replication.bodies.core.shard_map import ShardMap, adapt
 
 WEIGHT_MAX = 1000.0
@@ -28,6 +29,7 @@ class NodeView:
         zone: Its failure domain; "" for one of its own.
         failed_since: Seconds since 1970 when it failed; None while it answers.
         size_bytes: The size of its disks; 0 if it is unknown.
+        disks: The size of each, negative if it has failed.
     """
 
     node_id: str
@@ -36,6 +38,7 @@ class NodeView:
     is_leaving: bool = False
     failed_since: float | None = None
     size_bytes: int = 0
+    disks: tuple[int, ...] = ()
     weighing: Weighing = Weighing.BY_SIZE
     is_under_maintenance: bool = False
 
@@ -50,6 +53,7 @@ class Plan:
         withheld: Why failed members are not given up; "" if they are.
         maintained: Members under maintenance, which are never given up.
         shard_map: None if the holders are the members that rank highest.
+        pieces: None until a person has set the region's protection.
     """
 
     members: tuple[Member, ...]
@@ -57,9 +61,16 @@ class Plan:
     withheld: str = ""
     maintained: tuple[str, ...] = ()
     shard_map: ShardMap | None = None
+    pieces: PiecePlan | None = None
 
     def key(self) -> str:
         """Return a fingerprint that changes if bodies have to move."""
+        if self.pieces is None:
+            return self._key_of_copies()
+        seats, disks = self.pieces.seat_map, sorted(self.pieces.working_disks.items())
+        return f"{self._key_of_copies()}\n{self.pieces.form} {seats and seats.digest} {disks}"
+
+    def _key_of_copies(self) -> str:
         if self.shard_map is not None:
             return "\n".join([*(m.node_id for m in self.shard_map.takers), self.shard_map.digest])
         return "\n".join(f"{m.node_id} {m.weight:g} {m.zone}" for m in self.members if m.weight)

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import reduce
 
+from replication.bodies.core import holdings
 from replication.bodies.core.body_placement import Load, Plan
 
 Nodes = frozenset[str]
@@ -15,7 +16,7 @@ class Tally:
     """The region's bodies as the node `own` has counted them.
 
     Attributes:
-        groups: By the nodes that have reported them; without those `under_way`.
+        groups: By their `holdings.Group`; without those `under_way`.
         live: The members whose copies count: they are up, and `groups` has their present table.
         unknown: Members that are up, and may have copies that `groups` lacks. If `own` is one,
             whole bodies may be missing there.
@@ -26,6 +27,7 @@ class Tally:
 
     own: str
     wanted_copies: int
+    node_copies: int = 0
     groups: Groups
     live: Nodes
     unknown: Nodes = frozenset()
@@ -51,17 +53,21 @@ class Tally:
     def without(self, nodes: Collection[str]) -> "Tally":
         return replace(self, live=self.live.difference(nodes))
 
+    def copies_of(self, group: Nodes) -> int:
+        """Return how many live copies the bodies of a group have, or are as good as."""
+        return holdings.copies_in(group, self.live, self.wanted_copies, self.node_copies)
+
     def below(self, copies: int) -> dict[Nodes, Load]:
         """Return the groups that have fewer live copies than this."""
-        return {n: load for n, load in self.groups.items() if len(n & self.live) < copies}
+        return {n: load for n, load in self.groups.items() if self.copies_of(n) < copies}
 
     def perhaps_below(self, copies: int) -> Load:
         """Return how many other bodies have fewer, if the `doubtful` copies are the worst ones."""
         doubtful = {name: count for name, count in self.doubtful.items() if name in self.live}
         found = Load()
         for nodes, load in self.groups.items() if doubtful else ():
-            losses_needed = len(nodes & self.live) - copies + 1
-            counts = list(filter(None, map(doubtful.get, nodes)))
+            losses_needed = self.copies_of(nodes) - copies + 1
+            counts = list(filter(None, (doubtful.get(holdings.node_of(one)) for one in nodes)))
             if 0 < losses_needed <= len(counts):
                 found = found.plus(_at_most(sum(counts) // losses_needed, load))
         return _at_most(sum(doubtful.values()), found)
@@ -72,6 +78,8 @@ class Tally:
 
 def wanted_copies(plan: Plan, replication_factor: int) -> int:
     """Return the copies that each body should have. A node that is down does not lower them."""
+    if plan.pieces:
+        return plan.pieces.copies
     takers = sum(member.weight > 0 for member in plan.members)
     return max(1, min(replication_factor or takers, takers + len(plan.given_up)))
 

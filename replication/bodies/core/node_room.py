@@ -21,6 +21,11 @@ class Room:
         return max(0, self.free_bytes - int(CLIENT_SHARE * self.total_bytes))
 
     @cached_property
+    def coding_bytes(self) -> int:
+        """Coding frees room in the end, so it goes on where copies have used up theirs."""
+        return max(0, self.free_bytes - int(CLIENT_SHARE / 2 * self.total_bytes))
+
+    @cached_property
     def certain_bytes(self) -> int:
         """What another node can count on: small changes are not reported, and start no sweep."""
         unreported_bytes = max(UNREPORTED_BYTES_MIN, int(UNREPORTED_SHARE * self.total_bytes))

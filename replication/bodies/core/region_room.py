@@ -5,15 +5,15 @@ from collections.abc import Mapping
 from functools import lru_cache
 
 from cluster.core.placement import SHARDS
-from replication.bodies.core.body_placement import Plan
-from replication.bodies.core.body_steps import (
+from replication.bodies.core.body_facts import (
     BodyState,
     MemberState,
     Place,
     RegionState,
     Use,
-    targets,
 )
+from replication.bodies.core.body_placement import Plan
+from replication.bodies.core.copy_targets import targets
 from replication.bodies.core.node_room import UNLIMITED, Room
 
 _SAMPLE = [f"{shard:03x}" for shard in range(0, SHARDS, 4)]

@@ -4,12 +4,14 @@ import base64
 import math
 import struct
 import zlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 
 from cluster.core.placement import SHARDS, Member
 from replication.bodies.core.body_placement import NodeView, Plan, Weighing
+from replication.bodies.core.piece_plans import node_of
+from replication.bodies.core.schemes import Scheme
 from replication.bodies.core.shard_map import ShardMap, adapt, compact, ranked_map
 
 # The size of a pool that others use too changes all the time.
@@ -27,6 +29,8 @@ class StoredMap:
         sizes: The bytes by which each member is weighed, also one that is absent.
         slots: For each slot of each shard, the place of its holder in `takers`, from 1.
         former: See `ShardMap`.
+        scheme: In the map of pieces, whose `takers` are seats.
+        disks: In that map, the disks of each member, for one that comes back and names none yet.
     """
 
     version: int = 0
@@ -35,6 +39,8 @@ class StoredMap:
     sizes: dict[str, int] = field(default_factory=dict, hash=False)
     slots: str = ""
     former: dict[str, str] = field(default_factory=dict, hash=False)
+    scheme: Scheme | None = None
+    disks: dict[str, tuple[int, ...]] = field(default_factory=dict, hash=False)
 
 
 def outranks(one: StoredMap | None, other: StoredMap | None) -> bool:
@@ -61,10 +67,10 @@ def apply_map(ranked: Plan, nodes: Sequence[NodeView], stored: StoredMap, factor
     """Return the plan of `make_plan` with the weights and slots that follow from a stored map."""
     if not stored.is_by_size or not factor:
         return ranked
-    weights = _weights(nodes, stored.sizes)
+    weights = node_weights(nodes, stored.sizes)
     members = tuple(replace(m, weight=m.weight and weights[m.node_id]) for m in ranked.members)
     if stored.slots:
-        before = _unpack_map(stored)
+        before = unpack_map(stored)
     elif sum(node.weight > 0 for node in nodes) > factor:
         before = ranked_map(ranked.members, factor)
     else:
@@ -73,7 +79,7 @@ def apply_map(ranked: Plan, nodes: Sequence[NodeView], stored: StoredMap, factor
     return replace(ranked, members=members, shard_map=adapt(before, members, factor))
 
 
-def _weights(nodes: Sequence[NodeView], stored_sizes: Mapping[str, int]) -> dict[str, float]:
+def node_weights(nodes: Sequence[NodeView], stored_sizes: Mapping[str, int]) -> dict[str, float]:
     """A weight of 1 is an average node without the setting, or a TB if any node has `auto`."""
     weighed = [node for node in nodes if node.weighing is not Weighing.FIXED]
     sizes = {node.node_id: stored_sizes.get(node.node_id) or node.size_bytes for node in weighed}
@@ -100,21 +106,26 @@ def with_plan(stored: StoredMap, plan: Plan, nodes: Sequence[NodeView]) -> Store
     """Return the map with the plan that `apply_map` made of it; the version stays."""
     sizes = {node.node_id: stored.sizes.get(node.node_id) or node.size_bytes for node in nodes}
     takers = tuple(member for member in plan.members if member.weight > 0)
-    if plan.shard_map is None:
-        return replace(stored, takers=takers, sizes=sizes, slots="", former={})
-    if stored.slots and plan.shard_map == _unpack_map(stored):
-        slots, former = stored.slots, stored.former
+    return replace(with_slots(stored, plan.shard_map, sizes), takers=takers, sizes=sizes)
+
+
+def with_slots(stored: StoredMap, slots: ShardMap | None, nodes: Collection[str]) -> StoredMap:
+    """Return the map with these slots, and with the former slots of these nodes only."""
+    if slots is None:
+        return replace(stored, takers=(), slots="", former={})
+    if stored.slots and slots == unpack_map(stored):
+        packed, former = stored.slots, stored.former
     else:
-        places = {"": 0} | {member.node_id: n for n, member in enumerate(takers, 1)}
-        numbers = [places[name] for row in plan.shard_map.rows for name in row]
-        slots = _pack(struct.pack(f">{len(numbers)}H", *numbers))
-        former = {name: _pack(own) for name, own in plan.shard_map.former.items()}
-    former = {name: own for name, own in former.items() if name in sizes}
-    return replace(stored, takers=takers, sizes=sizes, slots=slots, former=former)
+        places = {"": 0} | {member.node_id: n for n, member in enumerate(slots.takers, 1)}
+        numbers = [places[name] for row in slots.rows for name in row]
+        packed = _pack(struct.pack(f">{len(numbers)}H", *numbers))
+        former = {name: _pack(own) for name, own in slots.former.items()}
+    former = {name: own for name, own in former.items() if node_of(name) in nodes}
+    return replace(stored, takers=slots.takers, slots=packed, former=former)
 
 
-@lru_cache(maxsize=2)
-def _unpack_map(stored: StoredMap) -> ShardMap:
+@lru_cache(maxsize=4)
+def unpack_map(stored: StoredMap) -> ShardMap:
     names = ["", *(member.node_id for member in stored.takers)]
     data = _unpack(stored.slots)
     rows = struct.iter_unpack(f">{len(data) // (2 * SHARDS)}H", data)

@@ -1,5 +1,6 @@
 """The one order in which reads and repairs ask for a body, and the loop that reads it."""
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -8,10 +9,12 @@ from enum import Enum, auto
 from django.conf import settings
 from django.db import DatabaseError
 
-from replication.bodies import backup_bodies, body_queue, region_bodies, tiered_bodies
+from replication.bodies import backup_bodies, body_holders, body_queue, region_bodies, tiered_bodies
 from replication.bodies.core.body_spans import Span
-from replication.bodies.sources import member_copies, own_copies
+from replication.bodies.sources import member_copies, own_copies, piece_places, piece_reads
 from replication.models import ItemKind
+from rs3gw.storage.core.disk_states import DiskUse
+from rs3gw.storage.core.pieces import WHOLE
 from rs3gw.storage.disks import body_locations
 from rs3gw.storage.disks.body_folders import Wait
 from rs3gw.storage.errors import (
@@ -29,7 +32,10 @@ class Source(Enum):
     FILE = auto()
     DATABASE = auto()
     BODY_STORE = auto()
+    PIECES = auto()
     MEMBERS = auto()
+    # Pieces again, wherever they are now: the body may have been coded or moved during the read.
+    ANY_PIECES = auto()
     STORAGE_CLASSES = auto()
     BACKUPS = auto()
     REGIONS = auto()
@@ -82,6 +88,36 @@ def _from_database(span: Span, _: _Search) -> Iterable[bytes]:
     is_large = span.size_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES
     data = own_copies.read_inline(*span.body) if is_large else None
     return () if data is None else (data[span.start : span.start + span.length],)
+
+
+def _from_pieces(span: Span, _: _Search) -> Iterable[bytes]:
+    if body_holders.current_plan().pieces is None:
+        return ()
+    own = body_locations.files_of([span.sha256]).get(span.sha256, {})
+    own.pop(WHOLE, None)
+    return piece_reads.read(
+        span, piece_places.in_folders(own) + piece_places.by_census(span.sha256)
+    )
+
+
+def _from_any_pieces(span: Span, search: _Search) -> Iterator[bytes]:
+    """An index from before the protection was set must still read this node's pieces."""
+    own = body_locations.search_pieces(span.sha256)
+    has_goal = body_holders.current_plan().pieces is not None
+    if not has_goal and own.keys() <= {WHOLE}:
+        return
+    found = piece_places.in_folders(own) + piece_places.by_asking(span.sha256)
+    yield from piece_reads.read(span, found)
+    known = {one.piece for one in [*found, *piece_places.by_census(span.sha256)]}
+    known.update(piece for piece, disk in own.items() if _may_return(disk))
+    counts = Counter(piece.k for piece in known - {WHOLE})
+    if type(search.error) is BodyLost and any(count >= k for k, count in counts.items()):
+        raise BodyMissing("Too few pieces of this object can be read now. Retry later.")
+
+
+def _may_return(disk_id: str) -> bool:
+    folder = body_locations.folder_of(disk_id)
+    return folder is not None and (folder.disk is None or folder.disk.use != DiskUse.REPLACED)
 
 
 def _from_members(span: Span, search: _Search) -> Iterator[bytes]:
@@ -147,7 +183,9 @@ _READERS: Mapping[Source, Callable[[Span, _Search], Iterable[bytes]]] = {
     Source.FILE: _from_file,
     Source.DATABASE: _from_database,
     Source.BODY_STORE: lambda span, _: own_copies.read_at_endpoint(span),
+    Source.PIECES: _from_pieces,
     Source.MEMBERS: _from_members,
+    Source.ANY_PIECES: _from_any_pieces,
     Source.STORAGE_CLASSES: lambda span, _: tiered_bodies.read(*span),
     Source.BACKUPS: _from_backups,
     Source.REGIONS: _from_regions,

@@ -2,14 +2,19 @@
 
 import logging
 from collections.abc import Sequence
+from dataclasses import replace
 
 from django.conf import settings
 from django.db.models import F
 
 from replication.bodies import body_queue, body_requests, indexed_sizes, outside_copies
+from replication.bodies.core.body_spans import Span
+from replication.bodies.sources import piece_places, piece_reads
+from replication.bodies.steps import piece_proofs
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
 from rs3gw.common import clock, stopping
 from rs3gw.storage import commit
+from rs3gw.storage.core import pieces
 from rs3gw.storage.disks import body_locations, body_upkeep
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.disks.body_references import is_referenced
@@ -29,7 +34,7 @@ def read(items: Sequence[HealingItem]) -> None:
         if stopping.is_stopping():
             return
         try:
-            problem = _check(item)
+            problem = max(_check(name, item) for name in _files_of(item))
         except (DiskTimeout, BodyStoreDown):
             body_queue.postpone(items[index:], RETRY_SECONDS, NO_ANSWER)
             return
@@ -41,10 +46,19 @@ def read(items: Sequence[HealingItem]) -> None:
             body_queue.finish([item])
 
 
-def _check(item: HealingItem) -> str:
-    """Return why the body stays a suspect, if it does."""
-    name = item.sha256
+def _files_of(item: HealingItem) -> list[str]:
+    files, working = body_locations.file_names([item.sha256]), body_locations.working_ids()
+    names = [name for name, disk in files.get(item.sha256, {}).items() if disk in working]
+    return names or [item.sha256]
+
+
+def _check(name: str, item: HealingItem) -> str:
+    """Return why a file stays a suspect, if it does."""
     file, inline = body_upkeep.verify_file(name), body_upkeep.verify_inline(name)
+    if file and not file.problem and pieces.is_coded(name):
+        indexed_sizes.correct([item])
+        if piece_proofs.is_miscoded((item.sha256, item.size_bytes), pieces.piece_of(name)):
+            file = replace(file, problem="it is not the piece that its body gives")
     for reading in (file, inline):
         if reading and reading.problem:
             return "" if quarantine(name, reading) else reading.problem
@@ -63,7 +77,7 @@ def stat(items: Sequence[HealingItem]) -> None:
     asked, damaged = 0, 0
     try:
         while asked < len(items) and not stopping.is_stopping():
-            damaged += _is_amiss(items[asked])
+            damaged += max(_is_amiss(name, items[asked]) for name in _files_of(items[asked]))
             asked += 1
     except (DiskTimeout, BodyStoreDown):
         body_queue.postpone(items[asked:], RETRY_SECONDS, NO_ANSWER)
@@ -76,8 +90,8 @@ def stat(items: Sequence[HealingItem]) -> None:
     commit.run(write)
 
 
-def _is_amiss(item: HealingItem) -> bool:
-    name, problem = item.sha256, ""
+def _is_amiss(name: str, item: HealingItem) -> bool:
+    right_bytes, problem = pieces.stripes_of(name, item.size_bytes).file_bytes, ""
     try:
         size_bytes = body_locations.confirm(name, searches=False)
     except DiskTimeout:
@@ -88,28 +102,31 @@ def _is_amiss(item: HealingItem) -> bool:
         if size_bytes is None:
             # The census fetches it, because its row has gone.
             return not body_locations.row_of(name)[0] and is_referenced(name)
-        if size_bytes != item.size_bytes:
-            problem = f"it has {size_bytes} bytes instead of {item.size_bytes}"
+        if size_bytes != right_bytes:
+            problem = f"it has {size_bytes} bytes instead of {right_bytes}"
     if not problem or item.disk not in body_locations.working_ids():
         return False
     body_queue.report_damage(name, item.size_bytes, problem)
     return True
 
 
-def quarantine(sha256: str, reading: CheckResult) -> bool:
-    """Move a damaged body into quarantine, record it, and queue the fetch of a good copy.
+def quarantine(name: str, reading: CheckResult) -> bool:
+    """Move a damaged file into quarantine, record it, and queue the fetch of a good copy.
 
     Returns False if the body was replaced or deleted in the meantime, and if the disk failed to
     read the only copy: it may succeed later.
     """
+    sha256 = pieces.hash_of(name)
     body = sha256, indexed_sizes.read([sha256]).get(sha256, reading.size_bytes)
-    if not reading.is_certain and not _has_remote_copy(body):
+    # The other blocks of a damaged piece are still of use.
+    may_be_needed = not reading.is_certain or (pieces.is_coded(name) and is_referenced(name))
+    if may_be_needed and not _is_readable_without(name, body):
         logger.error(
             "keeping the body %s because no other node has it: %s", sha256, reading.problem
         )
         return False
     if reading.inode:
-        path = body_upkeep.quarantine_file(sha256, inode=reading.inode, now_ms=clock.now_ms())
+        path = body_upkeep.quarantine_file(name, inode=reading.inode, now_ms=clock.now_ms())
     else:
         path = body_upkeep.quarantine_inline(sha256, now_ms=clock.now_ms())
     if path is None:
@@ -135,6 +152,11 @@ def quarantine(sha256: str, reading: CheckResult) -> bool:
     return True
 
 
-def _has_remote_copy(body: Body) -> bool:
+def _is_readable_without(name: str, body: Body) -> bool:
+    own = body_locations.search_pieces(body[0])
+    own.pop(pieces.piece_of(name), None)
+    others = piece_places.in_folders(own) + piece_places.by_census(body[0])
+    if others and sum(map(len, piece_reads.read(Span(*body, 0, body[1]), others))) == body[1]:
+        return True
     answers = body_requests.fetch_inventories(body_requests.reachable_peers(), [body])
     return any(one.present for one in answers.values()) or bool(outside_copies.find([body]))

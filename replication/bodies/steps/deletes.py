@@ -12,7 +12,8 @@ from replication.bodies import awaited_objects, body_queue
 from replication.models import HealingItem, ItemKind
 from rs3gw.common import clock, database
 from rs3gw.storage import commit
-from rs3gw.storage.disks import unused_bodies
+from rs3gw.storage.disks import body_locations, unused_bodies
+from rs3gw.storage.disks.unused_bodies import Delay
 
 _WAITING = (
     "SELECT id FROM replication_healingitem WHERE kind = %s AND disk = %s AND job = %s "  # noqa: S608
@@ -31,12 +32,7 @@ def run(items: Sequence[HealingItem]) -> None:
     """Carry out items of one disk. Those for which time runs out stay due."""
     by_hash = {item.sha256: item for item in items}
     awaited = awaited_objects.among(list(by_hash))
-    delays = unused_bodies.delete_due(
-        items[0].disk,
-        [name for name in by_hash if name not in awaited],
-        now=clock.now(),
-        grace_seconds=settings.RS3GW_BLOB_GRACE_SECONDS,
-    )
+    delays = _delete_files(items[0].disk, [name for name in by_hash if name not in awaited])
     delays |= dict.fromkeys(awaited, AWAITED_SECONDS)
     later = defaultdict(list)
     for name, seconds in delays.items():
@@ -49,6 +45,27 @@ def run(items: Sequence[HealingItem]) -> None:
             body_queue.postpone(some, seconds)
 
     commit.run(save)
+
+
+def _delete_files(disk_id: str, hashes: Sequence[str]) -> dict[str, Delay]:
+    """Take all files of some bodies a step further, also those on other disks that work."""
+    recorded, working = body_locations.file_names(hashes), body_locations.working_ids()
+    files = {
+        sha256: {n: d for n, d in recorded.get(sha256, {}).items() if d in working}
+        or {sha256: disk_id}
+        for sha256 in hashes
+    }
+    delays: dict[str, Delay] = {}
+    for disk in sorted({disk for own in files.values() for disk in own.values()}):
+        names = [name for own in files.values() for name in own if own[name] == disk]
+        delays |= unused_bodies.delete_due(
+            disk, names, now=clock.now(), grace_seconds=settings.RS3GW_BLOB_GRACE_SECONDS
+        )
+    return {
+        sha256: min((one for name in own if (one := delays[name]) is not None), default=None)
+        for sha256, own in files.items()
+        if own.keys() <= delays.keys()
+    }
 
 
 def wake(disk_ids: Sequence[str], from_seconds: float, to_seconds: float) -> None:

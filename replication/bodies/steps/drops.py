@@ -1,16 +1,21 @@
-"""Deletes spare copies, after the nodes that keep the bodies have read theirs."""
+"""Deletes spare copies and pieces, after the nodes that keep the bodies have read theirs."""
 
 from collections.abc import Sequence
 from contextlib import suppress
-from functools import partial
 
 from replication.bodies import body_queue, copy_proofs, indexed_sizes
-from replication.bodies.census import body_states
-from replication.bodies.core import body_steps
+from replication.bodies.census import body_states, recording
+from replication.bodies.census.body_states import Known
+from replication.bodies.core import body_steps, copy_targets
+from replication.bodies.core.body_facts import RegionState
+from replication.bodies.core.piece_steps import PieceWork
+from replication.bodies.steps import piece_proofs
 from replication.bodies.steps.batch_pacing import first_to_prove
+from replication.bodies.steps.body_locks import body_locks
 from replication.models import DropMark, HealingItem
-from rs3gw.common import clock
+from rs3gw.common import clock, database
 from rs3gw.storage import commit
+from rs3gw.storage.core.pieces import WHOLE
 from rs3gw.storage.disks import body_locations, body_upkeep, collector_lock
 from rs3gw.storage.errors import StorageError
 
@@ -22,42 +27,68 @@ NOT_DELETED = "its spare copy could not be deleted"
 
 def run(items: Sequence[HealingItem]) -> None:
     """See `replication.bodies.core.body_steps` for why the marks come first."""
-    items = first_to_prove(items)
-    marks = [DropMark(sha256=item.sha256, marked_at=clock.utcnow()) for item in items]
-    commit.run(partial(DropMark.objects.bulk_create, marks, ignore_conflicts=True))
-    try:
-        with collector_lock.try_collector_lock(heeds_region=False) as may_delete:
-            if may_delete:
-                _drop_marked(items, marked_at=clock.now())
-            else:
-                body_queue.postpone(items, PAUSED_SECONDS)
-    finally:
-        names = [item.sha256 for item in items]
-        commit.run(DropMark.objects.filter(sha256__in=names).delete)
-        body_queue.note_changes(names)
+    with body_locks(first_to_prove(items)) as ours:
+        hashes, view = [item.sha256 for item in ours], body_states.current_view()
+        bodies = body_states.read(hashes, view)
+        names = [name for body in bodies for name in _spare_files(body, view.region)]
+        marks = [DropMark(sha256=name, marked_at=clock.utcnow()) for name in names]
+
+        def unmark() -> None:
+            database.execute_many(recording.UNMARK, [(name, f"{name}z") for name in hashes])
+
+        def mark() -> None:
+            # A drop that has crashed may have marked other files.
+            unmark()
+            DropMark.objects.bulk_create(marks)
+
+        commit.run(mark)
+        try:
+            with collector_lock.try_collector_lock(heeds_region=False) as may_delete:
+                if may_delete:
+                    _drop_marked(ours, set(names), marked_at=clock.now())
+                else:
+                    body_queue.postpone(ours, PAUSED_SECONDS)
+        finally:
+            commit.run(unmark)
+            body_queue.note_changes(hashes)
 
 
-def _drop_marked(items: Sequence[HealingItem], *, marked_at: float) -> None:
+def _spare_files(body: Known, region: RegionState) -> list[str]:
+    spare = PieceWork(body.state, region).spare if body.state.pieces else [WHOLE]
+    return [piece.file_name(body.sha256) for piece in spare]
+
+
+def _drop_marked(items: Sequence[HealingItem], marked: set[str], *, marked_at: float) -> None:
     view = body_states.current_view()
     states = body_states.still_wanted(items, view)
     indexed_sizes.correct(states)
+    bodies = {(item.sha256, item.size_bytes): state for item, state in states.items()}
     answers = copy_proofs.ask_targets(
-        {
-            (i.sha256, i.size_bytes): body_steps.targets(one, view.region)
-            for i, one in states.items()
-        }
+        {b: copy_targets.targets(one, view.region) for b, one in bodies.items() if not one.pieces}
     )
+    works = {body: PieceWork(one, view.region) for body, one in bodies.items() if one.pieces}
+    proven = piece_proofs.confirm(works) if works else {}
     # The members may have changed during a long read.
     view, by_hash = body_states.current_view(), {item.sha256: item for item in states}
     problems = {}
     for body in body_states.read(list(by_hash), view):
-        confirmed = [node for node, answer in answers.items() if body.sha256 in answer.held]
-        if not (body.is_marked and body_steps.may_drop(body.state, view.region, confirmed)):
-            problems[by_hash[body.sha256]] = NOT_PROVEN
-        elif not body_upkeep.drop(body.sha256, older_than=marked_at):
-            problems[by_hash[body.sha256]] = NOT_DELETED
-            # Its file may be gone, or in the trash since a crash.
-            with suppress(OSError, StorageError):
-                body_locations.confirm(body.sha256, searches=False)
+        item, names = by_hash[body.sha256], _spare_files(body, view.region)
+        confirmed = proven.get((item.sha256, item.size_bytes)) or {
+            node: {WHOLE} for node, answer in answers.items() if body.sha256 in answer.held
+        }
+        is_marked = body.is_marked and marked.issuperset(names)
+        if not (is_marked and body_steps.may_drop(body.state, view.region, confirmed)):
+            problems[item] = NOT_PROVEN
+        elif not all([_drop_file(name, marked_at) for name in names]):  # noqa: C419  (each is tried)
+            problems[item] = NOT_DELETED
     body_queue.finish(states.keys() - problems.keys(), "dropped")
     body_queue.record_failures(problems)
+
+
+def _drop_file(name: str, marked_at: float) -> bool:
+    if body_upkeep.drop(name, older_than=marked_at):
+        return True
+    # It may be gone, or in the trash since a crash.
+    with suppress(OSError, StorageError):
+        body_locations.confirm(name, searches=False)
+    return False

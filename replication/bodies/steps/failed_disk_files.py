@@ -9,14 +9,13 @@ from django.conf import settings
 
 from replication.bodies import body_queue
 from replication.bodies.census import body_states
-from replication.bodies.core.body_steps import Place, Use
+from replication.bodies.core.body_facts import Place, Use
 from replication.bodies.errors import TransferInterrupted
 from replication.bodies.steps import moves
 from replication.bodies.steps.batch_pacing import Batch
 from replication.models import HealingItem
 from rs3gw.storage.disks import body_locations, unused_bodies
 from rs3gw.storage.errors import StorageError
-from rs3gw.storage.models import BodyLocation
 
 
 def forget_small(items: Collection[HealingItem]) -> None:
@@ -30,10 +29,10 @@ def forget_small(items: Collection[HealingItem]) -> None:
 def forget(items: Sequence[HealingItem]) -> None:
     batch = Batch(items)
     states = body_states.still_wanted(batch.items, body_states.current_view())
-    disks = BodyLocation.objects.filter(sha256__in=[item.sha256 for item in states])
     by_disk: dict[str, list[str]] = defaultdict(list)
-    for name, disk in disks.values_list("sha256", "disk"):
-        by_disk[disk].append(name)
+    for files in body_locations.file_names([item.sha256 for item in states]).values():
+        for name, disk in files.items():
+            by_disk[disk].append(name)
     with suppress(TransferInterrupted):
         for item, state in states.items():
             may_be_unknown = state.use is Use.UNUSED and state.place is Place.FAILED_DISK

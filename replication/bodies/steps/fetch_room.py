@@ -6,8 +6,8 @@ from contextlib import contextmanager
 
 from cluster.rpc import peer_threads
 from replication.bodies import body_queue, member_room
-from replication.bodies.core import body_steps
-from replication.bodies.core.body_steps import BodyState
+from replication.bodies.core import copy_targets
+from replication.bodies.core.body_facts import BodyState
 from replication.bodies.core.node_room import Room
 from replication.models import HealingItem
 from rs3gw.common import identity
@@ -48,7 +48,7 @@ def reserve(states: States) -> Iterator[States]:
 def _within_room(states: States, room: Room, taken_bytes: int) -> States:
     fitting = {}
     for item, state in states.items():
-        if state.is_small or taken_bytes + item.size_bytes <= body_steps.room_for(state, room):
+        if state.is_small or taken_bytes + item.size_bytes <= copy_targets.room_for(state, room):
             fitting[item] = state
             taken_bytes += item.size_bytes
     return fitting

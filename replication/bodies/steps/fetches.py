@@ -2,12 +2,13 @@
 
 A new item has no `disk`. It gets that of the member from which it will be read, or `OTHER_SOURCES`,
 and is then fetched by the worker of that name. So a slow source delays only its own files.
+Pieces, and copies that no member can send as they are, go to the worker `CODING`.
 """
 
 import math
 import threading
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 
 from cluster import transport
@@ -22,25 +23,36 @@ from replication.bodies import (
 )
 from replication.bodies.census import body_states
 from replication.bodies.core import body_steps
-from replication.bodies.core.body_steps import BodyState, Place, RegionState
+from replication.bodies.core.body_facts import BodyState, Place, RegionState
+from replication.bodies.core.body_spans import Span
+from replication.bodies.core.piece_steps import PieceWork
 from replication.bodies.errors import TransferInterrupted
-from replication.bodies.sources import member_disks
+from replication.bodies.sources import member_disks, piece_places, piece_reads
 from replication.bodies.sources.member_disks import MemberDisk
 from replication.bodies.sources.source_order import Source
-from replication.bodies.steps import backup_fetches, failed_disk_files, fetch_room, moves
-from replication.bodies.steps.batch_pacing import Batch, error_text
+from replication.bodies.steps import (
+    backup_fetches,
+    failed_disk_files,
+    fetch_room,
+    moves,
+    piece_making,
+)
+from replication.bodies.steps.batch_pacing import Batch, error_text, first_to_prove
+from replication.bodies.steps.body_locks import body_locks
 from replication.bodies.transfers import span_streams
-from replication.bodies.transfers.body_transfers import Pull
+from replication.bodies.transfers.body_transfers import Paced, Pull
 from replication.bodies.transfers.region_pulls import RegionPull
 from replication.models import DamagedBody, HealingItem, StorageClass
 from rs3gw.common import clock
 from rs3gw.storage import commit
+from rs3gw.storage.core.pieces import WHOLE
 from rs3gw.storage.disks import body_locations
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import BodyMismatch, StorageError
 
 NO_SOURCE = "no reachable node has it"
 OTHER_SOURCES = "other"
+CODING = "coding"
 # A large region has more disks than one node can keep busy.
 BATCHES_MAX = 32
 SLOT_WAIT_SECONDS = 10.0
@@ -54,6 +66,8 @@ def run(items: Sequence[HealingItem]) -> None:
     peer_threads.release_database()
     if not items[0].disk:
         _run_batch(items)
+    elif items[0].disk == CODING:
+        _make_pieces(items)
     elif slots.acquire(timeout=SLOT_WAIT_SECONDS):
         try:
             _run_batch(items)
@@ -64,6 +78,9 @@ def run(items: Sequence[HealingItem]) -> None:
 def _run_batch(items: Sequence[HealingItem]) -> None:
     batch, view = Batch(items), body_states.current_view()
     states = body_states.still_wanted(batch.items if items[0].disk else items, view)
+    computed = {item: CODING for item, one in states.items() if _is_computed(one, view.region)}
+    body_queue.assign_disks(computed)
+    states = {item: one for item, one in states.items() if item not in computed}
     peers = body_requests.reachable_peers()
     disks = member_disks.locate({item.sha256: one.nodes for item, one in states.items()}, peers)
     best = {i: next((disk.key for disk in disks[i.sha256]), OTHER_SOURCES) for i in states}
@@ -72,6 +89,43 @@ def _run_batch(items: Sequence[HealingItem]) -> None:
         indexed_sizes.correct(ours)
         with fetch_room.reserve(ours) as fitting:
             _Fetch(batch, fitting, peers, disks).run(view.region)
+
+
+def _is_computed(body: BodyState, region: RegionState) -> bool:
+    """A lost body is first searched for as a whole, like any other."""
+    if not body.pieces or not body_steps.live_copies(body, region):
+        return False
+    is_only_copy = not body.pieces.files and PieceWork(body, region).to_make == [WHOLE]
+    return not (is_only_copy and body.nodes & region.up)
+
+
+def _make_pieces(items: Sequence[HealingItem]) -> None:
+    batch = Batch(first_to_prove(items))
+    with body_locks(batch.items) as ours:
+        view = body_states.current_view()
+        states = body_states.still_wanted(ours, view)
+        works = {
+            i: PieceWork(s, view.region) for i, s in states.items() if _is_computed(s, view.region)
+        }
+        body_queue.assign_disks(dict.fromkeys(states.keys() - works.keys(), ""))
+        indexed_sizes.correct(works)
+
+        def make(item: HealingItem, paced: Paced) -> None:
+            piece_making.make((item.sha256, item.size_bytes), works[item], paced)
+
+        problems = batch.run_side_by_side(list(works), make, _finish)
+    body_queue.record_failures(problems, gives_up=False)
+
+
+def _finish(items: Collection[HealingItem], counter: str = "fetched") -> None:
+    def write() -> None:
+        body_queue.finish(items, counter)
+        damaged = DamagedBody.objects.filter(sha256__in=[item.sha256 for item in items])
+        damaged.filter(repaired_at=None).update(repaired_at=clock.utcnow())
+
+    if items:
+        failed_disk_files.forget_small(items)
+        commit.run(write)
 
 
 class _Fetch:
@@ -96,6 +150,7 @@ class _Fetch:
                 self.from_own_disks,
                 self.from_other_members,
             ),
+            Source.ANY_PIECES: (self.from_any_pieces,),
             Source.STORAGE_CLASSES: (self.from_storage_classes,),
             Source.BACKUPS: (self.from_backups,),
             Source.REGIONS: (self.from_regions,),
@@ -143,11 +198,28 @@ class _Fetch:
                 if body_locations.confirm(item.sha256, searches=searches) == item.size_bytes:
                     self._record_arrivals([item], counter="")
 
+    def from_any_pieces(self) -> None:
+        """Those on failed disks, and those that the census lacks, may be enough."""
+
+        def read(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
+            own = piece_places.in_folders(body_locations.search_pieces(sha256))
+            span = Span(sha256, size_bytes, start, length)
+            return piece_reads.read(span, own + piece_places.by_asking(sha256))
+
+        states = ((item, self._states[item].pieces) for item in self.problems)
+        self._from_reader([item for item, one in states if one and (one.files or one.held)], read)
+
     def from_storage_classes(self) -> None:
-        for item in list(self.problems) if StorageClass.objects.exists() else ():
+        if StorageClass.objects.exists():
+            self._from_reader(list(self.problems), tiered_bodies.read)
+
+    def _from_reader(
+        self, items: Sequence[HealingItem], read: Callable[[str, int, int, int], Iterator[bytes]]
+    ) -> None:
+        for item in items:
             if self._batch.is_halted():
                 return
-            chunks = tiered_bodies.read(item.sha256, item.size_bytes, 0, item.size_bytes)
+            chunks = read(item.sha256, item.size_bytes, 0, item.size_bytes)
             try:
                 paced = self._batch.pace.paced(chunks, self._batch.is_halted)
                 span_streams.store_whole(item.sha256, paced)
@@ -184,14 +256,7 @@ class _Fetch:
                 self.problems[item] = f"{pull.client.name} {why}" if why else error_text(pull)
 
     def _record_arrivals(self, items: Collection[HealingItem], counter: str = "fetched") -> None:
-        def write() -> None:
-            body_queue.finish(items, counter)
-            damaged = DamagedBody.objects.filter(sha256__in=[item.sha256 for item in items])
-            damaged.filter(repaired_at=None).update(repaired_at=clock.utcnow())
-
-        if items:
-            failed_disk_files.forget_small(items)
-            commit.run(write)
+        _finish(items, counter)
         for item in items:
             del self.problems[item]
 

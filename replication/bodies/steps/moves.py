@@ -5,28 +5,30 @@ moment. Several run side by side, and so share their commits.
 """
 
 import errno
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-
-from django.conf import settings
+from typing import NamedTuple
 
 from replication.bodies import body_queue
 from replication.bodies.census import body_states
-from replication.bodies.core.body_steps import Place
+from replication.bodies.core.body_facts import BodyState, Place, RegionState, Step
 from replication.bodies.core.node_room import CLIENT_SHARE
+from replication.bodies.core.piece_steps import PieceWork
 from replication.bodies.steps.batch_pacing import Batch
+from replication.bodies.steps.body_locks import body_locks
 from replication.bodies.transfers.body_transfers import Paced
 from replication.models import HealingItem, HealingJob, ItemKind, JobKind
 from replication.models.jobs import RUNNABLE_STATES
 from rs3gw.common import clock
 from rs3gw.common.prepared_query import prepared
+from rs3gw.storage.core.pieces import Stripes
 from rs3gw.storage.disks import blobs, body_locations, disk_reserve
-from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait
+from rs3gw.storage.disks.body_folders import Folder, Wait
+from rs3gw.storage.disks.disk_devices import device_of
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.disks.incoming_files import folders_for_writing
-from rs3gw.storage.disks.shared_space import space_at
 from rs3gw.storage.errors import StorageError, StorageFull
 
 RETRY_SECONDS = 30.0
@@ -51,39 +53,65 @@ def may_move_from(disk_id: str) -> bool:
     return is_working and body_locations.is_whole(disk_id) and not is_refill_urgent()
 
 
-def device_of(folder: Folder) -> int:
-    return folder.disk.device if folder.disk else space_at(str(settings.RS3GW_DATA_DIR)).device
-
-
 def run(items: Sequence[HealingItem]) -> None:
     """Move files to the new disk that their job names, or else from a drained disk to any other."""
     disk_id, view = items[0].disk, body_states.current_view()
     spreads = HealingJob.objects.filter(pk=items[0].job, kind=JobKind.SPREAD)
     target_id = spreads.values_list("disk", flat=True).first() or ""
     source = body_locations.folder_of(disk_id)
-    if source is None or not (target_id or view.places.get(disk_id) is Place.DRAINING_DISK):
+    is_asked = target_id or view.places.get(disk_id) is Place.DRAINING_DISK
+    if source is None or not (is_asked or view.region.copies):
         body_queue.finish(items)
         return
     batch = Batch(items)
-    problems = batch.run_side_by_side(
-        list(body_states.still_wanted(batch.items, view)),
-        partial(_move, source, target_id),
-        partial(body_queue.finish, counter=body_queue.MOVED),
-        lambda: not may_move_from(disk_id),
-    )
-    disks = body_locations.disks_of([item.sha256 for item in problems])
+    with body_locks(batch.items) as ours:
+        states = body_states.still_wanted(ours, view)
+        files = {
+            item: file
+            for item, state in states.items()
+            if is_asked or state.requested is not Step.MOVE
+            if (file := _file_to_move(item, state, view.region))
+        }
+        body_queue.finish(states.keys() - files.keys())
+        problems = batch.run_side_by_side(
+            list(files),
+            lambda item, paced: _move(source, target_id, files[item], paced),
+            partial(body_queue.finish, counter=body_queue.MOVED),
+            lambda: not may_move_from(disk_id),
+        )
+    disks = body_locations.disks_of([files[item].name for item in problems])
     # A new disk can do without a file.
-    ended = {item for item in problems if target_id or disks.get(item.sha256) != disk_id}
+    ended = {item for item in problems if target_id or disks.get(files[item].name) != disk_id}
     body_queue.finish(ended)
     for text in set(problems.values()):
         failed = [item for item in problems.keys() - ended if problems[item] == text]
         body_queue.postpone(failed, RETRY_SECONDS, text)
 
 
-def _move(source: Folder, target_id: str, item: HealingItem, paced: Paced) -> None:
-    name, targets = item.sha256, [_target_with_room(source, target_id, item.size_bytes)]
+class _File(NamedTuple):
+    """`devices` are those that may take a piece; None for a body's only file here."""
+
+    name: str
+    size_bytes: int
+    devices: Collection[int] | None = None
+
+
+def _file_to_move(item: HealingItem, state: BodyState, region: RegionState) -> _File | None:
+    if not state.pieces:
+        return _File(item.sha256, item.size_bytes)
+    work = PieceWork(state, region)
+    if (piece := work.to_move) is None or work.files[piece].disk != item.disk:
+        return None
+    free, shared = work.devices_for(piece)
+    # Its job counts the bytes of files.
+    item.size_bytes = Stripes(piece.k, item.size_bytes).file_bytes
+    return _File(piece.file_name(item.sha256), item.size_bytes, free or shared)
+
+
+def _move(source: Folder, target_id: str, file: _File, paced: Paced) -> None:
+    name, targets = file.name, [_target_with_room(source, target_id, file)]
     try:
-        copy = blobs.copy_file(source.run(partial(_open, source, name)), name, targets, paced)
+        copy = blobs.copy_file(source.run(partial(source.open_file, name)), name, targets, paced)
     except FileNotFoundError:
         body_locations.forget_if_gone(source, name)
         raise
@@ -91,7 +119,7 @@ def _move(source: Folder, target_id: str, item: HealingItem, paced: Paced) -> No
         if not isinstance(error, DiskTimeout):
             source.report_read_error(name, error)
             why = f"its file cannot be read: {error.strerror}"
-            body_queue.report_damage(name, item.size_bytes, why)
+            body_queue.report_damage(name, file.size_bytes, why)
         raise
     _install(*copy, name)
     source.run_later(source.trash_path(name).unlink)
@@ -102,7 +130,7 @@ def rescue(item: HealingItem, paced: Paced) -> None:
     name, source = item.sha256, body_locations.locate(item.sha256)
     if not source.is_readable:
         raise OSError(errno.ENODEV, "its disk cannot be read")
-    file = source.run(partial(_open, source, name))
+    file = source.run(partial(source.open_file, name))
     _install(*blobs.copy_file(file, name, folders_for_writing(), paced), name)
 
 
@@ -114,20 +142,15 @@ def _install(folder: Folder, temporary: Path, sha256: str) -> None:
         raise
 
 
-def _target_with_room(source: Folder, target_id: str, size_bytes: int) -> Folder:
+def _target_with_room(source: Folder, target_id: str, file: _File) -> Folder:
     for folder in folders_for_writing():
-        if folder.disk and folder.id != source.id and target_id in ("", folder.id):
+        is_apart = file.devices is None or device_of(folder) in file.devices
+        if is_apart and folder.disk and folder.id != source.id and target_id in ("", folder.id):
             # A move within one file system frees what it takes.
             share = 0 if folder.disk.device == device_of(source) else CLIENT_SHARE
-            needed_bytes = size_bytes + int(share * folder.disk.total_bytes)
+            needed_bytes = file.size_bytes + int(share * folder.disk.total_bytes)
             with suppress(OSError):
                 check = partial(disk_reserve.require_space, folder.root, needed_bytes)
                 folder.run(check, wait=Wait.BRIEFLY)
                 return folder
     raise StorageFull("no other disk has room for it")
-
-
-def _open(folder: Folder, sha256: str) -> BodyFile:
-    with suppress(FileNotFoundError):
-        return BodyFile(folder, folder.file_path(sha256))
-    return BodyFile(folder, folder.trash_path(sha256))

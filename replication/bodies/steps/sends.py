@@ -5,11 +5,15 @@ from dataclasses import replace
 
 from replication.bodies import body_queue, body_requests, copy_proofs, indexed_sizes
 from replication.bodies.census import body_states
-from replication.bodies.core import body_steps
-from replication.bodies.core.body_steps import BodyState, RegionState
+from replication.bodies.core import body_steps, copy_targets
+from replication.bodies.core.body_facts import BodyState, RegionState
+from replication.bodies.core.piece_steps import PieceWork
+from replication.bodies.steps import piece_proofs
 from replication.bodies.steps.batch_pacing import Batch, error_text, first_to_prove
 from replication.models import HealingItem
 from rs3gw.storage.disks.body_locations import Body
+
+NO_PIECES = "the nodes that stay do not have all its pieces yet. They must be up and have room."
 
 
 def run(items: Sequence[HealingItem]) -> None:
@@ -17,6 +21,8 @@ def run(items: Sequence[HealingItem]) -> None:
     batch, view = Batch(first_to_prove(items)), body_states.current_view()
     states = body_states.still_wanted(batch.items, view)
     indexed_sizes.correct(states)
+    _await_pieces({item: PieceWork(one, view.region) for item, one in states.items() if one.pieces})
+    states = {item: one for item, one in states.items() if not one.pieces}
     by_body = {(item.sha256, item.size_bytes): item for item in states}
     targets = _targets({body: states[item] for body, item in by_body.items()}, view.region)
     lacking, answering = _unproven(targets)
@@ -41,11 +47,20 @@ def run(items: Sequence[HealingItem]) -> None:
         body_queue.record_failures(problems, gives_up=False)
 
 
+def _await_pieces(works: Mapping[HealingItem, PieceWork]) -> None:
+    """The nodes that stay make their pieces themselves."""
+    ready = {(item.sha256, item.size_bytes): one for item, one in works.items() if one.is_complete}
+    confirmed = piece_proofs.confirm(ready) if ready else {}
+    done = {item for item in works if confirmed.get((item.sha256, item.size_bytes))}
+    body_queue.finish(done)
+    body_queue.record_failures(dict.fromkeys(works.keys() - done, NO_PIECES), gives_up=False)
+
+
 def _targets(states: Mapping[Body, BodyState], region: RegionState) -> dict[Body, list[str]]:
     """Choose the nodes for each body; those before it have taken their room."""
     members, chosen = dict(region.members), {}
     for body, state in states.items():
-        chosen[body] = body_steps.targets(state, replace(region, members=members), only_up=True)
+        chosen[body] = copy_targets.targets(state, replace(region, members=members), only_up=True)
         for node in set(chosen[body]) - state.nodes:
             room = members[node].room
             left = replace(room, free_bytes=room.free_bytes - body[1])

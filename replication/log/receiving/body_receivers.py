@@ -65,7 +65,7 @@ def _choose_receivers(
     zones = {member.node_id: member.failure_domain for member in plan.members}
     wanted = {node: set(answer["wanted"]) for node, answer in answers.items()}
     refused = {node: set(answer.get("full", ())) for node, answer in answers.items()}
-    copies, receivers = settings.RS3GW_REPLICATION_FACTOR or len(takers), {}
+    copies, receivers = body_holders.replication_factor() or len(takers), {}
     for name, size_bytes in sizes.items():
         having = {node for node in answers if name not in wanted[node]}
         begun = [node for node in answers if name in answers[node].get("missing", ())]

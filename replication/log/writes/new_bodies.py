@@ -1,6 +1,6 @@
 """Receives the body of a write, and decides where it is stored before the write is committed."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from functools import partial
 
@@ -21,7 +21,7 @@ from replication.log.writes.body_spool import Spool, SpooledBody
 from rs3gw.common import identity
 from rs3gw.common.releases import Level
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.disks import blobs
+from rs3gw.storage.disks import blobs, two_disk_writes
 from rs3gw.storage.disks.blobs import StagedBody
 from rs3gw.storage.errors import StorageError, StorageFull
 from rs3gw.storage.models import Bucket
@@ -45,7 +45,8 @@ def receive(
     """
     is_small = expected_bytes and body_reads.is_inline(expected_bytes) and key is None
     if is_small or write_room.taker_ids() in ([], [identity.load().node_id]):
-        return blobs.stage(chunks, algorithms=algorithms, key=key, expected_bytes=expected_bytes)
+        stage = blobs.stage if is_small else _local_stage()
+        return stage(chunks, algorithms=algorithms, key=key, expected_bytes=expected_bytes)
     if expected_bytes > MODEST_BYTES_MAX:
         write_room.require_room(expected_bytes)
     spool = Spool(expected_bytes, forwarding)
@@ -66,6 +67,16 @@ def receive(
         if not body.keepers:
             raise WriteRefused("This node is full, and no other has confirmed the body.", "Retry.")
     return body
+
+
+def _local_stage() -> Callable[..., StagedBody]:
+    """A protected lone node needs two disks, unless the failures that it survives leave one."""
+    plan, own = body_holders.current_plan().pieces, identity.load().node_id
+    disks = sum(len(one.disks) for one in plan.machines if one.node_id == own) if plan else 0
+    if plan is None or min(plan.copies, disks) < 2:
+        return blobs.stage
+    needs_both = disks > plan.copies or plan.working_disks[own] > 1
+    return partial(two_disk_writes.stage, needs_both=needs_both)
 
 
 def place(bucket: Bucket, body: StagedBody) -> frozenset[str]:

@@ -55,7 +55,7 @@ def current_layout() -> Layout:
     return Layout(
         members=cluster_selectors.quorum_size(),
         plan=body_holders.current_plan(),
-        replication_factor=settings.RS3GW_REPLICATION_FACTOR,
+        replication_factor=body_holders.replication_factor(),
     )
 
 

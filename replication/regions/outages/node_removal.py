@@ -2,13 +2,13 @@
 
 from dataclasses import dataclass, replace
 
-from django.conf import settings
 from django.db.models import Max
 
 from cluster import conf
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.core.voting_sets import Electorate
+from replication.bodies import body_holders
 from replication.bodies.body_holders import current_plan
 from replication.bodies.core import body_placement as core
 from replication.bodies.core.body_placement import Load, Plan
@@ -106,7 +106,7 @@ def _facts_without_node(node_id: str, step: Step) -> Facts:
     counted = now.electorate.current - {node_id}
     remaining = replace(now, electorate=Electorate(current=counted))
     shards = move_previews.shard_loads()
-    factor = settings.RS3GW_REPLICATION_FACTOR
+    factor = body_holders.replication_factor()
     moves = tuple(core.planned_moves(shards, plan, after, factor)) if after.members else ()
     size_bytes = sum(move.load.size_bytes for move in moves)
     lanes = Lane.objects.filter(destination_kind=DestinationKind.MEMBER)

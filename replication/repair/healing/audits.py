@@ -12,8 +12,8 @@ from replication.bodies import copy_counts
 from replication.bodies.body_queue import NO_JOB
 from replication.bodies.census import member_tables, recording, sweeps
 from replication.bodies.census.body_states import View
+from replication.bodies.core.body_facts import Step
 from replication.bodies.core.body_placement import Load
-from replication.bodies.core.body_steps import Step
 from replication.jobs.controls import start_local
 from replication.models import HealingItem, HealingJob, JobKind, JobState
 from replication.repair.healing import queue_jobs

@@ -4,10 +4,9 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from django.conf import settings
 from django.db.models import QuerySet
 
-from replication.bodies import body_queue
+from replication.bodies import body_holders, body_queue
 from replication.bodies.body_holders import current_plan, current_violations
 from replication.bodies.core.body_placement import Load
 from replication.bodies.core.copy_tally import wanted_copies
@@ -105,7 +104,7 @@ def summary() -> Summary:
 
 
 def _count_queue(items_max: int = 2**62) -> _Queued:
-    wanted = wanted_copies(current_plan(), settings.RS3GW_REPLICATION_FACTOR)
+    wanted = wanted_copies(current_plan(), body_holders.replication_factor())
     row = database.fetch_all(_QUEUED, (wanted, body_queue.ATTEMPTS_MAX, items_max))[0]
     return _Queued(*(int(value or 0) for value in row))
 

@@ -11,10 +11,10 @@ from functools import partial
 from django.conf import settings
 from django.db.models import QuerySet
 
-from replication.bodies import body_holders, member_room
+from replication.bodies import body_holders, body_queue, member_room
 from replication.bodies.census import member_tables, recording
 from replication.bodies.census.body_states import View
-from replication.bodies.core.body_steps import Step
+from replication.bodies.core.body_facts import Step
 from replication.bodies.steps import moves
 from replication.jobs import controls
 from replication.log.errors import ControlError
@@ -32,9 +32,10 @@ from rs3gw.common import clock, identity
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.units import format_bytes
 from rs3gw.storage import commit
+from rs3gw.storage.core import pieces
 from rs3gw.storage.core.disk_choice import bytes_to_move
 from rs3gw.storage.core.disk_states import Disk, DiskUse
-from rs3gw.storage.disks import body_locations, disk_list
+from rs3gw.storage.disks import body_locations, disk_devices, disk_list
 from rs3gw.storage.disks.body_folders import Folder
 
 DISK_KINDS = (JobKind.REFILL, JobKind.UNLOAD, JobKind.SPREAD)
@@ -88,7 +89,7 @@ def is_refill_cancelled(disk: Disk) -> bool:
 def lack_of_room(folder: Folder) -> str:
     """Return the figures if the files of a folder do not fit on the other disks."""
     others = [disk for disk in disk_list.all_disks() if disk.takes_writes and disk.id != folder.id]
-    if folder.is_working and any(disk.device == moves.device_of(folder) for disk in others):
+    if folder.is_working and any(disk.device == disk_devices.device_of(folder) for disk in others):
         # A move within one file system frees what it takes.
         return ""
     if not folder.is_working and settings.RS3GW_BODY_STORE == "s3":
@@ -204,13 +205,16 @@ def _queue_moves(
     if not (limit := max(0, QUEUED_MOVES_MAX - queued.count())):
         return after, owed_bytes
     page, chosen = body_locations.bodies_on(disk_id, after, limit), []
-    busy = HealingItem.objects.filter(sha256__in=[name for name, _ in page])
-    skipped = set(busy.values_list("sha256", flat=True))
+    hashes = [pieces.hash_of(name) for name, _ in page]
+    skipped = set(HealingItem.objects.filter(sha256__in=hashes).values_list("sha256", flat=True))
+    for some in body_queue.batches(hashes) if view.region.copies else ():
+        files = body_locations.files_of(some).items()
+        skipped.update(sha256 for sha256, disks in files if job.disk in disks.values())
     for name, size_bytes in page:
-        if size_bytes <= 2 * owed_bytes and name not in skipped:
+        if size_bytes <= 2 * owed_bytes and pieces.hash_of(name) not in skipped:
             chosen.append(name)
             owed_bytes -= size_bytes
-    recording.look_at(dict.fromkeys(chosen, job.pk), view, requested=Step.MOVE)
+    recording.look_at(dict.fromkeys(chosen, job.pk), view, requested=Step.MOVE, disk=disk_id)
     # What is owed may be too little for any file.
     has_more = len(page) == limit and min(size for _, size in page) <= 2 * owed_bytes
     return (page[-1][0], owed_bytes) if has_more else (after, 0)

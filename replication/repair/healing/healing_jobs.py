@@ -2,7 +2,8 @@
 
 from functools import partial
 
-from django.db.models import Exists, OuterRef
+from django.db.models import CharField, Exists, OuterRef, Value
+from django.db.models.functions import Concat
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
@@ -75,6 +76,8 @@ def _job_for_map(view: View, share: float, given_up: list[str]) -> int:
     total = copy_counts.total()
     load = Load(round(share * total.bodies), round(share * total.size_bytes))
     kind, reason = JobKind.AUDIT, "the nodes that store objects have changed"
+    if view.plan.pieces:
+        reason = "the protection, the nodes or their disks have changed"
     if given_up:
         kind, reason = JobKind.REBUILD, f"{', '.join(given_up)} failed and did not come back"
     return queue_jobs.start_or_extend(kind, reason, load, {"given_up": list(view.plan.given_up)})
@@ -113,7 +116,8 @@ def _may_bring_sends() -> bool:
     now = cluster_selectors.snapshot()
     if leave_progress.unfinished_run() and now.peers and not now.is_closed_by_leave:
         return True
-    is_here = Exists(BodyLocation.objects.filter(sha256=OuterRef("sha256")))
+    names = OuterRef("sha256"), Concat(OuterRef("sha256"), Value("z"), output_field=CharField())
+    is_here = Exists(BodyLocation.objects.filter(sha256__range=names))
     checks = HealingItem.objects.filter(kind=ItemKind.CHECK)
     return (
         awaited_objects.is_any_only_here()

@@ -8,11 +8,12 @@ from functools import partial
 from django.db.models import F, QuerySet
 
 from cluster.rpc import peer_threads
-from replication.bodies import body_queue
+from replication.bodies import body_holders, body_queue
 from replication.bodies.body_queue import ATTEMPTS_MAX, NO_JOB
 from replication.bodies.census import member_tables
 from replication.bodies.census.table_reports import OLDER_MS
 from replication.bodies.core.body_placement import Load
+from replication.bodies.steps import fetches
 from replication.jobs.controls import start_local
 from replication.models import (
     OPEN_STATES,
@@ -65,6 +66,9 @@ def needs_repair_job(items: Sequence[HealingItem]) -> bool:
     """Return whether these are fetches without a job, other than first attempts at new writes."""
     if (items[0].kind, items[0].job) != (ItemKind.FETCH, NO_JOB):
         return False
+    if body_holders.current_plan().pieces and items[0].disk in ("", fetches.CODING):
+        # Coding a new body is no repair, however long it has waited.
+        return items[0].disk == fetches.CODING and not items[0].live_copies
     new = RegionBody.objects.filter(was_protected=False, since_ms__gt=clock.now_ms() - OLDER_MS)
     first_attempts = [item.sha256 for item in items if not item.attempts]
     return new.filter(sha256__in=first_attempts).count() < len(items)

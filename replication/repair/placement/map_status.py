@@ -3,8 +3,6 @@
 from dataclasses import dataclass
 from functools import lru_cache
 
-from django.conf import settings
-
 from cluster import selectors as cluster
 from replication.bodies import body_holders
 from replication.bodies.core.body_placement import Plan
@@ -109,7 +107,7 @@ def _offered_plan() -> Plan | None:
 
 def _capacity(plan: Plan) -> int | None:
     sizes = tuple((node.node_id, node.size_bytes) for node in cluster.members())
-    return _capacity_of(plan, sizes, settings.RS3GW_REPLICATION_FACTOR)
+    return _capacity_of(plan, sizes, body_holders.replication_factor())
 
 
 @lru_cache(maxsize=4)

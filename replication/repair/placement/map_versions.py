@@ -13,7 +13,7 @@ from cluster import selectors as cluster
 from cluster.core.node import Lifecycle
 from replication.bodies import body_holders
 from replication.bodies.body_holders import PlanInputs
-from replication.bodies.core import stored_map
+from replication.bodies.core import stored_map, stored_pieces
 from replication.bodies.core.stored_map import StoredMap
 from replication.log import registers
 from replication.log.errors import ControlError
@@ -23,6 +23,7 @@ from rs3gw.common.releases import Level
 
 logger = logging.getLogger(__name__)
 NAME = "bodies"
+PIECES = "pieces"
 MAPS = registers.Kind(
     "placement_map", StoredMap, apply=registers.invalidate_cache, keeps=stored_map.outranks
 )
@@ -34,6 +35,10 @@ def stored() -> StoredMap | None:
     return _read(NAME)
 
 
+def stored_piece_map() -> StoredMap | None:
+    return _read(PIECES)
+
+
 def store_if_changed() -> bool:
     """Store the map if that is this node's turn; return whether time alone may change it."""
     snapshot = cluster.read_fresh_snapshot()
@@ -42,14 +47,18 @@ def store_if_changed() -> bool:
         _smaller_since.clear()
         return False
     now = body_holders.current_inputs()
-    is_on_all = not now.factor or sum(node.weight > 0 for node in now.nodes) <= now.factor
+    plan = now.plan()
+    if plan.pieces:
+        _write(PIECES, now.stored_pieces, stored_pieces.with_plan(now.stored_pieces, plan.pieces))
+    factor = body_holders.replication_factor(plan)
+    is_on_all = not factor or sum(node.weight > 0 for node in now.nodes) <= factor
     if is_on_all and now.stored == StoredMap():
         return False
     # While every member holds everything, the change to sizes moves nothing.
     wanted = replace(now.stored, is_by_size=now.stored.is_by_size or is_on_all)
     _store(now, replace(wanted, sizes=wanted.sizes | _lasting_sizes(now)), author="")
     failed = {node.node_id for node in now.nodes if node.failed_since is not None}
-    return bool(_smaller_since or failed.difference(now.plan().given_up))
+    return bool(_smaller_since or failed.difference(plan.given_up))
 
 
 def _lasting_sizes(now: PlanInputs) -> dict[str, int]:
@@ -86,6 +95,10 @@ def place_by_size(author: str) -> None:
 
 def _store(now: PlanInputs, wanted: StoredMap, *, author: str) -> None:
     after = stored_map.with_plan(wanted, replace(now, stored=wanted).plan(), now.nodes)
-    if after != now.stored:
-        write_register(MAPS, NAME, replace(after, version=after.version + 1), author=author)
-        logger.info("stored version %d of the placement map", after.version + 1)
+    _write(NAME, now.stored, after, author)
+
+
+def _write(name: str, before: StoredMap, after: StoredMap, author: str = "") -> None:
+    if after != before:
+        write_register(MAPS, name, replace(after, version=after.version + 1), author=author)
+        logger.info("stored version %d of the placement map of %s", after.version + 1, name)

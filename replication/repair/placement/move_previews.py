@@ -7,12 +7,12 @@ from functools import lru_cache
 from django.conf import settings
 
 from cluster.core.placement import SHARDS, shard_of
-from replication.bodies import copy_counts
+from replication.bodies import body_holders, copy_counts
 from replication.bodies.body_holders import current_inputs, current_plan
 from replication.bodies.census import body_states
 from replication.bodies.core import body_placement as core
+from replication.bodies.core.body_facts import Use
 from replication.bodies.core.body_placement import Load, Move, Plan, Weighing
-from replication.bodies.core.body_steps import Use
 from replication.bodies.core.node_room import UNLIMITED
 from replication.bodies.member_room import room_of
 from replication.log.errors import ControlError
@@ -36,7 +36,7 @@ class Preview:
 
 def preview(plan: Plan | None = None) -> Preview:
     """Return what would move under another plan than the current one."""
-    now, factor = current_plan(), settings.RS3GW_REPLICATION_FACTOR
+    now, factor = current_plan(), body_holders.replication_factor()
     after = plan or now
     shards = shard_loads()
     return Preview(
@@ -102,7 +102,7 @@ def _total_by_usage() -> Load:
     versions, size_bytes = total_usage()
     rooms = [room_of(member.node_id) for member in current_plan().members]
     if rooms and UNLIMITED not in rooms:
-        copies = min(settings.RS3GW_REPLICATION_FACTOR or len(rooms), len(rooms))
+        copies = min(body_holders.replication_factor() or len(rooms), len(rooms))
         size_bytes = min(size_bytes, sum(r.total_bytes - r.free_bytes for r in rooms) // copies)
     return Load(versions, size_bytes)
 

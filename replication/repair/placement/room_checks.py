@@ -3,11 +3,9 @@
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 
-from django.conf import settings
-
 from cluster import selectors as cluster
 from cluster.services.errors import ClusterConflict
-from replication.bodies import copy_counts
+from replication.bodies import body_holders, copy_counts
 from replication.bodies.body_holders import current_plan
 from replication.bodies.core.body_placement import Load
 from replication.bodies.member_room import room_of
@@ -62,13 +60,13 @@ def _check(
     sources = {m.node_id for m in members if is_leave or m.node_id not in gone}
     rooms = {m.node_id: room_of(m.node_id) for m in members if m.weight and m.node_id not in gone}
     readable = {nodes: load for nodes, load in groups.items() if nodes & sources}
-    return check_room(readable, rooms, settings.RS3GW_REPLICATION_FACTOR)
+    return check_room(readable, rooms, body_holders.replication_factor())
 
 
 def estimated_groups() -> dict[frozenset[str], Load]:
     """While some member's table is unknown, assume that each body is on its holders."""
     plan, groups = current_plan(), dict[frozenset[str], Load]()
     for shard, load in move_previews.shard_loads().items():
-        nodes = frozenset(plan.holders(f"{shard:03x}", settings.RS3GW_REPLICATION_FACTOR))
+        nodes = frozenset(plan.holders(f"{shard:03x}", body_holders.replication_factor()))
         groups[nodes] = groups.get(nodes, Load()).plus(load)
     return groups

@@ -9,8 +9,8 @@ from replication.bodies import body_requests, copy_counts
 from replication.bodies.body_endpoints import HELD_BODIES, OfferedBodies
 from replication.bodies.body_requests import HELD_MAX
 from replication.bodies.census import body_states, sweeps
+from replication.bodies.core.body_facts import Place, Use
 from replication.bodies.core.body_placement import Load
-from replication.bodies.core.body_steps import Place, Use
 from replication.bodies.core.copy_tally import Nodes, Tally, minus
 from replication.models import BodyChange, RegionBody
 from rs3gw.storage.disks import body_locations

@@ -257,3 +257,12 @@ def space_of(disks: Sequence[Disk]) -> tuple[int, int]:
     free = {disk.device: disk.free_bytes for disk in ordered}
     used = {(disk.device, disk.dataset): disk.total_bytes - disk.free_bytes for disk in ordered}
     return sum(free.values()), sum(free.values()) + sum(used.values())
+
+
+def separate_sizes(disks: Sequence[Disk]) -> list[int]:
+    """Return the size of each file system that is to keep bodies; negative if it has failed."""
+    groups: dict[tuple[bool, int], list[Disk]] = {}
+    for disk in disks:
+        if disk.use in {DiskUse.IN_USE, DiskUse.REPLACED}:
+            groups.setdefault((disk.is_working, disk.device), []).append(disk)
+    return [space_of(one)[1] * (1 if works else -1) for (works, _), one in groups.items()]

@@ -13,7 +13,7 @@ from pathlib import Path
 from django.conf import settings
 
 from rs3gw.common.slots import Slot
-from rs3gw.storage.core import body_name_set
+from rs3gw.storage.core import body_name_set, pieces
 from rs3gw.storage.disks import body_locations, waiting_deletes
 
 # The last round of a region's backup may ask any member for a body that was deleted meanwhile.
@@ -56,7 +56,7 @@ def is_held(sha256: str) -> bool:
             path.open("rb") as file,
             mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as packed,
         ):
-            if body_name_set.contains(packed, sha256):
+            if body_name_set.contains(packed, pieces.hash_of(sha256)):
                 return True
     return False
 

@@ -12,6 +12,7 @@ import logging
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
+from itertools import product
 from pathlib import Path
 
 from django.conf import settings
@@ -21,7 +22,14 @@ from rs3gw.common import clock, hlc, node_confirmation
 from rs3gw.common.node_confirmation import Cause
 from rs3gw.common.private_file import locked_directory, write_durably
 from rs3gw.storage.disks import disk_list, disk_totals
-from rs3gw.storage.disks.body_folders import PREFIXES, Folder, Wait, data_folder, disk_folder
+from rs3gw.storage.disks.body_folders import (
+    DIRECTORIES,
+    PREFIXES,
+    Folder,
+    Wait,
+    data_folder,
+    disk_folder,
+)
 from rs3gw.storage.models import ClockShard, EndedUpload
 
 logger = logging.getLogger(__name__)
@@ -118,11 +126,11 @@ def changed_prefixes(folder: Folder, since: float) -> Sequence[str]:
 
     def check() -> Sequence[str]:
         changed = []
-        for prefix in PREFIXES:
+        for prefix, directory in product(PREFIXES, DIRECTORIES):
             with suppress(FileNotFoundError):
-                if Path(folder.root, "blobs", prefix).stat().st_mtime >= since:
+                if Path(folder.root, directory, prefix).stat().st_mtime >= since:
                     changed.append(prefix)
-        return changed if Path(folder.root).is_dir() else PREFIXES
+        return sorted(set(changed)) if Path(folder.root).is_dir() else PREFIXES
 
     with suppress(OSError):
         if folder.is_working:

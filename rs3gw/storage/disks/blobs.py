@@ -9,8 +9,10 @@ before the commit.
 import contextlib
 import errno
 import hashlib
+import operator
 import os
 import secrets
+from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -21,7 +23,7 @@ from django.conf import settings
 from rs3gw.common import clock, database
 from rs3gw.common.private_file import sync_directory
 from rs3gw.storage import rows
-from rs3gw.storage.core import encrypted_bodies
+from rs3gw.storage.core import encrypted_bodies, pieces
 from rs3gw.storage.core.checksums import Digests
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import (
@@ -30,6 +32,7 @@ from rs3gw.storage.disks import (
     disk_reserve,
     file_sums,
     parallel_digests,
+    piece_files,
     s3_bodies,
 )
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait
@@ -307,8 +310,18 @@ def install_file(
             return None
     if records_later and _takes_writes(folder) and _is_only_copy(folder.id, sha256):
         return folder.id, move_into_place(folder, temporary, sha256)
-    install_on_disk(folder, temporary, sha256)
+    install_on_disk(folder, temporary, _name_of_copy(folder, sha256))
     return None
+
+
+def _name_of_copy(folder: Folder, sha256: str) -> str:
+    """Bytes that come again must not take the first copy to the disk of a further one."""
+    files = body_locations.files_of([sha256]).get(sha256, {}) if folder.disk else {}
+    here = [piece for piece, disk_id in files.items() if piece.k == 1 and disk_id == folder.id]
+    if not here or files.get(pieces.WHOLE) not in body_locations.working_ids():
+        return sha256
+    reset_age(sha256)
+    return min(here).file_name(sha256)
 
 
 def _is_only_copy(disk_id: str, sha256: str) -> bool:
@@ -360,9 +373,13 @@ def copy_file(
         size_bytes = file.run(partial(os.fstat, file.fileno())).st_size
         if not size_bytes:
             raise OSError(errno.EIO, "it is empty")
-        copy = IncomingFile(folders, size_bytes, stays_cached=False)
+        if is_coded := pieces.is_coded(sha256):
+            chunks = piece_files.read_checked(file, sha256, size_bytes, file.run)
+        else:
+            chunks = file_sums.read_range(file, sha256, 0, size_bytes)
+        copy = IncomingFile(folders, size_bytes, stays_cached=False, is_coded=is_coded)
         try:
-            for chunk in paced(file_sums.read_range(file, sha256, 0, size_bytes)):
+            for chunk in paced(chunks):
                 with _write_errors_as_full():
                     copy.write(chunk)
             with _write_errors_as_full():
@@ -451,36 +468,27 @@ def _open_checked(
 ) -> tuple[BodyFile | None, str]:
     file = None
     try:
-        file = _open_file(folder, sha256, wait)
-        if file is not None:
-            file.size_bytes = os.fstat(file.fileno()).st_size
-            problem = f"its file has {file.size_bytes} bytes instead of {size_bytes}"
-            if size_bytes in {None, file.size_bytes}:
-                # Find a failing disk now, while the caller can still use another copy.
-                os.pread(file.fileno(), 1, span[0])
-                if span[1]:
-                    file_sums.verify_range_here(file, sha256, *span)
-                return file, ""
+        file = folder.open_file(sha256, wait)
+        file.size_bytes = os.fstat(file.fileno()).st_size
+        problem = f"its file has {file.size_bytes} bytes instead of {size_bytes}"
+        if size_bytes in {None, file.size_bytes}:
+            # Find a failing disk now, while the caller can still use another copy.
+            os.pread(file.fileno(), 1, span[0])
+            if span[1] and pieces.is_coded(sha256):
+                deque(piece_files.read_checked(file, sha256, file.size_bytes, operator.call), 0)
+            elif span[1]:
+                file_sums.verify_range_here(file, sha256, *span)
+            return file, ""
+    except FileNotFoundError:
+        return None, ""
     except OSError as error:
+        if file is None and error.errno == errno.ENODEV:
+            raise
         problem = f"its file cannot be read: {error.strerror}"
         folder.report_read_error(sha256, error)
-    else:
-        if file is None:
-            folder.require_mounted()
-            return None, ""
     if file is not None:
         file.close_now()
     return None, problem
-
-
-def _open_file(folder: Folder, sha256: str, wait: Wait) -> BodyFile | None:
-    """A body in the trash is still whole, and the collector may be about to put it back."""
-    for path_of in (folder.file_name, folder.trash_name):
-        try:
-            return BodyFile(folder, path_of(sha256), wait=wait)
-        except FileNotFoundError:
-            continue
-    return None
 
 
 def file_status(sha256: str) -> os.stat_result | None:

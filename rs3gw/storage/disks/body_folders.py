@@ -21,12 +21,15 @@ from django.conf import settings
 from rs3gw.common import clock, process_state, write_failures
 from rs3gw.common.private_file import sync_directory
 from rs3gw.storage.core.disk_states import Disk, DiskState
+from rs3gw.storage.core.pieces import HASH_CHARS
 from rs3gw.storage.disks import disk_list, disk_priority
 from rs3gw.storage.disks.disk_threads import Call, DiskTimeout, threads_of
 
 T = TypeVar("T")
 DATA_DIRECTORY_ID = "data"
 PREFIXES = tuple(f"{number:02x}" for number in range(256))
+# For first whole copies, and for all other pieces. Release 0.3.0 would delete those in `blobs`.
+DIRECTORIES = ("blobs", "pieces")
 SLOW_SECONDS = 2.0
 # Even a busy disk moves this much; larger calls get more time before they count as slow.
 BYTES_PER_SECOND_MIN = 10 * 2**20
@@ -99,7 +102,17 @@ class Folder:
 
     def file_name(self, sha256: str) -> str:
         """Like `file_path`, for the data path, where a `Path` costs too much."""
-        return f"{self.root}/blobs/{sha256[:2]}/{sha256}"
+        return f"{self.root}/{DIRECTORIES[len(sha256) > HASH_CHARS]}/{sha256[:2]}/{sha256}"
+
+    def open_file(self, name: str, wait: Wait = Wait.FULLY) -> "BodyFile":
+        """A file in the trash is still whole, and the collector may be about to put it back."""
+        with contextlib.suppress(FileNotFoundError):
+            return BodyFile(self, self.file_name(name), wait=wait)
+        try:
+            return BodyFile(self, self.trash_name(name), wait=wait)
+        except FileNotFoundError:
+            self.require_mounted()
+            raise
 
     def trash_path(self, sha256: str) -> Path:
         """Return the path of a body in the trash, before its final deletion."""

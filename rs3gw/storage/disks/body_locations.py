@@ -1,5 +1,7 @@
 """The table of this node's files. `recorded_size` gives its answer, and `confirm` the disk's.
 
+A row has the name of a file: a hash, or that of a piece. Functions for one file take either.
+
 Two rules keep a row from naming a disk without the file, whatever runs at the same time. Both
 hold under `lock`: a row is pointed at a disk only after the file is durable there, and a spare copy
 is deleted only while the row names another disk.
@@ -17,7 +19,9 @@ from rs3gw.common import database, node_confirmation
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.named_locks import NamedLock
 from rs3gw.storage import commit
+from rs3gw.storage.core import pieces
 from rs3gw.storage.core.disk_states import Disk, DiskState
+from rs3gw.storage.core.pieces import Piece
 from rs3gw.storage.disks import disk_list, disk_totals, s3_bodies
 from rs3gw.storage.disks.body_folders import (
     DATA_DIRECTORY_ID,
@@ -48,6 +52,11 @@ _IN_RANGE = (
     "WHERE disk = %s AND sha256 BETWEEN %s AND %s"
 )
 _DISKS = "SELECT sha256, disk FROM storage_bodylocation WHERE sha256 IN"
+# The names of a body's pieces sort right after its hash, in any collation.
+_FILES = (
+    "SELECT sha256, disk FROM {keys} wanted CROSS JOIN storage_bodylocation "
+    "WHERE sha256 BETWEEN column1 AND column1 || 'z'"
+)
 _UNFILLED = "SELECT disk, prefixes FROM storage_locationfill WHERE prefixes <> ''"
 # The hash of a body and its size in bytes.
 Body = tuple[str, int]
@@ -159,7 +168,7 @@ def _confirm_on(disk_id: str, sha256: str, row: tuple[str, int], wait: Wait) -> 
 
 
 def _confirm_at_endpoint(sha256: str, row: tuple[str, int]) -> int | None:
-    if settings.RS3GW_BODY_ENDPOINT is None:
+    if settings.RS3GW_BODY_ENDPOINT is None or pieces.piece_of(sha256) != pieces.WHOLE:
         return None
     size_bytes = s3_bodies.size_of(sha256)
     if size_bytes is None and row[0] == ENDPOINT_ID:
@@ -337,6 +346,33 @@ def sizes_with_prefix(disk_id: str, prefix: str) -> dict[str, int]:
 def disks_of(names: Sequence[str]) -> dict[str, str]:
     """Return the recorded disks of up to a few hundred bodies."""
     return {row[0]: row[1] for row in database.fetch_where_in(_DISKS, (), names)}
+
+
+def files_of(hashes: Sequence[str]) -> dict[str, dict[Piece, str]]:
+    """Return the disk of each copy and piece of up to a few hundred bodies, also a failed one."""
+    found: dict[str, dict[Piece, str]] = {}
+    for name, disk_id in database.fetch_for_each(_FILES, hashes, ()):
+        found.setdefault(pieces.hash_of(name), {})[pieces.piece_of(name)] = disk_id
+    return found
+
+
+def file_names(hashes: Sequence[str]) -> dict[str, dict[str, str]]:
+    """Like `files_of`, by the names of the files."""
+    return {
+        sha256: {piece.file_name(sha256): disk_id for piece, disk_id in sorted(files.items())}
+        for sha256, files in files_of(hashes).items()
+    }
+
+
+def search_pieces(sha256: str) -> dict[Piece, str]:
+    """Like `files_of`, but it lists the directories that the table does not know yet."""
+    found, unfilled = files_of([sha256]).get(sha256, {}), _unfilled_ids(sha256[:2])
+    for folder in (one for one in working_folders() if one.id in unfilled):
+        with contextlib.suppress(OSError):
+            for name in folder.list_names(f"pieces/{sha256[:2]}"):
+                if name.startswith(sha256) and pieces.is_file_name(name):
+                    found[pieces.piece_of(name)] = folder.id
+    return found
 
 
 def all_with_prefix(prefix: str) -> list[tuple[str, Disk]]:

@@ -1,6 +1,7 @@
 """What refers to a body: versions, their parts, parts of uploads and `KeptBody` rows."""
 
 from rs3gw.common import database
+from rs3gw.storage.core import pieces
 
 # SQLite uses the partial index on sha256 only if a query repeats its condition word for word.
 REFERENCES = (
@@ -12,9 +13,9 @@ REFERENCES = (
 _OF_ONE = REFERENCES.format(test="= %s") + " LIMIT 1"
 
 
-def is_referenced(sha256: str) -> bool:
-    """Return whether anything on this node needs a body."""
-    if database.fetch_one(_OF_ONE, (sha256,) * 4) is not None:
+def is_referenced(name: str) -> bool:
+    """Return whether anything on this node needs a body, given its hash or one of its files."""
+    if database.fetch_one(_OF_ONE, (pieces.hash_of(name),) * 4) is not None:
         return True
     # A loss of power must not bring back an object whose body was deleted meanwhile.
     database.wait_for_sync()

@@ -12,7 +12,16 @@ from django.conf import settings
 
 from rs3gw.common.private_file import sync_directory
 from rs3gw.storage import rows
-from rs3gw.storage.disks import blobs, body_locations, file_sums, s3_bodies, unused_bodies
+from rs3gw.storage.core import pieces
+from rs3gw.storage.core.checksums import is_hash
+from rs3gw.storage.disks import (
+    blobs,
+    body_locations,
+    file_sums,
+    piece_files,
+    s3_bodies,
+    unused_bodies,
+)
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, data_folder, working_folders
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.models import InlineBody
@@ -44,7 +53,7 @@ def drop(sha256: str, *, older_than: float) -> bool:
     A copy that arrived after `older_than` (Unix seconds) stays: a write may be about to use it.
     """
     is_gone = _drop_file(sha256, older_than=older_than)
-    if settings.RS3GW_BODY_ENDPOINT is None:
+    if settings.RS3GW_BODY_ENDPOINT is None or not is_hash(sha256):
         return is_gone
     if blobs.file_status(sha256):
         return False
@@ -78,7 +87,7 @@ def _drop_file(sha256: str, *, older_than: float) -> bool:
 def verify_file(sha256: str) -> CheckResult | None:
     """Check a large body against its hash; None if this node does not have it."""
     reading = verify_in_folder(body_locations.locate(sha256), sha256)
-    chunks = s3_bodies.read_whole(sha256) if reading is None else None
+    chunks = s3_bodies.read_whole(sha256) if reading is None and is_hash(sha256) else None
     return reading if chunks is None else _verify(chunks, sha256, AT_ENDPOINT)
 
 
@@ -91,10 +100,12 @@ def verify_in_folder(folder: Folder, sha256: str) -> CheckResult | None:
         return None
     try:
         with folder.run(partial(BodyFile, folder, folder.file_path(sha256))) as file:
-            inode = file.run(partial(os.fstat, file.fileno())).st_ino
-            read = partial(file.run, partial(file.read, file_sums.READ_BYTES))
-            on_error = partial(folder.report_read_error, sha256)
-            return _verify(iter(read, b""), sha256, inode, on_error)
+            status = file.run(partial(os.fstat, file.fileno()))
+            if pieces.is_coded(sha256):
+                chunks = piece_files.read_checked(file, sha256, status.st_size, file.run)
+            else:
+                chunks = iter(partial(file.run, partial(file.read, file_sums.READ_BYTES)), b"")
+            return _verify(chunks, sha256, status.st_ino, partial(folder.report_read_error, sha256))
     except (FileNotFoundError, DiskTimeout):
         return None
     except OSError as error:
@@ -115,19 +126,22 @@ def _verify(
     inode: int,
     on_error: Callable[[OSError], None] = lambda _: None,
 ) -> CheckResult:
-    digest, size_bytes = hashlib.sha256(), 0
+    digest, size_bytes, is_coded = hashlib.sha256(), 0, pieces.is_coded(sha256)
     try:
         for chunk in chunks:
-            digest.update(chunk)
+            if not is_coded:
+                digest.update(chunk)
             size_bytes += len(chunk)
     except DiskTimeout:
         raise
     except OSError as error:
+        if isinstance(error.__cause__, pieces.PieceDamaged):
+            return CheckResult(size_bytes, str(error.strerror), inode)
         on_error(error)
         return CheckResult(
             size_bytes, f"it cannot be read: {error.strerror}", inode, is_certain=False
         )
-    is_intact = digest.hexdigest() == sha256
+    is_intact = is_coded or digest.hexdigest() == pieces.hash_of(sha256)
     return CheckResult(size_bytes, "" if is_intact else "its bytes do not match its hash", inode)
 
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 
-from rs3gw.storage.core.checksums import is_hash
+from rs3gw.storage.core import pieces
 from rs3gw.storage.disks import (
     blind_periods,
     blobs,
@@ -14,7 +14,13 @@ from rs3gw.storage.disks import (
     s3_bodies,
     unknown_files,
 )
-from rs3gw.storage.disks.body_folders import BYTES_PER_SECOND_MIN, LISTING_SECONDS, Folder, Wait
+from rs3gw.storage.disks.body_folders import (
+    BYTES_PER_SECOND_MIN,
+    DIRECTORIES,
+    LISTING_SECONDS,
+    Folder,
+    Wait,
+)
 from rs3gw.storage.disks.body_locations import ENDPOINT_ID, Body
 from rs3gw.storage.disks.unknown_files import Found
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable
@@ -49,10 +55,11 @@ def compare_prefix(
     recorded = body_locations.sizes_with_prefix(disk_id, prefix)
     listed = {one[0]: one for one in store.listing(prefix)} if store else {}
     all_names = _names_by_inode(folder, prefix) if folder else listed
-    names = [name for name in all_names if is_hash(name) and name.startswith(prefix)]
+    names = [name for name in all_names if pieces.is_file_name(name) and name.startswith(prefix)]
     unused = set()
     if disk_id in blind_periods.open_periods():
-        unused = set(names) - body_references.with_prefix(prefix)
+        used = body_references.with_prefix(prefix)
+        unused = {name for name in names if pieces.hash_of(name) not in used}
     doubtful = [name for name in names if name not in recorded or name in unused]
     for batch in _batches(doubtful):
         found = _stat_all(folder, batch) if folder else [listed[name] for name in batch]
@@ -80,12 +87,14 @@ def _names_by_inode(folder: Folder, prefix: str) -> list[str]:
     """In this order, a hard disk reads the inodes with few seeks."""
 
     def read() -> list[str]:
-        try:
-            with os.scandir(f"{folder.root}/blobs/{prefix}") as entries:
-                return [name for _, name in sorted((one.inode(), one.name) for one in entries)]
-        except FileNotFoundError:
-            folder.require_mounted()
-            return []
+        found: list[tuple[int, str]] = []
+        for directory in DIRECTORIES:
+            try:
+                with os.scandir(f"{folder.root}/{directory}/{prefix}") as entries:
+                    found += ((one.inode(), one.name) for one in entries)
+            except FileNotFoundError:
+                folder.require_mounted()
+        return [name for _, name in sorted(found)]
 
     return folder.run(read, size_bytes=_LONG_CALL_BYTES)
 

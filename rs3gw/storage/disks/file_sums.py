@@ -14,6 +14,7 @@ from functools import partial
 from typing import IO, NamedTuple, TypeVar
 
 from rs3gw.common import clock, crowd, process_state
+from rs3gw.storage.core import pieces
 from rs3gw.storage.core.block_sums import BlockHasher, BlockSums, crc, unpack
 from rs3gw.storage.disks.body_folders import BodyFile
 
@@ -152,7 +153,7 @@ def _verify_whole(file: IO[bytes], sha256: str) -> BlockSums:
     for piece in _iter_chunks(file, 0, os.fstat(file.fileno()).st_size):
         digest.update(piece)
         summing.update(piece)
-    if digest.hexdigest() != sha256:
+    if digest.hexdigest() != pieces.hash_of(sha256):
         raise OSError(errno.EIO, "its hash does not match")
     return summing.result()
 

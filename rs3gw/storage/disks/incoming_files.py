@@ -24,7 +24,8 @@ BUSY_SECONDS = 0.25
 # Free space is checked once for this much.
 CHECK_BYTES = 256 * 1024
 _NEW_FILE = os.O_RDWR | os.O_CREAT | os.O_EXCL
-Chunk = bytes | bytearray
+_INSIDE = BlockSums(0, ())
+Chunk = bytes | bytearray | memoryview
 # Called with a growing file and its size. It is open, and can be read, at least at the first call.
 OnWrite = Callable[[BodyFile, int], None]
 
@@ -76,6 +77,8 @@ class IncomingFile:
     Args:
         expected_bytes: The body's size if it is known, to choose a disk that has room.
         stays_cached: False for a copy that nobody is about to read.
+        is_coded: A coded piece has its checksums inside. None of it stays in the page cache, so
+            that it is read back from the disk.
     """
 
     def __init__(
@@ -85,7 +88,9 @@ class IncomingFile:
         on_write: OnWrite | None = None,
         *,
         stays_cached: bool = True,
+        is_coded: bool = False,
     ) -> None:
+        self._is_coded = is_coded
         self._stays_cached = stays_cached
         self._folders = folders
         self._on_write = on_write
@@ -98,7 +103,8 @@ class IncomingFile:
         self.size_bytes = 0
 
     def write(self, chunk: Chunk) -> None:
-        self._summing.update(chunk)
+        if not self._is_coded:
+            self._summing.update(chunk)
         self._buffer.append(chunk)
         self._buffered_bytes += len(chunk)
         self.size_bytes += len(chunk)
@@ -110,7 +116,7 @@ class IncomingFile:
 
     def finish(self) -> tuple[Folder, Path]:
         """Sync and close the file; return where it is."""
-        file = self._flush(self._summing.result())
+        file = self._flush(_INSIDE if self._is_coded else self._summing.result())
         self._report_write(file)
         return file.folder, Path(file.name)
 
@@ -198,9 +204,12 @@ def _append(
     if not stays_cached:
         writeback.drop_written_pages(file.fileno(), before_bytes, after_bytes)
     if sums is not None:
-        file_sums.store_sums(file, sums)
+        if sums is not _INSIDE:
+            file_sums.store_sums(file, sums)
         # A failed sync is never tried again on the same file.
         os.fsync(file.fileno())
+        if sums is _INSIDE:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
         file.close_now()
 
 

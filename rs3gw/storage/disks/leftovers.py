@@ -6,7 +6,7 @@ from functools import partial
 from django.conf import settings
 
 from rs3gw.common import stopping
-from rs3gw.storage.core.checksums import is_hash
+from rs3gw.storage.core import pieces
 from rs3gw.storage.core.disk_states import DiskState
 from rs3gw.storage.disks import (
     abandoned_files,
@@ -61,7 +61,7 @@ def _is_slow(folder: Folder) -> bool:
 
 def _tidy_trash(folder: Folder, cutoff: float) -> None:
     """Bring back what is in use again. Up to 0.3.0, nodes left files there without a row."""
-    names = list(filter(is_hash, folder.list_names("trash")))
+    names = list(filter(pieces.is_file_name, folder.list_names("trash")))
     for start in range(0, len(names), BATCH_ROWS):
         if stopping.is_stopping():
             return

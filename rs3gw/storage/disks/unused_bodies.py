@@ -19,6 +19,7 @@ from django.conf import settings
 from rs3gw.common import clock, database, process_state, stopping
 from rs3gw.common.slots import Slot
 from rs3gw.storage import commit, rows
+from rs3gw.storage.core import pieces
 from rs3gw.storage.core.disk_states import DiskState
 from rs3gw.storage.disks import (
     backup_holds,
@@ -158,7 +159,7 @@ def _delete_file(folder: Folder, sha256: str, cutoff: float) -> Delay:
         return None
     if status := folder.stat(folder.file_name(sha256)):
         if status.st_mtime <= cutoff and absent_writer_may_need(
-            sha256, status.st_mtime, status.st_size
+            pieces.hash_of(sha256), status.st_mtime, status.st_size
         ):
             return GRACE_SECONDS_MAX
         return _wait_for_age(status.st_mtime, cutoff) or _trash(folder, sha256, status, cutoff)

@@ -2,8 +2,8 @@
 
 import random
 
+from replication.bodies.core.body_facts import Place
 from replication.bodies.core.body_placement import Plan
-from replication.bodies.core.body_steps import Place
 from replication.bodies.core.node_room import CLIENT_SHARE
 from tests.simulation.bodies.keeper import Disk, Keeper
 from tests.simulation.bodies.keeper_region import KeeperRegion

@@ -4,10 +4,11 @@ from collections import Counter
 from dataclasses import dataclass
 from itertools import count
 
-from replication.bodies.core import body_steps, copy_tally
+from replication.bodies.core import body_facts, body_steps, copy_tally, copy_targets
+from replication.bodies.core.body_facts import BodyState, MemberState, Place, RegionState, Step, Use
 from replication.bodies.core.body_placement import Load
-from replication.bodies.core.body_steps import BodyState, MemberState, Place, RegionState, Step, Use
 from replication.bodies.core.node_room import UNREPORTED_SHARE, Room
+from rs3gw.storage.core.pieces import WHOLE
 
 DISKS = 2
 
@@ -79,7 +80,7 @@ class Keeper:
         return {body for body in counted if self.requests.get(body) is not Step.CHECK}
 
     def unreported(self):
-        return sum(self.rows[body].place not in body_steps.COUNTED_PLACES for body in self.table())
+        return sum(self.rows[body].place not in body_facts.COUNTED_PLACES for body in self.table())
 
     def hear_of(self, other):
         if other.is_up:
@@ -112,7 +113,7 @@ class Keeper:
             size_bytes=self.region.sizes[body],
             use=Use.NEEDED if body in self.region.needed else Use.UNUSED,
             place=place,
-            nodes=nodes if place in body_steps.COUNTED_PLACES else nodes - {self.name},
+            nodes=nodes if place in body_facts.COUNTED_PLACES else nodes - {self.name},
             order=self.plan.holders(body, 0),
             was_protected=body in self.protected,
             requested=self.requests.get(body, Step.SEND if must_send else None),
@@ -152,7 +153,7 @@ class Keeper:
             yield from getattr(self, f"_{step}")(body) or ()
 
     def _fetch(self, body):
-        fits = self.region.sizes[body] <= body_steps.room_for(self.view(body)[0], self.room())
+        fits = self.region.sizes[body] <= copy_targets.room_for(self.view(body)[0], self.room())
         if not self.read(body) and fits and any(node.read(body) for node in self.region.up):
             yield
             self.store(body)
@@ -185,8 +186,8 @@ class Keeper:
         losses = self.region.losses[body]
         self.marks.add(body)
         yield
-        confirmed = yield from self._ask(body, body_steps.targets(*self.view(body)))
-        if body_steps.may_drop(*self.view(body), confirmed):
+        confirmed = yield from self._ask(body, copy_targets.targets(*self.view(body)))
+        if body_steps.may_drop(*self.view(body), {node: [WHOLE] for node in confirmed}):
             yield
             self.region.check_protection(self, body, losses)
             self.files.pop(body, None)
@@ -198,7 +199,7 @@ class Keeper:
 
     def _send(self, body):
         losses, view = self.region.losses[body], self.view(body)
-        targets = body_steps.targets(*view, only_up=True)
+        targets = copy_targets.targets(*view, only_up=True)
         for node in map(self.region.nodes.get, targets):
             if node.is_up and not node.read(body) and self.read(body):
                 node.store(body)

@@ -3,7 +3,7 @@
 import hashlib
 from collections import Counter
 
-from replication.bodies.core.body_steps import Place
+from replication.bodies.core.body_facts import Place
 from replication.log.core.body_copies import choose_keepers
 from tests.simulation.bodies.keeper import Keeper
 from tests.simulation.bodies.layouts import plan_of

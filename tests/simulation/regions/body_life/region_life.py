@@ -74,7 +74,7 @@ class RegionLife:
             for node in self.up:
                 with self._keeping_protection(node):
                     node.tick()
-                    if _lifecycle(node) == Lifecycle.LEFT:
+                    if lifecycle_of(node) == Lifecycle.LEFT:
                         del self.nodes[node.number], self._line.sites[node.host]
             self._ticks_until_known -= 1
             if self._ticks_until_known <= 0:
@@ -151,7 +151,7 @@ class RegionLife:
         self.await_copies()
 
     def _is_whole(self):
-        return [_lifecycle(node) for node in self.up] == [Lifecycle.ACTIVE] * len(self.nodes)
+        return [lifecycle_of(node) for node in self.up] == [Lifecycle.ACTIVE] * len(self.nodes)
 
     def stop(self, number):
         if self._is_whole():
@@ -279,6 +279,6 @@ def _s3(node, method, key="", query=None, body=""):
     return node.s3(key_of("alice"), method, f"/docs/{key}".removesuffix("/"), query, body=body)
 
 
-def _lifecycle(node):
+def lifecycle_of(node):
     with node.entered():
         return cluster_selectors.self_info().lifecycle

@@ -1,0 +1,152 @@
+"""Which copies and pieces of a body the members have, and how many failures they survive.
+
+The strength of a body is counted in *copies*: the disks that must fail before it is lost. Six
+pieces of which four are needed are as good as three copies.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Mapping
+from functools import lru_cache
+from itertools import accumulate
+
+from rs3gw.storage.core.pieces import WHOLE, Piece
+
+# The pieces on each disk of one node.
+Holding = tuple[tuple[Piece, ...], ...]
+Holdings = Mapping[str, Holding]
+# A node's name for its first whole copy, and `name/k/n` for its nth other piece that counts.
+Group = frozenset[str]
+# The size of a body of which a node has one whole copy, 0 for none, or else `size holding`.
+Report = int | str
+ONE_COPY: Holding = ((WHOLE,),)
+
+
+def holding_of(devices: Mapping[Piece, int]) -> Holding:
+    by_device = defaultdict(list)
+    for piece, device in sorted(devices.items()):
+        by_device[device].append(piece)
+    return tuple(map(tuple, by_device.values()))
+
+
+def pieces_in(holding: Holding) -> set[Piece]:
+    return {piece for disk in holding for piece in disk}
+
+
+def has_apart(holding: Holding, wanted: Collection[Piece]) -> bool:
+    """Return whether a node has all these pieces, each on another disk."""
+    return sum(any(piece in wanted for piece in disk) for disk in holding) == len(wanted)
+
+
+def _format(holding: Holding) -> str:
+    return ",".join("+".join(map(str, disk)) for disk in holding)
+
+
+@lru_cache(maxsize=1024)
+def _parse(text: str) -> Holding:
+    return tuple(tuple(map(Piece.parse, disk.split("+"))) for disk in text.split(","))
+
+
+def to_report(size_bytes: int, holding: Holding) -> Report:
+    if holding == ONE_COPY:
+        return max(1, size_bytes)
+    return f"{size_bytes} {_format(holding)}" if holding else 0
+
+
+def from_report(report: Report) -> tuple[int, Holding]:
+    if isinstance(report, int):
+        return report, ONE_COPY if report else ()
+    size_text, text = report.split()
+    return int(size_text), _parse(text)
+
+
+def are_plain(held: Holdings) -> bool:
+    """Return whether no member has more than one whole copy."""
+    return all(holding == ONE_COPY for holding in held.values())
+
+
+def to_row(held: Holdings) -> tuple[str, str]:
+    """Return the `nodes` and `holdings` of the census."""
+    text = " ".join(f"{node}={_format(holding)}" for node, holding in sorted(held.items()))
+    return " ".join(sorted(group_of(held))), "" if are_plain(held) else text
+
+
+def from_row(nodes: str, text: str) -> dict[str, Holding]:
+    if not text:
+        return dict.fromkeys(nodes.split(), ONE_COPY)
+    return {node: _parse(own) for node, own in (word.split("=") for word in text.split())}
+
+
+def group_of(held: Holdings) -> Group:
+    """Return what counts of these holdings: different pieces on different disks."""
+    return _group_of(tuple(sorted(held.items())))
+
+
+@lru_cache(maxsize=1024)
+def _group_of(held: tuple[tuple[str, Holding], ...]) -> Group:
+    words = set()
+    for node, holding in held:
+        further = [d for d in holding if WHOLE not in d and any(piece.k == 1 for piece in d)]
+        words |= {f"{node}/1/{n}" for n in range(1, len(further) + 1)}
+        words |= {node} if WHOLE in pieces_in(holding) else set()
+    for k in {piece.k for _, holding in held for piece in pieces_in(holding)} - {1}:
+        for node, count in _different_pieces(held, k).items():
+            words |= {f"{node}/{k}/{n}" for n in range(1, count + 1)}
+    return frozenset(words)
+
+
+def _different_pieces(held: Iterable[tuple[str, Holding]], k: int) -> Counter[str]:
+    """Match as many numbers as possible with a disk each, spread over the nodes."""
+    disks_with = defaultdict(list)
+    for node, holding in held:
+        for index, disk in enumerate(holding):
+            for piece in (piece for piece in disk if piece.k == k):
+                disks_with[piece.number].append((node, index))
+    taken: dict[tuple[str, int], int] = {}
+
+    def match(number: int, tried: set[tuple[str, int]]) -> bool:
+        load = Counter(node for node, _ in taken)
+        for disk in sorted(disks_with[number], key=lambda one: (one in taken, load[one[0]])):
+            if disk not in tried:
+                tried.add(disk)
+                if disk not in taken or match(taken[disk], tried):
+                    taken[disk] = number
+                    return True
+        return False
+
+    for number in sorted(disks_with, key=lambda one: len(disks_with[one])):
+        match(number, set())
+    return Counter(node for node, _ in taken)
+
+
+@lru_cache(maxsize=4096)
+def counts_in(group: Group) -> Mapping[int, Mapping[str, int]]:
+    """Return for each k how many pieces each node has."""
+    counts: dict[int, Counter[str]] = defaultdict(Counter)
+    for word in group:
+        node, k, *_ = *word.split("/"), "1"
+        counts[int(k)][node] += 1
+    return dict(counts)
+
+
+def node_of(word: str) -> str:
+    return word.partition("/")[0]
+
+
+def nodes_in(group: Group) -> frozenset[str]:
+    return frozenset(map(node_of, group))
+
+
+def failures_to_lose(group: Group, live: Collection[str]) -> tuple[int, int]:
+    """Return how many disks, and how many nodes, must fail at worst; 0 if it cannot be read."""
+    disks = nodes = 0
+    for k, by_node in counts_in(group).items():
+        counts = sorted(count for node, count in by_node.items() if node in live)
+        disks = max(disks, sum(counts) - k + 1)
+        nodes = max(nodes, sum(left >= k for left in accumulate(counts)))
+    return disks, nodes
+
+
+def copies_in(group: Group, live: Collection[str], copies: int, node_copies: int) -> int:
+    """Return a body's strength; it is below `copies` if fewer than `node_copies` nodes lose it."""
+    disks, nodes = failures_to_lose(group, live)
+    return disks if nodes >= node_copies else min(disks, copies - node_copies + nodes)

@@ -1,0 +1,249 @@
+"""Decides what a node does with its files of a body, where it may have several.
+
+A body has one *wanted* set of files. A node makes those of its own that are missing. It drops any
+other only when the whole set exists and gives the full protection, so too few pieces are never a
+reason to delete. Coding, repair, growth and the way back to copies differ only in that set.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Mapping, Sequence
+from functools import cached_property
+from itertools import count, islice
+
+from replication.bodies.core import holdings
+from replication.bodies.core.body_facts import (
+    COUNTED_PLACES,
+    BodyState,
+    Place,
+    RegionState,
+    Step,
+    Use,
+)
+from replication.bodies.core.copy_targets import holders_of, targets
+from replication.bodies.core.holdings import Holding, Holdings, has_apart, pieces_in
+from replication.bodies.core.node_room import Room
+from rs3gw.storage.core.pieces import WHOLE, Piece
+
+# By node.
+Files = Mapping[str, Sequence[Piece]]
+
+
+def strength(held: Holdings, live: Collection[str], region: RegionState) -> int:
+    return holdings.copies_in(holdings.group_of(held), live, region.copies, region.node_copies)
+
+
+class PieceWork:
+    """What is to be done for a body with a `PieceState`."""
+
+    def __init__(self, body: BodyState, region: RegionState) -> None:
+        assert body.pieces is not None
+        self._body, self._region, self._state = body, region, body.pieces
+        self._held = {n: own for n, own in body.pieces.held.items() if n in region.members}
+        self.files = body.pieces.files
+        self._here = {p: one for p, one in self.files.items() if one.place in COUNTED_PLACES}
+        self.failed = sorted(self.files.keys() - self._here.keys())
+
+    def step(self) -> Step:
+        body, own = self._body, self._region.members[self._region.own]
+        if body.requested is Step.CHECK and self._requested_piece:
+            return Step.CHECK
+        if body.use is Use.UNUSED:
+            return Step.DELETE if self._here else Step.FORGET if self.failed else Step.KEEP
+        if own.is_leaving:
+            has_any = any(one.place is not Place.REPLACED_DISK for one in self.files.values())
+            return (
+                Step.SEND if has_any and body.order and body.requested is Step.SEND else Step.WATCH
+            )
+        is_pulled = any(one.place is Place.FAILED_DISK for one in self.files.values())
+        return Step.WATCH if is_pulled and own.is_under_maintenance else self._step_for_files()
+
+    def _step_for_files(self) -> Step:
+        has_spare = self.spare and self._is_enough(self.wanted) and self._can_all_prove()
+        steps = (
+            (Step.STAT, self._body.requested is Step.STAT and self._here),
+            (Step.FETCH, self.to_make),
+            (Step.DROP, has_spare and self.is_complete),
+            (Step.MOVE, self.to_move),
+            (Step.FORGET, self.failed and (self._is_protected or self._body.use is Use.KEPT)),
+            (Step.WAIT, has_spare and self._can_complete(self.wanted)),
+            (Step.KEEP, self.is_settled),
+        )
+        return next((step for step, is_due in steps if is_due), Step.WATCH)
+
+    def disk_for(self, step: Step) -> str:
+        """Return the disk whose worker carries a step out; "" without a file here."""
+        piece = self._requested_piece or min(self._here, default=None)
+        if step is Step.MOVE and self.to_move:
+            piece = self.to_move
+        elif step is Step.DROP and self.spare:
+            piece = self.spare[0]
+        elif step in (Step.FETCH, Step.FORGET) and self.failed:
+            piece = self.failed[0]
+        return self.files[piece].disk if piece else ""
+
+    @cached_property
+    def is_settled(self) -> bool:
+        if self.failed or self._body.use is not Use.NEEDED:
+            return not self.failed
+        final = self._coded or self._copies_on(holders_of(self._body, self._region))
+        return self._held == _apart(final) and self._is_enough(final)
+
+    @cached_property
+    def wanted(self) -> Files:
+        """A body that cannot be coded for now gets whole copies, unless it is only pieces."""
+        if self._body.use is Use.KEPT:
+            return {self._region.own: sorted(self.files)}
+        has_whole = any(piece.k == 1 for own in self._held.values() for piece in pieces_in(own))
+        if self._coded and not self._is_lost and (not has_whole or self._can_complete(self._coded)):
+            return self._coded
+        return self._copies_on(targets(self._body, self._region))
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the tables have all `wanted` files, each on another disk."""
+        return all(has_apart(self._held.get(node, ()), own) for node, own in self.wanted.items())
+
+    @cached_property
+    def spare(self) -> list[Piece]:
+        """This node's files that can go when the `wanted` ones exist."""
+        is_for_later = self._coded and self.wanted is not self._coded
+        others = sorted(self._here.keys() - self._own_wanted)
+        return [piece for piece in others if piece.k == 1 or not is_for_later]
+
+    @cached_property
+    def to_make(self) -> list[Piece]:
+        """The missing files for which this node has disks; all have the same k."""
+        missing = sorted(self._own_wanted - self._here.keys())
+        if self._is_lost:
+            return [WHOLE] if self._should_search(missing) else []
+        if not missing or not self._region.copies or not self._live_copies:
+            return []
+        is_known = self._region.members[self._region.own].is_known or self.failed
+        if not is_known or (self.wanted is self._coded and not self._is_coding_useful()):
+            return []
+        missing = [piece for piece in missing if piece.k == missing[0].k]
+        return missing[: sum(map(len, self.devices_for(missing[0])))]
+
+    @cached_property
+    def to_move(self) -> Piece | None:
+        """A file on a draining disk, one that shares its disk, or one for a new disk."""
+        asked = self._requested_piece if self._body.requested is Step.MOVE else None
+        for piece, file in sorted(self._here.items()):
+            is_due = file.place is Place.DRAINING_DISK or piece == asked or self._is_crowded(piece)
+            if is_due and any(self.devices_for(piece)):
+                return piece
+        return None
+
+    def devices_for(self, piece: Piece) -> tuple[set[int], set[int]]:
+        """Return the free devices for a file, and those that are free once the spare files go."""
+        others = {p: one.device for p, one in self._here.items() if p.k == piece.k and p != piece}
+        roomy = self._roomy_devices(piece.k)
+        free = roomy.difference(others.values())
+        is_gain = piece not in self._here or self._is_crowded(piece)
+        if not is_gain or not self._can_complete(self.wanted):
+            return free, set()
+        return free, roomy - free - {others[p] for p in self._own_wanted.intersection(others)}
+
+    def room_bytes(self, k: int, room: Room) -> int:
+        """Return what new files may take. Those of older bodies leave some room to clients."""
+        if not self._body.was_protected or self._body.requested is Step.FETCH:
+            return room.free_bytes
+        return room.rebuild_bytes if k == 1 else room.coding_bytes
+
+    def is_proven_by(self, confirmed: Mapping[str, Collection[Piece]]) -> bool:
+        """Return whether all other files may go, after nodes have read these on different disks."""
+        return self._is_enough(self.wanted) and all(
+            set(confirmed.get(node, ())).issuperset(own) for node, own in self.wanted.items()
+        )
+
+    @cached_property
+    def _coded(self) -> Files:
+        found = defaultdict(list)
+        for number, node in enumerate(self._state.slots):
+            found[node].append(Piece(self._region.k, number))
+        return dict(found)
+
+    def _copies_on(self, nodes: Sequence[str]) -> Files:
+        """In a region with fewer nodes than copies, they take turns to keep a further one."""
+        members, copies = self._region.members, self._region.copies
+        turns = [n for turn in range(1, copies) for n in nodes if turn < members[n].working_disks]
+        further = Counter(turns[: max(0, copies - len(self._body.order))])
+        return {node: _whole_copies(self._held.get(node, ()), further[node]) for node in nodes}
+
+    @cached_property
+    def _own_wanted(self) -> set[Piece]:
+        return set(self.wanted.get(self._region.own, ()))
+
+    @cached_property
+    def _requested_piece(self) -> Piece | None:
+        disk = self._state.requested_disk
+        return min((piece for piece, one in self._here.items() if one.disk == disk), default=None)
+
+    @cached_property
+    def _live_copies(self) -> int:
+        return strength(self._held, self._region.up, self._region)
+
+    @property
+    def _is_protected(self) -> bool:
+        return 0 < self._region.copies <= self._live_copies
+
+    @cached_property
+    def _is_lost(self) -> bool:
+        return not strength(self._held, self._region.members, self._region)
+
+    def _should_search(self, missing: Collection[Piece]) -> bool:
+        """Return whether to ask failed disks, backups and other regions for a lost body."""
+        are_known = all(one.is_known for one in self._region.members.values() if one.is_up)
+        is_loss_certain = bool(self.failed) or self._body.requested is Step.FETCH
+        return WHOLE not in self._here and (is_loss_certain or (WHOLE in missing and are_known))
+
+    def _is_crowded(self, piece: Piece) -> bool:
+        others = self._own_wanted.intersection(self._here) - {piece}
+        devices = {self._here[one].device for one in others if one.k == piece.k}
+        return piece in self._own_wanted and self._here[piece].device in devices
+
+    def _roomy_devices(self, k: int) -> set[int]:
+        rooms, size_bytes = self._region.devices.items(), self._body.size_bytes // k
+        return {device for device, room in rooms if size_bytes < self.room_bytes(k, room)}
+
+    def _is_enough(self, files: Files) -> bool:
+        region = self._region
+        return 0 < region.copies <= strength(_apart(files), region.members, region)
+
+    def _can_all_prove(self) -> bool:
+        states = [self._region.members.get(node) for node in (self._region.own, *self.wanted)]
+        return all(state and state.is_up and state.is_known for state in states)
+
+    def _can_complete(self, files: Files) -> bool:
+        are_kept = all(self._keeps(node, own) == len(own) for node, own in files.items())
+        return are_kept and self._is_enough(files)
+
+    def _keeps(self, node: str, own: Sequence[Piece]) -> int:
+        """Return how many of these files a node has on different disks, or can make now."""
+        state, k = self._region.members.get(node), own[0].k
+        present = sum(any(piece in own for piece in disk) for disk in self._held.get(node, ()))
+        if state is None or not state.is_up:
+            return present
+        if node == self._region.own:
+            used = {one.device for piece, one in self._here.items() if piece in own}
+            return min(len(own), len(used | self._roomy_devices(k)))
+        fitting = self.room_bytes(k, state.room) * k // max(1, self._body.size_bytes)
+        return max(present, min(len(own), state.working_disks, present + fitting))
+
+    def _is_coding_useful(self) -> bool:
+        """A second code that stays incomplete must not take room for nothing."""
+        k, up = self._region.k, self._region.up
+        is_only_code = all(p.k == k for own in self._held.values() for p in pieces_in(own))
+        reached = sum(self._keeps(node, own) for node, own in self._coded.items() if node in up)
+        return is_only_code or self._can_complete(self._coded) or reached - k >= self._live_copies
+
+
+def _apart(files: Files) -> dict[str, Holding]:
+    return {node: tuple((piece,) for piece in own) for node, own in files.items()}
+
+
+def _whole_copies(holding: Holding, further: int) -> list[Piece]:
+    """Return a first copy and so many others; those that exist on a disk of their own stay."""
+    apart = [min(disk) for disk in holding if min(disk).k == 1 and WHOLE not in disk]
+    others = (Piece(1, number) for number in count(1) if Piece(1, number) not in apart)
+    return sorted([WHOLE, *[*apart, *islice(others, further)][:further]])

@@ -1,0 +1,159 @@
+"""The names and the format of pieces; `docs/internals/piece-format.md` describes both.
+
+Any `k` different pieces give a body, and the bytes of a piece follow from its name. With k = 1, a
+piece is a whole copy: its number only tells the copies of one node apart.
+"""
+
+import re
+import struct
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from rs3gw.storage.core.block_sums import crc
+
+HASH_CHARS = 64
+K_MAX = 4
+PARITY_MAX = 8
+# Smaller bodies are kept as whole copies: pieces would save little, and cost k seeks to read.
+CODED_BYTES_MIN = 512 * 1024
+BLOCK_BYTES = 256 * 1024
+MAGIC = b"rs3gwp1\n"
+HEADER = struct.Struct("<8sQ")
+SUM_BYTES = 8
+_FILE_NAME = re.compile(r"[0-9a-f]{64}(\.1\.[1-9][0-9]?|\.[2-4]\.(1[01]|[0-9]))?")
+Block = bytes | memoryview
+
+
+class Piece(NamedTuple):
+    k: int
+    number: int
+
+    def __str__(self) -> str:
+        return f"{self.k}.{self.number}"
+
+    @classmethod
+    def parse(cls, text: str) -> "Piece":
+        k, number = text.split(".")
+        return cls(int(k), int(number))
+
+    def file_name(self, sha256: str) -> str:
+        return sha256 if self == WHOLE else f"{sha256}.{self}"
+
+
+# A node's first whole copy.
+WHOLE = Piece(1, 0)
+
+
+class PieceDamaged(ValueError):
+    pass
+
+
+def is_file_name(name: str) -> bool:
+    return _FILE_NAME.fullmatch(name) is not None
+
+
+def hash_of(file_name: str) -> str:
+    return file_name[:HASH_CHARS]
+
+
+def piece_of(file_name: str) -> Piece:
+    return Piece.parse(file_name[HASH_CHARS + 1 :]) if len(file_name) > HASH_CHARS else WHOLE
+
+
+def is_coded(file_name: str) -> bool:
+    return piece_of(file_name).k > 1
+
+
+class Stripes(NamedTuple):
+    """How a body is cut. Each stripe gives one block to each piece; the last may be shorter."""
+
+    k: int
+    body_bytes: int
+
+    @property
+    def all(self) -> range:
+        return self.covering(0, self.body_bytes)
+
+    def covering(self, start: int, length: int) -> range:
+        step = self.k * BLOCK_BYTES
+        return range(start // step, -(-(start + length) // step))
+
+    def start_of(self, stripe: int) -> int:
+        return min(self.body_bytes, stripe * self.k * BLOCK_BYTES)
+
+    def stripe_bytes(self, stripe: int) -> int:
+        return self.start_of(stripe + 1) - self.start_of(stripe)
+
+    def block_bytes(self, stripe: int) -> int:
+        return -(-self.stripe_bytes(stripe) // self.k)
+
+    def file_offset(self, stripe: int) -> int:
+        """Return where the block of a stripe begins in the file of a piece."""
+        data_bytes = -(-self.start_of(stripe) // self.k)
+        return data_bytes if self.k == 1 else HEADER.size + data_bytes + stripe * SUM_BYTES
+
+    @property
+    def file_bytes(self) -> int:
+        return self.file_offset(len(self.all))
+
+    def slices(self, stripe: int, start: int, end: int) -> dict[int, slice]:
+        """Return what each data piece's block has of the body's bytes from `start` to `end`."""
+        size_bytes = self.block_bytes(stripe)
+        starts = (self.start_of(stripe) + number * size_bytes for number in range(self.k))
+        return {
+            number: slice(max(0, start - first), min(size_bytes, end - first))
+            for number, first in enumerate(starts)
+            if first < end and start < first + size_bytes
+        }
+
+
+def stripes_of(file_name: str, body_bytes: int) -> Stripes:
+    return Stripes(piece_of(file_name).k, body_bytes)
+
+
+def cut_into_stripes(k: int, chunks: Iterable[bytes]) -> Iterator[bytes]:
+    parts, missing_bytes = list[memoryview](), k * BLOCK_BYTES
+    for chunk in chunks:
+        rest = memoryview(chunk)
+        while len(rest) >= missing_bytes:
+            yield b"".join([*parts, rest[:missing_bytes]])
+            parts, rest, missing_bytes = [], rest[missing_bytes:], k * BLOCK_BYTES
+        parts.append(rest)
+        missing_bytes -= len(rest)
+    if last := b"".join(parts):
+        yield last
+
+
+def block_sum(file_name: str, body_bytes: int, stripe: int, block: Block) -> bytes:
+    """It covers the name and the position too, so a block of another piece or place is damage."""
+    place = crc(f"{file_name} {body_bytes} {stripe}\n".encode())
+    return crc(block, place).to_bytes(SUM_BYTES, "little")
+
+
+def split_blocks(file_name: str, body_bytes: int, stripes: range, data: bytes) -> list[Block]:
+    """Return the blocks in a part of a piece's file; raises `PieceDamaged`.
+
+    The sums of a whole copy are not in its file, so its node has to check them.
+    """
+    layout, blocks = stripes_of(file_name, body_bytes), list[Block]()
+    first = layout.file_offset(stripes.start)
+    if len(data) != layout.file_offset(stripes.stop) - first:
+        raise PieceDamaged("it has the wrong size")
+    for stripe in stripes:
+        start = layout.file_offset(stripe) - first
+        end = start + layout.block_bytes(stripe)
+        block, stored_sum = memoryview(data)[start:end], data[end : end + SUM_BYTES]
+        if layout.k > 1 and stored_sum != block_sum(file_name, body_bytes, stripe, block):
+            raise PieceDamaged(f"its block {stripe} does not match its checksum")
+        blocks.append(block)
+    return blocks
+
+
+def body_size(file_name: str, header: bytes, file_bytes: int) -> int:
+    """Return the size of the body by the header of a coded piece; raises `PieceDamaged`."""
+    magic, body_bytes = HEADER.unpack(header.ljust(HEADER.size))
+    if magic != MAGIC or not body_bytes:
+        raise PieceDamaged("its header is damaged")
+    if stripes_of(file_name, body_bytes).file_bytes != file_bytes:
+        raise PieceDamaged("it has the wrong size")
+    return int(body_bytes)

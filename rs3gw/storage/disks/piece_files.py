@@ -1,0 +1,58 @@
+"""Reads the files of pieces, and checks each block. Damage raises `OSError`."""
+
+import errno
+import os
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+
+from rs3gw.storage.core import pieces
+from rs3gw.storage.disks import file_sums
+from rs3gw.storage.disks.body_folders import BodyFile, Folder
+
+BLOCKS_PER_READ = 4
+Run = Callable[[Callable[[], bytes]], bytes]
+
+
+def read_blocks(folder: Folder, name: str, body_bytes: int, stripes: range) -> bytes:
+    """Return the part of a file that has these stripes, for `pieces.split_blocks` to check.
+
+    It does not use the database.
+    """
+    layout = pieces.stripes_of(name, body_bytes)
+    start, end = layout.file_offset(stripes.start), layout.file_offset(stripes.stop)
+
+    def read() -> bytes:
+        file = folder.open_file(name)
+        try:
+            if os.fstat(file.fileno()).st_size != layout.file_bytes:
+                raise OSError(errno.EIO, "it has the wrong size")
+            if layout.k == 1:
+                file_sums.verify_range_here(file, name, start, end - start)
+            return os.pread(file.fileno(), end - start, start)
+        finally:
+            file.close_now()
+
+    return folder.run(read, size_bytes=end - start)
+
+
+def read_checked(file: BodyFile, name: str, file_bytes: int, run: Run) -> Iterator[bytes]:
+    """Yield all of a coded piece's file; `run` makes each call to the disk."""
+    with damage_as_os_error():
+        header = run(partial(os.pread, file.fileno(), pieces.HEADER.size, 0))
+        layout = pieces.stripes_of(name, pieces.body_size(name, header, file_bytes))
+        yield header
+        for first in layout.all[::BLOCKS_PER_READ]:
+            stripes = layout.all[first : first + BLOCKS_PER_READ]
+            start, end = layout.file_offset(first), layout.file_offset(stripes.stop)
+            data = run(partial(os.pread, file.fileno(), end - start, start))
+            pieces.split_blocks(name, layout.body_bytes, stripes, data)
+            yield data
+
+
+@contextmanager
+def damage_as_os_error() -> Iterator[None]:
+    try:
+        yield
+    except pieces.PieceDamaged as error:
+        raise OSError(errno.EBADMSG, str(error)) from error

@@ -1,0 +1,118 @@
+"""A region codes its bodies, repairs and moves their pieces, and goes back to copies."""
+
+from itertools import combinations
+
+import pytest
+
+from rs3gw.common import clock
+from tests.simulation.regions.body_life.region_life import lifecycle_of
+
+THREE_COPIES = {1: 3}
+LAYOUTS = {
+    "4 disks": ((4,), {2: 4}),
+    "7 disks": ((7,), {4: 6}),
+    "2 nodes": ((2, 2), {2: 4}),
+    "3 nodes": ((2, 2, 2), {4: 6}),
+}
+each_layout = pytest.mark.parametrize(("disks", "form"), LAYOUTS.values(), ids=LAYOUTS)
+
+
+@pytest.fixture
+def coded(region_with_disks):
+    def start(disks, form, count=2):
+        region = region_with_disks(*disks)
+        region.put_some(count)
+        region.wait()
+        region.protect(disks=2)
+        region.wait()
+        region.put_some(1)
+        region.wait_for_forms(large=form, small=THREE_COPIES)
+        region.wait(2)
+        return region
+
+    return start
+
+
+@each_layout
+def test_every_pair_of_disks_may_be_taken_away(coded, disks, form):
+    region = coded(disks, form)
+    for pair in combinations(region.disks, 2):
+        with region.without(*pair):
+            region.require_readable()
+
+
+@each_layout
+def test_region_goes_back_to_copies(coded, disks, form):
+    region = coded(disks, form)
+    region.protect(disks=2, copies_only=True)
+    region.wait_for_forms(large=THREE_COPIES, small=THREE_COPIES)
+    region.protect(disks=1, copies_only=True)
+    region.wait_for_forms(large={1: 2}, small={1: 2})
+    region.require_readable()
+
+
+@each_layout
+def test_pieces_of_two_dead_disks_are_rebuilt_on_new_ones(coded, disks, form):
+    region = coded(disks, form)
+    region.pull(region.disks[0], region.disks[-1])
+    region.wait(3)
+    region.put_some(1)
+    region.wait(3)
+    region.add_disk(region.up[0])
+    region.add_disk(region.up[-1])
+    region.wait_for_forms(large=form, small=THREE_COPIES)
+    region.require_readable()
+
+
+def test_region_grows_by_a_disk_and_by_nodes(coded):
+    region = coded((4,), {2: 4}, count=5)
+    fifth = region.add_disk(region.up[0])
+    region.wait_for(lambda: len(list(fifth.glob("*/pieces/*/*.2.?"))) >= 3)
+    region.wait_for_forms(large={2: 4}, small=THREE_COPIES)
+    region.join(2)
+    region.join(2)
+    region.wait_for_forms(large={4: 6}, small=THREE_COPIES)
+    region.stop(region.up[0])
+    region.require_readable()
+
+
+def test_pieces_of_a_lost_node_are_rebuilt_on_the_others(coded):
+    region = coded((2, 2, 2, 2), {4: 6})
+    region.stop(region.up[-1])
+    region.wait(6)
+    clock.sleep(600)
+    region.wait_for_forms(large={4: 6}, small=THREE_COPIES)
+
+
+def test_leaving_node_stays_until_the_others_have_a_narrower_code(coded):
+    region = coded((2, 2, 2), {4: 6})
+    first, _, last = region.nodes
+    assert last.rest("POST", f"cluster/nodes/{last.name}/leave").status_code < 300
+    region.wait_for(lambda: lifecycle_of(last) == "left")
+    region.stop(last)
+    with region.without(*first.disks):
+        region.require_readable()
+    region.wait_for_forms(large={2: 4}, small=THREE_COPIES)
+
+
+def test_drained_disk_gives_its_pieces_to_disks_without_one(coded):
+    region = coded((5,), {2: 4})
+    [node] = region.nodes
+    node.api("POST", f"disks/{node.api('GET', 'disks/')['results'][0]['id']}/drain/")
+    region.wait_for(lambda: not list(node.disks[0].glob("*/*/??/*")))
+    region.wait_for_forms(large={2: 4}, small=THREE_COPIES)
+
+
+def test_deleted_objects_leave_no_piece(coded):
+    region = coded((2, 2), {2: 4})
+    for key in region.objects:
+        region.s3("DELETE", key)
+    for _ in range(4):
+        region.wait(3)
+        clock.sleep(3700)
+    assert not [
+        name
+        for node in region.up
+        for one in ("blobs", "pieces", "trash")
+        for name in node.files(one)
+    ]
