@@ -75,6 +75,14 @@ urlpatterns = [
     api_path("topology", sync_status.TopologyView.as_view(), name="topology"),
     api_path("protection", protection.ProtectionView.as_view(), name="protection"),
     api_path(
+        "protection/preview", protection.ProtectionPreviewView.as_view(), name="protection-preview"
+    ),
+    api_path(
+        "protection/progress",
+        protection.ProtectionProgressView.as_view(),
+        name="protection-progress",
+    ),
+    api_path(
         "protection/objects", protection.DegradedObjectsView.as_view(), name="degraded-objects"
     ),
     api_path("outage", outages.OutageView.as_view(), name="outage"),

@@ -19,7 +19,7 @@ PAGE: Mapping[str, Mapping[str, str]] = {
         "failures": "Changes that do not arrive",
         "work": "Long work that is under way",
         "tasks": "Background tasks, with their last run and error",
-        "protection": "Objects that have fewer copies than wanted",
+        "protection": "How many disks or nodes may fail",
         "outage": "What would fail without a node or region",
         "audit": "Who changed what",
     },

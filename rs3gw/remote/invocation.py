@@ -154,18 +154,18 @@ def follow(
     start_seconds: float | None = None,
 ) -> Iterator[Any]:
     """Yield a job again and again; give up if it does not start, or stands still for `seconds`."""
-    job, deadline = _poll(path, query), clock.monotonic() + (start_seconds or seconds)
+    job, deadline = poll(path, query), clock.monotonic() + (start_seconds or seconds)
     while clock.monotonic() <= deadline:
         yield job
         clock.sleep(POLL_SECONDS)
-        before, job = job, _poll(path, query)
+        before, job = job, poll(path, query)
         if any(job.get(name) != before.get(name) for name in _PROGRESS):
             deadline = clock.monotonic() + seconds
     reason = job.get("last_error") or "Is `rs3gw worker` running?"
     raise RemoteError(f"The work makes no progress, and stays open. {reason}")
 
 
-def _poll(path: str, query: Mapping[str, Any] | None) -> Any:
+def poll(path: str, query: Mapping[str, Any] | None) -> Any:
     """Try again for a while: the work goes on when a web process restarts."""
     deadline = clock.monotonic() + SILENCE_SECONDS
     while True:

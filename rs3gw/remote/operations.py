@@ -82,7 +82,7 @@ OPERATIONS: Sequence[Operation] = (
     Operation("checklist", "GET", "/api/checklist", "Show what is left to do for production."),
     Operation("checklist dismiss", "POST", "/api/checklist/{item}/dismiss", "Do without an item."),
     Operation("checklist restore", "POST", "/api/checklist/{item}/restore", "Bring an item back."),
-    Operation("protection", "GET", "/api/protection", "Count the objects that lack copies."),
+    Operation("protection", "GET", "/api/protection", "Show what may fail, and what it costs."),
     Operation("status", "GET", "/api/cluster/status", "Show the region and its health."),
     Operation(
         "nodes", "GET", "/api/cluster/nodes", "List the nodes of the region.",

@@ -7,7 +7,7 @@ from typing import Any
 
 from rs3gw.common.build_info import format_release
 from rs3gw.common.units import format_exact_rate
-from rs3gw.remote import printing, shared_reports
+from rs3gw.remote import printing, protection_reports, shared_reports
 from rs3gw.remote.for_people import cell, details, table
 from rs3gw.remote.operations import Operation
 from rs3gw.remote.printing import format_cell, rows_in
@@ -248,7 +248,7 @@ def _minio(report: Response) -> Iterator[str]:
 # fmt: off
 VIEWS: Mapping[str, View] = {
     "status": _status,
-    "protection": shared_reports.protection,
+    "protection": protection_reports.status,
     "protection list": _list(
         "bucket key version_id size_bytes copies on=nodes unavailable_on=unavailable_nodes",
         "No object has fewer copies than wanted.",

@@ -1,18 +1,28 @@
-"""REST API of the objects that have fewer copies than wanted."""
+"""REST API of the protection: what is wanted, and the objects that have less."""
 
-from rest_framework import serializers
+from dataclasses import asdict
+
+from rest_framework import exceptions, serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from replication.repair.protection import degraded_objects, protection_status
+from replication.repair.protection import (
+    degraded_objects,
+    goal_changes,
+    goal_progress,
+    goal_status,
+    protection_status,
+)
 from replication.repair.protection.degraded_objects import (
     PAGE_ROWS,
     DegradedObject,
     DegradedObjects,
 )
+from replication.repair.protection.goal_changes import FAILURES_MAX
 from replication.repair.protection.protection_status import Protection
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.people.core.roles import ADMIN_ONLY
 
 ProtectionSerializer = serializer_of(
     Protection,
@@ -34,6 +44,63 @@ DegradedObjectSerializer = serializer_of(
 DegradedObjectsSerializer = serializer_of(
     DegradedObjects, next_after="null on the last page. Earlier pages may be short or empty."
 )
+WantedSerializer = serializer_of(
+    goal_status.WantedProtection,
+    is_set="false while RS3GW_REPLICATION_FACTOR alone decides.",
+    follows_factor="Whether `nodes` follows that setting as the region grows.",
+    scheme="Data and parity pieces, such as `4+2`; empty for copies.",
+    small_bytes="Objects that are too small to be coded, without those in the index.",
+    used_bytes="What the small and the large objects take on the disks now.",
+    final_bytes="What they take in their final form.",
+    capacity_bytes="The large objects that the empty disks would hold; null if unknown.",
+    shortfall="The disks or nodes to add; empty if there are enough.",
+)
+ChangeSerializer = serializer_of(
+    goal_changes.ProtectionChange, obstacle="Why it is refused; empty if it is not."
+)
+ProgressSerializer = serializer_of(
+    goal_progress.ProtectionProgress,
+    is_counted="false while a member has not looked at all of it.",
+    obstacles="What may keep the work from ending.",
+    mark="Send it with the next request.",
+)
+
+
+class ProtectionStatusSerializer(ProtectionSerializer):  # type: ignore[valid-type,misc]
+    """The protection that is counted, and the one that is wanted."""
+
+    wanted = WantedSerializer()
+
+
+class GoalSerializer(Serializer):
+    """So many disks, or so many nodes, may fail. A number that is left out stays as it is."""
+
+    disks = serializers.IntegerField(required=False, min_value=0, max_value=FAILURES_MAX)
+    nodes = serializers.IntegerField(
+        required=False,
+        allow_null=True,
+        min_value=0,
+        max_value=FAILURES_MAX,
+        help_text="null follows RS3GW_REPLICATION_FACTOR.",
+    )
+    copies_only = serializers.BooleanField(default=False, help_text="Do without erasure coding.")
+
+    def validate(self, attrs: Data) -> Data:
+        if not (attrs.keys() & {"disks", "nodes"} or attrs["copies_only"]):
+            raise serializers.ValidationError("Give disks, nodes or copies_only.")
+        return attrs
+
+
+class NewGoalSerializer(GoalSerializer):
+    allow_lowering = serializers.BooleanField(
+        default=False, help_text="Needed if fewer may fail than now. Only for admins."
+    )
+
+
+class ProgressQuerySerializer(Serializer):
+    mark = serializers.CharField(
+        default="", allow_blank=True, max_length=4000, help_text="`mark` of the response before."
+    )
 
 
 class DegradedQuerySerializer(Serializer):
@@ -44,12 +111,39 @@ class DegradedQuerySerializer(Serializer):
 
 
 class ProtectionView(APIView):
-    access = Access(read=ANY_LOGIN)
+    access = Access(read=ANY_LOGIN, change=goal_changes.PERMISSION)
 
-    @operation("protection", answer=ProtectionSerializer)
-    def get(self, request: Request) -> Protection:
-        """Return how many objects have fewer copies than wanted, since when, and until when."""
-        return protection_status.current()
+    @operation("protection", answer=ProtectionStatusSerializer)
+    def get(self, request: Request) -> object:
+        """Return the wanted protection, its cost, and how many objects have less."""
+        return {**asdict(protection_status.current()), "wanted": goal_status.current()}
+
+    @operation("protection_set", body=NewGoalSerializer, answer=ChangeSerializer)
+    def post(self, request: Request, data: Data) -> object:
+        """Set how many disks or nodes may fail. Objects change their form in the background."""
+        allow_lowering, author = data.pop("allow_lowering"), request.user.get_username()
+        if allow_lowering and not request.user.has_perm(ADMIN_ONLY):
+            raise exceptions.PermissionDenied("Only an admin may lower the protection.", "role")
+        goal = goal_changes.goal_for(**data)
+        return goal_changes.change(goal, author=author, allow_lowering=allow_lowering)
+
+
+class ProtectionPreviewView(APIView):
+    access = Access(read="cluster.view_node")
+
+    @operation("protection_preview", query=GoalSerializer, answer=ChangeSerializer)
+    def get(self, request: Request, data: Data) -> object:
+        """Return the space and the time that another protection would take."""
+        return goal_changes.preview(goal_changes.goal_for(**data))
+
+
+class ProtectionProgressView(APIView):
+    access = Access(read="cluster.view_node")
+
+    @operation("protection_progress", query=ProgressQuerySerializer, answer=ProgressSerializer)
+    def get(self, request: Request, data: Data) -> object:
+        """Ask all members what is not yet in its final form."""
+        return goal_progress.current(**data)
 
 
 class DegradedObjectsView(APIView):

@@ -1,0 +1,61 @@
+"""Says in words what a protection survives, how it keeps objects, and what it lacks."""
+
+from collections.abc import Iterator
+
+from replication.bodies.core.piece_plans import PiecePlan
+from rs3gw.common.units import format_bytes
+from rs3gw.storage.core.pieces import CODED_BYTES_MIN
+
+
+def counted(number: int, noun: str) -> str:
+    return f"{number or 'no'} {noun}{'s' if number > 1 else ''}"
+
+
+def failures(plan: PiecePlan) -> str:
+    disks, nodes = plan.copies - 1, plan.node_copies - 1
+    if not disks:
+        return "No disk may fail"
+    if nodes:
+        return f"Any {counted(disks, 'disk')} or {counted(nodes, 'node')} may fail"
+    return f"Any {counted(disks, 'disk')} may fail{', but no node' * (len(plan.machines) > 1)}"
+
+
+def form(plan: PiecePlan) -> str:
+    copies = "one copy" if plan.copies == 1 else f"{plan.copies} copies"
+    if plan.scheme is None:
+        return f"Each object is kept as {copies}."
+    return (
+        f"Objects from {format_bytes(CODED_BYTES_MIN)} are coded {plan.scheme}, at "
+        f"{float(plan.scheme.cost):.3g} times their size. Smaller ones stay {copies}."
+    )
+
+
+def what_to_add(plan: PiecePlan) -> str:
+    """Return "" if the working nodes and disks are enough."""
+    working = [one for one in plan.machines if one.node_id in plan.working_disks]
+    disks = sum(plan.working_disks[one.node_id] if one.disks else 1 for one in working)
+    needs = (("node", plan.node_copies, len(working)), ("disk", plan.copies, disks))
+    return " ".join(
+        f"To survive the loss of {counted(needed - 1, noun)}, the region needs {needed} that "
+        f"store objects, and it has {present}. Add {counted(needed - present, noun)}."
+        for noun, needed, present in needs
+        if present < needed
+    )
+
+
+def remarks(plan: PiecePlan) -> Iterator[str]:
+    """Yield why a plan may differ from what a person expects."""
+    goal = plan.goal
+    if goal.disks < plan.copies - 1:
+        yield f"A node fails with its disks, so {counted(plan.copies - 1, 'disk')} may fail too."
+    if goal.nodes == 0 and len(plan.machines) == 1:
+        yield "With nodes set to 0, no node may fail even after others have joined."
+    if goal.copies_only or plan.copies == 1:
+        return
+    if diskless := [one.node_id for one in plan.machines if not one.disks]:
+        yield (
+            f"No pieces go to {', '.join(diskless)}: a node that stores its objects at an S3 "
+            "endpoint keeps only whole copies, and counts as one disk."
+        )
+    if plan.scheme is None:
+        yield "No code saves space on these disks. Coding begins by itself when there are enough."

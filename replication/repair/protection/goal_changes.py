@@ -1,0 +1,159 @@
+"""Previews and makes a change of the protection. All interfaces go through here."""
+
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import TypedDict, Unpack
+
+from django.conf import settings
+
+from replication.bodies import copy_counts
+from replication.bodies.core.node_room import CLIENT_SHARE
+from replication.bodies.core.piece_plans import PiecePlan
+from replication.bodies.core.schemes import Goal
+from replication.bodies.member_room import room_of
+from replication.log.errors import ControlError
+from replication.repair.core import copy_time, goal_words
+from replication.repair.core.goal_costs import Stored
+from replication.repair.placement import map_versions
+from replication.repair.protection import goal_status, protection_goal
+from replication.repair.protection.goal_status import WantedProtection
+from rs3gw.common.units import format_bytes
+from rs3gw.storage.core import erasure_code
+from rs3gw.storage.core.pieces import PARITY_MAX
+from rs3gw.storage.disks import disk_list
+
+FAILURES_MAX = PARITY_MAX
+PERMISSION = "cluster.change_node"
+
+
+class LoweringNotConfirmed(ControlError):
+    code = "Conflict"
+
+
+class Asked(TypedDict, total=False):
+    disks: int
+    nodes: int | None
+    copies_only: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProtectionChange:
+    """What another protection would cost, and whether the region can give it."""
+
+    before: WantedProtection
+    after: WantedProtection
+    is_change: bool
+    is_lowering: bool
+    written_bytes: int
+    estimated_seconds: float
+    notes: list[str]
+    obstacle: str
+
+
+def goal_for(**asked: Unpack[Asked]) -> Goal:
+    """A number that is left out stays as it is. Coding is used unless it is declined each time."""
+    now = goal_status.current_plan()
+    nodes = asked.get("nodes", now.goal.nodes)
+    disks = asked.get("disks", min(FAILURES_MAX, max(now.copies - 1, nodes or 0)))
+    return Goal(disks=disks, nodes=nodes, copies_only=asked.get("copies_only", False))
+
+
+def check_numbers(goal: Goal) -> None:
+    if not all(0 <= number <= FAILURES_MAX for number in (goal.disks, goal.nodes or 0)):
+        raise ControlError(f"From 0 to {FAILURES_MAX} disks or nodes may fail.")
+
+
+def preview(goal: Goal) -> ProtectionChange:
+    check_numbers(goal)
+    now, then, bodies = goal_status.current_plan(), goal_status.plan_for(goal), goal_status.stored()
+    is_change = goal != protection_goal.current()
+    return ProtectionChange(
+        before=goal_status.describe(now, bodies),
+        after=goal_status.describe(then, bodies),
+        is_change=is_change,
+        is_lowering=then.copies < now.copies or then.node_copies < now.node_copies,
+        written_bytes=bodies.to_write(then).size_bytes,
+        estimated_seconds=_seconds(then, bodies),
+        notes=list(_notes(then)),
+        obstacle=_obstacle(then, bodies) if is_change else "",
+    )
+
+
+def change(goal: Goal, *, author: str, allow_lowering: bool = False) -> ProtectionChange:
+    """Store the goal; the workers then bring the bodies into its form."""
+    found = preview(goal)
+    if found.obstacle:
+        raise ControlError(found.obstacle)
+    if found.is_lowering and not allow_lowering:
+        raise LoweringNotConfirmed(f"{lowering_warning(found)} Confirm it with allow_lowering.")
+    if found.is_change:
+        protection_goal.store(goal, author=author)
+    return found
+
+
+def lowering_warning(found: ProtectionChange) -> str:
+    return (
+        f"This lowers the protection, and deletes copies or pieces. Now: "
+        f"{found.before.headline.lower()}. Then: {found.after.headline.lower()}."
+    )
+
+
+def _seconds(plan: PiecePlan, bodies: Stored) -> float:
+    missing = bodies.to_write(plan)
+    if not missing.bodies:
+        return 0.0
+    seconds = copy_time.estimate_seconds_left(
+        total=(missing.bodies, missing.size_bytes),
+        done=(0, 0),
+        worked_seconds=0,
+        limit_bytes_per_second=settings.RS3GW_HEAL_BYTES_PER_SECOND,
+    )
+    return max(1.0, round(seconds / max(1, len(plan.working_disks))))
+
+
+def _notes(plan: PiecePlan) -> Iterator[str]:
+    yield from goal_words.remarks(plan)
+    yield from _shared_file_systems()
+    if uncounted := copy_counts.coverage().incomplete:
+        yield f"The sizes may be too low: the files of {', '.join(uncounted)} are not counted yet."
+
+
+def _shared_file_systems() -> Iterator[str]:
+    paths = defaultdict(list)
+    for disk in disk_list.all_disks():
+        if disk.is_working:
+            paths[disk.device].append(str(disk.path))
+    for shared in (sorted(some) for some in paths.values() if len(some) > 1):
+        yield f"{' and '.join(shared)} are on one file system, so they count as one disk."
+
+
+def _obstacle(plan: PiecePlan, bodies: Stored) -> str:
+    if reason := map_versions.why_not_changeable():
+        return reason
+    if missing := goal_words.what_to_add(plan):
+        return " ".join([missing, *_shared_file_systems()])
+    if not plan.goal.copies_only:
+        try:
+            erasure_code.self_test()
+        except erasure_code.CodeBroken as error:
+            return f"{error} Protection by copies only works without it."
+    return _lack_of_room(plan, bodies)
+
+
+def _lack_of_room(plan: PiecePlan, bodies: Stored) -> str:
+    more_bytes = bodies.final_bytes(plan) - bodies.used_bytes
+    free_bytes = sum(room_of(name).rebuild_bytes for name in plan.working_disks)
+    if more_bytes > free_bytes:
+        return (
+            f"The objects would take {format_bytes(more_bytes)} more, and there is room for "
+            f"{format_bytes(free_bytes)}. Add disks with at least "
+            f"{format_bytes(more_bytes - free_bytes)}, or delete objects."
+        )
+    if more_bytes > 0 and (fullness := bodies.fullness(plan) / (1 - CLIENT_SHARE)) > 1:
+        return (
+            f"Only {int(100 / fullness)}% of the objects would fit: each needs room on several "
+            "disks, and the smaller disks or nodes would be full. Add a disk to the smallest node, "
+            "or delete objects."
+        )
+    return ""

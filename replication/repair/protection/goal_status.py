@@ -1,0 +1,109 @@
+"""The protection that is wanted, what it costs, and what it does not cover."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from cluster.conf import default_write_mode
+from cluster.core.config import ReplicationMode
+from replication.bodies import body_holders, copy_counts
+from replication.bodies.core import copy_tally, stored_pieces
+from replication.bodies.core.piece_plans import PiecePlan
+from replication.bodies.core.schemes import Goal
+from replication.log.core.durability import Layout, promise
+from replication.log.writes import bucket_consistency
+from replication.log.writes.write_modes import current_layout
+from replication.repair.core import goal_costs, goal_words
+from replication.repair.core.goal_costs import Stored
+from replication.repair.core.goal_words import counted
+
+# What a region does until a person sets a goal.
+BY_FACTOR = Goal(copies_only=True)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WantedProtection:
+    """How many disks or nodes may fail, and what that costs."""
+
+    headline: str
+    detail: str
+    is_set: bool
+    disks: int
+    nodes: int
+    follows_factor: bool
+    copies_only: bool
+    scheme: str
+    small_bytes: int
+    large_bytes: int
+    used_bytes: int
+    final_bytes: int
+    capacity_bytes: int | None
+    shortfall: str
+    not_covered: list[str]
+
+
+def current() -> WantedProtection:
+    return describe(current_plan(), stored())
+
+
+def current_plan() -> PiecePlan:
+    return body_holders.current_plan().pieces or plan_for(BY_FACTOR)
+
+
+def plan_for(goal: Goal) -> PiecePlan:
+    now, given_up = body_holders.current_inputs(), body_holders.current_plan().given_up
+    return stored_pieces.apply_goal(goal, now.nodes, given_up, now.stored_pieces, now.factor)
+
+
+def stored() -> Stored:
+    large = copy_counts.large_groups()
+    return Stored(copy_tally.minus(copy_counts.groups(), large), large)
+
+
+def describe(plan: PiecePlan, bodies: Stored) -> WantedProtection:
+    return WantedProtection(
+        headline=goal_words.failures(plan),
+        detail=goal_words.form(plan),
+        is_set=plan.goal is not BY_FACTOR,
+        disks=plan.copies - 1,
+        nodes=plan.node_copies - 1,
+        follows_factor=plan.goal.nodes is None,
+        copies_only=plan.goal.copies_only,
+        scheme=str(plan.scheme or ""),
+        small_bytes=bodies.small_bytes,
+        large_bytes=bodies.large_bytes,
+        used_bytes=bodies.used_bytes,
+        final_bytes=bodies.final_bytes(plan),
+        capacity_bytes=goal_costs.capacity_bytes(plan, goal_costs.large_form(plan)),
+        shortfall=goal_words.what_to_add(plan) if plan.copies > 1 else "",
+        not_covered=list(_not_covered(plan)) if plan.copies > 1 else [],
+    )
+
+
+def _not_covered(plan: PiecePlan) -> Iterator[str]:
+    now = current_layout()
+    if now.members == 1:
+        yield from _not_covered_alone(plan)
+        return
+    layout = Layout(members=now.members, plan=now.plan, replication_factor=plan.factor)
+    nodes = plan.node_copies - 1
+    for mode in sorted({default_write_mode(), *bucket_consistency.own_write_modes().values()}):
+        promised = promise(mode, layout)
+        if promised.acknowledged_bodies < plan.copies:
+            yield (
+                f"A write in its first moments: in {mode} mode, it is answered once it is on "
+                f"{counted(promised.acknowledged_bodies, 'node')}."
+            )
+        if promised.nodes_without_refusing_writes < nodes:
+            cure = f" That takes {2 * nodes + 1} nodes." if mode == ReplicationMode.QUORUM else ""
+            yield f"Writing in {mode} mode with {counted(nodes, 'node')} down.{cure}"
+    if now.members < plan.copies:
+        yield (
+            f"The index, with the smallest objects: it is on one disk of each of the {now.members} "
+            "nodes, and is lost if all of those fail."
+        )
+
+
+def _not_covered_alone(plan: PiecePlan) -> Iterator[str]:
+    if plan.copies > 2:
+        yield "A write in its first moments: it is answered once it is on 2 disks."
+    yield "The index, with the smallest objects: it is in this node's database."
