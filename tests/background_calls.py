@@ -18,16 +18,18 @@ def install():
     submit = PeerThreads.submit
 
     def submit_and_count(threads, key, work):
+        ticket = object()
+
         def run():
             try:
                 work()
             finally:
                 with _changed:
-                    _open.discard(run)
+                    _open.discard(ticket)
                     _changed.notify_all()
 
         with _changed:
-            _open.add(run)
+            _open.add(ticket)
         return submit(threads, key, run)
 
     PeerThreads.submit = submit_and_count

@@ -63,6 +63,8 @@ class PeerThreads:
         while work := self._take(key, queue):
             try:
                 work()
+                # An idle thread must not keep the result.
+                del work
                 release_connections()
             finally:
                 with self._lock:

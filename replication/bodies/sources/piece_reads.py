@@ -31,11 +31,14 @@ def read(span: Span, found: Collection[StoredPiece]) -> Iterator[bytes]:
     """Yield a span, as far as enough of these pieces can be read."""
     start, end = span.start, span.start + span.length
     for k in sorted({one.piece.k for one in found}):
-        some = [one for one in found if one.piece.k == k]
-        if start < end:
-            for chunk in _Reader(span.body, some).read(start, end):
+        reader = _Reader(span.body, [one for one in found if one.piece.k == k])
+        # Damage to many pieces may lie in different stripes of one read.
+        for stripes_at_once in (BLOCKS_PER_READ, 1):
+            for chunk in reader.read(start, end, stripes_at_once) if start < end else ():
                 start += len(chunk)
                 yield chunk
+            if reader.has_waited:
+                break
 
 
 def read_each(body: Body, chosen: Sequence[StoredPiece]) -> Iterator[dict[int, Block]]:
@@ -72,9 +75,10 @@ class _Reader:
     def __init__(self, body: Body, found: Sequence[StoredPiece]) -> None:
         self.body, self.layout = body, Stripes(found[0].piece.k, body[1])
         self.found, self.avoided = found, {one for one in found if one.is_slow}
+        self.has_waited = False
 
-    def read(self, start: int, end: int) -> Iterator[bytes]:
-        windows = self._windows(start, end)
+    def read(self, start: int, end: int, stripes_at_once: int) -> Iterator[bytes]:
+        windows = self._windows(start, end, stripes_at_once)
         window = next(windows, None)
         while window and window.wait():
             # In a crowd, each slow client would keep what was read ahead.
@@ -82,10 +86,10 @@ class _Reader:
             yield from window.chunks()
             window = following or next(windows, None)
 
-    def _windows(self, start: int, end: int) -> Iterator["_Window"]:
+    def _windows(self, start: int, end: int, stripes_at_once: int) -> Iterator["_Window"]:
         left = self.layout.covering(start, end - start)
         while left:
-            count = 1 if crowd.is_present() else BLOCKS_PER_READ
+            count = 1 if crowd.is_present() else stripes_at_once
             yield _Window(self, left[:count], start, end)
             left = left[count:]
 
@@ -136,6 +140,7 @@ class _Window:
                 quickest_seconds = clock.monotonic() - self._began_at
                 late_seconds = min(late_seconds, LATE_SECONDS_MIN + LATE_FACTOR * quickest_seconds)
             self._ask()
+        self._reader.has_waited = bool(self._late)
         return self._is_enough(self._blocks)
 
     def _take(self, done: Collection[Reading]) -> None:

@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 from django.conf import settings
@@ -10,7 +11,7 @@ from django.db.models import F
 from replication.bodies import body_queue, body_requests, indexed_sizes, outside_copies
 from replication.bodies.core.body_spans import Span
 from replication.bodies.sources import piece_places, piece_reads
-from replication.bodies.steps import piece_proofs
+from replication.bodies.steps import piece_making, piece_proofs
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
 from rs3gw.common import clock, stopping
 from rs3gw.storage import commit
@@ -20,7 +21,7 @@ from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.disks.body_references import is_referenced
 from rs3gw.storage.disks.body_upkeep import CheckResult
 from rs3gw.storage.disks.disk_threads import DiskTimeout
-from rs3gw.storage.errors import BodyStoreDown
+from rs3gw.storage.errors import BodyStoreDown, StorageError
 
 logger = logging.getLogger(__name__)
 PATH_CHARS_MAX = 255
@@ -61,7 +62,7 @@ def _check(name: str, item: HealingItem) -> str:
             file = replace(file, problem="it is not the piece that its body gives")
     for reading in (file, inline):
         if reading and reading.problem:
-            return "" if quarantine(name, reading) else reading.problem
+            return "" if quarantine(name, reading) or _rewrite(name, item) else reading.problem
     if inline and not file:
         return ""
     if body_locations.confirm(name) is not None:
@@ -69,6 +70,17 @@ def _check(name: str, item: HealingItem) -> str:
     if is_referenced(name):
         body_queue.request(ItemKind.FETCH, [(name, item.size_bytes)])
     return ""
+
+
+def _rewrite(name: str, item: HealingItem) -> bool:
+    if not pieces.is_coded(name):
+        return False
+    indexed_sizes.correct([item])
+    body = item.sha256, item.size_bytes
+    with suppress(StorageError):
+        piece_making.rewrite(body, pieces.piece_of(name), body_locations.locate(name))
+        return True
+    return False
 
 
 def stat(items: Sequence[HealingItem]) -> None:

@@ -25,34 +25,31 @@ from replication.bodies.census import body_states
 from replication.bodies.core import body_steps
 from replication.bodies.core.body_facts import BodyState, Place, RegionState
 from replication.bodies.core.body_spans import Span
-from replication.bodies.core.piece_steps import PieceWork
 from replication.bodies.errors import TransferInterrupted
 from replication.bodies.sources import member_disks, piece_places, piece_reads
 from replication.bodies.sources.member_disks import MemberDisk
 from replication.bodies.sources.source_order import Source
 from replication.bodies.steps import (
     backup_fetches,
+    coding,
     failed_disk_files,
     fetch_room,
     moves,
-    piece_making,
 )
-from replication.bodies.steps.batch_pacing import Batch, error_text, first_to_prove
-from replication.bodies.steps.body_locks import body_locks
+from replication.bodies.steps.batch_pacing import Batch, error_text
 from replication.bodies.transfers import span_streams
-from replication.bodies.transfers.body_transfers import Paced, Pull
+from replication.bodies.transfers.body_transfers import Pull
 from replication.bodies.transfers.region_pulls import RegionPull
 from replication.models import DamagedBody, HealingItem, StorageClass
 from rs3gw.common import clock
 from rs3gw.storage import commit
-from rs3gw.storage.core.pieces import WHOLE
 from rs3gw.storage.disks import body_locations
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import BodyMismatch, StorageError
 
 NO_SOURCE = "no reachable node has it"
 OTHER_SOURCES = "other"
-CODING = "coding"
+CODING = coding.WORKER
 # A large region has more disks than one node can keep busy.
 BATCHES_MAX = 32
 SLOT_WAIT_SECONDS = 10.0
@@ -67,7 +64,7 @@ def run(items: Sequence[HealingItem]) -> None:
     if not items[0].disk:
         _run_batch(items)
     elif items[0].disk == CODING:
-        _make_pieces(items)
+        coding.run(items, _finish)
     elif slots.acquire(timeout=SLOT_WAIT_SECONDS):
         try:
             _run_batch(items)
@@ -78,7 +75,7 @@ def run(items: Sequence[HealingItem]) -> None:
 def _run_batch(items: Sequence[HealingItem]) -> None:
     batch, view = Batch(items), body_states.current_view()
     states = body_states.still_wanted(batch.items if items[0].disk else items, view)
-    computed = {item: CODING for item, one in states.items() if _is_computed(one, view.region)}
+    computed = {item: CODING for item, one in states.items() if coding.is_needed(one, view.region)}
     body_queue.assign_disks(computed)
     states = {item: one for item, one in states.items() if item not in computed}
     peers = body_requests.reachable_peers()
@@ -89,32 +86,6 @@ def _run_batch(items: Sequence[HealingItem]) -> None:
         indexed_sizes.correct(ours)
         with fetch_room.reserve(ours) as fitting:
             _Fetch(batch, fitting, peers, disks).run(view.region)
-
-
-def _is_computed(body: BodyState, region: RegionState) -> bool:
-    """A lost body is first searched for as a whole, like any other."""
-    if not body.pieces or not body_steps.live_copies(body, region):
-        return False
-    is_only_copy = not body.pieces.files and PieceWork(body, region).to_make == [WHOLE]
-    return not (is_only_copy and body.nodes & region.up)
-
-
-def _make_pieces(items: Sequence[HealingItem]) -> None:
-    batch = Batch(first_to_prove(items))
-    with body_locks(batch.items) as ours:
-        view = body_states.current_view()
-        states = body_states.still_wanted(ours, view)
-        works = {
-            i: PieceWork(s, view.region) for i, s in states.items() if _is_computed(s, view.region)
-        }
-        body_queue.assign_disks(dict.fromkeys(states.keys() - works.keys(), ""))
-        indexed_sizes.correct(works)
-
-        def make(item: HealingItem, paced: Paced) -> None:
-            piece_making.make((item.sha256, item.size_bytes), works[item], paced)
-
-        problems = batch.run_side_by_side(list(works), make, _finish)
-    body_queue.record_failures(problems, gives_up=False)
 
 
 def _finish(items: Collection[HealingItem], counter: str = "fetched") -> None:

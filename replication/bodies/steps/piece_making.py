@@ -42,6 +42,13 @@ def make(body: Body, work: PieceWork, paced: Paced) -> None:
     return _store(body, folders, compute(body, list(folders), chunks))
 
 
+def rewrite(body: Body, piece: Piece, folder: Folder) -> None:
+    """Replace a damaged piece whose other blocks may be needed for that; raises as `make` does."""
+    _store(
+        body, {piece: folder}, compute(body, [piece], body_reads.read_body_range(*body, 0, body[1]))
+    )
+
+
 def folders_for(work: PieceWork, piece: Piece, size_bytes: int) -> Iterator[Folder]:
     """Yield a folder on each device that may take a piece and has room now, the best first."""
     ordered = disk_devices.one_of_each(folders_for_writing())

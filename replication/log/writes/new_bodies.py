@@ -9,7 +9,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
 from cluster.core.node import NodeInfo
 from cluster.rpc import peer_threads
-from replication.bodies import body_holders, body_reads, member_room, write_room
+from replication.bodies import body_holders, body_reads, member_room, write_pacing, write_room
 from replication.bodies.body_endpoints import MODEST_BYTES_MAX
 from replication.bodies.transfers import body_offers
 from replication.bodies.write_room import MARGIN_BYTES, MARGIN_FRACTION
@@ -44,6 +44,7 @@ def receive(
         RegionFull: Too few members have room for its copies.
     """
     is_small = expected_bytes and body_reads.is_inline(expected_bytes) and key is None
+    chunks = chunks if is_small else write_pacing.paced(chunks, expected_bytes)
     if is_small or write_room.taker_ids() in ([], [identity.load().node_id]):
         stage = blobs.stage if is_small else _local_stage()
         return stage(chunks, algorithms=algorithms, key=key, expected_bytes=expected_bytes)
@@ -75,8 +76,7 @@ def _local_stage() -> Callable[..., StagedBody]:
     disks = sum(len(one.disks) for one in plan.machines if one.node_id == own) if plan else 0
     if plan is None or min(plan.copies, disks) < 2:
         return blobs.stage
-    needs_both = disks > plan.copies or plan.working_disks[own] > 1
-    return partial(two_disk_writes.stage, needs_both=needs_both)
+    return partial(two_disk_writes.stage, needs_both=disks > plan.copies)
 
 
 def place(bucket: Bucket, body: StagedBody) -> frozenset[str]:

@@ -19,6 +19,7 @@ from replication.bodies.census.rounds import try_lock
 from replication.bodies.sources import member_disks
 from replication.bodies.steps import (
     checks,
+    coding,
     deletes,
     drops,
     failed_disk_files,
@@ -140,6 +141,8 @@ def _may_work(disk: str, kind: ItemKind) -> bool:
 
 
 def _is_urgent(disk: str, kind: ItemKind) -> bool:
+    if disk == fetches.CODING:
+        return coding.has_overdue_writes()
     if kind not in (ItemKind.DELETE, ItemKind.DROP):
         return kind == ItemKind.CHECK
     late = clock.utcnow() - timedelta(seconds=LATE_SECONDS)

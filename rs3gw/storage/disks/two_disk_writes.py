@@ -8,7 +8,7 @@ from itertools import count
 from pathlib import Path
 
 from rs3gw.common.named_locks import NamedLock
-from rs3gw.storage.core.disk_states import DiskUse
+from rs3gw.storage.core.disk_states import DiskUse, separate_sizes
 from rs3gw.storage.core.pieces import Piece
 from rs3gw.storage.disks import blobs, body_locations, disk_devices, disk_list
 from rs3gw.storage.disks.blobs import StagedBody
@@ -27,7 +27,7 @@ def stage(
     key: bytes | None = None,
     expected_bytes: int = 0,
 ) -> StagedBody:
-    """Like `blobs.stage`. Without `needs_both`, one disk will do if no second one takes it."""
+    """Like `blobs.stage`. Without `needs_both`, one disk will do if all others have failed."""
     copies: list[Copy] = []
     sink = partial(_write, copies, expected_bytes)
     body = blobs.stage(
@@ -97,7 +97,8 @@ class _StagedTwice(StagedBody):
             try:
                 self._copy_again(*done[0])
             except (OSError, StorageFull):
-                if self._needs_both:
+                working = sum(size > 0 for size in separate_sizes(disk_list.all_disks()))
+                if self._needs_both or working > 1:
                     raise
 
     def _copy_again(self, source: Folder, name: str) -> None:

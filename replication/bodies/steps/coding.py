@@ -1,0 +1,78 @@
+"""The worker for those fetches whose files this node has to make itself."""
+
+from collections.abc import Callable, Iterable, Sequence
+from datetime import timedelta
+
+from cluster.rpc import peer_threads
+from replication.bodies import (
+    body_queue,
+    indexed_sizes,
+)
+from replication.bodies.census import body_states
+from replication.bodies.core import body_steps
+from replication.bodies.core.body_facts import BodyState, RegionState
+from replication.bodies.core.piece_steps import PieceWork
+from replication.bodies.steps import (
+    piece_making,
+)
+from replication.bodies.steps.batch_pacing import Batch, first_to_prove
+from replication.bodies.steps.body_locks import body_locks
+from replication.bodies.transfers.body_transfers import Paced
+from replication.models import HealingItem, ItemKind
+from rs3gw.common import clock
+from rs3gw.storage.core.pieces import WHOLE
+
+WORKER = "coding"
+OVERDUE_SECONDS = 30.0
+UNDROPPED_BODIES_MAX, UNDROPPED_BYTES_MAX = 4000, 4 * 2**30
+DROP_WAIT_SECONDS = 1.0
+
+
+def is_needed(body: BodyState, region: RegionState) -> bool:
+    """A lost body is first searched for as a whole, like any other."""
+    if not body.pieces or not body_steps.live_copies(body, region):
+        return False
+    is_only_copy = not body.pieces.files and PieceWork(body, region).to_make == [WHOLE]
+    return not (is_only_copy and body.nodes & region.up)
+
+
+def has_overdue_writes() -> bool:
+    """Return whether new bodies have waited so long that coding no longer steps back."""
+    return HealingItem.objects.filter(
+        kind=ItemKind.FETCH,
+        disk=WORKER,
+        job=body_queue.NO_JOB,
+        live_copies__in=range(body_queue.COPIES_MAX + 1),
+        next_attempt_at__lt=clock.utcnow() - timedelta(seconds=OVERDUE_SECONDS),
+    ).exists()
+
+
+def _waits_for_drops(works: Iterable[PieceWork]) -> bool:
+    """Coding frees no room until the copies are dropped, so it must not run far ahead of that."""
+    drops = HealingItem.objects.filter(kind=ItemKind.DROP, attempts=0).order_by()
+    sizes = drops.values_list("size_bytes", flat=True)[:UNDROPPED_BODIES_MAX]
+    if not all(work.spare for work in works):
+        return False
+    return len(sizes) == UNDROPPED_BODIES_MAX or sum(sizes) > UNDROPPED_BYTES_MAX
+
+
+def run(items: Sequence[HealingItem], finish: Callable[[Sequence[HealingItem]], None]) -> None:
+    batch = Batch(first_to_prove(items))
+    with body_locks(batch.items) as ours:
+        view = body_states.current_view()
+        states = body_states.still_wanted(ours, view)
+        works = {
+            i: PieceWork(s, view.region) for i, s in states.items() if is_needed(s, view.region)
+        }
+        body_queue.assign_disks(dict.fromkeys(states.keys() - works.keys(), ""))
+        if batch.items[0].job and _waits_for_drops(works.values()):
+            peer_threads.release_database()
+            clock.sleep(DROP_WAIT_SECONDS)
+            return
+        indexed_sizes.correct(works)
+
+        def make(item: HealingItem, paced: Paced) -> None:
+            piece_making.make((item.sha256, item.size_bytes), works[item], paced)
+
+        problems = batch.run_side_by_side(list(works), make, finish)
+    body_queue.record_failures(problems, gives_up=False)
