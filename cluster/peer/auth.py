@@ -34,6 +34,7 @@ from cluster.services import hooks, shutting_out
 from rs3gw.common import clock, identity, node_confirmation, shared_state
 from rs3gw.common.errors import Rs3gwError, SignatureError
 from rs3gw.common.logs import request_ids
+from rs3gw.common.releases import Level, fallback_for
 
 logger = logging.getLogger(__name__)
 BODY_BYTES_MAX = 32 * 2**20
@@ -104,6 +105,16 @@ class WrongCertificate(SignatureError):
     """The signature and the certificate of a request name different nodes."""
 
     code = "WrongCertificate"
+
+
+@fallback_for(Level.V0_3_0)
+class CannotReadPieces(Rs3gwError):
+    code = "ReleaseTooOld"
+    retryable = True
+    default_message = (
+        "This region's protection is set, and releases before 0.4.0 cannot read its pieces. "
+        "Upgrade the node that wants to join."
+    )
 
 
 class ReleaseTooOld(Rs3gwError):
@@ -233,6 +244,8 @@ def _require_level(request: SignedRequest) -> None:
     level = announced_levels.parse(request.META.get(_LEVEL_KEY, ""))
     if announced_levels.is_refused(level, request.path):
         raise ReleaseTooOld(request.peer.node_id, level)
+    if level < Level.V0_4_0 and request.peer.scope == SCOPE_CLUSTER and hooks.may_have_pieces():
+        raise CannotReadPieces
 
 
 def _refusal(error: Rs3gwError) -> JsonResponse:

@@ -48,6 +48,9 @@ meet_removed_node: Slot[[Removal], None] = Slot()
 # Returns the progress that peers must hear of at the next tick when it changes.
 urgent_progress: Slot[[], object] = Slot()
 
+# Has a person set the region's protection? Then its bodies may be pieces.
+may_have_pieces: Slot[[], bool] = Slot()
+
 # Programs may add to the following two, as `cluster/README.md` shows.
 
 # Hand over what only this node has, and report progress at least once a second.

@@ -1,6 +1,7 @@
 """Finds the unused files of this node whose object is still on its way from a running member.
 
 A body may be stored here long before its event comes, and may have no other copy until then.
+The pieces of a body are of use only together, so all stay while any member refers to it.
 `absent_writers` does the same for members that are down.
 """
 
@@ -26,12 +27,15 @@ REFERENCED_BODIES = Endpoint(
     timeout_seconds=10.0,
 )
 _NEVER_USED = RegionBody.objects.filter(had_object=False).values_list("pk", flat=True)
+_ASKED_ABOUT = _NEVER_USED | RegionBody.objects.filter(nodes__contains="/").values_list(
+    "pk", flat=True
+)
 
 
 def among(names: Collection[str]) -> set[str]:
     """Return those of a batch of unused bodies that a running member needs, or may need."""
     peers = [node for node in body_requests.reachable_peers() if node.level >= Level.V0_4_0]
-    if not peers or not (new := list(_NEVER_USED.filter(pk__in=names))):
+    if not peers or not (new := list(_ASKED_ABOUT.filter(pk__in=names))):
         return set()
     replies = call_many(peers, REFERENCED_BODIES, new)
     return set(new) if replies.errors else set[str]().union(*replies.answers.values())

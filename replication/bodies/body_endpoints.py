@@ -48,6 +48,7 @@ class SpanResults(TypedDict):
 class HeldBodies(TypedDict):
     held: list[str]
     present: list[str]
+    pieces: NotRequired[list[str]]
 
 
 class BlockQuery(TypedDict):
@@ -76,7 +77,7 @@ WANTED_BODIES = Endpoint(
     scopes=MEMBERS_AND_REGIONS,
 )
 #: Answers, of the named bodies, those that are `present` here, and those that are `held`: on disk,
-#: needed by the index, and not about to be dropped.
+#: needed by the index, and not about to be dropped. `pieces` names their other files.
 HELD_BODIES = Endpoint(
     "POST",
     "/_cluster/blobs/held",

@@ -32,10 +32,12 @@ class BodyInventory:
     Attributes:
         held: It has them durably, needs them, and is not about to drop them.
         present: They are on its disk, perhaps without an object that needs them.
+        pieces: The names of their other files there.
     """
 
     held: frozenset[str]
     present: frozenset[str]
+    pieces: frozenset[str] = frozenset()
 
 
 EMPTY_INVENTORY = BodyInventory(frozenset(), frozenset())
@@ -56,10 +58,11 @@ def reachable_peers() -> list[NodeInfo]:
 
 
 def fetch_inventory(node: NodeInfo, bodies: Iterable[Body]) -> BodyInventory:
-    """Return which of these bodies a node has; none if it does not respond."""
+    """Return which of these bodies a node has; `EMPTY_INVENTORY` if it does not respond."""
     wanted = list(bodies)
     held: set[str] = set()
     present: set[str] = set()
+    pieces: set[str] = set()
     for start in range(0, len(wanted), HELD_MAX):
         peer_threads.release_database()
         try:
@@ -68,7 +71,8 @@ def fetch_inventory(node: NodeInfo, bodies: Iterable[Body]) -> BodyInventory:
             return EMPTY_INVENTORY
         held.update(answer["held"])
         present.update(answer["present"])
-    return BodyInventory(frozenset(held), frozenset(present))
+        pieces.update(answer.get("pieces", ()))
+    return BodyInventory(frozenset(held), frozenset(present), frozenset(pieces))
 
 
 def fetch_inventories(

@@ -9,6 +9,7 @@ import zlib
 from collections.abc import Collection
 
 from replication.bodies import body_queue, copy_counts
+from replication.bodies.core import holdings
 from replication.bodies.core.copy_tally import Tally, total_of
 from replication.models import RegionBody
 from rs3gw.common import clock, database
@@ -35,7 +36,7 @@ def perhaps_nowhere(bodies: Collection[Body]) -> set[Body]:
 
 
 def perhaps_not_elsewhere(bodies: Collection[Body]) -> set[Body]:
-    """Return those that may be on no other running member."""
+    """Return those that may be unreadable without this node's first whole copy."""
     if not bodies:
         return set()
     tally = copy_counts.tally()
@@ -63,9 +64,15 @@ def _recorded_here(bodies: Collection[Body]) -> set[Body]:
 
 
 def _not_counted_elsewhere(bodies: Collection[Body], tally: Tally) -> set[Body]:
-    reliable = tally.live.difference([tally.own], tally.doubtful)
-    nodes = copy_counts.nodes_with([name for name, _ in bodies]) if reliable else {}
-    return {body for body in bodies if reliable.isdisjoint(nodes.get(body[0], ()))}
+    reliable = tally.live.difference(tally.doubtful)
+    has_others = tally.node_copies or reliable - {tally.own}
+    groups = copy_counts.nodes_with([name for name, _ in bodies]) if has_others else {}
+    counted = {
+        name
+        for name, group in groups.items()
+        if holdings.failures_to_lose(group - {tally.own}, reliable)[0]
+    }
+    return {body for body in bodies if body[0] not in counted}
 
 
 def _sample(bodies: Collection[Body], tally: Tally) -> set[Body]:

@@ -4,6 +4,7 @@ from contextlib import suppress
 
 from django.conf import settings
 
+from replication.bodies import body_search
 from replication.clocks import clock_recovery
 from replication.log import entry_conversion, event_log
 from replication.log.errors import ControlError
@@ -37,7 +38,8 @@ def _finish_correction() -> bool:
         for entry in event_log.read_rows(row_ids):
             for sha256, _size in entry_conversion.event_bodies(entry.event):
                 # The collector spares a file until its date has passed.
-                blobs.reset_age(sha256)
+                for name in (sha256, *body_search.recorded_pieces([sha256])):
+                    blobs.reset_age(name)
     # Tags that lost against a wrong timestamp were not kept here, and may win now. It is refused
     # if no other member is up.
     with suppress(ControlError):

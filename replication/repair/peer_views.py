@@ -7,7 +7,7 @@ from uuid import UUID
 
 from cluster import selectors as cluster_selectors
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
-from replication.bodies import copy_proofs
+from replication.bodies import body_search, copy_proofs
 from replication.bodies.body_endpoints import HELD_BODIES, HeldBodies, OfferedBodies
 from replication.log.core.batch_encoding import decode_batch
 from replication.log.member_endpoints import (
@@ -103,7 +103,10 @@ def body_inventory(wanted: Mapping[str, int]) -> HeldBodies:
         and body_locations.recorded_size(sha256) is not None
         and body_references.is_referenced(sha256)
     ]
-    return {"held": held, "present": present}
+    answer = HeldBodies(held=held, present=present)
+    if pieces := body_search.own_pieces((name, wanted[name]) for name in {*names} - {*present}):
+        answer["pieces"] = pieces
+    return answer
 
 
 def _is_present(sha256: str, size_bytes: int) -> bool:

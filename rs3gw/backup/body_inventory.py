@@ -10,7 +10,7 @@ from django.db.models import Exists, OuterRef
 
 from cluster import selectors as cluster
 from cluster.core.node import Lifecycle
-from replication.bodies import body_reads
+from replication.bodies import body_reads, body_search
 from rs3gw.backup.core.backup_format import Writer
 from rs3gw.common import database
 from rs3gw.storage import commit, rows
@@ -113,8 +113,15 @@ def entries_without_files() -> Iterator[Entry]:
     for page in pages_of_entries():
         for entry in page:
             large = (name for name, size in entry.bodies() if not body_reads.is_inline(size))
-            if not entry.headers.tier and not all(map(body_reads.has_body, large)):
+            if not entry.headers.tier and not all(map(can_read_alone, large)):
                 yield entry
+
+
+def can_read_alone(sha256: str) -> bool:
+    """Return whether this node's tables have a body, or enough of its pieces."""
+    if body_reads.has_body(sha256):
+        return True
+    return sha256 in body_search.readable_from(body_search.recorded_pieces([sha256]))
 
 
 def pages_of_entries() -> Iterator[list[Entry]]:

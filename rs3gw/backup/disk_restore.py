@@ -8,10 +8,12 @@ from functools import partial
 
 from django.conf import settings
 
+from replication.bodies import body_search
 from rs3gw.common import node_confirmation
+from rs3gw.storage.core import pieces
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
 from rs3gw.storage.disks import blobs, body_locations, body_upkeep, disk_list, disk_probes
-from rs3gw.storage.disks.body_folders import disk_folder
+from rs3gw.storage.disks.body_folders import Folder, disk_folder, working_folders
 from rs3gw.storage.disks.incoming_files import folders_for_writing
 from rs3gw.storage.errors import DiskError, StorageFull
 
@@ -87,10 +89,32 @@ def rewrite_markers(node_id: str) -> None:
                 disk_folder(disk).run(partial(disk_probes.write_marker, disk, node_id))
 
 
-def has_intact_file(sha256: str) -> bool:
-    """Return whether a disk has a body already, so that it needs no room."""
-    holder = body_locations.search_unindexed(sha256)
-    reading = None if holder is None else body_upkeep.verify_in_folder(holder, sha256)
+class SurvivingFiles:
+    """What the disks have already, and so needs no room. Ask in the order of the hashes."""
+
+    def __init__(self) -> None:
+        self._prefix, self._pieces = "", dict[str, dict[str, Folder]]()
+
+    def can_read(self, sha256: str) -> bool:
+        if _is_intact(body_locations.search_unindexed(sha256), sha256):
+            return True
+        if self._prefix != sha256[:2]:
+            self._prefix, self._pieces = sha256[:2], _list_pieces(sha256[:2])
+        found = self._pieces.get(sha256, {})
+        return sha256 in body_search.readable_from(n for n in found if _is_intact(found[n], n))
+
+
+def _list_pieces(prefix: str) -> dict[str, dict[str, Folder]]:
+    found: dict[str, dict[str, Folder]] = {}
+    for folder in working_folders():
+        with suppress(OSError):
+            for name in filter(pieces.is_file_name, folder.list_names(f"pieces/{prefix}")):
+                found.setdefault(pieces.hash_of(name), {})[name] = folder
+    return found
+
+
+def _is_intact(folder: Folder | None, name: str) -> bool:
+    reading = None if folder is None else body_upkeep.verify_in_folder(folder, name)
     return reading is not None and not reading.problem
 
 

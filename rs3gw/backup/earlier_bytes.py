@@ -17,13 +17,14 @@ from django.conf import settings
 
 from cluster import selectors as cluster
 from cluster.core.node import Lifecycle, NodeInfo
+from cluster.errors import PeerUnreachable
 from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import Endpoint, call, json_of
-from replication.bodies import backup_bodies, body_reads
+from replication.bodies import backup_bodies, body_reads, body_search
 from replication.bodies.transfers import span_streams
 from replication.models import BucketReplicationConfig
 from rs3gw.audit import services as audit
-from rs3gw.backup import lost_bodies, restored_versions
+from rs3gw.backup import restored_versions
 from rs3gw.backup.region import backed_up_versions
 from rs3gw.backup.restored_versions import Version
 from rs3gw.common import clock, hlc, node_confirmation
@@ -167,9 +168,10 @@ def _find_current(version: Version) -> tuple[Bucket, Entry] | None:
 
 def _absent_bodies(entries: Sequence[Entry], peers: Sequence[NodeInfo]) -> set[tuple[str, int]]:
     absent = [body for one in entries for body in one.bodies() if not _is_here(body[0])]
-    for node in peers:
-        absent = list(lost_bodies.absent_at(node, absent))
-    return set(absent)
+    missing, silent = body_search.search(absent, peers)
+    if silent:
+        raise PeerUnreachable(f"{silent[0].node_id} does not answer.")
+    return missing
 
 
 def _may_be_elsewhere(bucket: Bucket, entry: Entry) -> bool:

@@ -3,17 +3,12 @@
 from collections.abc import Iterator
 
 from cluster import selectors as cluster
-from cluster.core.node import NodeInfo
-from cluster.errors import PeerError
-from cluster.rpc import call
-from replication.bodies import body_requests, table_answers
-from replication.bodies.body_endpoints import HELD_BODIES, OfferedBodies
+from replication.bodies import body_requests, body_search, table_answers
 from replication.bodies.body_holders import holder_ids
 from rs3gw.backup import body_inventory
 from rs3gw.common import identity
 from rs3gw.storage.core import body_name_set
 from rs3gw.storage.disks import blobs
-from rs3gw.storage.disks.body_locations import Body
 
 
 def find(needed_files: bytes) -> Iterator[str]:
@@ -33,20 +28,10 @@ def find(needed_files: bytes) -> Iterator[str]:
         ]
         doubtful = sorted(table_answers.perhaps_not_elsewhere(needed))
         absent = [body for body in doubtful if not blobs.is_on_disk(body[0])]
-        for peer in list(peers):
-            try:
-                absent = list(absent_at(peer, absent))
-            except PeerError:
-                peers.remove(peer)
+        missing, silent = body_search.search(absent, peers)
+        peers = [peer for peer in peers if peer not in silent]
         have_all_answered = others <= {peer.node_id for peer in peers}
-        for name, _ in absent:
+        for name, _ in sorted(missing):
             # It may have moved here meanwhile.
             if (have_all_answered or own in holder_ids(name)) and not blobs.is_on_disk(name):
                 yield name
-
-
-def absent_at(peer: NodeInfo, wanted: list[Body]) -> Iterator[Body]:
-    for start in range(0, len(wanted), body_requests.HELD_MAX):
-        batch = wanted[start : start + body_requests.HELD_MAX]
-        present = set(call(peer, HELD_BODIES, OfferedBodies(bodies=batch))["present"])
-        yield from (body for body in batch if body[0] not in present)

@@ -14,10 +14,12 @@ from django.conf import settings
 from django.core.management import call_command
 from django.db import DatabaseError, transaction
 
+from replication.bodies import body_holders
 from replication.repair import writer_ids
 from rs3gw.backup import (
     backup_encryption,
     body_inventory,
+    coded_bodies,
     disk_restore,
     lost_bodies,
     region_settings,
@@ -44,7 +46,8 @@ from rs3gw.common.private_file import sync_directory, write_durably
 from rs3gw.s3.tiers import reading
 from rs3gw.s3.tiers.errors import EndpointFailed
 from rs3gw.storage import clock_shards, rows
-from rs3gw.storage.core import body_name_set
+from rs3gw.storage.core import body_name_set, pieces
+from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.disks import (
     blobs,
     body_locations,
@@ -54,7 +57,7 @@ from rs3gw.storage.disks import (
     location_fill,
     s3_bodies,
 )
-from rs3gw.storage.disks.body_folders import PREFIXES, Wait, data_folder
+from rs3gw.storage.disks.body_folders import DIRECTORIES, PREFIXES, Wait, data_folder
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable
 from rs3gw.storage.models import ClockShard
 
@@ -161,7 +164,30 @@ def has_index(manifest: Mapping[str, Any]) -> bool:
 
 def _body_records(writer: Writer, needed_files: bytes) -> Iterator[bytes]:
     is_needed = partial(body_name_set.contains, needed_files)
-    for sha256 in filter(is_needed, _body_names()):
+    location_fill.finish()
+    for prefix in PREFIXES:
+        names = _file_names(prefix)
+        if body_holders.current_plan().pieces or any(map(_is_piece, names)):
+            files = list(filter(pieces.is_file_name, names))
+            for body in coded_bodies.own_share(prefix, files, is_needed):
+                yield from writer.body(body[0], coded_bodies.read(*body))
+        else:
+            yield from _file_records(writer, filter(is_needed, names))
+    # A body in the trash may have been referenced again.
+    trashed = filter(is_hash, data_folder().list_names("trash"))
+    yield from _file_records(writer, filter(is_needed, trashed))
+    for sha256 in filter(is_needed, s3_bodies.iter_body_names()):
+        chunks = None if blobs.file_status(sha256) else s3_bodies.read_whole(sha256)
+        if chunks is not None:
+            yield from writer.body(sha256, chunks)
+
+
+def _is_piece(name: str) -> bool:
+    return pieces.is_file_name(name) and not is_hash(name)
+
+
+def _file_records(writer: Writer, names: Iterable[str]) -> Iterator[bytes]:
+    for sha256 in names:
         try:
             file, problem = blobs.open_checked(sha256, None, wait=Wait.FULLY)
         except DiskUnavailable:
@@ -175,10 +201,6 @@ def _body_records(writer: Writer, needed_files: bytes) -> Iterator[bytes]:
             with file:
                 read = partial(file.run, partial(file.read, READ_BYTES))
                 yield from writer.body(sha256, iter(read, b""))
-    for sha256 in filter(is_needed, s3_bodies.iter_body_names()):
-        chunks = None if blobs.file_status(sha256) else s3_bodies.read_whole(sha256)
-        if chunks is not None:
-            yield from writer.body(sha256, chunks)
 
 
 def _lost_body_records(writer: Writer, needed_files: bytes) -> Iterator[bytes]:
@@ -199,21 +221,16 @@ def _tiered_body_records(writer: Writer) -> Iterator[bytes]:
         ) from None
 
 
-def _body_names() -> Iterator[str]:
-    """Yield the name of each file once, also if it moves to another disk meanwhile."""
-    location_fill.finish()
-    folder = data_folder()
-    for prefix in PREFIXES:
-        here = folder.list_names(f"blobs/{prefix}")
-        # An object that is deleted meanwhile is in the backup's tables, and needs its body.
-        on_disks = [
-            name
-            for name, disk in body_locations.all_with_prefix(prefix)
-            if disk.is_working or body_references.is_referenced(name)
-        ]
-        yield from sorted({*here, *on_disks})
-    # A body in the trash may have been referenced again.
-    yield from folder.list_names("trash")
+def _file_names(prefix: str) -> list[str]:
+    """Return the name of each file once, also if it moves to another disk meanwhile."""
+    here = [name for one in DIRECTORIES for name in data_folder().list_names(f"{one}/{prefix}")]
+    # An object that is deleted meanwhile is in the backup's tables, and needs its body.
+    on_disks = [
+        name
+        for name, disk in body_locations.all_with_prefix(prefix)
+        if disk.is_working or body_references.is_referenced(name)
+    ]
+    return sorted({*here, *on_disks})
 
 
 def _chunks(file: IO[bytes]) -> Iterator[bytes]:
@@ -311,7 +328,7 @@ class _Restorer(Consumer):
     loader: tables.Loader
 
     def __init__(self, stack: ExitStack) -> None:
-        self._stack = stack
+        self._stack, self._files = stack, disk_restore.SurvivingFiles()
         self.garbage: dict[str, float] = {}
 
     def on_manifest(self, manifest: Mapping[str, Any]) -> None:
@@ -334,7 +351,7 @@ class _Restorer(Consumer):
 
     def on_body(self, sha256: str, chunks: Iterable[bytes]) -> None:
         # Stored before 807d75d1: a backup may have the files of deleted objects too.
-        if not body_references.is_referenced(sha256) or disk_restore.has_intact_file(sha256):
+        if not body_references.is_referenced(sha256) or self._files.can_read(sha256):
             deque(chunks, maxlen=0)
             return
         body = disk_restore.stage(sha256, chunks)

@@ -1,9 +1,12 @@
 """Shows people the files that this node's index does not know, and deletes them on request."""
 
+import hashlib
+import os
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import islice
+from pathlib import Path
 
 from django.conf import settings
 from django.db.models import Count, Max, Min, Sum
@@ -12,10 +15,12 @@ from cluster import selectors as cluster
 from cluster.core.node import Lifecycle
 from replication.log.errors import ControlError
 from replication.models import StorageClass
+from rs3gw.backup import coded_bodies
 from rs3gw.common import identity, node_confirmation
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.units import format_bytes
 from rs3gw.people import current_login
+from rs3gw.storage.core import pieces
 from rs3gw.storage.disks import blind_periods, blobs, disk_list, location_fill, unknown_files
 from rs3gw.storage.disks.blind_periods import BODY_STORE, class_place
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
@@ -108,6 +113,39 @@ def paths() -> Iterator[str]:
                 folder = f"{row.name[:2]}/" if row.store == BODY_STORE else ""
                 yield f"{roots.get(row.store, '')}{folder}{row.name}"
         after = page[-1].pk
+
+
+def export(directory: Path) -> Iterator[tuple[str, bool]]:
+    """Write the bodies of the disks' unknown files; yield each hash and whether it was readable."""
+    rows = unknown_files.waiting().filter(store=FOLDERS).order_by("name")
+    names, after = rows.values_list("name", flat=True), ""
+    try:
+        directory.mkdir(mode=0o700, exist_ok=True)
+        while name := names.filter(name__gt=after).first():
+            after = name
+            if pieces.is_file_name(name):
+                sha256 = pieces.hash_of(name)
+                yield sha256, _export_body(sha256, directory)
+                # The other files of this body sort before that.
+                after = f"{sha256}z"
+    except OSError as error:
+        raise ControlError(f"{directory} cannot be written: {error.strerror}.") from None
+
+
+def _export_body(sha256: str, directory: Path) -> bool:
+    unfinished, digest = directory / f"{sha256}.partial", hashlib.sha256()
+    try:
+        with unfinished.open("wb") as file:
+            for chunk in coded_bodies.read(sha256, coded_bodies.size_by_files(sha256)):
+                digest.update(chunk)
+                file.write(chunk)
+            file.flush()
+            os.fsync(file.fileno())
+        if is_whole := digest.hexdigest() == sha256:
+            unfinished.replace(directory / sha256)
+        return is_whole
+    finally:
+        unfinished.unlink(missing_ok=True)
 
 
 def delete(*, files: int) -> UnknownFiles:

@@ -5,7 +5,7 @@ from contextlib import suppress
 
 from django.conf import settings
 
-from replication.bodies import awaited_objects, body_holders, body_reads, copy_proofs
+from replication.bodies import awaited_objects, body_holders, body_reads, coded_counts, copy_proofs
 from rs3gw.common import identity
 from rs3gw.storage.disks import blobs, body_locations, incoming_files
 
@@ -15,12 +15,15 @@ def is_wanted(sha256: str, size_bytes: int, *, from_member: bool) -> bool:
 
     A member sends it to the holders. A holder without room takes the event alone; the queue of the
     next member with room then fetches the body. For another region, see also `body_receivers`.
+    A body that the region has as pieces is not sent again.
     """
+    body = [(sha256, size_bytes)]
     if not from_member:
-        return not _is_here(sha256, size_bytes)
+        return not _is_here(sha256, size_bytes) and not coded_counts.lasting_among(body)
     return (
         identity.load().node_id in body_holders.holder_ids(sha256)
         and not _is_here(sha256, size_bytes)
+        and not (coded_counts.groups_of(body) and coded_counts.are_as_safe_as(body, 1))
         and incoming_files.has_room(size_bytes)
     )
 

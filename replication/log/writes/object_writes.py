@@ -11,9 +11,11 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
-from replication.bodies import body_reads
+from replication.bodies import body_reads, coded_counts
+from replication.bodies.core import holdings
 from replication.core.events import PARTS_PLACED, ReplicationEvent
 from replication.log import bucket_state, event_log, notification_hooks, write_holds
+from replication.log.core.durability import copy_rule
 from replication.log.entry_conversion import attribute_event, event_from_entry
 from replication.log.errors import WriteIndeterminate
 from replication.log.sending import worker_wakeup
@@ -151,7 +153,20 @@ def copy_object(
     # The copy is a local write, even if its source was imported.
     entry = _with_content_of(source, _new_entry(bucket, key, replace(headers, imported={})))
     make = partial(_new_version, entry, condition)
-    return _write_and_replicate(bucket, key, make, is_exclusive=condition is not None)
+    is_coded = not source.headers.tier and bool(coded_counts.groups_of(source.bodies()))
+    return _write_and_replicate(
+        bucket,
+        key,
+        make,
+        is_exclusive=condition is not None,
+        is_placed=is_coded and _has_enough_pieces(bucket, source),
+        shares_pieces=is_coded,
+    )
+
+
+def _has_enough_pieces(bucket: Bucket, source: Entry) -> bool:
+    rule = copy_rule(bucket_consistency.write_mode(bucket), write_modes.current_layout())
+    return coded_counts.are_as_safe_as(source.bodies(), rule.copies)
 
 
 def _with_content_of(source: Entry, entry: Entry) -> Entry:
@@ -496,6 +511,7 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
     also: Callable[[Entry], None] | None = None,
     is_exclusive: bool = False,
     is_placed: bool = False,
+    shares_pieces: bool = False,
 ) -> Entry:
     """Store an entry with its event, and replicate it as the write mode requires.
 
@@ -505,6 +521,7 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
         also: Called in the transaction with the stored entry.
         is_exclusive: `make` compares with what the key holds, so it needs a claim.
         is_placed: As in `commit_upload`.
+        shares_pieces: It is a copy of a coded version.
     """
     mode = bucket_consistency.write_mode(bucket)
     shard = clock_shards.shard_of(bucket.name, key)
@@ -529,6 +546,8 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
         request_ids.record_write(event.actor, event.seq)
         if body and not body.is_here and not write_modes.wait_for_members(event, body.keepers):
             _keep_unconfirmed(body, event)
+        if shares_pieces:
+            _tell_keepers_of_pieces(stored, event)
         return stored
     with key_claims.lock_key(bucket, key) if is_exclusive else nullcontext():
         write_modes.require_not_closed_by_leave()
@@ -540,6 +559,14 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
             event, shard=shard, inline=inline, body=body, mode=mode, restamp=restamp
         )
     return write.entry
+
+
+def _tell_keepers_of_pieces(entry: Entry, event: ReplicationEvent) -> None:
+    """Otherwise they would delete them with the source, should this node fail now."""
+    groups, own = coded_counts.groups_of(entry.bodies()).values(), [identity.load().node_id]
+    has_enough = all(holdings.failures_to_lose(group, own)[0] for group in groups)
+    if not has_enough and not write_modes.wait_for_members(event):
+        raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=2)
 
 
 def _keep_unconfirmed(body: SpooledBody, event: ReplicationEvent) -> None:

@@ -5,7 +5,7 @@ from contextlib import suppress
 
 from cluster import selectors as cluster_selectors
 from cluster.rpc import call_many
-from replication.bodies import body_reads
+from replication.bodies import body_reads, body_search
 from replication.bodies.body_endpoints import HELD_BODIES, WANTED_BODIES, HeldBodies, OfferedBodies
 from replication.log.core.durability import copy_rule
 from replication.log.errors import WriteIndeterminate
@@ -105,11 +105,17 @@ def require_bodies(upload: MultipartUpload, parts: Sequence[PartInfo]) -> None:
         missing, is_certain = _missing_at_members([one for one in missing if not _is_here(one)])
         if missing and not is_certain:
             raise NodesUnreachable
-        if any(body_locations.row_of(sha256)[1] == size_bytes for sha256, size_bytes in missing):
+        if any(map(_is_recorded, missing)):
             # A disk that had answered would have corrected the row.
             raise DiskUnavailable
         if missing:
             raise InvalidPart(f"No node has part {numbers[missing[0]]} any more. Upload it again.")
+
+
+def _is_recorded(body: Body) -> bool:
+    sha256, size_bytes = body
+    pieces = body_locations.file_names([sha256]).get(sha256, {}).keys() - {sha256}
+    return body_locations.row_of(sha256)[1] == size_bytes or bool(body_search.readable_from(pieces))
 
 
 @fallback_for(Level.V0_3_0)
@@ -146,12 +152,16 @@ def _is_here(body: Body) -> bool:
 
 
 def _missing_at_members(bodies: list[Body]) -> tuple[list[Body], bool]:
-    """Return the bodies that no member has, and whether all members have answered."""
+    """Return the bodies that the region cannot read, and whether all members have answered."""
     if not bodies:
         return [], True
+    own = body_search.own_pieces(bodies)
 
     def missing(answers: Mapping[str, HeldBodies]) -> list[Body]:
-        present = {sha256 for answer in answers.values() for sha256 in answer["present"]}
+        files = (
+            name for one in answers.values() for name in (*one["present"], *one.get("pieces", ()))
+        )
+        present = body_search.readable_from([*own, *files])
         return [body for body in bodies if body[0] not in present]
 
     members = cluster_selectors.registered_peers()

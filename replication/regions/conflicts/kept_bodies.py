@@ -5,7 +5,7 @@ The nodes that hold such a body may not know the conflict, and would collect it.
 
 import logging
 
-from replication.bodies import body_reads
+from replication.bodies import body_reads, coded_counts, indexed_sizes
 from rs3gw.storage import conflicts
 from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import BodyLost, StorageError
@@ -25,8 +25,10 @@ def fetch_missing() -> bool:
         entry = conflicts.read_entry(value)
         if entry is None or all(blobs.is_on_disk(sha256) for sha256, _ in entry.bodies()):
             continue
+        # Its pieces stay for the version that has them too, and a whole copy would be dropped.
+        shared = indexed_sizes.read(list(coded_counts.groups_of(entry.bodies())))
         try:
-            body_reads.fetch_tiered_bodies(entry)
+            body_reads.fetch_tiered_bodies(entry, skipped=shared)
         except StorageError as error:
             logger.info("a write of the conflict %s is not here: %s", value.record.identity, error)
             is_done &= isinstance(error, BodyLost)

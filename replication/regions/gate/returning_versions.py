@@ -13,7 +13,7 @@ from django.conf import settings
 
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, json_of
-from replication.bodies import body_reads
+from replication.bodies import body_reads, coded_counts
 from replication.core.events import RESTORES, ReplicationEvent
 from replication.core.setting_table import SETTINGS, Standby
 from replication.log import entry_conversion, readable_versions, registers
@@ -174,7 +174,8 @@ def _obstacle(bucket: Bucket, kept: Entry) -> str:
         return f"The policy of {bucket.name} denies s3:ReplicateObject."
     try:
         lacking = [body for body in kept.bodies() if not body_reads.has_body(body[0])]
-        body_reads.fetch_tiered_bodies(kept, skipped=body_receivers.found_at_members(lacking))
+        found = body_receivers.found_at_members(lacking) | coded_counts.lasting_among(lacking)
+        body_reads.fetch_tiered_bodies(kept, skipped=found)
     except StorageError as error:
         return error.message
     return _key_obstacle(bucket, kept, facts)

@@ -14,7 +14,7 @@ from django.http.response import HttpResponseBase
 from cluster.peer.auth import SignedRequest, error_response, signed
 from cluster.peer.serving import Caller, MalformedRequest, RequestRefused
 from cluster.rpc import Endpoint, json_of
-from replication.bodies import body_reads, body_requests, table_answers, tiered_bodies
+from replication.bodies import body_reads, body_search, table_answers, tiered_bodies
 from replication.bodies.body_endpoints import FRAMES_CONTENT_TYPE, OfferedBodies
 from replication.bodies.core.body_spans import Span, parse_spans
 from replication.bodies.transfers import span_streams
@@ -65,8 +65,7 @@ def handle_search(region: str, question: OfferedBodies) -> PresentBodies:
     elsewhere = [
         body for body in table_answers.perhaps_nowhere(allowed) if not _is_readable_here(body[0])
     ]
-    answers = body_requests.fetch_inventories(body_requests.reachable_peers(), elsewhere)
-    lost = {name for name, _ in elsewhere}.difference(*(one.present for one in answers.values()))
+    lost = {name for name, _ in body_search.search(elsewhere).missing}
     rates = [limit.bytes_per_second for limits in allowed.values() for limit in limits]
     return {
         "present": [name for name, _ in allowed if name not in lost],

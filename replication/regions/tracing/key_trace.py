@@ -14,8 +14,7 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.errors import BrokenAnswer, PeerError
 from cluster.rpc import call_many, start_calls
-from replication.bodies import body_reads
-from replication.bodies.body_holders import holder_ids
+from replication.bodies import body_reads, body_search, coded_counts
 from replication.core.events import ReplicationEvent
 from replication.core.failure_causes import Cause
 from replication.core.rules import Rule, choose_removal_rule, choose_rule, sort_by_priority
@@ -64,6 +63,7 @@ from replication.regions.transforms.core.event_rewriting import bucket_mapping, 
 from rs3gw.common import clock, hlc, identity, json_codec
 from rs3gw.common.logs.request_ids import request_id_of_event
 from rs3gw.storage import selectors
+from rs3gw.storage.core import pieces
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
@@ -123,11 +123,12 @@ def local_report(question: TraceQuery) -> dict[str, Any]:
     """Return this node's report of a key, as JSON values."""
     entry = find_traced_entry(selectors.find_bucket(question.bucket), question)
     local = () if entry is None or entry.headers.tier else entry.bodies()[:BODIES_MAX]
+    with_piece = set(map(pieces.hash_of, body_search.recorded_pieces(dict(local))))
     return {
         "served": None if entry is None else json_codec.encode(served_version_of(entry)),
         "bodies": {
             "total": len(local),
-            "here": sum(body_reads.has_body(name) for name, _ in local),
+            "here": sum(name in with_piece or body_reads.has_body(name) for name, _ in local),
         },
         "events": _events(question),
     }
@@ -447,6 +448,6 @@ def _body_counts(
     counts = reports.get(answer.name, {}).get("bodies")
     parts = () if entry is None else entry.bodies()
     return {
-        "should_hold": any(answer.name in holder_ids(sha256) for sha256, _ in parts),
+        "should_hold": answer.name in coded_counts.keeper_ids(parts),
         "bodies": counts if isinstance(counts, dict) else {"total": 0, "here": 0},
     }

@@ -27,7 +27,7 @@ DiskSerializer = serializer_of(
 )
 serializer_of(
     LostObject,
-    has_other_copy="Whether a node of this region that answers has its bytes.",
+    has_other_copy="Whether the nodes of this region that answer have a copy, or enough pieces.",
     other_region="If none has: a paired region from which they are read and fetched.",
 )
 LostObjectsSerializer = serializer_of(

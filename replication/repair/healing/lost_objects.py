@@ -4,21 +4,24 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from django.db.models import Exists, OuterRef, QuerySet
+from django.db.models import CharField, Exists, OuterRef, QuerySet, Value
+from django.db.models.functions import Concat, NullIf, Substr
 
-from replication.bodies import body_requests, region_bodies, table_answers
+from replication.bodies import body_search, region_bodies, table_answers
 from rs3gw.storage import rows
+from rs3gw.storage.core import pieces
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks import blobs, body_locations, disk_list
 from rs3gw.storage.models import BodyLocation, Bucket, ObjectState, ObjectVersion, PartReference
 
 SEARCH_ROWS = 20_000
 PAGE_ROWS = 200
+_HASH = Substr("sha256", 1, pieces.HASH_CHARS)
 
 
 @dataclass(frozen=True, slots=True)
 class LostObject:
-    """A version of an object whose copy on this node was on a failed disk."""
+    """A version of an object whose copy or piece on this node was on a failed disk."""
 
     bucket: str
     key: str
@@ -38,7 +41,7 @@ class LostObjects:
 
 def versions_on(disk_ids: Sequence[str]) -> QuerySet[ObjectVersion]:
     """Return the versions that have a body or a part on these disks, in the order of their rows."""
-    names = BodyLocation.objects.filter(disk__in=disk_ids).values("sha256")
+    names = BodyLocation.objects.filter(disk__in=disk_ids).values(hash=_HASH)
     # SQLite uses the partial index only if the query repeats its condition.
     whole = ObjectVersion.objects.filter(sha256__in=names).exclude(sha256="").values("pk")
     parted = PartReference.objects.filter(sha256__in=names).values("version")
@@ -53,7 +56,7 @@ def estimate_versions(disk_id: str, bodies: int, *, sample_size: int) -> int:
     Copies of an object share a body, and an object with parts has many.
     """
     sample = BodyLocation.objects.filter(disk=disk_id).order_by("sha256")[:sample_size]
-    names = sample.values("sha256")
+    names = sample.values(hash=_HASH)
     whole = ObjectVersion.objects.filter(sha256__in=names, state=ObjectState.LIVE)
     parts = PartReference.objects.filter(sha256__in=names).values("version")
     scale = bodies / sample_size
@@ -102,7 +105,10 @@ def _versions_after(
     # Sorting the versions of millions of files takes minutes, so this goes along the index.
     rest = ObjectVersion.objects.filter(pk__gt=after).order_by("pk")
     last = rest.values_list("pk", flat=True)[SEARCH_ROWS:].first()
-    is_there = Exists(files.filter(sha256=OuterRef("sha256")))
+    # The names of a body's pieces sort right after its hash. Without a hash, the range is empty.
+    first = NullIf(OuterRef("sha256"), Value(""), output_field=CharField())
+    end = Concat(first, Value("z"), output_field=CharField())
+    is_there = Exists(files.filter(sha256__gte=first, sha256__lt=end))
     has_part = Exists(PartReference.objects.filter(is_there, version=OuterRef("pk")))
     searched = rest if last is None else rest.filter(pk__lte=last)
     return searched.filter(is_there | has_part, state=ObjectState.LIVE), last
@@ -111,8 +117,8 @@ def _versions_after(
 def _without_other_copy(sizes: dict[str, int], disk_ids: Sequence[str]) -> set[str]:
     names, on_failed = list(sizes), set[str]()
     for start in range(0, len(names), PAGE_ROWS):
-        located = BodyLocation.objects.filter(sha256__in=names[start : start + PAGE_ROWS])
-        on_failed.update(located.filter(disk__in=disk_ids).values_list("sha256", flat=True))
-    wanted = list(table_answers.perhaps_not_elsewhere([(n, sizes[n]) for n in on_failed]))
-    answers = body_requests.fetch_inventories(body_requests.reachable_peers(), wanted)
-    return {name for name, _ in wanted}.difference(*(answer.present for answer in answers.values()))
+        files = body_locations.files_of(names[start : start + PAGE_ROWS]).items()
+        on_failed.update(name for name, own in files if not set(own.values()).isdisjoint(disk_ids))
+    wanted = [(name, sizes[name]) for name in on_failed if not blobs.is_on_disk(name)]
+    missing = body_search.search(table_answers.perhaps_not_elsewhere(wanted)).missing
+    return {name for name, _ in missing}

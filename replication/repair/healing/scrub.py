@@ -10,7 +10,7 @@ from pathlib import Path
 from django.conf import settings
 from django.db.models.functions import Length
 
-from replication.bodies import body_queue
+from replication.bodies import body_queue, coded_counts, indexed_sizes
 from replication.bodies.steps import checks
 from replication.jobs.turns import Turn
 from replication.models import DamagedBody, HealingJob
@@ -182,7 +182,13 @@ def _purge_quarantine() -> None:
     cutoff = clock.from_ms(clock.now_ms() - QUARANTINE_RETENTION_SECONDS * 1000)
     for row in DamagedBody.objects.filter(found_at__lt=cutoff):
         # An object may have come to need it since, or the index may not know its object.
-        is_last_copy = unused_bodies.must_stay(row.sha256) and not blobs.is_on_disk(row.sha256)
+        is_last_copy = unused_bodies.must_stay(row.sha256) and not _has_replacement(row.sha256)
         if row.repaired_at is not None or not (row.is_needed or is_last_copy):
             body_upkeep.delete_from_quarantine(Path(row.path).name)
             row.delete()
+
+
+def _has_replacement(sha256: str) -> bool:
+    return blobs.is_on_disk(sha256) or bool(
+        coded_counts.lasting_among(indexed_sizes.read([sha256]).items())
+    )

@@ -1,4 +1,4 @@
-"""Finds the bodies that no running node of this region has."""
+"""Finds the bodies that the running nodes of this region cannot read."""
 
 from collections import defaultdict
 from collections.abc import Collection, Sequence
@@ -6,12 +6,21 @@ from itertools import islice
 
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, call_many, json_of
-from replication.bodies import body_queue, body_reads, body_requests, copy_counts, table_answers
+from replication.bodies import (
+    body_queue,
+    body_reads,
+    body_requests,
+    body_search,
+    copy_counts,
+    indexed_sizes,
+    table_answers,
+)
 from replication.models import HealingItem, ItemKind
 from replication.repair.protection.group_bodies import Selection
 from rs3gw.common import clock, traffic_tables
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared
+from rs3gw.storage.core import pieces
 from rs3gw.storage.core.copy_wanted import is_removed
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.disks import blobs, disk_list
@@ -112,7 +121,10 @@ def _known_missing() -> list[Body]:
 @cached_while_quiet
 def _read_missing(failed_disks: tuple[str, ...]) -> list[Body]:
     on_failed = BodyLocation.objects.filter(disk__in=failed_disks)
-    lost = on_failed.values_list("sha256", "size_bytes")[: KNOWN_MAX + 1] if failed_disks else ()
+    files = on_failed.values_list("sha256", "size_bytes")[: KNOWN_MAX + 1] if failed_disks else ()
+    lost = [(pieces.hash_of(name), size) for name, size in files if not pieces.is_coded(name)]
+    coded = [pieces.hash_of(name) for name, _ in files if pieces.is_coded(name)]
+    lost += indexed_sizes.read(coded).items()
     # Other fetches bring new or moving bodies, which have a source.
     queued = (row[:2] for row in (*_most_tried(), *_first_in_queue()) if row[2] or row[3])
     return sorted({*queued, *lost})
@@ -146,8 +158,4 @@ def _is_here(body: Body) -> bool:
 
 
 def _on_no_member(wanted: Collection[Body]) -> set[Body]:
-    lost = set(wanted)
-    for node in body_requests.reachable_peers() if lost else ():
-        present = body_requests.fetch_inventory(node, lost).present
-        lost = {body for body in lost if body[0] not in present}
-    return lost
+    return body_search.search(wanted).missing if wanted else set()

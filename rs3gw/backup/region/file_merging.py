@@ -8,7 +8,6 @@ from typing import Any
 
 from django.conf import settings
 
-from replication.bodies import body_reads
 from replication.bodies.transfers import span_streams
 from replication.models import BucketReplicationConfig
 from rs3gw.backup import body_inventory, services
@@ -32,7 +31,9 @@ class _BodyReader(Consumer):
         self._is_needed = is_needed
 
     def on_body(self, sha256: str, chunks: Iterator[bytes]) -> None:
-        if self._is_needed(sha256) and not blobs.is_on_disk(sha256):
+        if self._is_needed(sha256) and not (
+            blobs.is_on_disk(sha256) or body_inventory.can_read_alone(sha256)
+        ):
             span_streams.store_whole(sha256, chunks)
         deque(chunks, maxlen=0)
 
@@ -105,7 +106,9 @@ def _unreadable_keys() -> dict[Key, tuple[Bucket, Entry]]:
 
 def _fall_back(bucket: Bucket, lost: Entry, versions: list[Entry]) -> str:
     for entry in sorted(versions, key=lambda one: one.hlc, reverse=True):
-        if entry.hlc < lost.hlc and all(body_reads.has_body(name) for name, _ in entry.bodies()):
+        if entry.hlc < lost.hlc and all(
+            body_inventory.can_read_alone(name) for name, _ in entry.bodies()
+        ):
             with suppress(SealError):
                 backed_up_versions.write_again(bucket, entry)
                 return (

@@ -10,13 +10,12 @@ from typing import Any
 
 from django.db import OperationalError, connection, models
 
-from rs3gw.backup import tables
+from rs3gw.backup import coded_bodies, tables
 from rs3gw.backup.core.region_format import KEPT_BODIES, VERSIONS, bodies_of
 from rs3gw.backup.packs.body_uses import BODY
 from rs3gw.backup.packs.index_blocks import IndexRow
 from rs3gw.backup.region import read_ahead
 from rs3gw.common import database
-from rs3gw.storage.disks import blobs
 
 BATCH_ROWS = 500
 JOINED_ROWS = 1024
@@ -134,7 +133,7 @@ class TableRows:
         row, arn = dict(zip(self.columns, values, strict=True)), None
         if self._table == KEPT_BODIES:
             # Their rows have no size, so only those that are here can be read.
-            bodies = [(row["sha256"], blobs.confirmed_size(row["sha256"]) or 0)]
+            bodies = [(row["sha256"], coded_bodies.size_by_files(row["sha256"]))]
         else:
             bodies = bodies_of(row)
             if row["state"] == "live":

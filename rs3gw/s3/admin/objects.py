@@ -4,7 +4,7 @@ from django import forms
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 
-from replication.bodies.body_holders import holder_ids
+from replication.bodies import coded_counts
 from replication.log.errors import WriteIndeterminate
 from replication.log.visibility import latest_changes
 from rs3gw.common.errors import Rs3gwError
@@ -225,7 +225,7 @@ def _details_context(bucket: Bucket, entry: Entry, version_id: str | None) -> di
         "download_url": download_url(bucket, entry.key, version_id),
         "named_key": key_details.describe(headers.encryption, bucket),
         "needs_client_key": headers.encryption.get("alg") == CUSTOMER_KIND,
-        "holders": sorted({node for sha256, _ in bodies for node in holder_ids(sha256)}),
+        "holders": sorted(coded_counts.keeper_ids(bodies)),
         "marks": replication_badges(bucket, entry),
         "tags": sorted(headers.tags.items()),
         "free_tags": range(min(2, admin_actions.OBJECT_TAGS_MAX - len(headers.tags))),

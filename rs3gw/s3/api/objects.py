@@ -16,7 +16,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.bodies import body_reads as bodies_service
-from replication.bodies.body_holders import holder_ids
+from replication.bodies import coded_counts
 from replication.log.errors import WritesHeld
 from replication.log.visibility import latest_changes
 from replication.models import CopyJob
@@ -114,7 +114,7 @@ def _detail_fields(
         ],
         "encryption_key": named_key and asdict(named_key),
         "public_url": public_addresses.address_of(bucket, entry, public_url(request)),
-        "holders": sorted({node for sha256, _ in bodies for node in holder_ids(sha256)}),
+        "holders": sorted(coded_counts.keeper_ids(bodies)),
     }
 
 

@@ -23,8 +23,9 @@ NOTES_MAX = 10_000_000
 SPARE_NOTES_MAX = 10_000
 _NOTE = "INSERT INTO s3_notedbody (place, sha256) "
 _IF_FILE_IS_HERE = (
-    "SELECT '', OLD.sha256 WHERE EXISTS (SELECT 1 FROM replication_storageclass) "
-    "AND EXISTS (SELECT 1 FROM storage_bodylocation WHERE sha256 = OLD.sha256)"
+    "SELECT '', substr(OLD.sha256, 1, 64) WHERE EXISTS (SELECT 1 FROM replication_storageclass) "
+    "AND OLD.sha256 <> '' AND EXISTS (SELECT 1 FROM storage_bodylocation "
+    "WHERE sha256 BETWEEN OLD.sha256 AND OLD.sha256 || 'z')"
 )
 _OF_DELETED_VERSION = (
     "SELECT c.uid, COALESCE(p.sha256, OLD.sha256, '') FROM storage_versionattribute a "

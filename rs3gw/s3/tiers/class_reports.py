@@ -7,8 +7,16 @@ from typing import Any
 from cluster import selectors as cluster
 from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import JSON_OBJECT, Endpoint, call_many
-from replication.bodies import body_holders, tiered_bodies
-from replication.bodies.body_holders import holder_ids
+from replication.bodies import (
+    body_holders,
+    body_search,
+    coded_counts,
+    copy_counts,
+    indexed_sizes,
+    tiered_bodies,
+)
+from replication.bodies.body_holders import current_plan, holder_ids
+from replication.bodies.core import holdings
 from replication.log.status import selectors
 from replication.models import AppliedActor, StorageClass
 from rs3gw.common import database, identity
@@ -99,5 +107,21 @@ def _local_copy_state(tier: StorageClass, copy: Copy) -> CopyUsage:
         return CopyUsage.UNUSED
     if blobs.is_on_disk(copy.sha256):
         return CopyUsage.ON_MY_DISK
+    if usage := _usage_by_pieces(copy.sha256):
+        return usage
     is_holder = identity.load().node_id in holder_ids(copy.sha256)
     return CopyUsage.NEEDED if is_holder else CopyUsage.ON_OTHER_DISKS
+
+
+def _usage_by_pieces(sha256: str) -> CopyUsage | None:
+    """The census may be behind, so each node vouches for its own pieces; None if not coded."""
+    bodies = indexed_sizes.read([sha256]).items() if current_plan().pieces else ()
+    group = coded_counts.groups_of(bodies).get(sha256)
+    if group is None:
+        return None
+    tally = copy_counts.tally()
+    counted = sum(holdings.node_of(word) == tally.own for word in group)
+    is_protected = tally.copies_of(group) >= tally.wanted_copies
+    if not is_protected or len(body_search.own_pieces(bodies)) < counted:
+        return CopyUsage.NEEDED
+    return CopyUsage.ON_MY_DISK if counted else CopyUsage.ON_OTHER_DISKS

@@ -32,10 +32,10 @@ _MARK_OF_LIVE = (
     "WHERE a.actor = %s AND a.seq = %s AND a.name = 'tier' AND v.state = 'live'"
 )
 _WITH_FILES = (
-    "SELECT l.sha256 FROM storage_objectversion v "
+    "SELECT body FROM (SELECT COALESCE(p.sha256, v.sha256) AS body FROM storage_objectversion v "
     "LEFT JOIN storage_partreference p ON p.version_id = v.id "
-    "JOIN storage_bodylocation l ON l.sha256 = COALESCE(p.sha256, v.sha256) "
-    "WHERE v.actor = %s AND v.seq = %s"
+    "WHERE v.actor = %s AND v.seq = %s) own WHERE body <> '' AND EXISTS "
+    "(SELECT 1 FROM storage_bodylocation WHERE sha256 BETWEEN body AND body || 'z')"
 )
 _LIVE = ObjectVersion.objects.filter(state=ObjectState.LIVE)
 _ITS_VERSION = _LIVE.filter(actor=OuterRef("actor"), seq=OuterRef("seq"))

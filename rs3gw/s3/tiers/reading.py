@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from replication.bodies import body_queue, tiered_bodies
-from replication.bodies.body_holders import holder_ids
+from replication.bodies.body_holders import current_plan, holder_ids
 from replication.jobs.turns import Turn
 from replication.models import HealingJob, ItemKind, StorageClass
 from replication.repair.healing import scrub_budget
@@ -97,12 +97,14 @@ def scrub(turn: Turn[HealingJob], may_read: Callable[[], bool]) -> bool:
 def bodies_for_backup() -> Iterator[tuple[str, Iterator[bytes]]]:
     """Yield the moved bodies that this node would have on its disk, with their bytes."""
     node_id, seen = identity.load().node_id, set()
+    has_pieces = current_plan().pieces is not None
     for _, entry, _, _ in moved_versions.iter_moved_versions():
         for sha256, size_bytes in entry.bodies():
             if (
                 sha256 not in seen
                 and node_id in holder_ids(sha256)
                 and not blobs.is_on_disk(sha256)
+                and not (has_pieces and tiered_bodies.is_needed_on_disk(sha256))
             ):
                 seen.add(sha256)
                 yield sha256, _read_unless_lost(sha256, size_bytes)

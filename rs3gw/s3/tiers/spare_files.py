@@ -4,7 +4,7 @@ import math
 
 from django.conf import settings
 
-from replication.bodies import body_reads, tiered_bodies
+from replication.bodies import body_reads, body_search, tiered_bodies
 from replication.models import StorageClass
 from rs3gw.common import clock
 from rs3gw.s3.models import ClassCheck
@@ -12,6 +12,7 @@ from rs3gw.s3.tiers import body_notes, moved_versions
 from rs3gw.s3.tiers.body_notes import FILES
 from rs3gw.s3.tiers.core.copies import Copy
 from rs3gw.s3.tiers.job_run import JobRun
+from rs3gw.storage.core import pieces
 from rs3gw.storage.core.attribute_merging import TierMark
 from rs3gw.storage.core.siblings import Dot
 from rs3gw.storage.disks import blobs, body_locations, body_upkeep, collector_lock
@@ -69,9 +70,13 @@ def free_after_move(run: JobRun, tier: StorageClass, moved: moved_versions.Moved
             _drop_file(run, tier, moved, (sha256, size))
 
 
+def _own_files(sha256: str) -> list[str]:
+    whole = [] if body_locations.recorded_size(sha256) is None else [sha256]
+    return whole + body_search.recorded_pieces([sha256])
+
+
 def _is_spare(sha256: str) -> bool:
-    is_here = body_locations.recorded_size(sha256) is not None
-    return is_here and not tiered_bodies.is_needed_on_disk(sha256)
+    return bool(_own_files(sha256)) and not tiered_bodies.is_needed_on_disk(sha256)
 
 
 def _free(run: JobRun, sha256: str) -> bool:
@@ -96,8 +101,8 @@ def _drop_file(
     (entry, mark, moved_at), (sha256, size) = moved, body
     if body_reads.is_inline(size):
         return True
-    status, cutoff = blobs.file_status(sha256), clock.now() - settings.RS3GW_BLOB_GRACE_SECONDS
-    arrived_at = status.st_mtime if status else 0.0
+    names, cutoff = _own_files(sha256), clock.now() - settings.RS3GW_BLOB_GRACE_SECONDS
+    arrived_at = max((one.st_mtime for one in map(blobs.file_status, names) if one), default=0.0)
     if arrived_at >= cutoff:
         return False
     # A file that came after the move, from healing or a backup, may be the only good copy.
@@ -105,9 +110,9 @@ def _drop_file(
     run.repair_copy(tier, copy, size, reads=arrived_at > moved_at)
     with collector_lock.try_collector_lock() as may_drop:
         is_spare = may_drop and not tiered_bodies.is_needed_on_disk(sha256)
-        if not (is_spare and body_upkeep.drop(sha256, older_than=cutoff)):
-            return False
-    tier.add(freed_bytes=size)
-    run.job.dropped_bodies += 1
-    run.job.dropped_bytes += size
-    return True
+        gone = [name for name in names if is_spare and body_upkeep.drop(name, older_than=cutoff)]
+    if freed_bytes := sum(pieces.stripes_of(name, size).file_bytes for name in gone):
+        tier.add(freed_bytes=freed_bytes)
+        run.job.dropped_bodies += 1
+        run.job.dropped_bytes += freed_bytes
+    return gone == names

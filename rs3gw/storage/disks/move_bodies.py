@@ -13,6 +13,7 @@ from django.conf import settings
 
 from rs3gw.common import clock, stopping
 from rs3gw.storage import commit, rows
+from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.disks import blobs, body_locations, body_references, body_upkeep, s3_bodies
 from rs3gw.storage.disks.body_locations import ENDPOINT_ID
 from rs3gw.storage.disks.disk_threads import DiskTimeout
@@ -52,7 +53,9 @@ def move_with_time_limit(seconds_max: float) -> None:
 
 
 def _move_to_endpoint(sha256: str) -> int:
-    """Send the file of a body to the endpoint and delete it."""
+    """Send the file of a body to the endpoint and delete it. Pieces stay on their disks."""
+    if not is_hash(sha256):
+        return 0
     folder = body_locations.locate(sha256)
     path, status = folder.file_path(sha256), blobs.file_status(sha256)
     if status is None or not body_references.is_referenced(sha256):

@@ -4,6 +4,7 @@ import argparse
 import sys
 from collections.abc import Iterator
 from dataclasses import asdict
+from pathlib import Path
 from typing import Any
 
 from django.core.management.base import CommandError
@@ -20,6 +21,9 @@ class Command(ReportCommand):
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         step = parser.add_mutually_exclusive_group()
         step.add_argument("--paths", action="store_true", help="print the path of each file")
+        step.add_argument(
+            "--export", type=Path, metavar="DIR", help="write them there, with pieces joined"
+        )
         step.add_argument("--delete", action="store_true", help="delete them permanently")
         parser.add_argument("--yes", action="store_true", help="do not ask")
         add_json_option(parser)
@@ -30,6 +34,9 @@ class Command(ReportCommand):
             paths = list(unknown_report.paths())
             self.keep_long_lines()
             self.show(paths, paths)
+            return
+        if options["export"]:
+            self._export(options["export"])
             return
         found = unknown_report.report()
         if not options["delete"] or not found.files:
@@ -42,6 +49,14 @@ class Command(ReportCommand):
             confirm("They may be the only copies of lost objects. Delete them permanently?")
         unknown_report.delete(files=found.files)
         self.show(asdict(found), [f"The node deletes {found.amount()} in the background."])
+
+    def _export(self, directory: Path) -> None:
+        results = dict(unknown_report.export(directory))
+        unreadable = [name for name, is_written in results.items() if not is_written]
+        files = len(results) - len(unreadable)
+        lines = [f"Files written to {directory}: {files:,}."]
+        lines += [f"Damaged, or too few pieces: {name}" for name in unreadable]
+        self.show({"files": files, "unreadable": unreadable}, lines)
 
 
 def _lines(found: unknown_report.UnknownFiles) -> Iterator[str]:

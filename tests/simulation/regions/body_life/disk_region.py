@@ -59,6 +59,12 @@ class DiskRegion:
         self.wait()
         return node
 
+    def connect(self, node):
+        """Put a node that was made elsewhere on the line."""
+        self._cleanup.callback(node.database.close)
+        self._line.sites[node.host] = node
+        return node
+
     def stop(self, node):
         del self._line.sites[node.host]
 
