@@ -186,7 +186,7 @@ def _connect_membership() -> None:
     hooks.is_old_copy.connect(writer_ids.is_local_data_rolled_back)
     hooks.renew_writer_id.connect(member_changes.renew_writer_id)
     hooks.require_room_to_leave.connect(room_checks.require_room_to_leave)
-    hooks.describe_room_without.connect(lambda name: room_checks.room_without([name]).sentence)
+    hooks.describe_room_without.connect(lambda name: room_checks.room_after(name).sentence)
     hooks.may_shrink.connect(missing_events.is_handed_over)
     hooks.node_state_changed.connect(member_changes.on_state_changed)
     hooks.on_leaving.extend(

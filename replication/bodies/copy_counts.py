@@ -8,7 +8,7 @@ from replication.bodies import body_holders
 from replication.bodies.body_holders import current_plan
 from replication.bodies.body_queue import batches
 from replication.bodies.census import member_tables
-from replication.bodies.core import copy_tally
+from replication.bodies.core import copy_tally, holdings, piece_room
 from replication.bodies.core.body_placement import Load
 from replication.bodies.core.copy_tally import Nodes, Tally
 from replication.models import CopyGroup
@@ -18,6 +18,8 @@ from rs3gw.common.prepared_query import prepared
 
 # By then, a new body has got its copies, and their reports have been read.
 UNDER_WAY_SECONDS = 30
+# One that has the copies of its write may wait so long for its pieces, behind other writes.
+CODING_SECONDS = 300
 UNDER_WAY_ROWS_MAX = 20_000
 CHANGES_READ_MAX = 4000
 
@@ -26,9 +28,11 @@ _NODES = "SELECT sha256, nodes FROM replication_regionbody WHERE sha256 IN"
 _BACKLOG = (
     "SELECT (SELECT MAX(id) FROM replication_bodychange) "
     "- (SELECT MIN(id) FROM replication_bodychange) + 1, COUNT(DISTINCT c.sha256) "
-    "FROM (SELECT sha256 FROM replication_bodychange ORDER BY id DESC LIMIT %s) c "
+    "FROM (SELECT SUBSTR(sha256, 1, 64) AS sha256 FROM replication_bodychange "
+    "ORDER BY id DESC LIMIT %s) c "
     "WHERE (SELECT is_requested AND kind IN ('check', 'fetch') FROM replication_healingitem "
-    "WHERE sha256 = c.sha256) AND (SELECT is_needed AND ' ' || nodes || ' ' LIKE %s "
+    "WHERE sha256 = c.sha256) "
+    "AND (SELECT is_needed AND ' ' || REPLACE(nodes, '/', ' ') || ' ' LIKE %s "
     "FROM replication_regionbody WHERE sha256 = c.sha256)"
 )
 # One statement, because the census may move thousands of bodies between two.
@@ -60,7 +64,7 @@ class Coverage:
 
 
 def groups() -> dict[frozenset[str], Load]:
-    """Return the needed bodies by the set of nodes that have them, whether up or not."""
+    """Return the needed bodies by their `holdings.Group`, whether its nodes are up or not."""
     return {frozenset(nodes.split()): Load(bodies, size) for nodes, bodies, size in _groups()}
 
 
@@ -69,13 +73,21 @@ def large_groups() -> dict[frozenset[str], Load]:
     return {frozenset(nodes.split()): Load(n, size) for nodes, n, size in _large_groups() if n > 0}
 
 
+@cached_while_quiet
+def large_share(sample_bytes_min: int = 1) -> float:
+    """Return the part of all bytes that can be coded. What a sample lacks counts as large."""
+    large_bytes = copy_tally.total_of(large_groups().values()).size_bytes
+    total_bytes = total().size_bytes
+    return 1 - max(0, total_bytes - large_bytes) / max(sample_bytes_min, total_bytes)
+
+
 def total() -> Load:
     """Return the needed bodies of the region, each counted once."""
     return copy_tally.total_of(groups().values())
 
 
 def nodes_with(names: Sequence[str]) -> dict[str, frozenset[str]]:
-    """Return the nodes that have each of these bodies; one that is not counted is left out."""
+    """Return the `holdings.Group` of each of these bodies; one that is not counted is left out."""
     rows = (row for some in batches(names) for row in database.fetch_where_in(_NODES, (), some))
     return {name: frozenset(nodes.split()) for name, nodes in rows}
 
@@ -115,6 +127,9 @@ def tally() -> Tally:
     down = frozenset(member.node_id for member in plan.members) - up
     copies = copy_tally.wanted_copies(plan, body_holders.replication_factor(plan))
     wanted = copies, plan.pieces.node_copies if plan.pieces else 0
+    if plan.pieces and any(piece_room.lack(plan.pieces, is_coded=False)):
+        # With too few disks, new bodies wait in vain too.
+        down |= {own}
     found = _cached_tally(own, up, down, wanted, member_tables.failed_disks())
     if node_confirmation.is_confirmed() and (snapshot.own.is_routable or not snapshot.peers):
         return found
@@ -142,17 +157,22 @@ def _read_tally(
 _cached_tally = cached_while_quiet(_read_tally, is_lasting=lambda found: not found.under_way)
 
 
-def under_way_after_ms() -> int:
-    return clock.now_ms() - 1000 * UNDER_WAY_SECONDS
+def under_way_after_ms(found: Tally, group: Nodes = frozenset()) -> int:
+    disks, nodes = holdings.failures_to_lose(group, found.live)
+    awaits_coding = disks > 1 and 0 < found.node_copies <= nodes
+    return clock.now_ms() - 1000 * (CODING_SECONDS if awaits_coding else UNDER_WAY_SECONDS)
 
 
 def _with_new_bodies_apart(found: Tally, down: Nodes) -> Tally:
     """While a member is `down`, it may have the other copy: only a first one is waited for."""
     counted, new = dict(found.groups), {}
     for nodes in found.below(found.wanted_copies):
-        if not nodes or (nodes < found.live and not down):
+        may_grow = (
+            holdings.nodes_in(nodes) <= found.live if found.node_copies else nodes < found.live
+        )
+        if not nodes or (may_grow and not down):
             text = " ".join(sorted(nodes))
-            asked = text, text, text, under_way_after_ms(), UNDER_WAY_ROWS_MAX
+            asked = text, text, text, under_way_after_ms(found, nodes), UNDER_WAY_ROWS_MAX
             row = [int(value or 0) for value in database.fetch_all(_GROUP_AND_NEW, asked)[0]]
             counted[nodes], new[nodes] = Load(*row[:2]), Load(*row[2:])
     under_way = {nodes: load for nodes, load in new.items() if load.bodies}

@@ -8,6 +8,7 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.errors import PeerRefused
 from replication.bodies import body_holders, member_room
+from replication.bodies.core import piece_room
 from rs3gw.common import clock, identity, node_confirmation, process_state
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage.errors import RegionFull
@@ -60,6 +61,8 @@ def taker_ids() -> list[str]:
 
 def copies_needed(takers: Collection[str]) -> int:
     """Return how many members must have room; a majority if every one is to have a copy."""
+    if plan := body_holders.current_plan().pieces:
+        return min(piece_room.nodes_for_write(plan), len(takers))
     return int(min(body_holders.replication_factor() or len(takers) // 2 + 1, len(takers)))
 
 
@@ -97,4 +100,6 @@ def has_stand_ins() -> bool:
     # A restore writes files before the node has a table of members.
     if not settings.RS3GW_CLUSTER_ENABLED or not node_confirmation.is_confirmed():
         return False
-    return bool(0 < body_holders.replication_factor() < len(cluster_selectors.registered_members()))
+    plan = body_holders.current_plan().pieces
+    needed = piece_room.nodes_for_write(plan) if plan else body_holders.replication_factor()
+    return bool(0 < needed < len(cluster_selectors.registered_members()))

@@ -3,6 +3,8 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
+from django.conf import settings
+
 from cluster import selectors as cluster
 from cluster.core.node import NodeInfo
 from replication.bodies import body_holders, region_bodies
@@ -13,7 +15,8 @@ from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
-from rs3gw.storage.disks import unknown_files
+from rs3gw.storage.core.disk_states import separate_sizes
+from rs3gw.storage.disks import disk_list, unknown_files
 
 _STATES = {
     "full": "is full",
@@ -48,6 +51,15 @@ def disk_findings() -> Iterator[Finding]:
             node = None if node_id == own else cluster.member(node_id)
             finding = _disk_finding(node_id, problem).found_by(node_id)
             yield replace(finding, buttons=disks_button(node, "Open disks"))
+
+
+def bare_disk_findings() -> Iterator[Finding]:
+    """A person who has set a goal, even one of no disks, has decided."""
+    is_alone = len(separate_sizes(disk_list.all_disks())) > 1 and not cluster.registered_peers()
+    if is_alone and settings.RS3GW_BODY_STORE != "s3" and not body_holders.current_plan().pieces:
+        yield declared.DISKS_UNPROTECTED.finding(
+            buttons=[Button("Open protection", "admin:protection", permission="cluster.view_node")]
+        )
 
 
 def unknown_file_findings() -> Iterator[Finding]:
@@ -96,6 +108,8 @@ def other_regions_text() -> str:
 
 def _was_only_copy(disk: DiskProblem) -> bool:
     copies: int = min(cluster.quorum_size(), body_holders.replication_factor())
+    if plan := body_holders.current_plan().pieces:
+        copies = plan.copies
     return copies <= 1 and disk["kind"] not in ("read_only", "failing")
 
 

@@ -26,11 +26,13 @@ from cluster.services import (
     secret_rotation,
 )
 from replication.bodies import body_holders
+from replication.bodies.core import piece_room
 from replication.bodies.core.body_placement import Plan
 from replication.log.status import failures
 from replication.log.writes import durability_report
 from replication.regions.outages import node_removal
 from replication.regions.outages.core.removal_effects import Step
+from replication.repair.core import plan_texts
 from replication.repair.healing import audits
 from replication.repair.placement import move_previews, node_maintenance
 from rs3gw.common import clock
@@ -178,7 +180,7 @@ def _node_rows() -> list[NodeRow]:
     members = selectors.members()
     names, views = reachability.reachability_matrix()
     by_name = {node.node_id: node for node in members}
-    shares = move_previews.shares_of(body_holders.current_plan(), body_holders.replication_factor())
+    shares = move_previews.shares_of(body_holders.current_plan())
     _, total_bytes = total_usage()
     db_rows, failed_disks = selectors.snapshot().rows, failed_disk_counts()
     rows = []
@@ -189,7 +191,7 @@ def _node_rows() -> list[NodeRow]:
             pk=db_rows[node.node_id].pk if node.node_id in db_rows else None,
             disk=node_disk_space(node),
             failed_disks=failed_disks.get(node.node_id, 0),
-            share_percent=100 * share if share else None,
+            share_percent=100 * min(1, share) if share else None,
             share_bytes=int(share * total_bytes),
             reachable=_reachability_label(
                 [one for one in views if one.node_id == node.node_id], len(names)
@@ -248,6 +250,8 @@ def _activity_note(node: NodeInfo) -> str:
     row, plan = selectors.snapshot().rows.get(node.node_id), body_holders.current_plan()
     if node.liveness != Liveness.FAILED or row is None or not node.is_member:
         return ""
+    if plan.pieces and any(piece_room.lack(plan.pieces, [node.node_id], is_coded=True)):
+        return "The other nodes cannot take all its pieces. Start, replace or remove it."
     if node.node_id in plan.given_up:
         return "Its copies are being rebuilt on the other nodes."
     down_seconds = (clock.utcnow() - row.state_changed_at).total_seconds()
@@ -315,6 +319,15 @@ def quorum_tile() -> Tile:
 
 
 def _replication_factor_tile(plan: Plan) -> Tile:
+    if plan.pieces:
+        is_unmet = any(piece_room.lack(plan.pieces, is_coded=True))
+        goal = f"for {plan_texts.failures(plan.pieces)}"
+        return Tile(
+            label="Large objects",
+            value=plan_texts.form(plan.pieces),
+            detail=f"too few disks or nodes {goal}" if is_unmet else goal,
+            tone="warn" if is_unmet else "off",
+        )
     label = "Copies of each object"
     if not conf.is_enabled():
         return Tile(label=label, value="1", detail="on this node")

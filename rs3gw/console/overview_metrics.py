@@ -81,6 +81,16 @@ def _protection_metrics(found: Protection) -> Iterator[Metric]:
         found.unreadable_objects,
     )
     yield _gauge(
+        "rs3gw_protection_uncoded_bodies",
+        "Large files that are not yet only in the form that the protection asks for.",
+        found.uncoded_bodies,
+    )
+    yield _gauge(
+        "rs3gw_protection_uncoded_bytes",
+        "Size of the files that wait for coding.",
+        found.uncoded_bytes,
+    )
+    yield _gauge(
         "rs3gw_protection_degraded_since_timestamp_seconds",
         "Since when objects have lacked copies; absent if none does.",
         found.since,

@@ -43,7 +43,9 @@ def unresponsive_nodes_text(figures: StorageFigures) -> str:
 
 def _used_tile(figures: StorageFigures) -> Tile:
     detail = "by all versions"
-    if figures.copy_count > 1 and figures.free_bytes is not None:
+    if figures.scheme:
+        detail = f"large objects in {figures.scheme} pieces"
+    elif figures.copy_count > 1 and figures.free_bytes is not None:
         detail = f"{figures.copy_count} copies wanted"
     return Tile(label="Space used", value=format_bytes(figures.used_bytes), detail=detail)
 

@@ -7,6 +7,7 @@ from django.conf import settings
 from django.db.models import QuerySet
 
 from cluster import selectors as cluster
+from replication.bodies.body_holders import current_plan
 from replication.core.pause import Pause
 from replication.log.status import failures
 from replication.models import BucketReplicationConfig, StorageClass
@@ -23,6 +24,7 @@ from replication.regions.instances import instance_reports
 from replication.regions.mirrors import mirror_states
 from replication.regions.pauses import region_pauses
 from replication.regions.standby import held_changes
+from replication.repair.core import plan_texts
 from replication.repair.healing import body_health
 from rs3gw.alerts import measuring
 from rs3gw.backup_status import node_backups
@@ -34,7 +36,11 @@ from rs3gw.console import nodes
 from rs3gw.console.clock_findings import clock_findings
 from rs3gw.console.copy_findings import unreturned_write_findings
 from rs3gw.console.core.headline_and_findings import abbreviated_list, format_change_count
-from rs3gw.console.disk_findings import other_regions_text, unknown_file_findings
+from rs3gw.console.disk_findings import (
+    bare_disk_findings,
+    other_regions_text,
+    unknown_file_findings,
+)
 from rs3gw.console.lifecycle_findings import lifecycle_findings
 from rs3gw.console.mirror_findings import incomplete_mirror_findings
 from rs3gw.console.placement_findings import placement_findings
@@ -66,6 +72,7 @@ def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> lis
         *incomplete_mirror_findings(),
         *_held_change_findings(),
         *unknown_file_findings(),
+        *bare_disk_findings(),
         *_redundancy_findings(),
         *placement_findings(),
         *_quota_findings(),
@@ -196,6 +203,7 @@ def _redundancy_findings() -> Iterator[Finding]:
             "Objects have less redundancy than configured",
             detail,
             [OPEN_NODES],
+            advice=plan_texts.CURE if current_plan().pieces else None,
             value=len(summary.violations),
         )
     if summary.withheld:
@@ -212,6 +220,9 @@ def _redundancy_findings() -> Iterator[Finding]:
 def _where_missing_bodies_are() -> str:
     sources, elsewhere = node_backups.sources(), other_regions_text()
     keep = "Keep the backup's destination reachable until this node has fetched them."
+    plan = current_plan().pieces
+    if plan and plan.copies > 1 and not any(one.serves_restore for one in sources):
+        return "This node is rebuilding its pieces and copies of them from those that are left."
     if cluster.quorum_size() > 1:
         if any(one.serves_restore for one in sources):
             return f"They come from other nodes or the backup, which may have the only copy. {keep}"

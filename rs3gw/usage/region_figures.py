@@ -37,7 +37,8 @@ class StorageFigures:
     Attributes:
         used_bytes: Size of all versions, each counted once.
         free_bytes: Size of the new objects that fit; None if bodies are kept at an S3 endpoint.
-        copy_count: Nodes that keep each object.
+        copy_count: The copies of each object, or what its pieces are as good as.
+        scheme: The code of large objects, such as `4+2`; empty if they are whole copies.
         growth_bytes_per_day: None until a whole day has been observed.
         full_in_days: None unless the region grows.
         errors_per_second: Responses with a status of 500 or more.
@@ -50,6 +51,7 @@ class StorageFigures:
     disk_total_bytes: int | None
     disk_count: int
     copy_count: int
+    scheme: str = ""
     growth_bytes_per_day: int | None
     full_in_days: float | None
     object_count: int
@@ -103,12 +105,14 @@ def storage_figures() -> StorageFigures:
     rooms = {name: _room_on(distinct[disk["id"]]) for name, disk in disks.items()}
     free_bytes = room_left.free_bytes(rooms, {name: disk["id"] for name, disk in disks.items()})
     growth = room_left.growth_bytes_per_day()
+    plan = body_holders.current_plan().pieces
     return StorageFigures(
         **_totals.get(),
         free_bytes=free_bytes,
         disk_free_bytes=sum(disk["free_bytes"] for disk in distinct.values()) if disks else None,
         disk_total_bytes=sum(disk["total_bytes"] for disk in distinct.values()) if disks else None,
-        disk_count=len(distinct),
+        disk_count=sum(plan.working_disks.values()) if plan else len(distinct),
+        scheme=str(plan.scheme) if plan and plan.scheme else "",
         copy_count=wanted_copies(body_holders.current_plan(), body_holders.replication_factor()),
         growth_bytes_per_day=None if growth is None else round(growth),
         full_in_days=days_until_full(free_bytes, growth),

@@ -8,20 +8,25 @@ from typing import Any
 from django.db.models import QuerySet, Sum
 
 from cluster import selectors as cluster
-from replication.bodies import body_holders
+from replication.bodies import body_holders, copy_counts
 from replication.bodies.body_holders import current_plan
-from replication.bodies.core import region_room
+from replication.bodies.core import piece_room, region_room
 from replication.bodies.core.node_room import UNLIMITED, Room
-from replication.bodies.member_room import room_of
+from replication.bodies.core.piece_plans import PiecePlan
+from replication.bodies.member_room import room_of, room_on
 from rs3gw.common import clock
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared_for_arguments
+from rs3gw.storage.core.disk_states import DiskUse
+from rs3gw.storage.disks import disk_list
 from rs3gw.storage.disks.disk_reserve import FULL_BYTES
 from rs3gw.usage import member_figures
 from rs3gw.usage.core.capacity import daily_growth
 from rs3gw.usage.models import SIZES, UsageDay
 
+# Fewer bytes say little about the sizes of the objects to come.
+SAMPLE_BYTES_MIN = 2**28
 GROWTH_DAYS = 7
 GROWTH_FRESH_SECONDS = 60.0
 
@@ -40,7 +45,9 @@ def free_bytes(
 
 def capacity_bytes() -> int | None:
     """Return what would fit if all disks were empty."""
-    return _writable_bytes({n: replace(r, free_bytes=r.total_bytes) for n, r in _rooms().items()})
+    return _writable_bytes(
+        {n: replace(r, free_bytes=r.total_bytes) for n, r in _rooms().items()}, is_empty=True
+    )
 
 
 def _rooms() -> dict[str, Room]:
@@ -48,8 +55,16 @@ def _rooms() -> dict[str, Room]:
 
 
 def _writable_bytes(
-    rooms: Mapping[str, Room], file_systems: Mapping[str, str] | None = None
+    rooms: Mapping[str, Room],
+    file_systems: Mapping[str, str] | None = None,
+    *,
+    is_empty: bool = False,
 ) -> int | None:
+    plan = current_plan().pieces
+    if plan and plan.machines and UNLIMITED not in rooms.values():
+        return _with_goal(
+            plan, rooms, file_systems or member_figures.known_disk_ids(), is_empty=is_empty
+        )
     if len(rooms) == 1 or not any(member.weight for member in current_plan().members):
         own = rooms[cluster.self_info().node_id]
         return None if own == UNLIMITED else own.free_bytes
@@ -57,6 +72,22 @@ def _writable_bytes(
     return region_room.writable_bytes(
         current_plan(), rooms, body_holders.replication_factor(), shared
     )
+
+
+def _with_goal(
+    plan: PiecePlan, rooms: Mapping[str, Room], file_systems: Mapping[str, str], *, is_empty: bool
+) -> int:
+    in_use = (d for d in disk_list.all_disks() if d.is_working and d.use == DiskUse.IN_USE)
+    own = {d.device: room_on(d).free_bytes if d.takes_writes else 0 for d in in_use}
+    machines = piece_room.with_rooms(plan, rooms)
+    if not is_empty:
+        machines = piece_room.with_disks(machines, cluster.self_info().node_id, own.values())
+    pools = [file_systems.get(one.node_id, one.node_id) for one in machines]
+    machines = [
+        replace(one, disks=tuple(size // pools.count(pool) for size in one.disks))
+        for one, pool in zip(machines, pools, strict=True)
+    ]
+    return piece_room.writable_bytes(plan, machines, copy_counts.large_share(SAMPLE_BYTES_MIN))
 
 
 @cached_while_quiet

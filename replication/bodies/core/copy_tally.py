@@ -1,5 +1,6 @@
 """Turns the totals of the census into the bodies that lack copies. In doubt, a copy is missing."""
 
+import math
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import reduce
@@ -82,6 +83,24 @@ def wanted_copies(plan: Plan, replication_factor: int) -> int:
         return plan.pieces.copies
     takers = sum(member.weight > 0 for member in plan.members)
     return max(1, min(replication_factor or takers, takers + len(plan.given_up)))
+
+
+def bytes_on(groups: Groups, node_id: str, *, files_max: float = math.inf) -> int:
+    """Return the size of a member's files, or of so many of each body's."""
+    return sum(
+        int(load.size_bytes * min(files_max, counts.get(node_id, 0)) / k)
+        for group, load in groups.items()
+        for k, counts in holdings.counts_in(group).items()
+    )
+
+
+def in_other_form(groups: Groups, k: int, live: Nodes) -> Load:
+    """Return the bodies of which a live member has a file with another k."""
+    return total_of(
+        load
+        for group, load in groups.items()
+        if any(live & own.keys() for other, own in holdings.counts_in(group).items() if other != k)
+    )
 
 
 def total_of(loads: Iterable[Load]) -> Load:

@@ -10,12 +10,13 @@ from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.core.voting_sets import Electorate
 from replication.bodies import body_holders
 from replication.bodies.body_holders import current_plan
-from replication.bodies.core import body_placement as core
+from replication.bodies.core import piece_room
 from replication.bodies.core.body_placement import Load, Plan
 from replication.log.errors import ControlError
 from replication.models import DestinationKind, Lane
 from replication.regions.outages import simulator
 from replication.regions.outages.core.removal_effects import Effect, Facts, Step, predict_effects
+from replication.repair.core import plan_texts
 from replication.repair.core.room_for_copies import RoomCheck
 from replication.repair.healing import body_health
 from replication.repair.placement import move_previews, room_checks
@@ -102,12 +103,11 @@ def _unavailable_reason(node: NodeInfo, step: Step) -> str:
 def _facts_without_node(node_id: str, step: Step) -> Facts:
     """Return the state of the region without a node."""
     now, plan = simulator.region_facts(), current_plan()
-    after = core.without_member(plan, node_id)
+    after = move_previews.plan_without(node_id)
     counted = now.electorate.current - {node_id}
     remaining = replace(now, electorate=Electorate(current=counted))
-    shards = move_previews.shard_loads()
     factor = body_holders.replication_factor()
-    moves = tuple(core.planned_moves(shards, plan, after, factor)) if after.members else ()
+    moves = tuple(move_previews.preview(after).moves) if after.members else ()
     size_bytes = sum(move.load.size_bytes for move in moves)
     lanes = Lane.objects.filter(destination_kind=DestinationKind.MEMBER)
     rate = lanes.aggregate(best=Max("peak_bytes_per_second"))["best"]
@@ -116,6 +116,7 @@ def _facts_without_node(node_id: str, step: Step) -> Facts:
         buckets=len(now.buckets),
         copies_before=_copy_count(plan, factor),
         copies_after=_copy_count(after, factor),
+        protection=_protection_effect(plan, after),
         members=len(counted),
         answering=len(counted & now.reachable),
         awaited_by=tuple(
@@ -127,8 +128,19 @@ def _facts_without_node(node_id: str, step: Step) -> Facts:
         moves=moves,
         is_counted=now.copies.is_counted,
         seconds=size_bytes / rate if rate else None,
-        room=room_checks.room_without([node_id], is_leave=step is Step.LEAVE),
+        room=room_checks.room_after(node_id, is_leave=step is Step.LEAVE),
     )
+
+
+def _protection_effect(before: Plan, after: Plan) -> Effect | None:
+    if before.pieces is None or after.pieces is None:
+        return None
+    wanted = plan_texts.failures(before.pieces)
+    if wanted != plan_texts.failures(after.pieces) or any(
+        piece_room.lack(after.pieces, is_coded=False)
+    ):
+        return Effect("warn", f"Objects no longer survive {wanted}.")
+    return Effect("ok", f"The other nodes have enough disks to survive {wanted}.")
 
 
 def _copy_count(plan: Plan, factor: int) -> int:

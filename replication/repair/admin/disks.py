@@ -77,7 +77,7 @@ class Step:
 
 
 def _remove(name: str, **_: Any) -> None:
-    disk_changes.remove(disk_changes.named(name))
+    disk_jobs.remove(name)
 
 
 STEPS = {
@@ -102,8 +102,8 @@ STEPS = {
     "replace": Step(
         title="Replace {}",
         intro="Do this only when the new disk is mounted: the node writes to this folder from now "
-        "on, and no longer waits for the old disk. Objects that no other node or paired region has "
-        "are lost.",
+        "on, and no longer waits for the old disk. Objects that no other disk, node or paired "
+        "region has are lost.",
         success="Replaced {}. Objects are moving to the new disk.",
         form=PathForm,
         permission=ADMIN_ONLY,
@@ -194,9 +194,10 @@ def disk_step_page(request: HttpRequest, disk_id: str, name: str) -> HttpRespons
         else:
             messages.success(request, step.success.format(path))
             return redirect("admin:disks")
+    check = disk_jobs.preview_drain(disk_id) if name == "drain" and not form.errors else None
     context = {
         "title": step.title.format(path),
-        "intro": step.intro,
+        "intro": f"{step.intro} {check.sentence}" if check else step.intro,
         "form": form,
         "button": name.capitalize(),
         "cancel_page": "admin:disks",

@@ -97,7 +97,7 @@ class DiskViewSet(viewsets.ViewSet):
     @operation("disks_destroy", status=204)
     def destroy(self, request: Request, **path: str) -> None:
         """Give up a disk that was drained or has failed. Its files are not deleted."""
-        disk_changes.remove(disk_changes.named(path["id"]))
+        disk_jobs.remove(path["id"])
 
     @operation("disks_drain", body=DiskJobSerializer, answer=JobSerializer, status=201)
     @action(detail=True, methods=["post"], access=Access(change="replication.change_healingjob"))

@@ -110,7 +110,7 @@ class PlacementView(APIView):
             weight = 0.0 if data["leaving"] else data["weight"]
             plan = move_previews.plan_with_weight(node_id, weight=weight)
             if not weight:
-                notes["room"] = asdict(room_checks.room_without([node_id], is_leave=True))
+                notes["room"] = asdict(room_checks.room_after(node_id, is_leave=True))
         elif offer := map_status.offer():
             notes["offer"] = asdict(offer)
         preview = move_previews.preview(plan)

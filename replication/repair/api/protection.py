@@ -31,13 +31,17 @@ ProtectionSerializer = serializer_of(
     degraded_objects="Versions and open uploads with fewer copies than wanted on running nodes.",
     degraded_bodies="Their files that lack a copy: one for each part, and for equal objects.",
     unreadable_objects="Those of them without any.",
-    new_bodies="Files of the last 30 seconds whose copies are not counted yet.",
+    new_bodies="Files of the last 30 seconds whose copies are not counted yet; of the last "
+    "5 minutes if they only wait for their pieces.",
+    uncoded_bodies="Large files that are not yet only in the form that the protection asks for.",
+    wanted_copies="One more than the disks that may fail.",
     since="Since when the first of them has lacked a copy.",
     repaired_at="When all copies are expected to be back; null if somebody has to act.",
 )
 DegradedObjectSerializer = serializer_of(
     DegradedObject,
     upload_id="Empty unless it is an open upload.",
+    copies="The copies that it has, or that its pieces are as good as.",
     nodes="The running nodes that have it.",
     unavailable_nodes="Nodes that had it, and are down or have a new disk.",
 )

@@ -5,7 +5,9 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum
 
+from replication.bodies.core import holdings
 from replication.bodies.core.copy_tally import Tally
+from replication.repair.core import plan_texts
 from replication.repair.core.room_for_copies import RoomCheck
 from rs3gw.common.units import format_duration
 
@@ -20,6 +22,7 @@ class RepairState(StrEnum):
     NOT_COUNTED = "not_counted"
     NO_SOURCE = "no_source"
     NEEDS_NODE = "needs_node"
+    NEEDS_DISK = "needs_disk"
     NO_ROOM = "no_room"
     PAUSED = "paused"
     FAILING = "failing"
@@ -43,6 +46,7 @@ class RepairFacts:
         down: The members that are down.
         rebuilds_at: When those of them that are still waited for will be given up.
         can_rebuild: Whether the others can hold all copies, and will ever give them up.
+        lack: Which disks or nodes a protection goal lacks, as a sentence.
         paused: Members whose jobs with missing copies were paused or cancelled.
         problems: The last error of each member whose fetches fail.
     """
@@ -53,6 +57,8 @@ class RepairFacts:
     rebuilds_at: Mapping[str, datetime] = field(default_factory=dict)
     maintained: frozenset[str] = frozenset()
     can_rebuild: bool = True
+    lack: str = ""
+    with_failed_disks: frozenset[str] = frozenset()
     room: RoomCheck = RoomCheck()
     paused: frozenset[str] = frozenset()
     problems: Mapping[str, str] = field(default_factory=dict)
@@ -65,7 +71,7 @@ def predict_repair(tally: Tally, facts: RepairFacts) -> Outlook:
         return obstacle
     wanted = tally.wanted_copies
     size_bytes = tally.perhaps_below(wanted).size_bytes + sum(
-        load.size_bytes * (wanted - len(nodes & tally.live))
+        load.size_bytes * (wanted - tally.copies_of(nodes))
         for nodes, load in tally.below(wanted).items()
     )
     seconds = min(SECONDS_MAX, max(SECONDS_MIN, size_bytes / facts.bytes_per_second))
@@ -87,7 +93,7 @@ def predict_repair(tally: Tally, facts: RepairFacts) -> Outlook:
 def _missing_node(tally: Tally, facts: RepairFacts) -> Outlook | None:
     without_copy = tally.below(1)
     if without_copy and not facts.has_outside_source:
-        holders = facts.down & frozenset[str]().union(*without_copy)
+        holders = facts.down & holdings.nodes_in(frozenset[str]().union(*without_copy))
         cure = f"Start {format_nodes(holders)}" if holders else "Bring back their disk"
         sentence = (
             f"Objects without a copy cannot be rebuilt. {cure}, or restore them from a backup."
@@ -97,6 +103,16 @@ def _missing_node(tally: Tally, facts: RepairFacts) -> Outlook | None:
         names = format_nodes(facts.down)
         sentence = f"Too few nodes are up to rebuild the copies. Start or replace {names}."
         return Outlook(RepairState.NEEDS_NODE, sentence)
+    if facts.lack and facts.with_failed_disks:
+        cure = f"Add a disk to {format_nodes(facts.with_failed_disks)}, or replace the failed one."
+        return Outlook(RepairState.NEEDS_DISK, f"{facts.lack} {cure}")
+    if facts.lack:
+        state = (
+            RepairState.NEEDS_NODE
+            if len(tally.live) < tally.node_copies
+            else RepairState.NEEDS_DISK
+        )
+        return Outlook(state, f"{facts.lack} Add that, or {plan_texts.LOWER}.")
     return None
 
 

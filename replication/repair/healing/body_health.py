@@ -17,6 +17,7 @@ from replication.models import (
     JobKind,
     JobState,
 )
+from replication.repair.core import plan_texts
 from replication.repair.healing import disk_reports
 from rs3gw.common import database
 from rs3gw.common.cache import Expiring
@@ -28,13 +29,19 @@ COUNTS = ("fetched", "sent", "dropped", "scrubbed", "damaged")
 FRESH_ITEMS_MAX = 5000
 LONG_QUEUE_SECONDS = 60.0
 # A fetch that is no job's yet, and that no error has asked for, is of a body that is just arriving.
+_IS_REPAIR = "job <> 0 OR attempts > 0"
+# With a protection goal, fetches also code bodies; an audit does so after the goal has changed.
+_IS_PIECE_REPAIR = (
+    "live_copies < {copies} AND (attempts > 0 OR live_copies = 0 AND job <> 0 "
+    "OR job IN (SELECT id FROM replication_healingjob WHERE kind <> 'audit'))"
+)
 _QUEUED = (
     "SELECT COUNT(*), COUNT(*) FILTER (WHERE is_missing), "
     "SUM(size_bytes) FILTER (WHERE is_missing), "
     "COUNT(*) FILTER (WHERE is_missing AND attempts = 0 AND live_copies >= %s), "
     "COUNT(*) FILTER (WHERE is_missing AND attempts >= %s), COUNT(*) FILTER (WHERE kind = 'check') "
     "FROM (SELECT kind, size_bytes, attempts, live_copies, "
-    "kind = 'fetch' AND (job <> 0 OR is_requested OR attempts > 0) AS is_missing "
+    "kind = 'fetch' AND (is_requested OR {is_repair}) AS is_missing "
     "FROM replication_healingitem WHERE kind IN ('check', 'fetch') LIMIT %s) queued"
 )
 _DAMAGED = (
@@ -91,7 +98,7 @@ def summary() -> Summary:
         queued = _long_queue.get()
     damaged, damaged_entries = database.fetch_all(_DAMAGED, ())[0]
     return Summary(
-        violations=current_violations(),
+        violations=plan_texts.unmet(plan) if plan.pieces else current_violations(),
         withheld=plan.withheld,
         given_up=plan.given_up,
         missing=Load(queued.missing, queued.missing_bytes),
@@ -105,7 +112,9 @@ def summary() -> Summary:
 
 def _count_queue(items_max: int = 2**62) -> _Queued:
     wanted = wanted_copies(current_plan(), body_holders.replication_factor())
-    row = database.fetch_all(_QUEUED, (wanted, body_queue.ATTEMPTS_MAX, items_max))[0]
+    with_goal = _IS_PIECE_REPAIR.format(copies=min(wanted, body_queue.COPIES_MAX))
+    query = _QUEUED.format(is_repair=with_goal if current_plan().pieces else _IS_REPAIR)
+    row = database.fetch_all(query, (wanted, body_queue.ATTEMPTS_MAX, items_max))[0]
     return _Queued(*(int(value or 0) for value in row))
 
 

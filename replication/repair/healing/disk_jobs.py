@@ -3,6 +3,7 @@
 import dataclasses
 
 from replication.bodies import body_queue
+from replication.bodies.body_holders import current_plan
 from replication.core.failure_causes import Cause
 from replication.jobs import controls
 from replication.log.sending import operator_actions
@@ -14,8 +15,11 @@ from replication.models import (
     JobKind,
     JobState,
 )
+from replication.repair.core import plan_texts
+from replication.repair.core.room_for_copies import RoomCheck
 from replication.repair.healing import disk_moves, healing_jobs, queue_jobs
 from replication.repair.healing.disk_moves import open_jobs as open_jobs
+from replication.repair.placement import goal_checks
 from rs3gw.common import clock, process_state
 from rs3gw.common.prepared_query import prepared_exists
 from rs3gw.storage.core.disk_states import Disk, DiskUse
@@ -69,7 +73,10 @@ def drain(name: str, *, limit_bytes_per_second: int = 0, author: str = "") -> He
     others = [d for d in disk_list.all_disks() if d.takes_writes and d.id != folder.id]
     if not others:
         raise DiskError(f"{label} cannot be drained: no other disk takes writes. Add one first.")
-    if figures := disk_moves.lack_of_room(folder):
+    check = preview_drain(folder.id)
+    if check and not check.fits:
+        raise DiskError(f"{label} cannot be drained. {check.sentence} {plan_texts.CURE}")
+    if not check and (figures := disk_moves.lack_of_room(folder)):
         raise DiskError(
             f"{label} cannot be drained: the other disks have too little room. {figures}"
         )
@@ -80,9 +87,28 @@ def drain(name: str, *, limit_bytes_per_second: int = 0, author: str = "") -> He
         "total_bodies": contents.bodies,
         "total_bytes": contents.size_bytes,
     }
-    job = controls.start_local(JobKind.UNLOAD, f"{label} is drained", author=author, fields=fields)
+    note = f". {check.sentence.rstrip('.')}" if check and check.sentence else ""
+    reason = f"{label} is drained{note}"[:255]
+    job = controls.start_local(JobKind.UNLOAD, reason, author=author, fields=fields)
     _mark_draining(folder.id)
     return job
+
+
+def preview_drain(disk_id: str) -> RoomCheck | None:
+    """Return what a drain means for the protection goal; None if that is not concerned."""
+    plan = current_plan().pieces
+    return goal_checks.without_disk(plan, disk_id) if plan and disk_list.find(disk_id) else None
+
+
+def remove(name: str) -> None:
+    """Give up a drained or failed disk; raises `DiskError` if its pieces have nowhere to go."""
+    disk, plan = disk_changes.named(name), current_plan().pieces
+    if plan and not disk.is_working and body_locations.bodies_on(disk.id, limit=1):
+        check = goal_checks.check(plan)
+        if not check.fits:
+            label = disk.path or name
+            raise DiskError(f"{label} cannot be removed. {check.sentence} {plan_texts.CURE}")
+    disk_changes.remove(disk)
 
 
 def _mark_draining(disk_id: str) -> None:

@@ -5,16 +5,20 @@ that the table keeps for each disk.
 """
 
 import json
+import math
 from contextlib import suppress
 from functools import partial
 
 from django.conf import settings
 from django.db.models import QuerySet
 
-from replication.bodies import body_holders, body_queue, member_room
+from cluster import selectors as cluster
+from replication.bodies import body_holders, body_queue, copy_counts, member_room
 from replication.bodies.census import member_tables, recording
 from replication.bodies.census.body_states import View
-from replication.bodies.core.body_facts import Step
+from replication.bodies.core import copy_tally
+from replication.bodies.core.body_facts import Place, Step
+from replication.bodies.core.piece_plans import PiecePlan
 from replication.bodies.steps import moves
 from replication.jobs import controls
 from replication.log.errors import ControlError
@@ -27,7 +31,9 @@ from replication.models import (
     JobKind,
     JobState,
 )
+from replication.repair.core import plan_texts
 from replication.repair.healing import queue_jobs
+from replication.repair.placement import goal_checks
 from rs3gw.common import clock, identity
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.units import format_bytes
@@ -138,12 +144,27 @@ def _update_emptying(job: HealingJob) -> None:
         result = ""
         if is_counted and not is_refill:
             disk_list.update_disk(job.disk, use=DiskUse.DRAINED)
+    elif folder.disk and (plan := body_holders.current_plan().pieces):
+        problem = _problem_with_goal(job, plan, left) if is_counted else job.last_error
+        _save(job, phase=RETRYING if problem else 0, last_error=problem)
     else:
         is_stuck = is_counted and not is_empty and not _has_untried(job)
         problem = f"{_why_stuck(job, left) if is_stuck else ''} {lack_of_room(folder)}"
         _save(job, phase=RETRYING if is_stuck else 0, last_error=problem.strip())
     if is_counted and result is not None:
         queue_jobs.finish(job, result)
+
+
+def _problem_with_goal(job: HealingJob, plan: PiecePlan, left: int) -> str:
+    """A job without items is not stuck: other jobs and nodes may be making the new pieces."""
+    if _has_untried(job):
+        return ""
+    if HealingItem.objects.filter(job=job.pk).exclude(last_error="").exists():
+        return _why_stuck(job, left)
+    if not (check := goal_checks.check(plan)).fits:
+        return f"{check.sentence} {plan_texts.CURE}"
+    down = ", ".join(n.node_id for n in cluster.absent_peers() if n.node_id in plan.working_disks)
+    return down and f"Files that wait for {down}: {left:,}."
 
 
 def _has_untried(job: HealingJob) -> bool:
@@ -182,7 +203,11 @@ def _update_spread(job: HealingJob, view: View) -> None:
     if moves.is_refill_urgent() or not body_locations.is_whole():
         return
     contents = {disk.id: body_locations.contents_of(disk.id) for disk in disks}
-    owed = bytes_to_move(disks, {name: c.size_bytes for name, c in contents.items()}, job.disk)
+    stored = {name: one.size_bytes for name, one in contents.items()}
+    most_bytes = math.inf
+    if view.plan.pieces:
+        most_bytes = copy_tally.bytes_on(copy_counts.groups(), view.region.own, files_max=1)
+    owed = bytes_to_move(disks, stored, job.disk, most_bytes)
     if not job.cursor:
         counts = (n * contents[d].bodies // max(1, contents[d].size_bytes) for d, n in owed.items())
         total_bytes = job.moved_bytes + sum(owed.values())
@@ -207,9 +232,11 @@ def _queue_moves(
     page, chosen = body_locations.bodies_on(disk_id, after, limit), []
     hashes = [pieces.hash_of(name) for name, _ in page]
     skipped = set(HealingItem.objects.filter(sha256__in=hashes).values_list("sha256", flat=True))
+    # The new disk is needed for the files of those that have failed or are drained.
+    taken = {job.disk, *(disk for disk, place in view.places.items() if place is not Place.DISK)}
     for some in body_queue.batches(hashes) if view.region.copies else ():
         files = body_locations.files_of(some).items()
-        skipped.update(sha256 for sha256, disks in files if job.disk in disks.values())
+        skipped.update(sha256 for sha256, disks in files if taken.intersection(disks.values()))
     for name, size_bytes in page:
         if size_bytes <= 2 * owed_bytes and pieces.hash_of(name) not in skipped:
             chosen.append(name)

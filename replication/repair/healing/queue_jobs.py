@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from functools import partial
 
-from django.db.models import F, QuerySet
+from django.db.models import Exists, F, OuterRef, Q, QuerySet
 
 from cluster.rpc import peer_threads
 from replication.bodies import body_holders, body_queue
@@ -67,11 +67,21 @@ def needs_repair_job(items: Sequence[HealingItem]) -> bool:
     if (items[0].kind, items[0].job) != (ItemKind.FETCH, NO_JOB):
         return False
     if body_holders.current_plan().pieces and items[0].disk in ("", fetches.CODING):
-        # Coding a new body is no repair, however long it has waited.
-        return items[0].disk == fetches.CODING and not items[0].live_copies
+        rows = HealingItem.objects.filter(pk__in=[item.pk for item in items])
+        return items[0].disk == fetches.CODING and _without_coding(rows).exists()
     new = RegionBody.objects.filter(was_protected=False, since_ms__gt=clock.now_ms() - OLDER_MS)
     first_attempts = [item.sha256 for item in items if not item.attempts]
     return new.filter(sha256__in=first_attempts).count() < len(items)
+
+
+def _without_coding(items: QuerySet[HealingItem]) -> QuerySet[HealingItem]:
+    """Keep the items of bodies that are damaged, or have lost protection that they had."""
+    plan = body_holders.current_plan().pieces
+    if plan is None:
+        return items
+    had_all = Exists(RegionBody.objects.filter(pk=OuterRef("sha256"), was_protected=True))
+    short = items.filter(live_copies__lt=min(plan.copies, body_queue.COPIES_MAX))
+    return short.filter(Q(is_requested=True) | Q(had_all))
 
 
 def start_repair(disk: str) -> None:
@@ -83,7 +93,7 @@ def start_repair(disk: str) -> None:
 
     def adopt_next() -> int:
         job = start_or_extend(JobKind.REPAIR, "objects are missing or damaged here", Load())
-        return adopt(due, job)
+        return adopt(_without_coding(due) if disk == fetches.CODING else due, job)
 
     peer_threads.release_database()
     with _starting_repair:

@@ -5,6 +5,7 @@ from functools import lru_cache
 
 from cluster import selectors as cluster
 from replication.bodies import body_holders
+from replication.bodies.core import piece_room
 from replication.bodies.core.body_placement import Plan
 from replication.bodies.core.node_room import UNLIMITED, Room
 from replication.bodies.core.region_room import writable_bytes
@@ -50,8 +51,8 @@ class PlacementMap:
 
 def status() -> PlacementMap:
     now, plan, offered = body_holders.current_inputs(), body_holders.current_plan(), _offered_plan()
-    shares = move_previews.shares_of(plan, now.factor)
-    then = offered and move_previews.shares_of(offered, now.factor)
+    shares = move_previews.shares_of(plan)
+    then = offered and move_previews.shares_of(offered)
     nodes = [
         NodeShare(
             node_id=node.node_id,
@@ -106,6 +107,9 @@ def _offered_plan() -> Plan | None:
 
 
 def _capacity(plan: Plan) -> int | None:
+    if plan.pieces and plan.pieces.scheme:
+        # Pieces are placed by size under either map.
+        return piece_room.storable_bytes(plan.pieces, plan.pieces.machines, large_share=1)
     sizes = tuple((node.node_id, node.size_bytes) for node in cluster.members())
     return _capacity_of(plan, sizes, body_holders.replication_factor())
 

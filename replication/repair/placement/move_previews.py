@@ -17,6 +17,7 @@ from replication.bodies.core.node_room import UNLIMITED
 from replication.bodies.member_room import room_of
 from replication.log.errors import ControlError
 from replication.models import BodyChange, RegionBody
+from replication.repair.core import piece_loads, plan_texts
 from rs3gw.common import identity
 from rs3gw.storage.selectors import total_usage
 
@@ -39,6 +40,14 @@ def preview(plan: Plan | None = None) -> Preview:
     now, factor = current_plan(), body_holders.replication_factor()
     after = plan or now
     shards = shard_loads()
+    if now.pieces and after.pieces:
+        share = copy_counts.large_share()
+        return Preview(
+            before=piece_loads.load_by_member(shards, now, share),
+            after=piece_loads.load_by_member(shards, after, share),
+            moves=piece_loads.planned_moves(shards, now, after, share),
+            violations=plan_texts.unmet(after),
+        )
     return Preview(
         before=core.load_by_member(shards, now, factor),
         after=core.load_by_member(shards, after, factor),
@@ -63,21 +72,51 @@ def plan_with_weight(node_id: str, *, weight: float) -> Plan:
     ).plan()
 
 
+def plan_without(node_id: str) -> Plan:
+    if current_plan().pieces is None:
+        return core.without_member(current_plan(), node_id)
+    now = current_inputs()
+    return replace(now, nodes=tuple(one for one in now.nodes if one.node_id != node_id)).plan()
+
+
+def shares_of(plan: Plan) -> Mapping[str, float]:
+    """Return the bytes that each member holds for each byte of all bodies."""
+    if plan.pieces:
+        return _shares_of_pieces(plan, round(copy_counts.large_share(), 2))
+    return _shares_of_copies(plan, body_holders.replication_factor(plan))
+
+
 @lru_cache(maxsize=4)
-def shares_of(plan: Plan, factor: int) -> Mapping[str, float]:
-    """Return the fraction of all bodies that each member holds."""
+def _shares_of_pieces(plan: Plan, large_share: float) -> Mapping[str, float]:
+    total = Load(SHARDS, 2**40)
+    loads = piece_loads.load_by_member(_spread_evenly(total), plan, large_share)
+    return {name: load.size_bytes / total.size_bytes for name, load in loads.items()}
+
+
+@lru_cache(maxsize=4)
+def _shares_of_copies(plan: Plan, factor: int) -> Mapping[str, float]:
     loads = core.load_by_member(dict.fromkeys(range(SHARDS), Load(1, 0)), plan, factor)
     return {name: load.bodies / SHARDS for name, load in loads.items()}
+
+
+def total_load() -> Load:
+    total = copy_counts.total()
+    return _larger_estimate(total) or total
+
+
+def _larger_estimate(counted: Load) -> Load | None:
+    """The census may not have seen everything yet, as after an upgrade."""
+    if identity.load().node_id not in copy_counts.coverage().incomplete:
+        return None
+    usage = _total_by_usage()
+    return usage if usage.size_bytes > counted.size_bytes else None
 
 
 def shard_loads() -> dict[int, Load]:
     """Return how many bodies and bytes are in each shard, without small bodies."""
     total = copy_counts.total()
-    if identity.load().node_id in copy_counts.coverage().incomplete:
-        # The census has not seen everything yet, as after an upgrade.
-        usage = _total_by_usage()
-        if usage.size_bytes > total.size_bytes:
-            return _spread_evenly(usage)
+    if usage := _larger_estimate(total):
+        return _spread_evenly(usage)
     if total.bodies > EXACT_BODIES_MAX:
         return _spread_evenly(total)
     loads: dict[int, Load] = {}
@@ -103,7 +142,9 @@ def _total_by_usage() -> Load:
     rooms = [room_of(member.node_id) for member in current_plan().members]
     if rooms and UNLIMITED not in rooms:
         copies = min(body_holders.replication_factor() or len(rooms), len(rooms))
-        size_bytes = min(size_bytes, sum(r.total_bytes - r.free_bytes for r in rooms) // copies)
+        plan = current_plan().pieces
+        cost = plan.scheme.cost if plan and plan.scheme else copies
+        size_bytes = min(size_bytes, sum(r.total_bytes - r.free_bytes for r in rooms) // cost)
     return Load(versions, size_bytes)
 
 

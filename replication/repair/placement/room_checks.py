@@ -7,10 +7,20 @@ from cluster import selectors as cluster
 from cluster.services.errors import ClusterConflict
 from replication.bodies import body_holders, copy_counts
 from replication.bodies.body_holders import current_plan
+from replication.bodies.core import holdings, piece_room
 from replication.bodies.core.body_placement import Load
 from replication.bodies.member_room import room_of
+from replication.repair.core import piece_loads, plan_texts
 from replication.repair.core.room_for_copies import RoomCheck, check_room
-from replication.repair.placement import move_previews
+from replication.repair.placement import goal_checks, move_previews
+from rs3gw.storage.core.pieces import Piece
+
+
+def room_after(node_id: str, *, is_leave: bool = False) -> RoomCheck:
+    """Like `room_without`, for a node that goes for good: then the scheme may change."""
+    if plan := current_plan().pieces:
+        return goal_checks.without_node(plan, node_id, is_leave=is_leave)
+    return room_without([node_id], is_leave=is_leave)
 
 
 def room_without(node_ids: Collection[str], *, is_leave: bool = False) -> RoomCheck:
@@ -19,6 +29,9 @@ def room_without(node_ids: Collection[str], *, is_leave: bool = False) -> RoomCh
     Args:
         is_leave: Whether the nodes hand their bodies over. Otherwise what only they have is lost.
     """
+    if plan := current_plan().pieces:
+        has_rebuild = node_ids and piece_room.working(plan, node_ids)
+        return goal_checks.check(plan, node_ids) if has_rebuild else RoomCheck()
     groups = estimated_groups() if copy_counts.coverage().incomplete else copy_counts.groups()
     theirs = {nodes: load for nodes, load in groups.items() if not nodes.isdisjoint(node_ids)}
     if is_leave and not _check(theirs, node_ids, is_leave=True).needed_bytes:
@@ -33,6 +46,10 @@ def room_without(node_ids: Collection[str], *, is_leave: bool = False) -> RoomCh
 
 def room_for_rebuild() -> RoomCheck:
     """Return whether the copies that are missing now will fit."""
+    if plan := current_plan().pieces:
+        tally, lacks_disks = copy_counts.tally(), any(piece_room.lack(plan, is_coded=True))
+        has_rebuild = tally.is_counted and tally.short.bodies and not lacks_disks
+        return goal_checks.check(plan) if has_rebuild else RoomCheck()
     members = {member.node_id for member in current_plan().members}
     if len(members) < 2:
         return RoomCheck()
@@ -45,7 +62,9 @@ def room_for_rebuild() -> RoomCheck:
 
 
 def require_room_to_leave(node_id: str) -> None:
-    check = room_without([node_id], is_leave=True)
+    check = room_after(node_id, is_leave=True)
+    if not check.fits and current_plan().pieces:
+        raise ClusterConflict(f"{node_id} cannot leave. {check.sentence} {plan_texts.CURE}")
     if not check.fits:
         raise ClusterConflict(
             f"{node_id} cannot leave. {check.sentence} Add a disk or a node, or delete objects, "
@@ -68,5 +87,9 @@ def estimated_groups() -> dict[frozenset[str], Load]:
     plan, groups = current_plan(), dict[frozenset[str], Load]()
     for shard, load in move_previews.shard_loads().items():
         nodes = frozenset(plan.holders(f"{shard:03x}", body_holders.replication_factor()))
+        if plan.pieces:
+            files = piece_loads.files_of(plan, shard, is_large=True)
+            held = {n: tuple((Piece(*f[1:]),) for f in files if f.node_id == n) for n, *_ in files}
+            nodes = holdings.group_of(held)
         groups[nodes] = groups.get(nodes, Load()).plus(load)
     return groups

@@ -8,6 +8,7 @@ from itertools import chain
 from django.db.models import Sum
 
 from replication.bodies import copy_counts
+from replication.bodies.core import holdings
 from replication.bodies.core.copy_tally import Tally
 from replication.log.errors import ControlError
 from replication.repair.protection.group_bodies import START, CountedBody, Selection
@@ -19,7 +20,7 @@ PAGE_ROWS = 200
 # A page ends early after so many bodies and parts.
 READ_ROWS_MAX = 30_000
 _BEFORE_ALL = -(2**62)
-_POSITION = re.compile(r"(\d{1,4})~([\w.,-]*)~(\d{1,18})~([0-9a-f]{64})~(-?\d{1,18})", re.ASCII)
+_POSITION = re.compile(r"(\d{1,4})~([\w.,/-]*)~(\d{1,18})~([0-9a-f]{64})~(-?\d{1,18})", re.ASCII)
 
 # The row of a version, or minus that of an upload; and whether the body is one of its parts.
 # `+ 0` keeps SQLite from walking the index of version_id for the order.
@@ -128,14 +129,15 @@ def _describe(found: Mapping[int, CountedBody], tally: Tally) -> list[DegradedOb
     rows |= {-row[0]: row for row in sized.values_list(*columns, "upload_id", "size")}
 
     def describe(owner: int, body: CountedBody) -> DegradedObject:
-        (_, bucket, key, name, size_bytes), nodes = rows[owner], set(body.nodes.split())
+        (_, bucket, key, name, size_bytes), group = rows[owner], frozenset(body.nodes.split())
+        nodes = holdings.nodes_in(group)
         return DegradedObject(
             bucket=bucket,
             key=key,
             version_id=name if owner > 0 else "",
             upload_id=name if owner < 0 else "",
             size_bytes=size_bytes,
-            copies=len(nodes & tally.live),
+            copies=tally.copies_of(group),
             nodes=sorted(nodes & tally.live),
             unavailable_nodes=sorted(nodes - tally.live),
         )

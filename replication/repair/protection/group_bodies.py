@@ -38,9 +38,9 @@ class Selection:
 
     @classmethod
     def of(cls, tally: Tally, groups: Iterable[Nodes]) -> "Selection":
-        until = dict.fromkeys(tally.under_way, copy_counts.under_way_after_ms())
+        until = {n: copy_counts.under_way_after_ms(tally, n) for n in tally.under_way}
         found = (
-            (len(n & tally.live), " ".join(sorted(n)), until.get(n, _ALWAYS_MS)) for n in groups
+            (tally.copies_of(n), " ".join(sorted(n)), until.get(n, _ALWAYS_MS)) for n in groups
         )
         return cls(tuple(sorted(found)))
 

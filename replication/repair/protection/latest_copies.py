@@ -9,6 +9,7 @@ from replication.bodies import body_requests, copy_counts
 from replication.bodies.body_endpoints import HELD_BODIES, OfferedBodies
 from replication.bodies.body_requests import HELD_MAX
 from replication.bodies.census import body_states, sweeps
+from replication.bodies.core import holdings
 from replication.bodies.core.body_facts import Place, Use
 from replication.bodies.core.body_placement import Load
 from replication.bodies.core.copy_tally import Nodes, Tally, minus
@@ -18,8 +19,10 @@ from rs3gw.storage.disks import body_locations
 
 def tally() -> Tally:
     """Return the census's count, after asking the members for up to `HELD_MAX` uncounted bodies."""
-    found, after_ms = copy_counts.tally(), copy_counts.under_way_after_ms()
-    if found.unknown:
+    found = copy_counts.tally()
+    after_ms = copy_counts.under_way_after_ms(found)
+    # The members are asked only for whole copies.
+    if found.unknown and not found.node_copies:
         names = sweeps.names_after("", HELD_MAX + 1)
         empty = Tally(
             own=found.own,
@@ -57,7 +60,8 @@ def _with_asked(found: Tally, names: Sequence[str]) -> Tally | None:
     asked = {}
     for one in bodies:
         load = Load(1, one.state.size_bytes)
-        nodes = asked[one.sha256] = frozenset(n for n in present if one.sha256 in present[n])
+        first_copies = {name for name in present if one.sha256 in present[name]}
+        nodes = asked[one.sha256] = holdings.group_of(one.held).difference(one.held) | first_copies
         groups[nodes] = groups[nodes].plus(load)
         if one.count and one.count.is_needed:
             before = frozenset(one.count.nodes.split())

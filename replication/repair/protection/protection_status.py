@@ -1,5 +1,6 @@
 """How many objects have fewer copies than wanted, since when, and when that will be mended."""
 
+from collections import Counter
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
@@ -9,8 +10,11 @@ from cluster import selectors as cluster
 from cluster.core.node import Liveness
 from replication.bodies import body_queue, copy_counts, outside_copies
 from replication.bodies.body_holders import current_plan
-from replication.bodies.core.copy_tally import Nodes, Tally, total_of
+from replication.bodies.core import holdings, piece_room
+from replication.bodies.core.copy_tally import Nodes, Tally, in_other_form, total_of
+from replication.bodies.core.piece_plans import PiecePlan
 from replication.bodies.member_room import room_of
+from replication.repair.core import plan_texts
 from replication.repair.core.repair_outlook import (
     RepairFacts,
     RepairState,
@@ -18,8 +22,8 @@ from replication.repair.core.repair_outlook import (
     format_nodes,
     predict_repair,
 )
-from replication.repair.core.room_for_copies import check_room
-from replication.repair.placement import node_maintenance
+from replication.repair.core.room_for_copies import RoomCheck, check_room
+from replication.repair.placement import goal_checks, node_maintenance
 from replication.repair.protection import object_counts, repair_progress
 from rs3gw.common import clock, database
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -32,6 +36,8 @@ _OLDEST = (
     "SELECT column1, (SELECT MIN(since_ms) FROM replication_regionbody "
     "WHERE is_needed AND nodes = column1) FROM {keys} wanted"
 )
+_INDEX_NOTE = "The index and the smallest objects are in the data directory, once on each node."
+_large_groups = cached_while_quiet(copy_counts.large_groups)
 _has_given_up = cached_while_quiet(prepared_exists(body_queue.lost_items()))
 
 
@@ -49,6 +55,8 @@ class Protection:
     degraded_bytes: int | None = 0
     unreadable_objects: int | None = 0
     new_bodies: int = 0
+    uncoded_bodies: int | None = 0
+    uncoded_bytes: int | None = 0
     since: datetime | None = None
     repair: RepairState = RepairState.NOT_NEEDED
     repaired_at: datetime | None = None
@@ -64,27 +72,29 @@ def current() -> Protection:
     tally = copy_counts.tally()
     if not tally.is_counted:
         return _not_counted(tally)
-    wanted = tally.wanted_copies
-    whole = Protection(
-        headline=f"Every object has its {'one copy' if wanted == 1 else f'{wanted} copies'}",
-        wanted_copies=wanted,
-        new_bodies=total_of(tally.under_way.values()).bodies,
-    )
+    wanted, plan = tally.wanted_copies, current_plan().pieces
+    whole = _when_whole(tally, plan)
     degraded = object_counts.below(tally, wanted)
     if (
-        len(tally.live | tally.unknown) < wanted
+        len(tally.live | tally.unknown) < _wanted_nodes(tally)
         and (versions := total_usage()[0]) > degraded.objects
     ):
         # Then even the small objects, which are on every node, have too few copies.
         degraded = object_counts.ObjectCount(versions, is_exact=False)
     if not degraded.objects:
         return whole
-    unreadable = degraded if wanted == 1 else object_counts.below(tally, 1)
     down = _down_since(tally)
+    # The files in doubt may all be of one body only if more has failed than the goal allows.
+    is_survived = plan and not down and _failed_disks(plan).total() < wanted
+    certain = replace(tally, doubtful={}) if is_survived else tally
+    unreadable = degraded if wanted == 1 else object_counts.below(certain, 1)
     since, outlook = _since(tally, down), predict_repair(tally, _repair_facts(tally, down))
-    headline = f"{_have(unreadable)} no copy on a running node"
+    too_few = "too few pieces or copies to be read" if plan else "no copy on a running node"
+    headline = f"{_have(unreadable)} {too_few}"
     if unreadable.objects < degraded.objects:
         fewer = f"{_have(degraded)} fewer than {wanted} copies"
+        if plan:
+            fewer = f"{_have(degraded)} too little protection for {plan_texts.failures(plan)}"
         headline = f"{fewer}, and {headline}" if unreadable.objects else fewer
     return replace(
         whole,
@@ -99,6 +109,36 @@ def current() -> Protection:
         repair=outlook.state,
         repaired_at=outlook.ends_at,
     )
+
+
+def _when_whole(tally: Tally, plan: PiecePlan | None) -> Protection:
+    wanted = tally.wanted_copies
+    found = Protection(
+        headline=f"Every object has its {'one copy' if wanted == 1 else f'{wanted} copies'}",
+        wanted_copies=wanted,
+        new_bodies=total_of(tally.under_way.values()).bodies,
+    )
+    if plan is None:
+        return found
+    uncoded = in_other_form(_large_groups(), plan.scheme.k if plan.scheme else 1, tally.live)
+    found = replace(found, uncoded_bodies=uncoded.bodies, uncoded_bytes=uncoded.size_bytes)
+    if wanted == 1:
+        return found
+    but = ", except the latest writes" if found.new_bodies else ""
+    return replace(
+        found,
+        headline=f"Every object survives {plan_texts.failures(plan)}{but}",
+        detail=_INDEX_NOTE if len(tally.live) < wanted else "",
+    )
+
+
+def _wanted_nodes(tally: Tally) -> int:
+    plan = current_plan().pieces
+    return plan.factor if plan else tally.wanted_copies
+
+
+def _failed_disks(plan: PiecePlan) -> Counter[str]:
+    return Counter({m.node_id: len(m.disks) for m in plan.machines}) - Counter(plan.working_disks)
 
 
 def _have(count: object_counts.ObjectCount) -> str:
@@ -118,6 +158,8 @@ def _not_counted(tally: Tally) -> Protection:
         degraded_bodies=None,
         degraded_bytes=None,
         unreadable_objects=None,
+        uncoded_bodies=None,
+        uncoded_bytes=None,
         repair=RepairState.NOT_COUNTED,
     )
 
@@ -132,10 +174,16 @@ def _since(tally: Tally, down: dict[str, datetime]) -> datetime:
     moments, nodes_down = [clock.utcnow()], (n for n in cluster.peers() if n.node_id in down)
     silent = {n.node_id: min(down[n.node_id], cluster.last_seen(n)) for n in nodes_down}
     for nodes, oldest in _oldest_bodies(frozenset(tally.below(tally.wanted_copies))).items():
-        failures = sorted(silent.get(name, oldest) for name in nodes - tally.live)
-        spare = len(nodes) - tally.wanted_copies
-        moments.append(oldest if spare < 0 else max(oldest, failures[spare]))
-    if len(tally.live) < tally.wanted_copies:
+        # Go back through the failures, to the one before which the group had enough.
+        live, began = tally.live, oldest
+        failures = ((silent.get(name, oldest), name) for name in holdings.nodes_in(nodes) - live)
+        for moment, name in sorted(failures, reverse=True):
+            live |= {name}
+            if replace(tally, live=live).copies_of(nodes) >= tally.wanted_copies:
+                began = max(oldest, moment)
+                break
+        moments.append(began)
+    if len(tally.live) < _wanted_nodes(tally):
         moments += sorted(silent.values())[-1:]
     return min(moments)
 
@@ -159,24 +207,36 @@ def _repair_facts(tally: Tally, down_since: dict[str, datetime]) -> RepairFacts:
     }
     wait = timedelta(seconds=settings.RS3GW_REBUILD_AFTER_SECONDS)
     rebuilds_at = {name: down_since[name] + wait for name in down.difference(plan.given_up)}
+    with_failed_disks = frozenset(_failed_disks(plan.pieces) if plan.pieces else ()) - down
     for name, one in node_maintenance.current().items() if plan.maintained else ():
         # Nobody stands in for it either while its disks are pulled.
-        if name in down or not room_of(name).rebuild_bytes:
+        if name in down | with_failed_disks or not room_of(name).rebuild_bytes:
             rebuilds_at[name] = max(one.ends_at, rebuilds_at.get(name, one.ends_at))
     limit = settings.RS3GW_HEAL_BYTES_PER_SECOND or ASSUMED_BYTES_PER_SECOND
     rate = sum(one["bytes_per_second"] for one in progress.values())
     has_outside = tally.below(1) and outside_copies.may_exist()
+    short, lack = tally.below(tally.wanted_copies), ""
+    if plan.pieces:
+        # A body that is still whole can get copies instead.
+        is_coded = any(max(holdings.counts_in(group), default=1) > 1 for group in short)
+        lack = plan_texts.lack(plan.pieces, *piece_room.lack(plan.pieces, down, is_coded=is_coded))
+        is_enough = not any(piece_room.lack(plan.pieces, down, is_coded=True))
+        room = goal_checks.check(plan.pieces, down) if is_enough else RoomCheck()
+    else:
+        room = check_room(short, rooms, tally.wanted_copies)
     return RepairFacts(
         now=clock.utcnow(),
         bytes_per_second=rate or min(limit, ASSUMED_BYTES_PER_SECOND),
         down=down,
         rebuilds_at=rebuilds_at,
         maintained=frozenset(plan.maintained),
-        can_rebuild=len(rooms) >= tally.wanted_copies and not plan.withheld,
-        room=check_room(tally.below(tally.wanted_copies), rooms, tally.wanted_copies),
+        can_rebuild=len(rooms) >= _wanted_nodes(tally) and not plan.withheld and not lack,
+        lack=lack,
+        with_failed_disks=with_failed_disks,
+        room=room,
         paused=frozenset(name for name, one in progress.items() if one["is_paused"]),
         problems={name: one["problem"] for name, one in progress.items() if one["problem"]},
         has_outside_source=bool(has_outside)
-        and not any(map(down.intersection, tally.below(1)))
+        and not any(down & holdings.nodes_in(group) for group in tally.below(1))
         and not _has_given_up(),
     )

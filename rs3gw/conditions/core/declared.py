@@ -644,6 +644,13 @@ DISKS_SHARED = Condition(
     why_no_alert="It is how the node was set up. A disk that loses its mount later raises "
     "Rs3gwDiskFailed.",
 )
+DISKS_UNPROTECTED = Condition(
+    id="disks_unprotected",
+    tone="info",
+    sentence="{node} loses objects if one of its disks fails",
+    advice="`rs3gw protection set --disks 1 --dry-run` shows what it costs to prevent that. If "
+    "each disk is a RAID, set `--disks 0`.",
+)
 UNKNOWN_FILES = Condition(
     id="unknown_files",
     tone="warn",

@@ -29,21 +29,35 @@ def order_for_writing(disks: Sequence[Disk], name: str) -> list[Disk]:
     return sorted(writable, key=rank)
 
 
+def divide(total_bytes: float, sizes: Sequence[float], each_bytes_max: float) -> list[float]:
+    """Divide bytes among disks by their sizes. What is above the limit goes to the smaller ones."""
+    parts, left = [0.0] * len(sizes), sum(sizes)
+    for index, size in sorted(enumerate(sizes), key=lambda one: -one[1]):
+        parts[index] = min(each_bytes_max, total_bytes * size / max(1, left))
+        total_bytes, left = total_bytes - parts[index], left - size
+    return parts
+
+
 def bytes_to_move(
-    disks: Sequence[Disk], stored_bytes: Mapping[str, int], target_id: str
+    disks: Sequence[Disk],
+    stored_bytes: Mapping[str, int],
+    target_id: str,
+    each_bytes_max: float = math.inf,
 ) -> dict[str, int]:
     """Return how much each disk should give to the target, so that all are equally full.
 
     Args:
         disks: The working disks in use, with the target.
         stored_bytes: The size of the bodies on each, by its ID.
+        each_bytes_max: The size of one piece of each body: no disk takes two.
     """
     sharers = Counter(disk.device for disk in disks)
     room = {d.id: stored_bytes[d.id] + d.free_bytes / sharers[d.device] for d in disks}
-    fraction = sum(stored_bytes[disk.id] for disk in disks) / max(1, sum(room.values()))
-    surplus = {disk.id: stored_bytes[disk.id] - fraction * room[disk.id] for disk in disks}
+    total_bytes = sum(stored_bytes[disk.id] for disk in disks)
+    shares = dict(zip(room, divide(total_bytes, [*room.values()], each_bytes_max), strict=True))
+    surplus = {name: stored_bytes[name] - share for name, share in shares.items()}
     lacking = -surplus[target_id]
-    if lacking <= SHARE_TOLERANCE * fraction * room[target_id]:
+    if lacking <= SHARE_TOLERANCE * shares[target_id]:
         return {}
     givers = {disk_id: size for disk_id, size in surplus.items() if size > 0}
     return {name: int(size * lacking / sum(givers.values())) for name, size in givers.items()}

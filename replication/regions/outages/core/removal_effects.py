@@ -37,6 +37,7 @@ class Facts:
     Attributes:
         copies_before: Copies of each object that are kept now.
         copies_after: Copies that can be kept afterwards.
+        protection: Replaces those two in a region with a protection goal.
         awaited_by: Nodes with a new disk that cannot be members before they have copied from it.
         outage: What stops, has a single copy or cannot be read without the node.
         seconds: How long that takes; None when no speed is known.
@@ -49,6 +50,7 @@ class Facts:
     buckets: int = 0
     copies_before: int = 1
     copies_after: int = 1
+    protection: Effect | None = None
     members: int = 1
     answering: int = 1
     awaited_by: Sequence[str] = ()
@@ -145,6 +147,9 @@ _EFFECTS_BY_STEP = {
 
 
 def _copy_count_effects(facts: Facts) -> Iterator[Effect]:
+    if facts.protection:
+        yield facts.protection
+        return
     after = facts.copies_after
     if after >= facts.copies_before:
         kept = "its copy" if after == 1 else f"its {after} copies"
