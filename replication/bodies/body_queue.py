@@ -142,10 +142,12 @@ def running_jobs() -> list[int]:
     return [NO_JOB, *sorted(row[0] for row in found)]
 
 
-def due(kind: ItemKind, disk: str, limit: int = BATCH_ROWS) -> list[HealingItem]:
+def due(
+    kind: ItemKind, disk: str, limit: int = BATCH_ROWS, jobs: Sequence[int] = ()
+) -> list[HealingItem]:
     """Return the most urgent items of a kind and a disk that are due; all have one job."""
     now = clock.utcnow()
-    jobs = running_jobs() if database.fetch_one(_HAS_ANY, (kind.value, disk)) else []
+    jobs = (jobs or running_jobs()) if database.fetch_one(_HAS_ANY, (kind.value, disk)) else []
     for copies, job in itertools.product(range(COPIES_MAX + 1), jobs):
         if rows := database.fetch_all(_DUE, (kind.value, disk, job, copies, now, limit)):
             fields = (dict(zip(_COLUMNS.split(", "), row, strict=True)) for row in rows)

@@ -18,7 +18,7 @@ from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.core.disk_states import DiskState
 from rs3gw.storage.core.pieces import Block, Piece
 from rs3gw.storage.disks import body_locations, disk_priority, piece_files
-from rs3gw.storage.disks.body_folders import Folder
+from rs3gw.storage.disks.body_folders import Folder, Wait
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 
@@ -48,7 +48,7 @@ class StoredPiece:
         """Return its blocks of a few stripes; none if it is gone, damaged or does not answer."""
         name = self.piece.file_name(body[0])
         if isinstance(self.where, Folder):
-            return _read_here(self.where, name, body[1], stripes)[1]
+            return _read_here(self.where, name, body[1], stripes, Wait.FULLY)[1]
         client = transport.PeerClient(
             self.where.address, node_id=self.key, waits_for_sync=False, level=self.where.level
         )
@@ -65,10 +65,10 @@ class StoredPiece:
 
 
 def _read_here(
-    folder: Folder, name: str, body_bytes: int, stripes: range
+    folder: Folder, name: str, body_bytes: int, stripes: range, wait: Wait
 ) -> tuple[bytes, list[Block]]:
     try:
-        data = piece_files.read_blocks(folder, name, body_bytes, stripes)
+        data = piece_files.read_blocks(folder, name, body_bytes, stripes, wait)
         return data, pieces.split_blocks(name, body_bytes, stripes, data)
     except FileNotFoundError:
         with body_locations.if_possible():
@@ -126,7 +126,10 @@ def handle_read_request(_: Caller, query: BlockQuery) -> bytes:
     if not is_valid or stripes[-1] not in pieces.stripes_of(name, body_bytes).all:
         raise RequestRefused("Name a piece, and up to four of its blocks.")
     folder = body_locations.locate(name)
+    database.release_connections()
+    if not folder.is_readable:
+        return b""
     with disk_priority.behind_clients(applies=query["is_background"]):
-        data = _read_here(folder, name, body_bytes, stripes)[0] if folder.is_readable else b""
+        data = _read_here(folder, name, body_bytes, stripes, Wait.IF_FEW)[0]
     database.answer_without_sync()
     return data

@@ -4,6 +4,7 @@ Data pieces are plain slices, so nothing is decoded while they answer. Any other
 place of one that is gone, damaged or late.
 """
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from functools import partial
@@ -30,7 +31,9 @@ Reading = Future[list[Block]]
 def read(span: Span, found: Collection[StoredPiece]) -> Iterator[bytes]:
     """Yield a span, as far as enough of these pieces can be read."""
     start, end = span.start, span.start + span.length
-    for k in sorted({one.piece.k for one in found}):
+    quick = Counter(one.piece.k for one in found if not one.is_slow)
+    # The form with the most pieces to spare goes around a late one best.
+    for k in sorted({one.piece.k for one in found}, key=lambda k: (k - quick[k], k)):
         reader = _Reader(span.body, [one for one in found if one.piece.k == k])
         # Damage to many pieces may lie in different stripes of one read.
         for stripes_at_once in (BLOCKS_PER_READ, 1):
@@ -42,7 +45,7 @@ def read(span: Span, found: Collection[StoredPiece]) -> Iterator[bytes]:
 
 
 def read_each(body: Body, chosen: Sequence[StoredPiece]) -> Iterator[dict[int, Block]]:
-    """Yield each stripe's blocks of exactly these coded pieces; it ends where one fails."""
+    """Yield each stripe's blocks of exactly these pieces; it ends where one fails."""
     stripes = Stripes(chosen[0].piece.k, body[1]).all
     for first in stripes[::BLOCKS_PER_READ]:
         some = stripes[first : first + BLOCKS_PER_READ]
@@ -53,6 +56,11 @@ def read_each(body: Body, chosen: Sequence[StoredPiece]) -> Iterator[dict[int, B
         if not all(blocks.values()):
             return
         yield from ({n: own[index] for n, own in blocks.items()} for index in range(len(some)))
+
+
+def is_intact(body: Body, stored: StoredPiece) -> bool:
+    stripes = Stripes(stored.piece.k, body[1]).all
+    return 0 < len(stripes) == sum(1 for _ in read_each(body, [stored]))
 
 
 def _start(stored: StoredPiece, body: Body, stripes: range) -> Reading:

@@ -31,9 +31,13 @@ THREADS = 6
 
 
 class Batch:
-    """The first of some items; only the thread that made it may call its methods."""
+    """The first of some items; only the thread that made it may call its methods.
 
-    def __init__(self, items: Sequence[HealingItem]) -> None:
+    Without `gives_way`, it does not end for more urgent items: its work could not be resumed.
+    """
+
+    def __init__(self, items: Sequence[HealingItem], *, gives_way: bool = True) -> None:
+        self._gives_way = gives_way and items[0].kind == ItemKind.FETCH
         job = HealingJob.objects.filter(pk=items[0].job).first()
         self.pace = body_requests.pace if job is None else body_requests.pace_of(job)
         totals = list(accumulate(item.size_bytes for item in items))
@@ -48,7 +52,7 @@ class Batch:
         if not self._is_halted and now - self._asked_at >= POLL_SECONDS:
             self._asked_at = now
             self._is_halted = first.job not in body_queue.running_jobs()
-            if now - self._began_at > 2 * SECONDS_MAX and first.kind == ItemKind.FETCH:
+            if now - self._began_at > 2 * SECONDS_MAX and self._gives_way:
                 waiting = body_queue.due(ItemKind.FETCH, first.disk, limit=1)
                 self._is_halted |= any(one.live_copies < first.live_copies for one in waiting)
         peer_threads.release_database()

@@ -1,6 +1,7 @@
 """Looks at bodies that may be damaged or missing, and puts damaged ones into quarantine."""
 
 import logging
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -9,10 +10,9 @@ from django.conf import settings
 from django.db.models import F
 
 from replication.bodies import body_queue, body_requests, indexed_sizes, outside_copies
-from replication.bodies.core.body_spans import Span
 from replication.bodies.sources import piece_places, piece_reads
 from replication.bodies.steps import piece_making, piece_proofs
-from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
+from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind, RegionBody
 from rs3gw.common import clock, stopping
 from rs3gw.storage import commit
 from rs3gw.storage.core import pieces
@@ -57,8 +57,8 @@ def _check(name: str, item: HealingItem) -> str:
     """Return why a file stays a suspect, if it does."""
     file, inline = body_upkeep.verify_file(name), body_upkeep.verify_inline(name)
     if file and not file.problem and pieces.is_coded(name):
-        indexed_sizes.correct([item])
-        if piece_proofs.is_miscoded((item.sha256, item.size_bytes), pieces.piece_of(name)):
+        body = item.sha256, _body_size(name, item.size_bytes)
+        if piece_proofs.is_miscoded(body, pieces.piece_of(name)):
             file = replace(file, problem="it is not the piece that its body gives")
     for reading in (file, inline):
         if reading and reading.problem:
@@ -72,11 +72,17 @@ def _check(name: str, item: HealingItem) -> str:
     return ""
 
 
+def _body_size(name: str, guessed_bytes: int) -> int:
+    """The index does not know the size of a body that is only kept, and a piece has another."""
+    sha256 = pieces.hash_of(name)
+    counted = RegionBody.objects.filter(pk=sha256).values_list("size_bytes", flat=True)
+    return indexed_sizes.read([sha256]).get(sha256) or counted.first() or guessed_bytes
+
+
 def _rewrite(name: str, item: HealingItem) -> bool:
     if not pieces.is_coded(name):
         return False
-    indexed_sizes.correct([item])
-    body = item.sha256, item.size_bytes
+    body = item.sha256, _body_size(name, item.size_bytes)
     with suppress(StorageError):
         piece_making.rewrite(body, pieces.piece_of(name), body_locations.locate(name))
         return True
@@ -129,7 +135,7 @@ def quarantine(name: str, reading: CheckResult) -> bool:
     read the only copy: it may succeed later.
     """
     sha256 = pieces.hash_of(name)
-    body = sha256, indexed_sizes.read([sha256]).get(sha256, reading.size_bytes)
+    body = sha256, _body_size(name, reading.size_bytes)
     # The other blocks of a damaged piece are still of use.
     may_be_needed = not reading.is_certain or (pieces.is_coded(name) and is_referenced(name))
     if may_be_needed and not _is_readable_without(name, body):
@@ -168,7 +174,11 @@ def _is_readable_without(name: str, body: Body) -> bool:
     own = body_locations.search_pieces(body[0])
     own.pop(pieces.piece_of(name), None)
     others = piece_places.in_folders(own) + piece_places.by_census(body[0])
-    if others and sum(map(len, piece_reads.read(Span(*body, 0, body[1]), others))) == body[1]:
+    # Only wholly intact ones count: their nodes may be putting the others away just now.
+    intact = Counter(
+        piece.k for piece in {o.piece for o in others if piece_reads.is_intact(body, o)}
+    )
+    if any(count >= k for k, count in intact.items()):
         return True
     answers = body_requests.fetch_inventories(body_requests.reachable_peers(), [body])
     return any(one.present for one in answers.values()) or bool(outside_copies.find([body]))

@@ -1,7 +1,8 @@
 """The worker for those fetches whose files this node has to make itself."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from datetime import timedelta
+from functools import partial
 
 from cluster.rpc import peer_threads
 from replication.bodies import (
@@ -36,6 +37,13 @@ def is_needed(body: BodyState, region: RegionState) -> bool:
     return not (is_only_copy and body.nodes & region.up)
 
 
+def next_items(turn: int) -> list[HealingItem]:
+    """Every other turn goes round the jobs, so that new writes need not wait for a long one."""
+    jobs = body_queue.running_jobs()
+    due = partial(body_queue.due, ItemKind.FETCH, WORKER)
+    return (due(jobs=[jobs[turn // 2 % len(jobs)]]) if turn % 2 else []) or due()
+
+
 def has_overdue_writes() -> bool:
     """Return whether new bodies have waited so long that coding no longer steps back."""
     return HealingItem.objects.filter(
@@ -47,17 +55,17 @@ def has_overdue_writes() -> bool:
     ).exists()
 
 
-def _waits_for_drops(works: Iterable[PieceWork]) -> bool:
+def _waits_for_drops(job: int, works: Collection[PieceWork]) -> bool:
     """Coding frees no room until the copies are dropped, so it must not run far ahead of that."""
-    drops = HealingItem.objects.filter(kind=ItemKind.DROP, attempts=0).order_by()
+    drops = HealingItem.objects.filter(kind=ItemKind.DROP, attempts=0, job=job).order_by()
     sizes = drops.values_list("size_bytes", flat=True)[:UNDROPPED_BODIES_MAX]
-    if not all(work.spare for work in works):
+    if not job or not works or not all(work.spare for work in works):
         return False
     return len(sizes) == UNDROPPED_BODIES_MAX or sum(sizes) > UNDROPPED_BYTES_MAX
 
 
 def run(items: Sequence[HealingItem], finish: Callable[[Sequence[HealingItem]], None]) -> None:
-    batch = Batch(first_to_prove(items))
+    batch = Batch(first_to_prove(items), gives_way=False)
     with body_locks(batch.items) as ours:
         view = body_states.current_view()
         states = body_states.still_wanted(ours, view)
@@ -65,7 +73,7 @@ def run(items: Sequence[HealingItem], finish: Callable[[Sequence[HealingItem]], 
             i: PieceWork(s, view.region) for i, s in states.items() if is_needed(s, view.region)
         }
         body_queue.assign_disks(dict.fromkeys(states.keys() - works.keys(), ""))
-        if batch.items[0].job and _waits_for_drops(works.values()):
+        if _waits_for_drops(items[0].job, works.values()):
             peer_threads.release_database()
             clock.sleep(DROP_WAIT_SECONDS)
             return

@@ -73,15 +73,19 @@ def run(items: Sequence[HealingItem]) -> None:
             if (file := _file_to_move(item, state, view.region))
         }
         body_queue.finish(states.keys() - files.keys())
+        # A piece that shares its disk may have that job too, and goes to any other disk.
+        targets = {i: target_id for i, s in states.items() if s.requested or not s.pieces}
         problems = batch.run_side_by_side(
             list(files),
-            lambda item, paced: _move(source, target_id, files[item], paced),
+            lambda item, paced: _move(source, targets.get(item, ""), files[item], paced),
             partial(body_queue.finish, counter=body_queue.MOVED),
             lambda: not may_move_from(disk_id),
         )
     disks = body_locations.disks_of([files[item].name for item in problems])
     # A new disk can do without a file.
-    ended = {item for item in problems if target_id or disks.get(files[item].name) != disk_id}
+    ended = {
+        item for item in problems if targets.get(item) or disks.get(files[item].name) != disk_id
+    }
     body_queue.finish(ended)
     for text in set(problems.values()):
         failed = [item for item in problems.keys() - ended if problems[item] == text]

@@ -5,6 +5,7 @@ this node fetches. So a slow disk delays only its own files, and neither a long 
 limit delays another kind.
 """
 
+import itertools
 import logging
 from collections.abc import Callable
 from concurrent.futures import Future
@@ -109,18 +110,22 @@ def work_on_all() -> None:
 
 
 def work_on(disk: str, kind: ItemKind, seconds_max: float = RUN_SECONDS_MAX) -> None:
-    ends_at = clock.monotonic() + seconds_max
+    ends_at, turns = clock.monotonic() + seconds_max, itertools.count()
     # Backups and regions may be far away.
     limit = member_disks.BODIES_MAX if disk == fetches.OTHER_SOURCES else body_queue.BATCH_ROWS
     with try_lock(f"{kind} {disk}") as is_ours:
         while is_ours and clock.monotonic() < ends_at and _may_work(disk, kind):
-            if not (items := body_queue.due(kind, disk, limit)):
+            is_coding = disk == coding.WORKER
+            items = (
+                coding.next_items(next(turns)) if is_coding else body_queue.due(kind, disk, limit)
+            )
+            if not items:
                 return
             if queue_jobs.needs_repair_job(items):
                 queue_jobs.start_repair(disk)
                 continue
             try:
-                with disk_priority.behind_clients(applies=not _is_urgent(disk, kind)):
+                with disk_priority.behind_clients(applies=not _is_urgent(disk, kind, items[0].job)):
                     STEPS[kind](items)
             except Exception as error:
                 # The items behind these get their turn.
@@ -140,9 +145,9 @@ def _may_work(disk: str, kind: ItemKind) -> bool:
     return disk in _disk_ids() and (kind != ItemKind.MOVE or moves.may_move_from(disk))
 
 
-def _is_urgent(disk: str, kind: ItemKind) -> bool:
+def _is_urgent(disk: str, kind: ItemKind, job: int) -> bool:
     if disk == fetches.CODING:
-        return coding.has_overdue_writes()
+        return not job and coding.has_overdue_writes()
     if kind not in (ItemKind.DELETE, ItemKind.DROP):
         return kind == ItemKind.CHECK
     late = clock.utcnow() - timedelta(seconds=LATE_SECONDS)

@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 
 from django.conf import settings
-from django.db import DatabaseError
+from django.db import DatabaseError, connection
 
 from rs3gw.common import database, node_confirmation
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -53,10 +53,13 @@ _IN_RANGE = (
 )
 _DISKS = "SELECT sha256, disk FROM storage_bodylocation WHERE sha256 IN"
 # The names of a body's pieces sort right after its hash, in any collation.
-_FILES = (
-    "SELECT sha256, disk FROM {keys} wanted CROSS JOIN storage_bodylocation "
-    "WHERE sha256 BETWEEN column1 AND column1 || 'z'"
-)
+_OF_BODY = "storage_bodylocation WHERE sha256 BETWEEN column1 AND column1 || 'z'"
+_FILES = {
+    "sqlite": f"SELECT sha256, disk FROM {{keys}} wanted CROSS JOIN {_OF_BODY}",  # noqa: S608
+    # Without a limit, it expects a ninth of the table for each key.
+    "postgresql": "SELECT sha256, disk FROM {keys} wanted CROSS JOIN LATERAL "  # noqa: S608
+    f"(SELECT sha256, disk FROM {_OF_BODY} ORDER BY sha256 LIMIT 40) files",
+}
 _UNFILLED = "SELECT disk, prefixes FROM storage_locationfill WHERE prefixes <> ''"
 # The hash of a body and its size in bytes.
 Body = tuple[str, int]
@@ -351,7 +354,7 @@ def disks_of(names: Sequence[str]) -> dict[str, str]:
 def files_of(hashes: Sequence[str]) -> dict[str, dict[Piece, str]]:
     """Return the disk of each copy and piece of up to a few hundred bodies, also a failed one."""
     found: dict[str, dict[Piece, str]] = {}
-    for name, disk_id in database.fetch_for_each(_FILES, hashes, ()):
+    for name, disk_id in database.fetch_for_each(_FILES[connection.vendor], hashes, ()):
         found.setdefault(pieces.hash_of(name), {})[pieces.piece_of(name)] = disk_id
     return found
 

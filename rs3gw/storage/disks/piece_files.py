@@ -1,4 +1,4 @@
-"""Reads the files of pieces, and checks each block. Damage raises `OSError`."""
+"""Reads the files of pieces, and checks each block."""
 
 import errno
 import os
@@ -8,16 +8,16 @@ from functools import partial
 
 from rs3gw.storage.core import pieces
 from rs3gw.storage.disks import file_sums
-from rs3gw.storage.disks.body_folders import BodyFile, Folder
+from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait
 
 BLOCKS_PER_READ = 4
 Run = Callable[[Callable[[], bytes]], bytes]
 
 
-def read_blocks(folder: Folder, name: str, body_bytes: int, stripes: range) -> bytes:
+def read_blocks(folder: Folder, name: str, body_bytes: int, stripes: range, wait: Wait) -> bytes:
     """Return the part of a file that has these stripes, for `pieces.split_blocks` to check.
 
-    It does not use the database.
+    It does not use the database, and raises `OSError` or `PieceDamaged`.
     """
     layout = pieces.stripes_of(name, body_bytes)
     start, end = layout.file_offset(stripes.start), layout.file_offset(stripes.stop)
@@ -26,18 +26,18 @@ def read_blocks(folder: Folder, name: str, body_bytes: int, stripes: range) -> b
         file = folder.open_file(name)
         try:
             if os.fstat(file.fileno()).st_size != layout.file_bytes:
-                raise OSError(errno.EIO, "it has the wrong size")
+                raise pieces.PieceDamaged("it has the wrong size")
             if layout.k == 1:
                 file_sums.verify_range_here(file, name, start, end - start)
             return os.pread(file.fileno(), end - start, start)
         finally:
             file.close_now()
 
-    return folder.run(read, size_bytes=end - start)
+    return folder.run(read, size_bytes=end - start, wait=wait)
 
 
 def read_checked(file: BodyFile, name: str, file_bytes: int, run: Run) -> Iterator[bytes]:
-    """Yield all of a coded piece's file; `run` makes each call to the disk."""
+    """Yield all of a coded piece's file; `run` calls the disk. Damage raises `OSError`."""
     with damage_as_os_error():
         header = run(partial(os.pread, file.fileno(), pieces.HEADER.size, 0))
         layout = pieces.stripes_of(name, pieces.body_size(name, header, file_bytes))

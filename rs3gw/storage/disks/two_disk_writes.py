@@ -7,6 +7,7 @@ from functools import partial
 from itertools import count
 from pathlib import Path
 
+from rs3gw.common import database
 from rs3gw.common.named_locks import NamedLock
 from rs3gw.storage.core.disk_states import DiskUse, separate_sizes
 from rs3gw.storage.core.pieces import Piece
@@ -75,6 +76,7 @@ class _StagedTwice(StagedBody):
             return
         lock = NamedLock(body_locations.LOCK_NAME, f"copies {self.sha256_hex}")
         try:
+            database.release_connections()
             if not lock.acquire(body_locations.LOCK_SECONDS_MAX):
                 raise body_locations.BodyLocked
             self._install_both()
