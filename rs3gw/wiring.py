@@ -98,9 +98,9 @@ from replication.repair import eviction, index_repair, returned_members, writer_
 from replication.repair.anti_entropy import comparison_jobs, missing_events
 from replication.repair.healing import disk_reports, leave_handover, scrub
 from replication.repair.placement import map_versions, node_maintenance, room_checks
-from replication.repair.protection import protection_goal, repair_progress
+from replication.repair.protection import goal_status, protection_goal, repair_progress
 from rs3gw.alerts import alert_registers, measuring
-from rs3gw.backup_status import backup_registers, node_backups
+from rs3gw.backup_status import backup_registers, index_copies, node_backups
 from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.crypto import named_keys
 from rs3gw.conditions.core.condition import Finding
@@ -177,6 +177,7 @@ def _connect_membership() -> None:
     disk_space.own_room_bytes.connect(lambda: member_room.own_room().free_bytes)
     body_holders.stored_map.connect(map_versions.stored)
     body_holders.stored_piece_map.connect(map_versions.stored_piece_map)
+    goal_status.index_backup.connect(index_copies.status)
     body_holders.protection_goal.connect(protection_goal.current)
     body_holders.under_maintenance.connect(node_maintenance.current)
     hooks.copy_from.connect(returned_members.copy_from)

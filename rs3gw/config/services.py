@@ -91,7 +91,12 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
     without_effect = _no_effect_warnings(current, wanted, result)
     of_values = (f"{one}: {text}" for one in result.changes for text in _value_warnings(one))
     of_rules = rule_review.effect_warnings(current, wanted, result)
-    warnings = (*without_effect, *of_rules, *of_policies, *of_values, *of_mirrors)
+    of_sections = (
+        f"{one}: {text}"
+        for one in result.changes
+        for text in _SECTIONS[one.kind.section].review(one, is_pruning)
+    )
+    warnings = (*without_effect, *of_rules, *of_policies, *of_values, *of_mirrors, *of_sections)
     return replace(result, warnings=warnings)
 
 
@@ -134,7 +139,7 @@ def required_permissions(wanted: Plan) -> dict[str, str]:
     needed = {}
     for change in wanted.changes:
         section = _SECTIONS[change.kind.section]
-        needed[section.kind.section] = section.permission
+        needed[section.kind.section] = section.change_permission(change) or section.permission
         for name in change.new_values():
             if permission := section.field_permission(name):
                 needed[name] = permission

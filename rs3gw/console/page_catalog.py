@@ -271,8 +271,8 @@ CHAPTERS = {
         Page(
             "Protection",
             "admin:protection",
-            "Objects that have fewer copies than wanted, and when that will be mended.",
-            keywords="degraded redundancy under-replicated",
+            "How many disks or nodes may fail, and the objects that have less than that.",
+            keywords="degraded redundancy under-replicated erasure coding parity raid",
             permission="cluster.view_node",
         ),
         Page(

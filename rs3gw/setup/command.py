@@ -15,10 +15,18 @@ from rs3gw.common.environment import folder_node, rehearsal_mark, systemd_node
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.installation import IS_INSTALLED
 from rs3gw.common.private_file import locked_directory
-from rs3gw.setup import found_backup, node_processes, questions, setup_report, setup_steps
+from rs3gw.setup import (
+    disk_protection,
+    found_backup,
+    node_processes,
+    questions,
+    setup_report,
+    setup_steps,
+)
 from rs3gw.setup.core.choices import Address, Choices, SetupError, checked_name, parse_setting
 from rs3gw.setup.node_files import NodeFiles
 from rs3gw.setup.setup_steps import Outcome
+from rs3gw.storage.core.pieces import PARITY_MAX
 
 COLUMNS = 100
 
@@ -36,6 +44,12 @@ COLUMNS = 100
     "nodes the next one.",
 )
 @click.option("--disks", "--disk", metavar="FOLDER,...", multiple=True, help="Disks for objects.")
+@click.option(
+    disk_protection.FLAG,
+    type=click.IntRange(0, PARITY_MAX),
+    metavar="N",
+    help="So many of the disks may fail. Default: a terminal is asked; otherwise none.",
+)
 @click.option("--name", metavar="NAME", help="The node's name. Default: the host's name.")
 @click.option(
     "--write-mode",
@@ -83,6 +97,8 @@ def setup(*, systemd: bool, folder: str | None, **flags: Any) -> None:
         choices = replace(choices, region=choices.region or backup.region)
     if sys.stdin.isatty() and not files.text():
         choices = questions.complete(choices)
+    is_new = not (backup or files.text())
+    survived_disks = disk_protection.choose(choices, flags["survive_disks"], is_new=is_new)
     files.settings.parent.mkdir(parents=True, exist_ok=True)
     with locked_directory(files.settings.parent):
         if backup:
@@ -94,6 +110,7 @@ def setup(*, systemd: bool, folder: str | None, **flags: Any) -> None:
         node_processes.install_service()  # Again, so that it may write to the disks.
         _say(["Waiting for the service."])
         node_processes.start_service(files, must_restart=outcome is not Outcome.UNCHANGED)
+    _protect_disks(files, choices, outcome, survived_disks)
     if choices.mirror_token:
         setup_steps.join_mirror(files, choices.mirror_token)
         _say([f"This region has joined the mirror of {choices.mirror_token.region}."])
@@ -112,6 +129,17 @@ def main(argv: list[str]) -> int:
     return 1
 
 
+def _protect_disks(files: NodeFiles, choices: Choices, outcome: Outcome, disks: int | None) -> None:
+    if disks:
+        _say(disk_protection.raise_to(files, disks))
+    elif (
+        disks is None
+        and outcome is Outcome.NEW_REGION
+        and (lines := disk_protection.proposal(choices))
+    ):
+        _say(lines)
+
+
 def _find_backup(flags: dict[str, Any]) -> found_backup.FoundBackup:
     backup = found_backup.find(flags)
     if not flags["rehearsal"]:
@@ -126,6 +154,11 @@ def _choices(flags: dict[str, Any]) -> Choices:
         token = questions.read_pasted()
     if token == "":
         raise SetupError("The token is empty. Leave it out to start a new region.")
+    if flags["survive_disks"] and flags["restore"]:
+        raise SetupError(
+            f"Leave out {disk_protection.FLAG}, and run `rs3gw protection set` once the restored "
+            "node is confirmed."
+        )
     settings = dict(map(parse_setting, flags["settings"]))
     if flags["write_mode"]:
         settings["RS3GW_REPLICATION_MODE"] = flags["write_mode"]

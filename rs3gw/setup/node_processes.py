@@ -33,6 +33,12 @@ def run(files: NodeFiles, settings: Path, *words: str, typed: str = "", **variab
     _run(management_command_line(*words), input=typed, stdout=output, **options)
 
 
+def answer_of(files: NodeFiles, *words: str) -> str:
+    """Like `run`, and return the output."""
+    options = _as_node(files, files.settings, {})
+    return _run(management_command_line(*words), input="", stdout=subprocess.PIPE, **options)
+
+
 def output_of(*words: str, **variables: str) -> str:
     """Run a command that needs no node, as this user."""
     # Without any setting, it would become the service's user.

@@ -96,7 +96,7 @@ def advice(mode: ReplicationMode, layout: Layout) -> str:
         return "Writes that a node has not sent yet are lost with it. Use quorum to keep them."
     factor = acks_needed(ReplicationMode.QUORUM, max(1, len(layout.storing)))
     if layout.copies < factor:
-        return f"Large objects would survive more with RS3GW_REPLICATION_FACTOR={factor}."
+        return f"Large objects would survive more after: rs3gw protection set --nodes {factor - 1}"
     return ""
 
 

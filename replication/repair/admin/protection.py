@@ -1,10 +1,16 @@
-"""The page of the objects that have fewer copies than wanted."""
+"""The page of the wanted protection, and of the objects that have less."""
 
 from django.contrib.auth.decorators import permission_required
 from django.http import HttpRequest, HttpResponse
 
 from replication.log.errors import ControlError
-from replication.repair.protection import degraded_objects, protection_status
+from replication.repair.admin.protection_form import form_for
+from replication.repair.protection import (
+    degraded_objects,
+    goal_status,
+    machine_drawing,
+    protection_status,
+)
 from rs3gw.common.web.pages import page, respond
 
 PAGE_ROWS = 50
@@ -15,6 +21,8 @@ PAGE_ROWS = 50
 def protection_page(request: HttpRequest) -> HttpResponse:
     after = request.GET.get("after", "")
     context = {"title": "Protection", "protection": protection_status.current(), "after": after}
+    wanted, machines = goal_status.current(), machine_drawing.draw(goal_status.current_plan())
+    context |= {"wanted": wanted, "machines": machines, "form": form_for(wanted)}
     try:
         context["found"] = degraded_objects.page(after, PAGE_ROWS)
     except ControlError as error:

@@ -22,6 +22,7 @@ from replication.repair.protection.goal_changes import FAILURES_MAX
 from replication.repair.protection.protection_status import Protection
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.people.api_authentication import has_permission
 from rs3gw.people.core.roles import ADMIN_ONLY
 
 ProtectionSerializer = serializer_of(
@@ -126,7 +127,7 @@ class ProtectionView(APIView):
     def post(self, request: Request, data: Data) -> object:
         """Set how many disks or nodes may fail. Objects change their form in the background."""
         allow_lowering, author = data.pop("allow_lowering"), request.user.get_username()
-        if allow_lowering and not request.user.has_perm(ADMIN_ONLY):
+        if allow_lowering and not has_permission(request, ADMIN_ONLY):
             raise exceptions.PermissionDenied("Only an admin may lower the protection.", "role")
         goal = goal_changes.goal_for(**data)
         return goal_changes.change(goal, author=author, allow_lowering=allow_lowering)

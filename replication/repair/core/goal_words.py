@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from replication.bodies.core.piece_plans import PiecePlan
-from rs3gw.common.units import format_bytes
+from rs3gw.common.units import format_size_with_unit
 from rs3gw.storage.core.pieces import CODED_BYTES_MIN
 
 
@@ -25,7 +25,7 @@ def form(plan: PiecePlan) -> str:
     if plan.scheme is None:
         return f"Each object is kept as {copies}."
     return (
-        f"Objects from {format_bytes(CODED_BYTES_MIN)} are coded {plan.scheme}, at "
+        f"Objects from {format_size_with_unit(CODED_BYTES_MIN)} are coded {plan.scheme}, at "
         f"{float(plan.scheme.cost):.3g} times their size. Smaller ones stay {copies}."
     )
 

@@ -19,6 +19,7 @@ from replication.repair.placement import map_versions
 from replication.repair.protection import goal_status, protection_goal
 from replication.repair.protection.goal_status import WantedProtection
 from rs3gw.common.units import format_bytes
+from rs3gw.people import current_login
 from rs3gw.storage.core import erasure_code
 from rs3gw.storage.core.pieces import PARITY_MAX
 from rs3gw.storage.disks import disk_list
@@ -87,6 +88,8 @@ def change(goal: Goal, *, author: str, allow_lowering: bool = False) -> Protecti
         raise ControlError(found.obstacle)
     if found.is_lowering and not allow_lowering:
         raise LoweringNotConfirmed(f"{lowering_warning(found)} Confirm it with allow_lowering.")
+    if found.is_lowering:
+        current_login.require_own_person("lower the protection")
     if found.is_change:
         protection_goal.store(goal, author=author)
     return found

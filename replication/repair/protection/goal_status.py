@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import Protocol
 
 from cluster.conf import default_write_mode
 from cluster.core.config import ReplicationMode
@@ -15,9 +16,20 @@ from replication.log.writes.write_modes import current_layout
 from replication.repair.core import goal_costs, goal_words
 from replication.repair.core.goal_costs import Stored
 from replication.repair.core.goal_words import counted
+from rs3gw.common.slots import Slot
 
 # What a region does until a person sets a goal.
 BY_FACTOR = Goal(copies_only=True)
+
+
+class IndexBackup(Protocol):
+    @property
+    def problem(self) -> str: ...
+
+    def summary(self) -> str: ...
+
+
+index_backup: Slot[[], IndexBackup | None] = Slot()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -106,4 +118,11 @@ def _not_covered(plan: PiecePlan) -> Iterator[str]:
 def _not_covered_alone(plan: PiecePlan) -> Iterator[str]:
     if plan.copies > 2:
         yield "A write in its first moments: it is answered once it is on 2 disks."
-    yield "The index, with the smallest objects: it is in this node's database."
+    index = (
+        "The index, with the smallest objects: if the node's database is lost, it comes back from "
+        "a backup on the disks, without the writes of the last minutes."
+    )
+    backup = index_backup()
+    yield f"{index} {backup.summary()}" if backup else index
+    if backup and backup.problem:
+        yield f"Anything since the last backup of the index, which fails: {backup.problem}"

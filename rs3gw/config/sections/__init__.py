@@ -12,6 +12,7 @@ from rs3gw.config.sections.mirrors import MIRRORS
 from rs3gw.config.sections.notifications import NOTIFICATION_TARGETS
 from rs3gw.config.sections.openings import OPENINGS
 from rs3gw.config.sections.policies import GROUPS, POLICIES
+from rs3gw.config.sections.protection_section import PROTECTION
 from rs3gw.config.sections.regions import REGIONS
 from rs3gw.config.sections.rules import RULES
 from rs3gw.config.sections.storage_classes import STORAGE_CLASSES
@@ -35,6 +36,7 @@ SECTIONS = (
     BANDWIDTH,
     DRILLS,
     STORAGE_CLASSES,
+    PROTECTION,
     BACKUPS,
     ALERT_RULES,
 )

@@ -1,7 +1,7 @@
 """The interface of a configuration section, and helpers for writing one."""
 
 import json
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -29,6 +29,9 @@ class Section:
     Attributes:
         permission: The Django permission needed to change them.
         field_permission: Returns the permission that changing a field needs, "" for no other.
+        change_permission: Returns a higher permission that a change needs, "" for none.
+        review: Takes a planned change, and whether the plan prunes. Returns warnings, or raises
+            `BadConfiguration` if the region cannot take the change.
         read: Returns all objects by name, without their create-only fields.
         save: Takes a change and its author, and creates or changes the object.
         remove: Takes the name of an object and the author.
@@ -48,6 +51,8 @@ class Section:
     save: Callable[[Change, str], object]
     remove: Callable[[str, str], object]
     field_permission: Callable[[str], str] = lambda name: ""
+    change_permission: Callable[[Change], str] = lambda change: ""
+    review: Callable[[Change, bool], Iterable[str]] = lambda change, is_pruning: ()
     homes: Callable[[], Mapping[str, str]] = dict
     orphaned: Callable[[], Collection[str]] = tuple
     bound_to: Callable[[Change | None, str], tuple[str, str] | None] = lambda change, name: None

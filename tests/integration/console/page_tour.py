@@ -168,6 +168,8 @@ def typed_visits(region):
         Visit(f"{objects}&q=big/&state__exact=tombstone&o=-4"),
         Visit(f"{objects}&q=big/&is_latest__exact=1&state__exact=live&o=4"),
         Visit("/admin/buckets/browse/?bucket=logs"),
+        Visit("/admin/protection/change/?disks=0"),
+        Visit("/api/protection/preview?disks=0"),
         Visit("/admin/outage/?node=node-1&region=eu-west-1"),
         Visit(f"/admin/buckets/browse/{photos}&prefix=big/&find=nothing"),
         Visit(f"/admin/buckets/find/{photos}&name=nothing"),

@@ -81,7 +81,7 @@ def test_promise_about_a_zone(zones, expected):
 
 
 def test_advice_names_the_factor_that_matches_the_majority():
-    assert "FACTOR=3" in advice(QUORUM, layout_of("-----", 2))
+    assert "--nodes 2" in advice(QUORUM, layout_of("-----", 2))
     assert not advice(QUORUM, layout_of("-----", 3))
 
 

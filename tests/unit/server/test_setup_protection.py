@@ -1,0 +1,38 @@
+"""What `rs3gw setup` proposes for several disks."""
+
+import io
+import sys
+
+import pytest
+
+from rs3gw.setup import disk_protection
+from rs3gw.setup.core.choices import Choices, SetupError
+from rs3gw.storage.disks import shared_space
+
+
+@pytest.fixture
+def four_disks(tmp_path, monkeypatch):
+    monkeypatch.setattr(shared_space, "space_at", lambda path: shared_space.Space(hash(path)))
+    for name in "abcd":
+        (tmp_path / name).mkdir()
+    return Choices(disks=tuple(str(tmp_path / name) for name in "abcd"))
+
+
+def test_script_gets_only_a_proposal(four_disks):
+    assert disk_protection.choose(four_disks, None, is_new=True) is None
+    assert disk_protection.proposal(four_disks)[-1].endswith("protection set --disks 2")
+
+
+@pytest.mark.parametrize(("typed", "disks"), [("\n", 2), ("4\n0\n", 0)])
+def test_terminal_is_asked(four_disks, monkeypatch, typed, disks):
+    for name, stream in (("stdin", io.StringIO(typed)), ("stdout", io.StringIO())):
+        stream.isatty = lambda: True
+        monkeypatch.setattr(sys, name, stream)
+    assert disk_protection.choose(four_disks, None, is_new=True) == disks
+
+
+def test_folders_on_one_file_system_are_one_disk(tmp_path):
+    choices = Choices(disks=(f"{tmp_path}/a", f"{tmp_path}/b"))
+    assert not disk_protection.proposal(choices)
+    with pytest.raises(SetupError, match="needs 2 disks, and this node has 1"):
+        disk_protection.choose(choices, 1, is_new=True)
