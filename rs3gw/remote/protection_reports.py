@@ -9,10 +9,10 @@ from rs3gw.remote.shared_reports import Report
 
 def status(found: Report) -> Iterator[str]:
     wanted = found["wanted"]
-    yield f"Wanted:  {_summary(wanted)}"
-    yield f"Counted: {' '.join(shared_reports.protection(found))}"
+    yield f"Wanted:   {_summary(wanted)}"
+    yield f"Counted:  {' '.join(shared_reports.protection(found))}"
     if found.get("uncoded_bytes"):
-        yield f"To code: {format_bytes(found['uncoded_bytes'])}"
+        yield f"To code:  {format_bytes(found['uncoded_bytes'])}"
     yield from _space(wanted)
     if wanted["shortfall"]:
         yield wanted["shortfall"]
@@ -22,15 +22,15 @@ def status(found: Report) -> Iterator[str]:
 
 
 def change(found: Report) -> Iterator[str]:
-    yield f"Now:     {_summary(found['before'])}"
+    yield f"Now:      {_summary(found['before'])}"
     if not found["is_change"]:
         yield "That is set already."
         return
-    yield f"Then:    {_summary(found['after'])}"
+    yield f"Then:     {_summary(found['after'])}"
     yield from _space(found["after"])
     if found["written_bytes"]:
         yield (
-            f"Time:    about {format_duration(found['estimated_seconds'])} to write "
+            f"Time:     about {format_duration(found['estimated_seconds'])} to write "
             f"{format_bytes(found['written_bytes'])}, while the region runs."
         )
     yield from found["notes"]
@@ -53,11 +53,11 @@ def _space(wanted: Report) -> Iterator[str]:
     stored = format_bytes(wanted["small_bytes"] + wanted["large_bytes"])
     used, final = format_bytes(wanted["used_bytes"]), format_bytes(wanted["final_bytes"])
     later = "" if used == final else f" now, and {final} in their final form"
-    yield f"Space:   {stored} of objects take {used}{later}."
+    yield f"Space:    {stored} of objects take {used}{later}."
     if wanted["scheme"] and wanted["small_bytes"]:
-        yield f"         {format_bytes(wanted['small_bytes'])} of them are too small to be coded."
+        yield f"          {format_bytes(wanted['small_bytes'])} of them are too small to be coded."
     if capacity_bytes := wanted["capacity_bytes"]:
-        yield f"         The disks hold about {format_bytes(capacity_bytes)} of large objects."
+        yield f"          The disks hold about {format_bytes(capacity_bytes)} of large objects."
 
 
 def _not_covered(wanted: Report) -> Iterator[str]:

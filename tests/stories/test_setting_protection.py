@@ -10,6 +10,8 @@ from django.test import Client
 
 from replication.bodies.core.node_room import Room
 from replication.bodies.core.schemes import Goal
+from replication.models import HealingJob, JobState
+from replication.repair.healing import healing_jobs
 from replication.repair.protection import goal_changes, protection_goal
 from rs3gw.config import services as config
 from rs3gw.config.core.document import BadConfiguration
@@ -89,6 +91,15 @@ def test_wait_names_the_disk_that_is_dead(region_with_disks):
     assert f"{disk.name} does not work" in " ".join(text.split())
 
 
+def test_wait_names_a_paused_job(lone):
+    run("protection set --disks 2 --yes")
+    healing_jobs.count_round()
+    assert HealingJob.objects.filter(state=JobState.RUNNING).update(state=JobState.PAUSED)
+    status, text = set_and_wait(lone, "--disks 2")
+    assert status == 1
+    assert "paused" in text
+
+
 def test_dry_run_uses_the_real_sizes_and_nothing_changes_without_yes(lone):
     after = json.loads(run("protection set --disks 2 --dry-run --json")[1])["after"]
     assert after["used_bytes"] == LARGE_BYTES + SMALL_BYTES
@@ -142,7 +153,7 @@ def test_lowering_needs_an_admin_of_this_site_who_confirms_it(lone, monkeypatch)
         assert post(Role.ADMIN, disks=1, allow_lowering=True) == 403
     assert protection_goal.current().disks == 2
     assert post(Role.ADMIN, disks=1, allow_lowering=True) == 200
-    assert "protection goal" in run("audit --json")[1]
+    assert "protection goal" in run("audit list --json")[1]
 
 
 def test_file_sets_it_and_lowers_it_only_with_prune(lone):

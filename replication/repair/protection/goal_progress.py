@@ -7,22 +7,23 @@ the caller brings back a mark of each member, which keeps later writes out of th
 import re
 import zlib
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
+from functools import partial
 
 from django.db.models import Count, Max, Sum
 
 from cluster import selectors as cluster
 from cluster.peer.serving import Caller, serve
-from cluster.rpc import Endpoint, call_many, json_of
+from cluster.rpc import JSON_OBJECT, Endpoint, call_many
 from replication.bodies import body_holders, body_requests, member_room
 from replication.bodies.census import member_tables, sweeps
 from replication.bodies.core.body_placement import Load
 from replication.bodies.core.schemes import Goal
-from replication.models import BodyChange, HealingItem, ItemKind, JobKind, RegionBody
+from replication.models import BodyChange, HealingItem, ItemKind, JobKind, JobState, RegionBody
 from replication.repair.core import goal_words
 from replication.repair.healing import queue_jobs
 from replication.repair.protection import goal_status, protection_goal, repair_progress
-from rs3gw.common import clock
+from rs3gw.common import clock, json_codec
 from rs3gw.storage.disks import disk_list
 
 COUNTED_ROWS_MAX = 10_000
@@ -53,8 +54,8 @@ class ProgressQuery:
 PROGRESS = Endpoint(
     "POST",
     "/_cluster/protection/progress",
-    request=json_of(ProgressQuery),
-    answer=json_of(ProtectionProgress),
+    request=JSON_OBJECT.converted(partial(json_codec.decode, ProgressQuery), asdict),
+    answer=JSON_OBJECT.converted(partial(json_codec.decode, ProtectionProgress), asdict),
     timeout_seconds=10.0,
 )
 
@@ -148,7 +149,8 @@ def _own_obstacles() -> Iterator[str]:
             yield f"the disk {disk.path} is full. Add a disk, or delete objects."
     if not disk_list.all_disks() and not member_room.own_room().rebuild_bytes:
         yield "it is full. Add a disk, or delete objects."
-    if repair_progress.gossip_section()["is_paused"]:
+    is_paused = any(job.state == JobState.PAUSED for job in queue_jobs.open_jobs())
+    if is_paused or repair_progress.gossip_section()["is_paused"]:
         yield "its job is paused or cancelled. Resume it, or start another with `rs3gw rebalance`."
     failed = HealingItem.objects.filter(kind__in=_CHANGING_KINDS, attempts__gte=FAILED_ATTEMPTS_MIN)
     for item in failed.order_by()[:1]:
