@@ -182,3 +182,25 @@ def test_full_node_that_the_code_can_do_without_refuses_no_write(region_with_dis
     region.wait(3)
     assert on(node, room_left.free_bytes)
     assert region.s3("PUT", "more", body="x" * LARGE_BYTES).status == 200
+
+
+def test_writes_and_a_drain_on_two_nodes_raise_no_finding(coded):
+    region, node = coded(3, 2)
+    node.api("POST", f"disks/{disk_ids(node)[0]}/drain/")
+    for _ in range(5):
+        region.put_some(1)
+        region.wait()
+        assert [findings(one) for one in region.nodes] == [{}, {}]
+    assert not [job for one in region.nodes for job in jobs(one, kind=JobKind.REPAIR)]
+    assert not jobs(node, kind=JobKind.UNLOAD, state__in=OPEN_STATES)
+
+
+def test_dead_disk_can_be_removed_after_going_back_to_copies(coded):
+    region, node = coded(4)
+    dead = disk_ids(node)[0]
+    del node.settings["RS3GW_BODY_DIRS"][0]
+    region.pull(node.disks[0])
+    region.wait(2)
+    region.protect(disks=2, copies_only=True)
+    assert node.rest("DELETE", f"disks/{dead}/").status_code == 204
+    region.wait_for(lambda: dead not in disk_ids(node) and not findings(node))
