@@ -53,6 +53,10 @@ _UPDATE_ITEM = (
 _RETRY_ITEM = (
     "UPDATE replication_healingitem SET next_attempt_at = %s WHERE id = %s AND attempts > 0"
 )
+_END_WAIT = (
+    "UPDATE replication_healingitem SET next_attempt_at = %s "
+    "WHERE id = %s AND attempts = 0 AND next_attempt_at > %s"
+)
 _INSERT_ITEM = (
     "INSERT INTO replication_healingitem (sha256, size_bytes, kind, is_requested, disk, job, "
     "live_copies, next_attempt_at, created_at, attempts, last_error) "
@@ -232,6 +236,10 @@ class _Changes:
             self._rows[_UPDATE_ITEM].append((*fields, *item[:3]))
         if body.count and not body.held.items() <= body.count.held.items():
             self._rows[_RETRY_ITEM].append((self._now, item.id))
+        is_untried = body.state.pieces and item.kind == Step.FETCH and not item.disk
+        if is_untried and (fields[2] < item.live_copies or not self._awaits_coders(body)):
+            soon = self._now + timedelta(seconds=HEAD_START_SECONDS)
+            self._rows[_END_WAIT].append((self._now, item.id, soon))
 
     def _delete_item(self, body: Known, step: Step) -> None:
         assert body.item is not None
@@ -244,6 +252,8 @@ class _Changes:
     def _delay_seconds(self, body: Known, step: Step, job: int) -> float:
         if step is Step.DELETE:
             return min(HEAD_START_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
+        if step is Step.FETCH and self._awaits_coders(body):
+            return float(settings.RS3GW_REBUILD_AFTER_SECONDS)
         is_new = not body.state.was_protected and body.state.place is Place.NOWHERE
         if body.state.pieces and not body.state.requested:
             since_ms = body.count.since_ms if body.count else self._now_ms
@@ -251,6 +261,9 @@ class _Changes:
         if step is Step.FETCH and is_new and job == NO_JOB:
             return min(HEAD_START_SECONDS, settings.RS3GW_HEAL_INTERVAL_SECONDS)
         return 0.0
+
+    def _awaits_coders(self, body: Known) -> bool:
+        return bool(body.state.pieces) and PieceWork(body.state, self._region).awaits_coders
 
     def save(self) -> None:
         for nodes, load in self._groups.items():

@@ -147,6 +147,9 @@ def failures_to_lose(group: Group, live: Collection[str]) -> tuple[int, int]:
 
 
 def copies_in(group: Group, live: Collection[str], copies: int, node_copies: int) -> int:
-    """Return a body's strength; it is below `copies` if fewer than `node_copies` nodes lose it."""
+    """Return a body's strength; it is below `copies` if fewer than `node_copies` nodes lose it.
+
+    The loss of one file lowers it by one at most, on which `Tally.perhaps_below` relies.
+    """
     disks, nodes = failures_to_lose(group, live)
-    return disks if nodes >= node_copies else min(disks, copies - node_copies + nodes)
+    return min(disks, copies - node_copies + nodes) if node_copies > 1 else disks

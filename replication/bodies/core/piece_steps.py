@@ -50,12 +50,15 @@ class PieceWork:
         if body.use is Use.UNUSED:
             return Step.DELETE if self._here else Step.FORGET if self.failed else Step.KEEP
         if own.is_leaving:
-            has_any = any(one.place is not Place.REPLACED_DISK for one in self.files.values())
-            return (
-                Step.SEND if has_any and body.order and body.requested is Step.SEND else Step.WATCH
-            )
+            return Step.SEND if body.requested is Step.SEND and self._must_send() else Step.WATCH
         is_pulled = any(one.place is Place.FAILED_DISK for one in self.files.values())
         return Step.WATCH if is_pulled and own.is_under_maintenance else self._step_for_files()
+
+    def _must_send(self) -> bool:
+        has_any = any(one.place is not Place.REPLACED_DISK for one in self.files.values())
+        # Members that do not keep it have deleted the other pieces.
+        is_useless = self._body.use is Use.KEPT and self._is_lost and not self.failed
+        return has_any and bool(self._body.order) and not is_useless
 
     def _step_for_files(self) -> Step:
         has_spare = self.spare and self._is_enough(self.wanted) and self._can_all_prove()
@@ -83,20 +86,33 @@ class PieceWork:
 
     @cached_property
     def is_settled(self) -> bool:
-        if self.failed or self._body.use is not Use.NEEDED:
-            return not self.failed
+        # A file on a draining disk may wait for a disk without another piece.
+        if any(one.place is not Place.DISK for one in self.files.values()):
+            return False
+        if self._body.use is Use.UNUSED or self._stays_as_it_is:
+            return True
         final = self._coded or self._copies_on(holders_of(self._body, self._region))
         return self._held == _apart(final) and self._is_enough(final)
 
     @cached_property
     def wanted(self) -> Files:
         """A body that cannot be coded for now gets whole copies, unless it is only pieces."""
-        if self._body.use is Use.KEPT:
+        if self._stays_as_it_is:
             return {self._region.own: sorted(self.files)}
-        has_whole = any(piece.k == 1 for own in self._held.values() for piece in pieces_in(own))
-        if self._coded and not self._is_lost and (not has_whole or self._can_complete(self._coded)):
+        if self._can_be_coded and not self.awaits_coders:
             return self._coded
-        return self._copies_on(targets(self._body, self._region))
+        return self._copies
+
+    @cached_property
+    def awaits_coders(self) -> bool:
+        """Whether it lacks protection until other nodes make their pieces.
+
+        They seem to have room, but one of their disks may be full. So this node makes its copies
+        after all, if they take long.
+        """
+        if not self._has_whole or not self._can_be_coded or self._is_protected:
+            return False
+        return bool(self._late_coders) and not self._is_own_turn
 
     @property
     def is_complete(self) -> bool:
@@ -106,9 +122,8 @@ class PieceWork:
     @cached_property
     def spare(self) -> list[Piece]:
         """This node's files that can go when the `wanted` ones exist."""
-        is_for_later = self._coded and self.wanted is not self._coded
-        others = sorted(self._here.keys() - self._own_wanted)
-        return [piece for piece in others if piece.k == 1 or not is_for_later]
+        for_later = self._coded.get(self._region.own, ())
+        return sorted(self._here.keys() - self._own_wanted.union(for_later))
 
     @cached_property
     def to_make(self) -> list[Piece]:
@@ -119,7 +134,8 @@ class PieceWork:
         if not missing or not self._region.copies or not self._live_copies:
             return []
         is_known = self._region.members[self._region.own].is_known or self.failed
-        if not is_known or (self.wanted is self._coded and not self._is_coding_useful()):
+        is_coded = self.wanted is self._coded
+        if not is_known or (is_coded and not (self._is_own_turn and self._is_coding_useful())):
             return []
         missing = [piece for piece in missing if piece.k == missing[0].k]
         return missing[: sum(map(len, self.devices_for(missing[0])))]
@@ -139,8 +155,8 @@ class PieceWork:
         others = {p: one.device for p, one in self._here.items() if p.k == piece.k and p != piece}
         roomy = self._roomy_devices(piece.k)
         free = roomy.difference(others.values())
-        is_gain = piece not in self._here or self._is_crowded(piece)
-        if not is_gain or not self._can_complete(self.wanted):
+        # A spare file may count until it is dropped, so no file moves to its disk.
+        if piece in self._here or not self._can_complete(self.wanted):
             return free, set()
         return free, roomy - free - {others[p] for p in self._own_wanted.intersection(others)}
 
@@ -162,6 +178,62 @@ class PieceWork:
         for number, node in enumerate(self._state.slots):
             found[node].append(Piece(self._region.k, number))
         return dict(found)
+
+    @cached_property
+    def _copies(self) -> Files:
+        return self._copies_on(targets(self._body, self._region))
+
+    @cached_property
+    def _stays_as_it_is(self) -> bool:
+        is_handed_over = any(self._region.members[node].is_leaving for node in self._held)
+        return self._body.use is Use.KEPT and not is_handed_over
+
+    @cached_property
+    def _forms(self) -> set[int]:
+        return {piece.k for own in self._held.values() for piece in pieces_in(own)}
+
+    @property
+    def _has_whole(self) -> bool:
+        return 1 in self._forms
+
+    @cached_property
+    def _can_be_coded(self) -> bool:
+        if not self._coded or self._is_lost:
+            return False
+        if any(map(self._is_tangled, self._late_coders)) and self._can_complete(self._copies):
+            return False
+        return not self._has_whole or self._can_complete(self._coded)
+
+    def _is_tangled(self, node: str) -> bool:
+        """Return whether two of a node's pieces share a disk, and spare ones take its other disks.
+
+        Two changes of the map within one move do that. Copies then protect the body, so that the
+        spare pieces can go.
+        """
+        disks = [d for d in self._held.get(node, ()) if any(p.k == self._region.k for p in d)]
+        wanted = [sum(piece in self._coded[node] for piece in disk) for disk in disks]
+        is_crowded = 0 in wanted and max(wanted) > 1
+        return is_crowded and len(disks) >= self._region.members[node].working_disks
+
+    @cached_property
+    def _late_coders(self) -> list[str]:
+        files = sorted(self._coded.items())
+        return [node for node, own in files if not has_apart(self._held.get(node, ()), own)]
+
+    @cached_property
+    def _is_own_turn(self) -> bool:
+        """Whether this node lacks pieces, and need not wait for another node to make its own.
+
+        Nodes use their last room in the order of their names. Otherwise each could fill it with
+        pieces of other bodies, and none would be complete. A repair does not wait.
+        """
+        region, late = self._region, self._late_coders
+        if region.own not in late[1:]:
+            return region.own in late
+        size_bytes = self._body.size_bytes // region.k
+        ample = sum(size_bytes < room.rebuild_bytes for room in region.devices.values())
+        is_repair = not self._has_whole and not self._is_protected
+        return is_repair or ample >= len(self._coded[region.own])
 
     def _copies_on(self, nodes: Sequence[str]) -> Files:
         """In a region with fewer nodes than copies, they take turns to keep a further one."""
@@ -233,7 +305,7 @@ class PieceWork:
     def _is_coding_useful(self) -> bool:
         """A second code that stays incomplete must not take room for nothing."""
         k, up = self._region.k, self._region.up
-        is_only_code = all(p.k == k for own in self._held.values() for p in pieces_in(own))
+        is_only_code = self._forms == {k}
         reached = sum(self._keeps(node, own) for node, own in self._coded.items() if node in up)
         return is_only_code or self._can_complete(self._coded) or reached - k >= self._live_copies
 
