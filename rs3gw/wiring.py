@@ -100,6 +100,7 @@ from replication.repair.healing import disk_reports, leave_handover, scrub
 from replication.repair.placement import map_versions, node_maintenance, room_checks
 from replication.repair.protection import goal_status, protection_goal, repair_progress
 from rs3gw.alerts import alert_registers, measuring
+from rs3gw.backup.on_disks import index_changes
 from rs3gw.backup_status import backup_registers, index_copies, node_backups
 from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.crypto import named_keys
@@ -294,6 +295,7 @@ def _connect_log() -> None:
 def _connect_backups() -> None:
     waiting_deletes.wake.connect(deletes.wake)
     backup_holds.holds_all_bodies.connect(node_backups.holds_all_bodies)
+    backup_holds.index_may_need.connect(index_changes.may_need_file)
     backup_bodies.exist.connect(node_backups.has_sources)
     backup_bodies.find.connect(_find_in_backups)
     backup_bodies.read.connect(_read_from_backups)

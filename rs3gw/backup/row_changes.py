@@ -90,6 +90,12 @@ def settled_marks(pause: Callable[[float], None]) -> Marks:
     return marks
 
 
+def progress() -> list[int]:
+    """Return numbers that change with these tables, but not when notes are released."""
+    [(released,)] = database.fetch_all("SELECT MAX(position) FROM storage_rowfollower", ())
+    return [max(_last_id(_NOTES), released or 0), *map(_last_id, _NAMES)]
+
+
 def after(position: int) -> Iterator[tuple[int, dict[str, list[int]]]]:
     """Yield batches of notes: the position of the last one, and the IDs by table."""
     query = "SELECT id, source, row_id FROM storage_rowchange WHERE id > %s AND id <= %s"

@@ -4,12 +4,13 @@ import math
 
 from cluster import selectors as cluster
 from rs3gw.backup import backup_turns, restored_versions, row_changes
-from rs3gw.backup_status import node_backups
+from rs3gw.backup.on_disks import index_changes
+from rs3gw.backup_status import index_copies, node_backups
 from rs3gw.backup_status.backup_registers import SCHEDULES
 from rs3gw.backup_status.core.backup_plans import Contents
 from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, background_task
-from rs3gw.common.background_tasks.next_run import IDLE, NextRun
+from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.storage.disks import backup_holds
 
 
@@ -41,9 +42,28 @@ def back_up(**_: object) -> NextRun:
     return NextRun(0.0 if is_restored else max(0.0, first - now))
 
 
+@background_task(
+    "rs3gw.backup.tasks.back_up_index", Every(5.0, "back-up-index"), hangs_after_seconds=86_400
+)
+def back_up_index(**_: object) -> NextRun:
+    """Keep a backup of the index on the object disks of a lone node with protection."""
+    count, state = index_copies.wanted_count(), index_copies.load()
+    if not count and not state.key_ids:
+        return IDLE
+    from rs3gw.backup.on_disks import copy_upkeep
+
+    if count:
+        copy_upkeep.take_turn(count)
+    else:
+        copy_upkeep.end(state)
+    # A disk fails without a commit.
+    return AGAIN
+
+
 @background_task("rs3gw.backup.tasks.trim_row_changes", Every(600.0, "trim-row-changes"))
 def trim_row_changes(**_: object) -> NextRun:
     """Delete the notes of changed rows that no backup needs any more."""
     regional = (one for one in SCHEDULES.read_all().values() if one.is_regional)
-    row_changes.keep_only([one.id for one in regional if not backup_turns.is_relieved(one)])
+    own = [one.id for one in regional if not backup_turns.is_relieved(one)]
+    row_changes.keep_only([*own, *index_changes.followers()])
     return IDLE

@@ -12,9 +12,8 @@ from django.conf import settings
 
 from replication.bodies import body_holders
 from replication.repair.protection import protection_goal
-from rs3gw.common import clock, json_codec, unchanged_files
+from rs3gw.common import clock, identity, json_codec, unchanged_files
 from rs3gw.common.crypto.secretbox import derive_key
-from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.private_file import write_durably
 from rs3gw.storage.disks import disk_list
 
@@ -51,7 +50,7 @@ class State:
     Attributes:
         behind_since: Since when a change or a disk waits for a backup; else 0.
         serial: The time in the name of the newest backup. It grows whatever the clock does.
-        key_ids: Those of the keys that this node has used.
+        key_ids: Those of the keys that this node has used; empty if it keeps no backup.
     """
 
     copies: dict[str, Copy] = field(default_factory=dict)
@@ -86,15 +85,16 @@ def wanted_count() -> int:
     if protection_goal.current() is None or not disk_list.all_disks():
         return 0
     plan = body_holders.current_plan()
-    is_wanted = plan.pieces and plan.pieces.copies > 1 and len(plan.members) <= 1
-    return plan.pieces.copies if plan.pieces and is_wanted else 0
+    is_alone = all(one.node_id == identity.load().node_id for one in plan.members)
+    copies = plan.pieces.copies if plan.pieces and is_alone else 0
+    return copies if copies > 1 else 0
 
 
 def status() -> IndexBackup | None:
     """Return None on a node that keeps no such backup."""
     if not wanted_count():
         return None
-    state = load() or State()
+    state = load()
     copies = {
         disk.path: state.copies[disk.id]
         for disk in disk_list.all_disks()
@@ -131,19 +131,17 @@ def has_key_changed() -> bool:
     return _read(SHOWN_KEY_FILE_NAME) not in ("", key_fingerprint())
 
 
-def load() -> State | None:
+def load() -> State:
     if not (text := _read(FILE_NAME)):
-        return None
+        return State()
     try:
         return json_codec.decode(State, json.loads(text))
-    except (ValueError, Rs3gwError):
+    except ValueError:
         return State()
 
 
-def save(state: State | None) -> None:
-    if state is None:
-        _path(FILE_NAME).unlink(missing_ok=True)
-    elif state != load():
+def save(state: State) -> None:
+    if state != load():
         write_durably(_path(FILE_NAME), json.dumps(json_codec.encode(state)))
 
 

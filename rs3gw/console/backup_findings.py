@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from rs3gw.backup_status import kept_backups, node_backups, other_instances
+from rs3gw.backup_status import index_copies, kept_backups, node_backups, other_instances
 from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
@@ -13,6 +13,7 @@ BACKUPS_NAMED_MAX = 3
 
 
 def backup_findings() -> Iterator[Finding]:
+    yield from _index_findings()
     if not (statuses := node_backups.statuses()):
         return
     yield from _run_findings(statuses)
@@ -35,6 +36,14 @@ def backup_findings() -> Iterator[Finding]:
             yield declared.BACKUP_OF_TWO_INSTANCES.finding(
                 detail=other_instances.describe(schedule, rivals), buttons=[choose], about=name
             )
+
+
+def _index_findings() -> Iterator[Finding]:
+    if status := index_copies.status():
+        if status.problem:
+            yield declared.INDEX_BACKUP_BEHIND.finding(detail=status.problem)
+        if index_copies.has_key_changed():
+            yield declared.DISK_KEY_CHANGED.finding()
 
 
 def _run_findings(statuses: list[node_backups.NodeBackup]) -> Iterator[Finding]:

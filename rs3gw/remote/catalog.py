@@ -108,6 +108,7 @@ ON_MACHINE: Mapping[str, str] = {
     "backup verify": "Check a whole backup.",
     "backup open": "Serve a backup from a temporary folder.",
     "backup restore": "Restore this node from a backup.",
+    "backup disk-key": "Print the key with which a lone node's disks bring it back.",
     "backup secrets": "Write the secrets in a backup to files.",
     "cluster-secret export": "Print the secrets, encrypted, for a node that was down.",
     "cluster-secret take": "Read the output of `export` on that node.",

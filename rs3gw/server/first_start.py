@@ -15,6 +15,7 @@ from cluster.services import joining
 from replication.log.receiving import copy_on_join
 from replication.log.sending import lanes
 from replication.repair.protection import protection_goal
+from rs3gw.backup.on_disks import disk_layout
 from rs3gw.common import identity
 from rs3gw.common.crypto import keyring, secretbox
 from rs3gw.common.environment import env, join_grant
@@ -40,7 +41,7 @@ from rs3gw.storage.disks import (
     s3_bodies,
     unused_bodies,
 )
-from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
+from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused, DiskError
 
 logger = logging.getLogger(__name__)
 KEYS_SHOWN_MAX = 5
@@ -80,6 +81,7 @@ def prepare() -> FirstStart:
     """
     if token_startup.must_join():
         raise token_startup.NotJoined
+    _refuse_disks_of_lost_node()
     _refuse_accidental_standalone()
     minio_user, minio_password = _key_from_minio()
     settings.RS3GW_DATA_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -120,6 +122,13 @@ def _key_from_minio() -> tuple[str, str]:
     is_new = (is_awaited or not identity.path().exists()) and not cluster_conf.is_enabled()
     has_own = settings.RS3GW_INIT_ACCESS_KEY or settings.RS3GW_INIT_SECRET_KEY
     return minio_root_key.read() if is_new and not has_own else ("", "")
+
+
+def _refuse_disks_of_lost_node() -> None:
+    if not identity.path().exists() and (
+        reason := disk_layout.why_no_new_node(settings.RS3GW_BODY_DIRS)
+    ):
+        raise DiskError(reason)
 
 
 def _refuse_accidental_standalone() -> None:

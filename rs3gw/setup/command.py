@@ -66,12 +66,15 @@ COLUMNS = 100
     help="Bring a lost region back from its newest backup there.",
 )
 @click.option(
+    "--recover", is_flag=True, help="Bring a lone node back from its --disks, with --key-file."
+)
+@click.option(
     rehearsal_mark.FLAG,
     is_flag=True,
     help="With --restore: only try it. The node changes nothing outside itself, and cannot be "
     "confirmed.",
 )
-@click.option("--key-file", type=click.File("rb"), help="With --restore: the backup key.")
+@click.option("--key-file", type=click.File("rb"), help="The key for --restore or --recover.")
 @click.option("--at", metavar="TIME", help="With --restore: the newest backup up to then, in UTC.")
 @click.option("--allow-damage", is_flag=True, help="With --restore: go on despite damaged packs.")
 @click.option("--endpoint", metavar="URL", help="For s3://, the address of the S3 endpoint.")
@@ -85,6 +88,7 @@ def setup(*, systemd: bool, folder: str | None, **flags: Any) -> None:
     to a region, and one from `rs3gw mirror invite` makes it a second site.
     """
     choices, files = _choices(flags), _files(folder, is_service=systemd)
+    flags, choices = found_backup.with_recovery(flags, choices)
     found_backup.check_flags(flags, files, has_token=choices.token is not None)
     if flags["restore"]:
         setup_steps.require_empty(files, choices, is_rehearsal=flags["rehearsal"])
@@ -118,7 +122,7 @@ def setup(*, systemd: bool, folder: str | None, **flags: Any) -> None:
         _say(setup_report.after_rehearsal(setup_steps.time_first_start(files)))
     _say([setup_report.next_step(files, outcome)])
     if backup and outcome is Outcome.RESTORED:
-        _say(setup_report.after_restore(backup.body_bytes, setup_steps.free_bytes(files)))
+        _say(setup_report.after_restore(backup, setup_steps.free_bytes(files)))
 
 
 def main(argv: list[str]) -> int:

@@ -4,7 +4,7 @@ import json
 import sys
 import tempfile
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import IO, Any
 
@@ -12,10 +12,11 @@ from rs3gw.backup.core.backup_names import NAME_ONE
 from rs3gw.common.environment.systemd_node import HIDDEN_FROM_SERVICES
 from rs3gw.common.text_files import decode_text
 from rs3gw.setup import node_processes, questions
-from rs3gw.setup.core.choices import SetupError
+from rs3gw.setup.core.choices import Choices, SetupError
 from rs3gw.setup.node_files import NodeFiles
 
 SECRET_BYTES_MAX = 64 * 1024
+FROM_DISKS = "--from-disks"
 _OF_ENDPOINT = ("endpoint", "signing_region", "access_key")
 _OF_RESTORE = ("key_file", "at", "allow_damage", "rehearsal", "secret_key_file", *_OF_ENDPOINT)
 
@@ -59,6 +60,23 @@ class FoundBackup:
             key_file.unlink(missing_ok=True)
 
 
+def with_recovery(flags: dict[str, Any], choices: Choices) -> tuple[dict[str, Any], Choices]:
+    """Turn `--recover` into a restore whose destination is the disks."""
+    if not flags["recover"]:
+        return flags, choices
+    if choices.token or any(flags[name] for name in ("restore", "at", "rehearsal", "endpoint")):
+        raise SetupError("--recover takes no token, --restore, --at, --rehearsal or --endpoint.")
+    if not (choices.disks and flags["key_file"]):
+        raise SetupError(
+            "Give --disks the folders of all disks that are left, and --key-file the key that "
+            "`rs3gw backup disk-key` printed on their node."
+        )
+    disks = ",".join(choices.disks)
+    # Settings that have outlived the data may name dead disks.
+    settings = {**choices.settings, "RS3GW_BODY_DIRS": disks}
+    return flags | {"restore": disks}, replace(choices, settings=settings)
+
+
 def check_flags(flags: Mapping[str, Any], files: NodeFiles, *, has_token: bool) -> None:
     place = flags["restore"]
     if place is None:
@@ -87,7 +105,10 @@ def find(flags: Mapping[str, Any]) -> FoundBackup:
 
 
 def _find(flags: Mapping[str, Any], key: str, variables: Mapping[str, str]) -> FoundBackup:
-    options = ["--first-node", *_options(flags, *_OF_ENDPOINT)]
+    options = [
+        FROM_DISKS if flags["recover"] else "--first-node",
+        *_options(flags, *_OF_ENDPOINT),
+    ]
     with tempfile.TemporaryDirectory() as folder:
         key_file = Path(folder, "backup.key")
         key_file.write_text(key, "utf-8")

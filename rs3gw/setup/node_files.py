@@ -77,6 +77,11 @@ class NodeFiles:
         with suppress(KeyError):  # Its owner may have no name.
             if not self.is_service or folder.owner() == USER:
                 return
+        if any(folder.glob("disk-*/")):
+            raise SetupError(
+                f"{folder} is a disk of another user's node. If that node is gone, run "
+                f"`chown -R {USER}: {folder}`."
+            )
         if any(entry.name != "lost+found" for entry in folder.iterdir()):
             raise SetupError(
                 f"{folder} has files of another user. Use a folder in it, such as {folder / USER}."

@@ -9,6 +9,7 @@ from rs3gw.common.environment import rehearsal_mark
 from rs3gw.common.units import format_bytes
 from rs3gw.setup import node_processes
 from rs3gw.setup.core.choices import DEFAULT_REGION, Choices
+from rs3gw.setup.found_backup import FROM_DISKS, FoundBackup
 from rs3gw.setup.node_files import NodeFiles
 from rs3gw.setup.setup_steps import ADMIN_USER, Outcome
 from rs3gw.setup.wanted_settings import ADVERTISED, NAME, s3_port
@@ -21,6 +22,10 @@ HEADLINES = {
     Outcome.CHANGED: "{node} in {region} has new settings.",
     Outcome.UNCHANGED: "{node} in {region} is set up already. Its settings are unchanged.",
 }
+AFTER_RECOVERY = (
+    "Then confirm it. Until you do, it does not back up its index:\n  rs3gw confirm\n"
+    "The files of objects that are newer than the index stay, as `rs3gw unknown-files` shows."
+)
 
 
 def summary(files: NodeFiles, outcome: Outcome) -> Iterator[str]:
@@ -55,7 +60,11 @@ def warnings(choices: Choices) -> Iterator[str]:
         yield f"This shell sets {', '.join(names)}. Setup ignored that; other commands do not."
 
 
-def after_restore(body_bytes: int, free_bytes: int) -> Iterator[str]:
+def after_restore(backup: FoundBackup, free_bytes: int) -> Iterator[str]:
+    if FROM_DISKS in backup.options:
+        yield AFTER_RECOVERY
+        return
+    body_bytes = backup.body_bytes
     yield (
         "If the old nodes are gone for good, confirm this one, and let others join:\n"
         "  rs3gw confirm\n  rs3gw join-token create"

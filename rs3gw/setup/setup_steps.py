@@ -11,6 +11,7 @@ from enum import Enum, auto
 from hashlib import sha256
 from pathlib import Path
 
+from rs3gw.backup.on_disks import disk_layout
 from rs3gw.common.environment import env_file, join_grant, rehearsal_mark
 from rs3gw.common.private_file import sync_directory
 from rs3gw.setup import node_processes, wanted_settings
@@ -50,6 +51,10 @@ def configure(files: NodeFiles, choices: Choices) -> Outcome:
             f"{data_dir} has the data of the node {name}, but there is no {files.settings}. Start "
             "that node as before, or set up a new one in an empty folder."
         )
+    listed = {**present, **choices.settings}.get("RS3GW_BODY_DIRS", "").split(",")
+    disks = choices.disks or list(filter(None, map(str.strip, listed)))
+    if not choices.join_token and (reason := disk_layout.why_no_new_node(disks)):
+        raise SetupError(reason)
     if files.text().startswith(HEADER) and not choices.token:
         # A new region would also bring the first login and key back to the other members.
         raise SetupError(
@@ -199,7 +204,8 @@ def require_empty(files: NodeFiles, choices: Choices, *, is_rehearsal: bool) -> 
         if (name := stored_name(data_dir)) and not _is_restore_open(files, data_dir):
             raise SetupError(
                 f"{data_dir} has the data of the node {name}, and a restore needs an empty machine "
-                "or folder. Nothing was changed. To start that node, leave out --restore."
+                "or folder. Nothing was changed. To start that node, leave out --restore or "
+                "--recover."
             )
 
 

@@ -83,10 +83,11 @@ class Machine:
             "RS3GW_WEB_PROCESSES": "1",
         }
 
-    def install(self, manage):
+    def install(self, manage, prefix=""):
         self._manage = manage
         program = self.home / "bin" / "rs3gw"
-        program.write_text(f'#!/bin/sh\nexec {shlex.join([sys.executable, str(manage)])} "$@"\n')
+        command = shlex.join([sys.executable, str(manage)])
+        program.write_text(f'#!/bin/sh\nexec {prefix} {command} "$@"\n')
         program.chmod(0o700)
 
     def add_settings(self, settings):

@@ -39,8 +39,10 @@ def restore(
     Args:
         trial_rows: Restore only about so many versions, for a node that is thrown away.
     """
+    if found.of_region and not found.manifest["has_bodies"]:
+        raise BackupError("This is the index on a node's disks. Use `rs3gw setup --recover`.")
     if not is_replacing:
-        _require_unused_database()
+        require_unused_database()
     if backup := found.of_region:
         source_id = backup_sources.source_id(
             location.plan, backup.name.schedule_id, backup.name.key_id
@@ -60,7 +62,7 @@ def restore(
     return summary, file_merging.add_bodies_of_other_nodes(location, found)
 
 
-def _require_unused_database() -> None:
+def require_unused_database() -> None:
     """A PostgreSQL database outlives the data directory, and may be newer than the backup."""
     is_outside = connection.vendor != "sqlite"
     has_tables = is_outside and Node._meta.db_table in connection.introspection.table_names()

@@ -33,11 +33,17 @@ _LEFT_OUT = frozenset(
 class IndexCopy:
     """`follower` is the name under which it has changes noted."""
 
-    def __init__(self, packs: PackSet, follower: str, pause: Callable[[float], None]) -> None:
+    def __init__(
+        self,
+        packs: PackSet,
+        follower: str,
+        pause: Callable[[float], None],
+        rows_of: type[TableRows] = TableRows,
+    ) -> None:
         self._packs, self._follower, self._pause = packs, follower, pause
         self._file, self._blocks = packs.catalog.file, packs.blocks
         models = tables.backed_up_models(has_index=True).items()
-        self._tables = {name: TableRows(name, one) for name, one in models if name not in _LEFT_OUT}
+        self._tables = {name: rows_of(name, one) for name, one in models if name not in _LEFT_OUT}
         self.columns = {name: rows.columns for name, rows in self._tables.items()}
 
     def prepare(self) -> None:

@@ -1,5 +1,6 @@
 """A region's backup at its destination, as commands read it."""
 
+import math
 import shutil
 import tempfile
 from collections.abc import Collection, Iterator
@@ -161,6 +162,7 @@ class RegionBackup:
 
     def _lost(self, catalog: Catalog, damaged: Collection[str]) -> Iterator[str]:
         read = pack_reads.body_reader(self.store, catalog)
+        size_max = self.head.manifest.get("packed_body_max_bytes", math.inf)
         for name, bodies in pack_reads.versions(read, self.head):
-            if not all(catalog.copies(sha256, damaged) for sha256, _ in bodies):
+            if not all(catalog.copies(one, damaged) for one, size in bodies if size <= size_max):
                 yield printable(name)

@@ -1075,6 +1075,21 @@ BACKUP_OVERDUE = Condition(
     subject=Subject.BACKUP,
     alerts=[Alert("Rs3gwBackupOverdue", "A backup is overdue")],
 )
+INDEX_BACKUP_BEHIND = Condition(
+    id="index_backup_behind",
+    tone="warn",
+    sentence="The backup of the index on the disks of {node} has failed or is late",
+    advice="Without the machine, the disks may bring back only an older state. Check `rs3gw "
+    "disks`, the room in the data directory, and the worker's log.",
+    alerts=[Alert("Rs3gwIndexBackupBehind", "The index is not backed up", for_seconds=5 * _MINUTE)],
+)
+DISK_KEY_CHANGED = Condition(
+    id="disk_key_changed",
+    tone="warn",
+    sentence="The key that brings {node} back from its disks has changed with its secret key",
+    advice="Run `rs3gw backup disk-key` on the node, and keep the new key off the machine.",
+    alerts=[Alert("Rs3gwDiskKeyChanged", "The kept disk key no longer works")],
+)
 ENCRYPTION_KEYS_PENDING_DELETION = Condition(
     id="encryption_keys_pending_deletion",
     tone="warn",

@@ -7,6 +7,7 @@ from django.conf import settings
 
 from replication.log.errors import ControlError
 from replication.regions.sync_status.remote_copies import RemoteCopies
+from rs3gw.backup_status import index_copies
 from rs3gw.common.crypto import named_keys
 from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
@@ -71,6 +72,12 @@ _GOALS = {
         Button("Open backups", "admin:backups"),
         note=readiness.backup_note,
         undone_by=[declared.NODE_UNCONFIRMED],
+    ),
+    "disk_key": _Goal(
+        "The key that brings the node back from its disks was fetched",
+        "Keep the disk key off the machine",
+        lambda _: readiness.disk_key(),
+        applies=lambda: bool(index_copies.wanted_count()),
     ),
     "alerts": _Goal(
         "Alerts reach somebody from each region",

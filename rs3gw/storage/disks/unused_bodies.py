@@ -46,6 +46,7 @@ FULL_DISK_GRACE_SECONDS = 60.0
 FULL_DISK_RESERVES = 4
 # A disk keeps the short grace period for so long, or only the first deletes would make room soon.
 FULL_DISK_MEMORY_SECONDS = 300.0
+FULL_DISK_HOLD_SECONDS = 600.0
 RETRY_SECONDS = 60.0
 TURN_SECONDS = 2.0
 # The seconds until a body is looked at again; None if it is gone, or in use again.
@@ -166,11 +167,20 @@ def _delete_file(folder: Folder, sha256: str, cutoff: float) -> Delay:
     trashed = folder.stat(folder.trash_name(sha256))
     if trashed and trashed.st_ctime > cutoff:
         return trashed.st_ctime - cutoff
+    if trashed and _waits_for_index_backup(folder, trashed.st_ctime):
+        return RETRY_SECONDS
     if trashed and not is_referenced(sha256):
         folder.run(
             partial(folder.trash_path(sha256).unlink, missing_ok=True), size_bytes=trashed.st_size
         )
     return None
+
+
+def _waits_for_index_backup(folder: Folder, trashed_at: float) -> bool:
+    """A recovery takes files out of the trash. But a backup that fails must not fill the disks."""
+    return backup_holds.index_may_need(trashed_at) and (
+        clock.now() - trashed_at < FULL_DISK_HOLD_SECONDS or not is_nearly_full(folder)
+    )
 
 
 def _trash(folder: Folder, sha256: str, status: os.stat_result, cutoff: float) -> Delay:

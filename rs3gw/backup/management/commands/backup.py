@@ -29,10 +29,12 @@ from rs3gw.backup.backup_encryption import BackupKey, read_key
 from rs3gw.backup.core.backup_names import SUFFIX
 from rs3gw.backup.core.region_format import HEAD_SUFFIX
 from rs3gw.backup.destinations import Destination
+from rs3gw.backup.on_disks.disk_recovery import Recovery
 from rs3gw.backup.region import finding, first_node
 from rs3gw.backup.region.finding import Found, Location
 from rs3gw.backup.rehearsal import rehearsal_node
 from rs3gw.backup.services import Summary
+from rs3gw.backup_status import index_copies
 from rs3gw.backup_status.core.backup_plans import Plan, with_valid_destination
 from rs3gw.common import clock, node_confirmation, typed_values
 from rs3gw.common.connection_errors import printable
@@ -77,6 +79,7 @@ class Command(ReportCommand):
         listing = actions.add_parser("list", help="list the backups in a folder or a bucket")
         listing.add_argument("file", metavar="place", help="a folder, or s3://bucket/prefix")
         add_json_option(listing)
+        add_json_option(actions.add_parser("disk-key", help="print the key of the index on disks"))
         verify = actions.add_parser("verify", help="check a whole backup")
         open_action = actions.add_parser("open", help="serve a backup from a temporary folder")
         open_action.add_argument(
@@ -107,6 +110,9 @@ class Command(ReportCommand):
         restore.add_argument("--trial-rows", type=int, default=0, help=argparse.SUPPRESS)
         for action in (restore, secrets):
             action.add_argument("--first-node", action="store_true", help=argparse.SUPPRESS)
+            action.add_argument(
+                "--from-disks", action="store_true", help="`file` is a node's disks, with commas"
+            )
         for action in (listing, verify, open_action, restore, secrets):
             action.add_argument("--endpoint", default="", metavar="URL", help="for s3://")
             action.add_argument("--signing-region", default=Plan.signing_region)
@@ -124,7 +130,33 @@ class Command(ReportCommand):
         if action == "list":
             self._list(options)
             return
+        if action == "disk-key":
+            self.show({"key": index_copies.key()}, [index_copies.key()])
+            index_copies.note_key_shown()
+            return
         key = read_key(options["key_file"], options["passphrase_file"])
+        if options.get("from_disks"):
+            self._handle_disks(key, options)
+        else:
+            self._handle_backup(key, options)
+
+    def _handle_disks(self, key: BackupKey, options: dict[str, Any]) -> None:
+        if options["at"] or options.get("rehearsal"):
+            raise CommandError("--from-disks takes neither --at nor --rehearsal.")
+        recovery = Recovery([one.strip() for one in options["file"].split(",") if one.strip()], key)
+        if options["action"] == "secrets":
+            secrets = recovery.backups[0].head.manifest["secrets"]
+            self._write_secrets(secrets, options["output"], backup=recovery.describe())
+            return
+        rehearsal_mark.require_restorable(settings.RS3GW_DATA_DIR, is_rehearsal=False)
+        summary = recovery.restore(
+            is_replacing=options["replace"], allows_damage=options["allow_damage"]
+        )
+        self._show_summary("The node is recovered from its disks", summary)
+        self.progress(*_unreadable_objects(), *region_settings.changes(), REGION_UNCONFIRMED)
+
+    def _handle_backup(self, key: BackupKey, options: dict[str, Any]) -> None:
+        action = options["action"]
         if action == "create":
             self._create(key.bare(), options)
             return

@@ -1,0 +1,115 @@
+"""Chooses the disks for the backup of the index, keeps it current there, and removes it."""
+
+import logging
+import math
+from contextlib import suppress
+
+from replication.bodies.errors import TransferInterrupted
+from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.on_disks import copy_writing, index_changes
+from rs3gw.backup.on_disks.disk_layout import STORE_ID
+from rs3gw.backup.packs import pack_store
+from rs3gw.backup_status import index_copies
+from rs3gw.backup_status.index_copies import Copy, State
+from rs3gw.common import clock
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
+from rs3gw.storage.disks import disk_list
+
+logger = logging.getLogger(__name__)
+PAUSE_SECONDS, RETRY_SECONDS = 60.0, 15.0
+# A disk that needs the whole index lets the others have their turn this often.
+TURN_SECONDS = 60.0
+# Then another disk is tried, which costs a whole backup.
+FAILURES_MAX = 2
+
+
+def take_turn(count: int) -> None:
+    """Bring the backup up to date on so many disks. If it is, no disk is touched."""
+    state, mark = index_copies.load(), index_changes.mark()
+    chosen = _choose(state, count)
+    copies = {disk: state.copies.setdefault(disk.id, Copy()) for disk in chosen}
+    behind = [disk for disk in chosen if copies[disk].mark != mark or copies[disk].failures]
+    if (key_id := pack_store.key_id(index_copies.key(), STORE_ID)) not in state.key_ids:
+        state.key_ids.append(key_id)
+        # What was made with the former key stays until it is replaced.
+        state.behind_since = clock.now()
+    if behind or not chosen:
+        state.behind_since = min(state.behind_since or math.inf, clock.now())
+    index_copies.save(state)
+    for disk in behind:
+        if _is_due(copies[disk]):
+            _write(state, disk)
+    waits = any(copies[one].failures or copies[one].made_at < state.behind_since for one in behind)
+    if chosen and not waits and (state.behind_since or len(state.copies) > len(chosen)):
+        _erase_others(state, chosen, key_id)
+        state.behind_since = 0.0
+        index_copies.save(state)
+
+
+def end(state: State) -> None:
+    """Remove a backup that nothing keeps current any more."""
+    for disk in _working_disks():
+        with suppress(BackupError):
+            copy_writing.mark_ended(disk, state.serial)
+    _erase_others(state, [], "")
+    index_copies.save(State(serial=state.serial))
+
+
+def _choose(state: State, count: int) -> list[Disk]:
+    """A backup stays on its disk as long as that works."""
+
+    def rank(disk: Disk) -> tuple[object, ...]:
+        copy = state.copies.get(disk.id)
+        return (
+            copy.failures // FAILURES_MAX if copy else 0,
+            disk.use != DiskUse.IN_USE,
+            not (copy and copy.made_at),
+            copy is None,
+            disk.state != DiskState.OK,
+            -disk.free_bytes,
+        )
+
+    by_device: dict[int, Disk] = {}
+    for disk in sorted(_working_disks(), key=rank):
+        if disk.use != DiskUse.DRAINED:
+            by_device.setdefault(disk.device, disk)
+    return list(by_device.values())[:count]
+
+
+def _is_due(copy: Copy) -> bool:
+    pause_seconds = RETRY_SECONDS if 0 < copy.failures < FAILURES_MAX else PAUSE_SECONDS
+    return not 0 <= clock.now() - copy.tried_at < pause_seconds
+
+
+def _write(state: State, disk: Disk) -> None:
+    copy, began_at, mark = state.copies[disk.id], clock.now(), index_changes.mark()
+    takes_turns = not copy.made_at and any(one.made_at for one in state.copies.values())
+    state.serial = max(state.serial + 1, int(began_at))
+    index_copies.save(state)
+    try:
+        copy_writing.CopyRun(disk, TURN_SECONDS if takes_turns else math.inf).write(state.serial)
+    except TransferInterrupted:
+        return
+    except Rs3gwError as error:
+        logger.warning("the index was not backed up to %s: %s", disk.path, error.message)
+        copy.failures, copy.problem = copy.failures + 1, error.message
+    else:
+        copy.made_at, copy.mark, copy.failures, copy.problem = began_at, mark, 0, ""
+    copy.tried_at = clock.now()
+    index_copies.save(state)
+
+
+def _erase_others(state: State, chosen: list[Disk], key_id: str) -> None:
+    """A disk that is away now is erased with the first backup after its return."""
+    state.copies = {disk.id: state.copies[disk.id] for disk in chosen}
+    index_copies.save(state)
+    copy_writing.keep_catalogs(state.copies, key_id)
+    for disk in _working_disks():
+        kept = {key_id} if disk.id in state.copies else set()
+        with suppress(BackupError):
+            copy_writing.erase(disk, set(state.key_ids) - kept)
+
+
+def _working_disks() -> list[Disk]:
+    return [disk for disk in disk_list.all_disks() if disk.is_working]

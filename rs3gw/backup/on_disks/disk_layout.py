@@ -1,0 +1,32 @@
+"""Where a disk has the backup of the index. `rs3gw setup` looks there without Django."""
+
+import shlex
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+FOLDER = "index"
+# It stands where other backups have the ID of their schedule.
+STORE_ID = "00000000"
+# The name of an empty file, before a `serial`: backups up to that are out of date.
+ENDED = "ended-"
+HEADS = "*.rs3gw-region"
+
+
+def files_on(disk: str, pattern: str) -> list[Path]:
+    with suppress(OSError):
+        return sorted(Path(disk).glob(f"disk-*/{FOLDER}/{pattern}"))
+    return []
+
+
+def why_no_new_node(disks: Sequence[str]) -> str:
+    """Return "" unless these disks could bring a node back."""
+    found = [disk for disk in disks if files_on(disk, HEADS)]
+    if not found:
+        return ""
+    return (
+        f"{found[0]} has the objects of a node, and a backup of its index. If that node's data "
+        "directory is only not mounted, mount it. If it is lost, bring the node back:\n"
+        f"  rs3gw setup --recover --disks {shlex.quote(','.join(disks))} --key-file FILE\n"
+        "For a container, see docs/guide/recover-from-disks.md. A new node needs empty disks."
+    )

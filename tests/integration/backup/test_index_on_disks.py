@@ -1,0 +1,260 @@
+"""A lone node with protection keeps its index on its disks, and comes back from them."""
+
+import io
+import os
+import shutil
+import threading
+from itertools import combinations, count
+from pathlib import Path
+
+import pytest
+from django.conf import settings
+from django.core.management import CommandError, call_command
+
+from cluster import selectors as cluster
+from replication.bodies.core.schemes import Goal
+from replication.repair.protection import protection_goal
+from rs3gw.backup import tasks
+from rs3gw.backup.backup_encryption import BackupKey
+from rs3gw.backup.destinations import FolderDestination
+from rs3gw.backup.on_disks import copy_upkeep, disk_destination
+from rs3gw.backup.on_disks.disk_recovery import Recovery
+from rs3gw.backup_status import index_copies, node_backups
+from rs3gw.common import clock, commit_detection, node_confirmation
+from rs3gw.console.checklist import readiness
+from rs3gw.console.machine_findings import machine_findings
+from rs3gw.storage.core.disk_states import DiskUse
+from rs3gw.storage.disks import disk_changes, disk_list, disk_probes, unknown_files
+from rs3gw.storage.models import RowFollower
+from tests.integration.backup import schedules
+from tests.integration.backup.schedules import SMALL, collect, delete, flip, packs, put_some
+from tests.integration.storage.disks.disk_helpers import entry, read_all
+from tests.simulation.regions.body_life.disk_region import own_file_system
+
+FILE = 40_000
+
+
+@pytest.fixture
+def disks(folder, settings, monkeypatch, tmp_path):
+    monkeypatch.setattr(disk_probes, "space_at", own_file_system)
+    monkeypatch.setattr(copy_upkeep, "PAUSE_SECONDS", 0)
+    monkeypatch.setattr(copy_upkeep, "RETRY_SECONDS", 0)
+    settings.RS3GW_BODY_DIRS = [str(tmp_path / name) for name in "abcd"]
+    disk_probes.check_all()
+    cluster.invalidate_cache()
+    protection_goal.store(Goal(disks=2))
+    keep_key(tmp_path)
+    yield list(map(Path, settings.RS3GW_BODY_DIRS))
+    for name in (index_copies.FILE_NAME, index_copies.SHOWN_KEY_FILE_NAME):
+        (settings.RS3GW_DATA_DIR / name).unlink(missing_ok=True)
+    shutil.rmtree(settings.RS3GW_DATA_DIR / "index-catalogs", ignore_errors=True)
+
+
+def keep_key(directory):
+    call_command("backup", "disk-key", stdout=(said := io.StringIO()))
+    (directory / "key").write_text(said.getvalue())
+
+
+def back_up():
+    tasks.back_up_index()
+    return list(map(Path, index_copies.status().disks))
+
+
+def recover(disks):
+    named = ",".join(map(str, disks))
+    return schedules.command(disks[0], "restore", named, "--from-disks", "--replace")
+
+
+def found_on(disks):
+    return Recovery(list(map(str, disks)), BackupKey(settings.SECRET_KEY, False)).backups
+
+
+def files(*disks):
+    paths = (path for disk in disks for path in disk.glob("*/index/**/*"))
+    return {path: path.stat().st_size for path in paths if path.is_file()}
+
+
+def conditions():
+    return {one.id for one in machine_findings()} & {"index_backup_behind", "disk_key_changed"}
+
+
+def test_recovery_has_deleted_objects_and_keeps_newer_files(disks, settings):
+    objects = put_some(tiny=50, small=SMALL, file=FILE, empty=0)
+    settings.RS3GW_INLINE_BODY_MAX_BYTES = 100
+    back_up()
+    stored = b"".join(map(Path.read_bytes, files(*disks)))
+    assert objects["small"] not in stored and b"photos" not in stored
+    for key in objects:
+        delete(key)
+    put_some(later=FILE), collect(3)
+    later = entry("later").sha256
+
+    recover(disks)
+
+    node_confirmation.confirm(), back_up(), collect(3)
+    assert read_all(objects) == objects
+    assert {one.name[:64] for one in unknown_files.waiting()} == {later}
+    assert list(disks[0].parent.glob(f"*/*/blobs/*/{later}"))
+
+
+def test_deleted_file_goes_once_no_backup_has_its_object(disks, tmp_path):
+    put_some(file=FILE), back_up()
+    pattern = f"{entry('file').sha256}*"
+    delete("file"), back_up(), collect(3)
+    assert not list(tmp_path.rglob(pattern))
+
+
+def test_any_two_disks_have_it_and_an_idle_node_writes_nothing(disks):
+    put_some(small=SMALL), delete("small")
+    assert len(back_up()) == 3
+    assert all(found_on(pair) for pair in combinations(disks, 2))
+    tasks.trim_row_changes()
+    before = files(*disks), index_copies.load(), commit_detection.marker()
+    back_up()
+    assert (files(*disks), index_copies.load(), commit_detection.marker()) == before
+    assert index_copies.status().is_current
+
+
+def test_backups_write_the_changes_and_do_not_pile_up(disks):
+    put_some(**{f"old{n}": 10_000 for n in range(50)}, large=2**21)
+    disk = back_up()[0]
+    first = files(disk)
+    for _ in range(8):
+        put_some(new=16_000), back_up(), tasks.trim_row_changes()
+    assert 500_000 < sum(first.values()) < 600_000
+    assert sum(size for path, size in files(disk).items() if path not in first) < 70_000
+
+
+@pytest.mark.parametrize("fate", ["dies", "is drained"])
+def test_backup_moves_to_another_disk(disks, fate):
+    old = back_up()[0]
+    if fate == "dies":
+        shutil.rmtree(old), disk_probes.check_all()
+    else:
+        disk_list.update_disk(disk_changes.named(str(old)).id, use=DiskUse.DRAINING)
+    assert back_up() == [disk for disk in disks if disk != old]
+    tasks.trim_row_changes()
+    assert not files(old) and RowFollower.objects.count() == 3
+
+
+def test_new_disk_gets_its_backup_in_turns(disks, monkeypatch, tmp_path):
+    shutil.rmtree(disks[0]), shutil.rmtree(disks[1]), disk_probes.check_all()
+    assert back_up() == disks[2:]
+    (tmp_path / "e").mkdir(), disk_changes.add(str(tmp_path / "e")), put_some(small=SMALL)
+    with monkeypatch.context() as patch:
+        patch.setattr(copy_upkeep, "TURN_SECONDS", -1)
+        assert back_up() == disks[2:] and not conditions()
+        assert found_on(disks[2:])[0].head.index.version_count == 1
+        patch.setattr(clock, "now", lambda now=clock.now: now() + 700)
+        assert conditions() == {"index_backup_behind"}
+    assert len(back_up()) == 3
+
+
+def test_hanging_disk_is_left_behind(disks, monkeypatch, settings):
+    hanging, answers, real = back_up()[0], threading.Event(), os.scandir
+
+    def scandir(path):
+        if str(path).startswith(f"{hanging}/"):
+            answers.wait(60)
+        return real(path)
+
+    put_some(small=SMALL)
+    settings.RS3GW_DISK_TIMEOUT_SECONDS = 2
+    monkeypatch.setattr(disk_destination, "PACK_BYTES", 0)
+    monkeypatch.setattr(os, "scandir", scandir)
+    try:
+        back_up()
+        others = [disk for disk in disks if disk != hanging]
+        assert back_up() == others
+    finally:
+        answers.set()
+    assert [one.head.index.version_count for one in found_on(others)] == [1, 1, 1]
+
+
+def test_failure_warns_until_another_disk_has_taken_over(disks):
+    [folder] = back_up()[0].glob("*/index")
+    shutil.rmtree(folder), folder.touch(), put_some(small=SMALL), back_up()
+    assert conditions() == {"index_backup_behind"}
+    back_up()
+    assert folder.parents[1] not in back_up() and not conditions()
+
+
+def test_crash_at_any_write_leaves_a_whole_backup(disks, monkeypatch):
+    class PowerLost(Exception):
+        pass
+
+    def until_crash(method):
+        def call(*args, **named):
+            if next(calls) >= 0:
+                raise PowerLost
+            return method(*args, **named)
+
+        return call
+
+    for disk in disks[1:]:
+        shutil.rmtree(disk)
+    disk_probes.check_all(), back_up()
+    for last in count():
+        objects, calls = put_some(small=SMALL), count(-last)
+        with monkeypatch.context() as patch:
+            for name in ("put", "delete"):
+                patch.setattr(FolderDestination, name, until_crash(vars(FolderDestination)[name]))
+            try:
+                back_up()
+                break
+            except PowerLost:
+                found_on(disks[:1])[0].verify()
+        back_up()
+    assert last > 5
+    recover(disks[:1])
+    assert read_all(objects) == objects
+
+
+def test_damaged_backups_are_passed_over_and_mended(disks):
+    objects = put_some(small=SMALL)
+    for disk in sorted(back_up(), key=lambda disk: found_on([disk])[0].name)[1:]:
+        list(map(flip, packs(disk)))
+    recover(disks)
+    assert read_all(objects) == objects
+    node_confirmation.confirm(), back_up()
+    assert len([one.verify() for one in found_on(disks)]) == 3
+
+
+def test_recovery_says_what_is_wrong(disks, tmp_path):
+    with pytest.raises(CommandError, match="no backup of the index"):
+        recover(disks)
+    [folder] = back_up()[0].glob("*/index")
+    with pytest.raises(CommandError, match="leave it out if the disk is lost"):
+        recover([*disks, tmp_path / "none"])
+    with pytest.raises(CommandError, match="setup --recover"):
+        schedules.command(disks[0], "restore", folder, "--replace")
+    (tmp_path / "key").write_text("x" * 64)
+    with pytest.raises(CommandError, match="The key is wrong"):
+        recover(disks)
+
+
+def test_new_secret_key_replaces_the_backup_and_warns(disks, settings, tmp_path):
+    back_up()
+    before = files(*disks)
+    settings.SECRET_KEY_FALLBACKS, settings.SECRET_KEY = [settings.SECRET_KEY], "n" * 64
+    back_up()
+    assert len(found_on(disks)) == 3 and not before.keys() & files(*disks)
+    assert conditions() == {"disk_key_changed"}
+    assert readiness.disk_key().command == "rs3gw backup disk-key"
+    keep_key(tmp_path)
+    assert not conditions() and readiness.disk_key() is None
+
+
+def test_backup_ends_with_the_protection_and_returns_with_it(disks):
+    back_up(), protection_goal.store(Goal(disks=0)), tasks.back_up_index(), tasks.trim_row_changes()
+    assert not any(files(*disks).values()) and not RowFollower.objects.exists()
+    protection_goal.store(Goal(disks=1)), back_up()
+    assert len(found_on(disks)) == 2
+
+
+def test_it_is_no_backup_of_the_region_and_leaves_schedules_alone(disks, folder):
+    put_some(file=FILE), back_up()
+    assert not node_backups.is_region_backed_up() and not node_backups.statuses()
+    schedules.schedule(folder), schedules.work()
+    delete("file"), back_up(), tasks.trim_row_changes()
+    assert RowFollower.objects.count() == 4 and schedules.back_up().problem == ""

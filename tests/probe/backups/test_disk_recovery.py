@@ -1,0 +1,106 @@
+"""A lone node loses its machine and two of four disks, and comes back as the guide says."""
+
+import os
+import subprocess
+import time
+from collections import Counter
+from contextlib import ExitStack
+from datetime import datetime
+from pathlib import Path
+
+import pytest
+
+from tests.probe.backups.object_kinds import all_versions, fill
+from tests.probe.cluster import MANAGE, wait_until
+from tests.probe.machines import Machine, commands_in
+
+pytestmark = pytest.mark.timeout(900)
+SECONDS, CODED = 180, 700_000
+# Five objects, one part, and the object that is deleted.
+CODED_BODIES = 7
+KEEP_KEY, RECOVER, CONFIRM = (script for _, script in commands_in("recover-from-disks.md"))
+
+
+class Mounts:
+    """A mount namespace with an empty /mnt, which this process sees at `root`."""
+
+    def __init__(self, stack):
+        command = ["unshare", "--mount", "sh", "-ec", "mount -t tmpfs none /mnt; echo; exec cat"]
+        holder = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        assert stack.enter_context(holder).stdout.readline()
+        self._stack, self._enter = stack, f"nsenter --mount --target {holder.pid}"
+        self.root = Path(f"/proc/{holder.pid}/root/mnt")
+
+    def run(self, script):
+        subprocess.run([*self._enter.split(), "sh", "-ec", f"cd /mnt; {script}"], check=True)
+
+    def add(self, names):
+        for name in names:
+            self.run(f"mkdir {name}; mount -t tmpfs -o size=8g none {name}")
+
+    def machine(self, first=None):
+        machine = Machine("east-1", first=first)
+        machine.install(MANAGE, f'{self._enter} env -C "$PWD"')
+        machine.add_settings({"RS3GW_BLOB_GRACE": "2"})
+        self._stack.callback(machine.remove)
+        return machine
+
+    def backups(self):
+        heads = self.root.glob("*/*/index/*.rs3gw-region")
+        return {h.parents[2].name: datetime.fromisoformat(h.name[:16]).timestamp() for h in heads}
+
+    def is_coded(self):
+        pieces = Counter(path.name[:64] for path in self.root.glob("*/*/pieces/*/*.2.?"))
+        whole = {path.name for path in self.root.glob("*/*/blobs/*/*")}
+        return sum(n == 4 and name not in whole for name, n in pieces.items()) >= CODED_BODIES
+
+
+@pytest.fixture
+def mounts():
+    with ExitStack() as stack:
+        yield Mounts(stack)
+
+
+def test_two_of_four_disks_and_the_key_bring_every_object_back(mounts):
+    mounts.add("1234")
+    old = mounts.machine()
+    old.start_region("--disks /mnt/1,/mnt/2,/mnt/3,/mnt/4")
+    old.wait_until_ready()
+    old.shell(f"rs3gw protection set --disks 2 --yes\n{KEEP_KEY}")
+    s3 = old.s3(old.printed_key)
+    wait_until(lambda: len(mounts.backups()) == 3, SECONDS, "the first backup")
+    fill(s3, sizes=(0, 500, 70_000, CODED))
+    s3.put_object(Bucket="busy", Key="deleted", Body=(deleted := os.urandom(CODED)))
+    before, filled_at = all_versions(s3), time.time()
+    wait_until(lambda: min(mounts.backups().values()) > filled_at + 5, SECONDS, "the next one")
+    wait_until(mounts.is_coded, SECONDS, "coding")
+    s3.delete_object(Bucket="busy", Key="deleted")
+    s3.put_object(Bucket="busy", Key="later", Body=os.urandom(70_000))
+    wait_until(lambda: len(list(mounts.root.glob("*/*/trash/*.2.?"))) == 4, SECONDS, "the trash")
+    old.kill()
+
+    dead = sorted(mounts.backups())[:2]
+    b, a = sorted(set("1234") - set(dead))
+    mounts.run(f"mkdir a b; mount --bind {a} a; mount --bind {b} b; umount -l 1 2 3 4")
+    new = mounts.machine(first=old)
+    refusal = new.shell("! rs3gw setup --disks /mnt/a,/mnt/b --address 10.0.0.5 2>&1")
+    assert "setup --recover" in refusal
+    serve = f"RS3GW_BODY_DIRS=/mnt/a,/mnt/b RS3GW_BIND_ADDR=127.0.0.1:{new.port} rs3gw serve"
+    assert "setup --recover" in new.shell(f"! {serve} 2>&1")
+    (new.folder / "disk.key").write_text("x" * 64)
+    assert "The key is wrong" in new.shell(f"! {RECOVER.replace('--systemd', '2>&1')}")
+    (new.folder / "disk.key").write_text((old.folder / "disk.key").read_text())
+    new.start(RECOVER)
+    new.wait_until_ready()
+
+    s3 = new.s3(old.printed_key)
+    assert all_versions(s3) == before
+    assert s3.get_object(Bucket="busy", Key="deleted")["Body"].read() == deleted
+    assert "cannot be read" not in new.log
+    mounts.add("cd")
+    new.shell(f"{CONFIRM}rs3gw disks add /mnt/c\nrs3gw disks add /mnt/d")
+    wait_until(lambda: mounts.is_coded() and len(mounts.backups()) == 3, SECONDS, "the rebuild")
+    assert all_versions(s3) == before
+    print(
+        old.log, new.log, new.shell("rs3gw protection; rs3gw unknown-files; rs3gw overview || true")
+    )
