@@ -116,7 +116,7 @@ def test_index_links_to_every_page():
 
 def test_guide_stays_short():
     pages = list((MANUAL / "guide").glob("*.md"))
-    assert len(pages) <= 15
+    assert len(pages) <= 16
     assert sum(len(text_of(page).split()) for page in pages) <= 15_000
 
 

@@ -23,6 +23,9 @@ OPENER = re.compile(
 )
 NO_PART_OF_A_NODE = ("rs3gw/setup/", "rs3gw/remote/", "rs3gw/server/devcluster/")
 ALLOWED = {
+    # A rehearsal runs no backup task, and is refused a recovery.
+    "rs3gw/backup/on_disks/disk_destination.py": "FolderDestination",
+    "rs3gw/backup/on_disks/disk_recovery.py": "FolderDestination",
     # These let a rehearsal read, and refuse the rest.
     "rs3gw/backup/scheduling.py": "FolderDestination",
     "rs3gw/common/s3_client/client_factory.py": "HTTPConnection HTTPConnectionPool "

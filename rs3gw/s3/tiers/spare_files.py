@@ -15,7 +15,7 @@ from rs3gw.s3.tiers.job_run import JobRun
 from rs3gw.storage.core import pieces
 from rs3gw.storage.core.attribute_merging import TierMark
 from rs3gw.storage.core.siblings import Dot
-from rs3gw.storage.disks import blobs, body_locations, body_upkeep, collector_lock
+from rs3gw.storage.disks import backup_holds, blobs, body_locations, body_upkeep, collector_lock
 
 PAGE_ROWS = 200
 
@@ -103,7 +103,7 @@ def _drop_file(
         return True
     names, cutoff = _own_files(sha256), clock.now() - settings.RS3GW_BLOB_GRACE_SECONDS
     arrived_at = max((one.st_mtime for one in map(blobs.file_status, names) if one), default=0.0)
-    if arrived_at >= cutoff:
+    if arrived_at >= cutoff or backup_holds.index_may_need(moved_at):
         return False
     # A file that came after the move, from healing or a backup, may be the only good copy.
     copy = Copy(sha256, entry.actor, entry.seq, mark.move)

@@ -6,6 +6,7 @@ import shutil
 import threading
 from itertools import combinations, count
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from django.conf import settings
@@ -19,16 +20,19 @@ from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.destinations import FolderDestination
 from rs3gw.backup.on_disks import copy_upkeep, disk_destination
 from rs3gw.backup.on_disks.disk_recovery import Recovery
+from rs3gw.backup.packs import index_blocks
 from rs3gw.backup_status import index_copies, node_backups
 from rs3gw.common import clock, commit_detection, node_confirmation
 from rs3gw.console.checklist import readiness
 from rs3gw.console.machine_findings import machine_findings
+from rs3gw.storage import selectors
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import disk_changes, disk_list, disk_probes, unknown_files
 from rs3gw.storage.models import RowFollower
 from tests.integration.backup import schedules
 from tests.integration.backup.schedules import SMALL, collect, delete, flip, packs, put_some
 from tests.integration.storage.disks.disk_helpers import entry, read_all
+from tests.large_data import add_small_objects
 from tests.simulation.regions.body_life.disk_region import own_file_system
 
 FILE = 40_000
@@ -123,6 +127,18 @@ def test_backups_write_the_changes_and_do_not_pile_up(disks):
         put_some(new=16_000), back_up(), tasks.trim_row_changes()
     assert 500_000 < sum(first.values()) < 600_000
     assert sum(size for path, size in files(disk).items() if path not in first) < 70_000
+
+
+def test_backup_reads_no_more_beside_more_objects(disks):
+    def read_bytes_beside(more):
+        add_small_objects(selectors.find_bucket("photos"), [f"{more}/{n}" for n in range(more)])
+        back_up()
+        put_some(small=SMALL), delete(f"{more}/7")
+        with mock.patch.object(index_blocks, "compress", wraps=index_blocks.compress) as compress:
+            back_up()
+        return sum(len(call.args[0]) for call in compress.call_args_list)
+
+    assert 1.2 * read_bytes_beside(100) > read_bytes_beside(3000)
 
 
 @pytest.mark.parametrize("fate", ["dies", "is drained"])

@@ -6,6 +6,7 @@ import time
 from collections import Counter
 from contextlib import ExitStack
 from datetime import datetime
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
@@ -75,7 +76,9 @@ def test_two_of_four_disks_and_the_key_bring_every_object_back(mounts):
     wait_until(lambda: min(mounts.backups().values()) > filled_at + 5, SECONDS, "the next one")
     wait_until(mounts.is_coded, SECONDS, "coding")
     s3.delete_object(Bucket="busy", Key="deleted")
-    s3.put_object(Bucket="busy", Key="later", Body=os.urandom(70_000))
+    s3.put_object(Bucket="busy", Key="later", Body=(later := os.urandom(70_000)))
+    newer = f"*/*/*/*/{sha256(later).hexdigest()}*"
+    wait_until(lambda: len(list(mounts.root.glob(newer))) == 3, SECONDS, "its third copy")
     wait_until(lambda: len(list(mounts.root.glob("*/*/trash/*.2.?"))) == 4, SECONDS, "the trash")
     old.kill()
 
@@ -98,9 +101,7 @@ def test_two_of_four_disks_and_the_key_bring_every_object_back(mounts):
     assert s3.get_object(Bucket="busy", Key="deleted")["Body"].read() == deleted
     assert "cannot be read" not in new.log
     mounts.add("cd")
-    new.shell(f"{CONFIRM}rs3gw disks add /mnt/c\nrs3gw disks add /mnt/d")
+    new.shell(f"{CONFIRM.strip()} --yes\nrs3gw disks add /mnt/c\nrs3gw disks add /mnt/d")
     wait_until(lambda: mounts.is_coded() and len(mounts.backups()) == 3, SECONDS, "the rebuild")
     assert all_versions(s3) == before
-    print(
-        old.log, new.log, new.shell("rs3gw protection; rs3gw unknown-files; rs3gw overview || true")
-    )
+    assert sha256(later).hexdigest() in new.shell("rs3gw unknown-files")
