@@ -585,6 +585,20 @@ groups:
         annotations:
           summary: "The backup “{{ $labels.subject }}” of {{ $labels.instance }} is overdue."
           runbook: docs/alerts.md#rs3gwbackupoverdue
+      - alert: Rs3gwIndexBackupBehind
+        expr: rs3gw_condition_value{id="index_backup_behind"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup of the index on the disks of {{ $labels.instance }} has failed or is late."
+          runbook: docs/alerts.md#rs3gwindexbackupbehind
+      - alert: Rs3gwDiskKeyChanged
+        expr: rs3gw_condition_value{id="disk_key_changed"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The key that brings {{ $labels.instance }} back from its disks has changed with its secret key."
+          runbook: docs/alerts.md#rs3gwdiskkeychanged
       - alert: Rs3gwEncryptionKeysPendingDeletion
         expr: max without (instance) (rs3gw_condition_value{id="encryption_keys_pending_deletion"}) > 0
         for: 0m
