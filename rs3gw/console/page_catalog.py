@@ -276,6 +276,12 @@ CHAPTERS = {
             permission="cluster.view_node",
         ),
         Page(
+            "Change the protection",
+            "admin:protection-change",
+            "See what it costs if more or fewer disks may fail, and set that.",
+            permission="cluster.view_node",
+        ),
+        Page(
             "Objects that were on failed disks",
             "admin:lost-objects",
             "What a failed disk of this node had, and has not been restored.",

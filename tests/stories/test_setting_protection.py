@@ -57,9 +57,9 @@ def lone(region_with_disks):
 
 def test_wait_covers_the_last_writes_of_all_nodes_and_ends_under_a_writer(region_with_disks):
     region = region_with_disks(2, 2, 2)
-    for _ in range(2):
+    for writer in (lambda: None, lambda: region.put(600_000)):
         large, small = (region.put(n, node=region.nodes[2]) for n in (LARGE_BYTES, SMALL_BYTES))
-        status, text = set_and_wait(region, "--disks 2", lambda: region.put(600_000))
+        status, text = set_and_wait(region, "--disks 2", writer)
         assert not status, text
         assert (region.form(large), region.form(small)) == ({4: 6}, {1: 3})
     assert "set already" in text

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from functools import partial
 
-from django.db.models import Count, Max, Sum
+from django.db.models import Count, Max, QuerySet, Sum
 
 from cluster import selectors as cluster
 from cluster.peer.serving import Caller, serve
@@ -19,9 +19,17 @@ from replication.bodies import body_holders, body_requests, member_room
 from replication.bodies.census import member_tables, sweeps
 from replication.bodies.core.body_placement import Load
 from replication.bodies.core.schemes import Goal
-from replication.models import BodyChange, HealingItem, ItemKind, JobKind, JobState, RegionBody
+from replication.models import (
+    OPEN_STATES,
+    BodyChange,
+    HealingItem,
+    HealingJob,
+    ItemKind,
+    JobKind,
+    JobState,
+    RegionBody,
+)
 from replication.repair.core import goal_words
-from replication.repair.healing import queue_jobs
 from replication.repair.protection import goal_status, protection_goal, repair_progress
 from rs3gw.common import clock, json_codec
 from rs3gw.storage.disks import disk_list
@@ -101,14 +109,15 @@ def _own_progress(query: ProgressQuery) -> ProtectionProgress:
         and not BodyChange.objects.filter(pk__lte=last_change).exists()
     )
     counted_ms = (counted_ms or clock.now_ms()) if is_counted else 0
-    left = max(_unsettled(counted_ms or clock.now_ms()), _left_in_jobs(), key=lambda n: n.bodies)
+    unsettled, last_hash = _unsettled(counted_ms or clock.now_ms())
+    left = max(unsettled, _left_in_jobs(), key=lambda n: n.bodies)
     return ProtectionProgress(
         is_done=is_counted and not left.bodies,
         is_counted=is_counted,
         left_bodies=left.bodies,
         left_bytes=left.size_bytes,
         obstacles=list(_own_obstacles()),
-        mark=f"{name}-{last_change}-{counted_ms}",
+        mark=f"{name}-{last_change}-{counted_ms}-{last_hash[:8]}",
     )
 
 
@@ -121,21 +130,27 @@ def _is_swept(plan_key: str) -> bool:
     return has_swept_map and status["is_whole"] and not status["unreported"]
 
 
-def _unsettled(until_ms: int) -> Load:
+def _unsettled(until_ms: int) -> tuple[Load, str]:
+    """Also return the last hash: it shows progress while the count stays at its limit."""
     rows = RegionBody.objects.filter(is_settled=False, since_ms__lte=until_ms).order_by("sha256")
-    found = rows[:COUNTED_ROWS_MAX].aggregate(bodies=Count("pk"), size=Sum("size_bytes"))
-    return Load(found["bodies"], int(found["size"] or 0))
+    found = rows[:COUNTED_ROWS_MAX].aggregate(
+        bodies=Count("pk"), size=Sum("size_bytes"), last=Max("sha256")
+    )
+    return Load(found["bodies"], int(found["size"] or 0)), found["last"] or ""
+
+
+def _map_jobs() -> QuerySet[HealingJob]:
+    kinds = JobKind.AUDIT, JobKind.REBUILD
+    return HealingJob.objects.filter(kind__in=kinds, state__in=OPEN_STATES)
 
 
 def _left_in_jobs() -> Load:
     """Jobs know totals beyond the limit, and old bodies whose `since_ms` a spare copy has reset."""
     left = Load()
-    for job in queue_jobs.open_jobs():
+    for job in _map_jobs():
         items = HealingItem.objects.filter(job=job.pk, kind__in=_CHANGING_KINDS)
-        # In this order: a finished item becomes a change.
-        if job.kind in (JobKind.AUDIT, JobKind.REBUILD) and (
-            items.exists() or BodyChange.objects.filter(job=job.pk).exists() or items.exists()
-        ):
+        # A finished item becomes a change, and that the next item.
+        if items.exists() or BodyChange.objects.filter(job=job.pk).exists() or items.exists():
             bodies, size = job.total_bodies - job.done_bodies, job.total_bytes - job.done_bytes
             left = left.plus(Load(max(1, bodies), max(0, size)))
     return left
@@ -149,7 +164,7 @@ def _own_obstacles() -> Iterator[str]:
             yield f"the disk {disk.path} is full. Add a disk, or delete objects."
     if not disk_list.all_disks() and not member_room.own_room().rebuild_bytes:
         yield "it is full. Add a disk, or delete objects."
-    is_paused = any(job.state == JobState.PAUSED for job in queue_jobs.open_jobs())
+    is_paused = _map_jobs().filter(state=JobState.PAUSED).exists()
     if is_paused or repair_progress.gossip_section()["is_paused"]:
         yield "its job is paused or cancelled. Resume it, or start another with `rs3gw rebalance`."
     failed = HealingItem.objects.filter(kind__in=_CHANGING_KINDS, attempts__gte=FAILED_ATTEMPTS_MIN)

@@ -83,7 +83,7 @@ def _wait_for_final_form() -> None:
     changed_at = report_at = clock.monotonic()
     while not (found := invocation.poll("/api/protection/progress", {"mark": mark}))["is_done"]:
         mark, now, line = found["mark"], clock.monotonic(), protection_reports.progress(found)
-        if left != (left := (found["is_counted"], found["left_bodies"])):
+        if left != (left := (mark, found["left_bodies"])):
             changed_at = now
         if line != told and now >= report_at:
             invocation.tell([line], is_warning=True)

@@ -15,6 +15,7 @@ LIMITS = {
     "replication.regions.rules.admin.preview_panel.SECONDS_MAX": 0,
     "replication.repair.placement.move_previews.EXACT_BODIES_MAX": 100,
     "replication.repair.protection.degraded_objects.READ_ROWS_MAX": 300,
+    "replication.repair.protection.goal_progress.COUNTED_ROWS_MAX": 100,
     "replication.repair.protection.object_counts.SAMPLE_BODIES": 100,
     "rs3gw.kms.admin.COUNT_SECONDS": 0,
     "rs3gw.s3.finding.index_batches.BATCH_ROWS": 200,
