@@ -182,7 +182,7 @@ def _connect_membership() -> None:
     body_holders.protection_goal.connect(protection_goal.current)
     body_holders.under_maintenance.connect(node_maintenance.current)
     hooks.copy_from.connect(returned_members.copy_from)
-    hooks.may_have_pieces.connect(lambda: protection_goal.current() is not None)
+    hooks.protection_goal.connect(protection_goal.current)
     hooks.catch_up_from.connect(missing_events.fetch_missing)
     hooks.review_old_data.connect(returned_members.review_old_data)
     hooks.is_old_copy.connect(writer_ids.is_local_data_rolled_back)

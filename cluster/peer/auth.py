@@ -244,7 +244,8 @@ def _require_level(request: SignedRequest) -> None:
     level = announced_levels.parse(request.META.get(_LEVEL_KEY, ""))
     if announced_levels.is_refused(level, request.path):
         raise ReleaseTooOld(request.peer.node_id, level)
-    if level < Level.V0_4_0 and request.peer.scope == SCOPE_CLUSTER and hooks.may_have_pieces():
+    is_older_member = level < Level.V0_4_0 and request.peer.scope == conf.cluster_id()
+    if is_older_member and hooks.protection_goal() is not None:
         raise CannotReadPieces
 
 

@@ -113,9 +113,13 @@ ON_MACHINE: Mapping[str, str] = {
     "cluster-secret export": "Print the secrets, encrypted, for a node that was down.",
     "cluster-secret take": "Read the output of `export` on that node.",
     "unknown-files paths": "Print the path of each file.",
+    "unknown-files export": "Write the files into a folder, with pieces joined.",
 }
 # Where the management command is not simply the name with underscores.
-MANAGEMENT_WORDS = {"unknown-files paths": ("unknown", "--paths")}
+MANAGEMENT_WORDS = {
+    "unknown-files paths": ("unknown", "--paths"),
+    "unknown-files export": ("unknown", "--export"),
+}
 
 # Released names that keep their options and output, and today's name of each.
 FORMER_NAMES: Mapping[str, str] = {

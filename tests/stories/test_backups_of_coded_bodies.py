@@ -6,7 +6,12 @@ import shutil
 import pytest
 from django.core.management import call_command
 
-from rs3gw.backup import body_inventory, services
+from rs3gw.backup import body_inventory, scheduling, services
+from rs3gw.backup.backup_encryption import BackupKey
+from rs3gw.backup.destinations import FolderDestination
+from rs3gw.backup.region import finding, first_node, trial_restore
+from rs3gw.backup.scheduled_run import Run
+from rs3gw.backup_status.core.backup_plans import Plan
 from tests.simulation.regions.body_life import coded_regions
 from tests.simulation.regions.body_life.coded_regions import LARGE, SMALL, coded
 from tests.simulation.regions.body_life.storage_nodes import hash_of
@@ -64,3 +69,29 @@ def test_two_members_back_up_a_coded_body_and_all_report_a_lost_one(region_with_
     for path in region.files(LARGE)[:3]:
         path.unlink()
     assert [back_up(node)[1].damaged for node in region.up] == [1, 1, 1]
+
+
+def test_region_comes_back_on_one_disk_and_is_coded_when_it_has_grown(
+    region_with_disks, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(Run, "start", Run.run)
+    monkeypatch.setattr(trial_restore, "run", lambda *_: False)
+    region, folder, key = coded(region_with_disks(2, 2, 2)), str(tmp_path / "backups"), "k" * 40
+    with region.up[0].entered():
+        scheduling.save("default", {"destination": folder, "key": key}, author="")
+    region.wait(4)
+    node = coded_regions.replace_by_one_node(region, keeps_disks=False)
+    place = finding.Location(
+        Plan(destination=folder), FolderDestination(folder), BackupKey(key, is_passphrase=False)
+    )
+    with node.entered():
+        first_node.restore(place, finding.newest(place), is_replacing=False, allows_damage=False)
+    node.start()
+    region.require_readable()
+    node.api("POST", "confirmation", {"force": True})
+    region.put()
+    region.wait_for(lambda: len(node.sound_bodies()) == len(region.objects))
+    region.join(2)
+    region.join(2)
+    coded_regions.wait_until_coded(region)
+    region.require_readable()

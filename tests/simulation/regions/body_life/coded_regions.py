@@ -40,5 +40,5 @@ def replace_by_one_node(region, *, keeps_disks=True):
     node = StorageNode(old.region, old.number, old.secret, old.directory.with_name("new"))
     node.token, node.disks = old.token, old.disks if keeps_disks else []
     node.settings["RS3GW_BODY_DIRS"] = list(map(str, node.disks))
-    region.nodes = [region.connect(node)]
+    region.nodes[0] = region.connect(node)
     return node
