@@ -172,6 +172,9 @@ bench-regions: setup ## a mirror on a long line beside MinIO; BEFORE=commit only
 bench-backup: setup apt ## a backup beside rclone and restic, and its restore; WORDS=--help lists options; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.backup_bench --write-docs $(WORDS)
 
+bench-coding: setup apt ## erasure coding on slowed disks, as root; writes into docs/reference/benchmarks.md
+	$(BIN)/python -m tests.bench.coding_bench --write-docs $(WORDS)
+
 bench-heal: setup ## how fast a lost disk is filled again and a backlog arrives; writes docs/internals/failure-tests.md
 	$(BIN)/python -m tests.bench.heal_bench --write-docs
 

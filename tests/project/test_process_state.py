@@ -18,7 +18,7 @@ NOT_RESET = {
     """,
     "the same for every node": """
         background.prepare build_info.commit effective_settings._load_manual
-        checksums.crt known_fields._operations typed_values.zone_names
+        checksums.crt known_fields._operations typed_values.zone_names erasure_code.self_test
     """,
     "threads, locks, buffers and connections": """
         catch_up._monitor socket_io.buffers commit_detection._wal_indexes database._own

@@ -17,7 +17,7 @@ from replication.bodies.census.body_states import Count, Known, Reported, View
 from replication.bodies.core import body_steps, holdings
 from replication.bodies.core.body_facts import COUNTED_PLACES, Place, Step, Use
 from replication.bodies.core.body_placement import Load
-from replication.bodies.core.piece_steps import PieceWork
+from replication.bodies.core.piece_steps import PieceWork, strength
 from replication.models import BodyReport, JobKind
 from rs3gw.common import clock, database
 from rs3gw.storage import commit
@@ -151,6 +151,8 @@ class _Changes:
         if old and old.is_needed == is_needed:
             wanted = body_steps.wanted_copies(state, self._region)
             was_short = not old.is_settled if state.pieces else len(old.nodes.split()) < wanted
+            if state.pieces and not body_steps.is_protected(state, self._region):
+                was_short = strength(old.held, self._region.up, self._region) < wanted
             stays_short = nodes == old.nodes or was_short
             since_ms = old.since_ms if stays_short else since_ms
         is_settled = body_steps.is_settled(state, self._region)

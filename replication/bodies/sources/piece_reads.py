@@ -88,9 +88,11 @@ class _Reader:
     def read(self, start: int, end: int, stripes_at_once: int) -> Iterator[bytes]:
         windows = self._windows(start, end, stripes_at_once)
         window = next(windows, None)
-        while window and window.wait():
+        while window:
             # In a crowd, each slow client would keep what was read ahead.
             following = None if crowd.is_present() else next(windows, None)
+            if not window.wait():
+                return
             yield from window.chunks()
             window = following or next(windows, None)
 

@@ -1,0 +1,150 @@
+"""What erasure coding costs on slow disks: writes, reads with two dead disks, and their rebuild."""
+
+import argparse
+import os
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from tests.bench import load, report
+from tests.chaos.lab.disk import Disk
+from tests.probe.machines import Machine
+from tests.servers import wait_until
+
+LAYOUTS = {"1 node, 4 disks": (1, 4), "1 node, 7 disks": (1, 7), "3 nodes, 2 disks each": (3, 2)}
+OBJECT_BYTES, CLIENTS = 8 * 2**20, 8
+GROUPS = Path("/sys/fs/cgroup/blkio")
+LIMITS = {"bps": 50_000_000, "iops": 150}
+SECONDS_MAX = 900
+
+
+@contextmanager
+def control_group():
+    """Put this process and the nodes that it starts into a group whose disks can be slowed."""
+    group = GROUPS / f"rs3gw-bench-{os.getpid()}"
+    group.mkdir()
+    (group / "cgroup.procs").write_text("0")
+    try:
+        yield group
+    finally:
+        (GROUPS / "cgroup.procs").write_text("0")
+        group.rmdir()
+
+
+class Region:
+    def __init__(self, stack, group, nodes, disks_per_node):
+        self._stack, self._group, self.disks, self.machines = stack, group, [], []
+        self._folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        for number in range(1, nodes + 1):
+            paths = ",".join(self.new_disk() for _ in range(disks_per_node))
+            if self.machines:
+                machine = self.machines[0].start_another_node(number, f"--disks {paths}")
+            else:
+                (machine := Machine("east-1")).start_region(f"--write-mode quorum --disks {paths}")
+            stack.callback(machine.remove)
+            machine.wait_until_ready()
+            self.machines.append(machine)
+        self.first = self.machines[0]
+        self._clients = [one.s3(self.first.printed_key) for one in self.machines]
+        self._clients[0].create_bucket(Bucket="coded")
+
+    def new_disk(self):
+        path = self._folder / str(len(self.disks))
+        self.disks.append(disk := Disk(f"{path}.img", path, size_mib=16_384))
+        self._stack.callback(disk.destroy)
+        disk.create()
+        device = f"{os.major(path.stat().st_dev)}:{os.minor(path.stat().st_dev)}"
+        for unit, limit in LIMITS.items():
+            for kind in ("read", "write"):
+                (self._group / f"blkio.throttle.{kind}_{unit}_device").write_text(
+                    f"{device} {limit}"
+                )
+        return str(path)
+
+    def links(self, method, count):
+        return [
+            self._clients[n % len(self._clients)].generate_presigned_url(
+                f"{method}_object", Params={"Bucket": "coded", "Key": str(n)}
+            )
+            for n in range(count)
+        ]
+
+    def pieces(self):
+        return list(self._folder.glob("*/disk-*/pieces/*/*.[234].*"))
+
+    def has_whole_copies(self):
+        return any(self._folder.glob("*/disk-*/blobs/*/*"))
+
+
+def timed(work):
+    began = time.monotonic()
+    work()
+    return time.monotonic() - began
+
+
+def drop_caches():
+    os.sync()
+    Path("/proc/sys/vm/drop_caches").write_text("1")
+
+
+def read_all(links):
+    drop_caches()
+    with ThreadPoolExecutor(CLIENTS) as pool:
+        return timed(lambda: list(pool.map(lambda link: len(load.fetch("GET", link)), links)))
+
+
+def seconds_until(condition, what):
+    return timed(lambda: wait_until(lambda: time.sleep(0.5) or condition(), SECONDS_MAX, what))
+
+
+def measure(region, count):
+    total_bytes = count * OBJECT_BYTES
+    region.first.shell("rs3gw protection set --disks 2 --yes --wait")
+    writing = load.put_all(region.links("put", count), [OBJECT_BYTES] * count, CLIENTS)
+    coding = seconds_until(lambda: not region.has_whole_copies(), "all is coded")
+    reading, stored = read_all(region.links("get", count)), region.pieces()
+    piece_bytes = stored[0].stat().st_blocks * 512
+    # So that no rebuild competes with the reads.
+    region.first.api("POST", "/api/cluster/nodes/east-1/maintenance", {})
+    for disk in region.disks[:2]:
+        disk.pull()
+    lost_bytes = piece_bytes * (len(stored) - len(region.pieces()))
+    degraded = read_all(region.links("get", count))
+    for disk in region.first.api("GET", "/api/disks/")["results"][:2]:
+        region.first.api("POST", f"/api/disks/{disk['id']}/replace/", {"path": region.new_disk()})
+    drop_caches()
+    region.first.api("DELETE", "/api/cluster/nodes/east-1/maintenance")
+    rebuilding = seconds_until(lambda: len(region.pieces()) >= len(stored), "all is rebuilt")
+
+    def rate(size_bytes, seconds):
+        return f"{size_bytes / seconds / 1e6:.0f} MB/s"
+
+    return {
+        "bytes on disk for each byte": f"{piece_bytes * len(stored) / total_bytes:.2f}",
+        "writes, as answered": rate(total_bytes, writing),
+        "writes that can be kept up": rate(total_bytes, writing + coding),
+        "reads": rate(total_bytes, reading),
+        "reads with two dead disks": f"{rate(total_bytes, degraded)} ({reading / degraded:.2f})",
+        "rebuild of both, in bytes written": rate(lost_bytes, rebuilding),
+    }
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--objects", type=report.positive(int), default=200, help="of 8 MiB")
+    parser.add_argument("--write-docs", action="store_true")
+    options = parser.parse_args()
+    if not os.access(GROUPS, os.W_OK):
+        parser.error(f"it needs root, and control groups of version 1 at {GROUPS}")
+    facts, results = report.facts(objects=options.objects), []
+    for layout in LAYOUTS.values():
+        with control_group() as group, ExitStack() as stack:
+            results.append(measure(Region(stack, group, *layout), options.objects))
+    rows = [[name, *(result[name] for result in results)] for name in results[0]]
+    report.publish("coding", f"{facts}\n\n{report.table(['', *LAYOUTS], rows)}", options.write_docs)
+
+
+if __name__ == "__main__":
+    main()
