@@ -203,11 +203,11 @@ def test_member_counts_a_file_as_lost_if_no_other_has_it(
     def answer(*_):
         if peer == "down":
             raise PeerUnreachable("It is down.")
-        return {"present": [name] if peer == "has it" else []}
+        return {"held": [], "present": [name] if peer == "has it" else []}
 
     holder = identity.load().node_id if is_holder else "other"
     with monkeypatch.context() as patch:
-        patch.setattr(lost_bodies, "call", answer)
+        patch.setattr(lost_bodies.body_requests, "call", answer)
         patch.setattr(lost_bodies, "holder_ids", lambda _: [holder])
         patch.setattr(lost_bodies.body_requests, "reachable_peers", others.copy)
         patch.setattr(lost_bodies.cluster, "registered_members", others.copy)
