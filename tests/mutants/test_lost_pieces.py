@@ -58,6 +58,10 @@ def readable_is_enough(work, confirmed):
     return bool(found) and len(found) >= found[0].k
 
 
+def no_stopgap(work, to_make=PieceWork.to_make.func):
+    return [] if work.is_stopgap else to_make(work)
+
+
 def only_disks_count(group, live, *_):
     return holdings.failures_to_lose(group, live)[0]
 
@@ -66,7 +70,7 @@ def only_disks_count(group, live, *_):
     ("fault", "run", "law"),
     [
         ((PieceWork, "is_proven_by", readable_is_enough), run_rival_forms, "lowered"),
-        ((PieceWork, "awaits_coders", False), run_one_full_disk, "unprotected"),
+        ((PieceWork, "to_make", property(no_stopgap)), run_one_full_disk, "unprotected"),
         ((PieceWork, "to_move", None), run_schedule, "misplaced"),
         ((holdings, "copies_in", only_disks_count), run_schedule, "too good"),
     ],

@@ -239,7 +239,7 @@ class _Changes:
         if body.count and not body.held.items() <= body.count.held.items():
             self._rows[_RETRY_ITEM].append((self._now, item.id))
         is_untried = body.state.pieces and item.kind == Step.FETCH and not item.disk
-        if is_untried and (fields[2] < item.live_copies or not self._awaits_coders(body)):
+        if is_untried and (fields[2] < item.live_copies or not self._is_stopgap(body)):
             soon = self._now + timedelta(seconds=HEAD_START_SECONDS)
             self._rows[_END_WAIT].append((self._now, item.id, soon))
 
@@ -254,7 +254,7 @@ class _Changes:
     def _delay_seconds(self, body: Known, step: Step, job: int) -> float:
         if step is Step.DELETE:
             return min(HEAD_START_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
-        if step is Step.FETCH and self._awaits_coders(body):
+        if step is Step.FETCH and self._is_stopgap(body):
             return float(settings.RS3GW_REBUILD_AFTER_SECONDS)
         is_new = not body.state.was_protected and body.state.place is Place.NOWHERE
         if body.state.pieces and not body.state.requested:
@@ -264,8 +264,8 @@ class _Changes:
             return min(HEAD_START_SECONDS, settings.RS3GW_HEAL_INTERVAL_SECONDS)
         return 0.0
 
-    def _awaits_coders(self, body: Known) -> bool:
-        return bool(body.state.pieces) and PieceWork(body.state, self._region).awaits_coders
+    def _is_stopgap(self, body: Known) -> bool:
+        return bool(body.state.pieces) and PieceWork(body.state, self._region).is_stopgap
 
     def save(self) -> None:
         for nodes, load in self._groups.items():

@@ -32,9 +32,13 @@ def pieces_in(holding: Holding) -> set[Piece]:
     return {piece for disk in holding for piece in disk}
 
 
+def disks_with(holding: Holding, wanted: Collection[Piece]) -> int:
+    return sum(any(piece in wanted for piece in disk) for disk in holding)
+
+
 def has_apart(holding: Holding, wanted: Collection[Piece]) -> bool:
     """Return whether a node has all these pieces, each on another disk."""
-    return sum(any(piece in wanted for piece in disk) for disk in holding) == len(wanted)
+    return disks_with(holding, wanted) == len(wanted)
 
 
 def _format(holding: Holding) -> str:
@@ -96,16 +100,16 @@ def _group_of(held: tuple[tuple[str, Holding], ...]) -> Group:
 
 def _different_pieces(held: Iterable[tuple[str, Holding]], k: int) -> Counter[str]:
     """Match as many numbers as possible with a disk each, spread over the nodes."""
-    disks_with = defaultdict(list)
+    places = defaultdict(list)
     for node, holding in held:
         for index, disk in enumerate(holding):
             for piece in (piece for piece in disk if piece.k == k):
-                disks_with[piece.number].append((node, index))
+                places[piece.number].append((node, index))
     taken: dict[tuple[str, int], int] = {}
 
     def match(number: int, tried: set[tuple[str, int]]) -> bool:
         load = Counter(node for node, _ in taken)
-        for disk in sorted(disks_with[number], key=lambda one: (one in taken, load[one[0]])):
+        for disk in sorted(places[number], key=lambda one: (one in taken, load[one[0]])):
             if disk not in tried:
                 tried.add(disk)
                 if disk not in taken or match(taken[disk], tried):
@@ -113,7 +117,7 @@ def _different_pieces(held: Iterable[tuple[str, Holding]], k: int) -> Counter[st
                     return True
         return False
 
-    for number in sorted(disks_with, key=lambda one: len(disks_with[one])):
+    for number in sorted(places, key=lambda one: len(places[one])):
         match(number, set())
     return Counter(node for node, _ in taken)
 

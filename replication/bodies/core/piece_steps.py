@@ -99,20 +99,23 @@ class PieceWork:
         """A body that cannot be coded for now gets whole copies, unless it is only pieces."""
         if self._stays_as_it_is:
             return {self._region.own: sorted(self.files)}
-        if self._can_be_coded and not self.awaits_coders:
+        if self._can_be_coded and not self._awaits_coders:
             return self._coded
-        return self._copies
+        if not self._awaited_copies:
+            return self._copies
+        own = self._region.own
+        further = len(self._copies[own]) - 1 + self._awaited_copies
+        return {**self._copies, own: _whole_copies(self._held[own], further)}
 
-    @cached_property
-    def awaits_coders(self) -> bool:
-        """Whether it lacks protection until other nodes make their pieces.
+    @property
+    def is_stopgap(self) -> bool:
+        """Whether copies are `wanted` only in case that other nodes do not make their files soon.
 
-        They seem to have room, but one of their disks may be full. So this node makes its copies
-        after all, if they take long.
+        Those seem to have room, but one of their disks may be full.
         """
-        if not self._has_whole or not self._can_be_coded or self._is_protected:
+        if self._stays_as_it_is:
             return False
-        return bool(self._late_coders) and not self._is_own_turn
+        return self._awaits_coders if self._can_be_coded else bool(self._awaited_copies)
 
     @property
     def is_complete(self) -> bool:
@@ -215,6 +218,23 @@ class PieceWork:
         is_crowded = 0 in wanted and max(wanted) > 1
         return is_crowded and len(disks) >= self._region.members[node].working_disks
 
+    @property
+    def _awaits_coders(self) -> bool:
+        is_short = self._has_whole and not self._is_protected
+        return is_short and bool(self._late_coders) and not self._is_own_turn
+
+    @cached_property
+    def _awaited_copies(self) -> int:
+        """The further copies that others owe to an unprotected body, if this node has its own."""
+        if len(self._body.order) >= self._region.copies or self._is_protected:
+            return 0
+        lacking = {
+            node: len(own) - holdings.disks_with(self._held.get(node, ()), own)
+            for node, own in self._copies.items()
+            if node in self._body.nodes & self._region.up
+        }
+        return sum(lacking.values()) if lacking.get(self._region.own) == 0 else 0
+
     @cached_property
     def _late_coders(self) -> list[str]:
         files = sorted(self._coded.items())
@@ -293,7 +313,7 @@ class PieceWork:
     def _keeps(self, node: str, own: Sequence[Piece]) -> int:
         """Return how many of these files a node has on different disks, or can make now."""
         state, k = self._region.members.get(node), own[0].k
-        present = sum(any(piece in own for piece in disk) for disk in self._held.get(node, ()))
+        present = holdings.disks_with(self._held.get(node, ()), own)
         if state is None or not state.is_up:
             return present
         if node == self._region.own:

@@ -109,6 +109,9 @@ def run_one_full_disk(seed, kind=PieceKeeper):
     disk.foreign_bytes = disk.size_bytes
     for _ in range(2 * FIRST_BODIES):
         events.write(rng.choice(region.up))
+    region.settle()
+    short = [body for body in region.needed if region.up[0].tally(body).short.bodies]
+    assert not short, f"unprotected: {region.describe(short[0])}"
     return events.come_to_rest()
 
 
