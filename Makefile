@@ -125,6 +125,7 @@ fuzz-api: setup .venv-schema/.installed ## fuzz the REST API from its OpenAPI sc
 crash: setup apt ## kill a node under load and in each operation, then check its data; SEED=n replays one
 	$(BIN)/python -m tests.crash.points $(if $(SEED),--seed $(SEED))
 	$(BIN)/python -m tests.crash.copies $(if $(SEED),--seed $(SEED))
+	EVERY_CUT=1 $(PYTEST) tests/stories/test_power_lost_in_coding.py
 	$(BIN)/python -m tests.crash.transfers $(if $(SEED),--seed $(SEED))
 	$(BIN)/python -m tests.crash.run --kills 200 --prove $(if $(SEED),--seed $(SEED))
 	$(BIN)/python -m tests.crash.run --kills 50 --database postgres $(if $(SEED),--seed $(SEED))

@@ -81,6 +81,13 @@ GUARDED = {
         "replication/regions/sync_status",
         "rs3gw/common/background_tasks",
     ],
+    "tests/probe/protection": [
+        "replication/bodies/*/piece_*.py",
+        "replication/bodies/core/schemes.py",
+        "replication/repair/protection",
+        "rs3gw/storage/disks/two_disk_writes.py",
+        "docs/guide/protection.md",
+    ],
     "tests/probe/readme": ["README.md", "rs3gw/server/devcluster"],
     "tests/probe/tls": [
         "cluster/auto_certificate.py",
