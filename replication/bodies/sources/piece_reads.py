@@ -4,28 +4,30 @@ Data pieces are plain slices, so nothing is decoded while they answer. Any other
 place of one that is gone, damaged or late.
 """
 
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Collection, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
-from functools import partial
+from statistics import median_low
 
 from cluster.errors import PeerError
 from cluster.rpc import peer_threads
 from replication.bodies.core.body_spans import Span
 from replication.bodies.sources.piece_places import StoredPiece
-from rs3gw.common import clock, crowd, database
+from rs3gw.common import clock, crowd, database, process_state
 from rs3gw.storage.core import erasure_code
 from rs3gw.storage.core.pieces import Block, Stripes
 from rs3gw.storage.disks import disk_priority
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.disks.piece_files import BLOCKS_PER_READ
 
-# A piece is late after `LATE_SECONDS`, or when another one was `LATE_FACTOR` times as quick.
-LATE_SECONDS, LATE_SECONDS_MIN, LATE_FACTOR = 1.0, 0.25, 4
+# A piece is late when it takes this many times as long as recent reads did. With a fixed time, busy
+# disks would get further reads just when they can least afford them.
+LATE_FACTOR, LATE_SECONDS_MIN, LATE_SECONDS_MAX = 4, 0.3, 2.0
 # Repairs step back from busy disks on purpose.
 BACKGROUND_LATE_SECONDS = 5.0
 WAIT_SECONDS_MAX = 60.0
 Reading = Future[list[Block]]
+_recent_seconds: deque[float] = process_state.resettable(deque(maxlen=32))
 
 
 def read(span: Span, found: Collection[StoredPiece]) -> Iterator[bytes]:
@@ -64,8 +66,24 @@ def is_intact(body: Body, stored: StoredPiece) -> bool:
 
 
 def _start(stored: StoredPiece, body: Body, stripes: range) -> Reading:
-    purpose = "repair" if disk_priority.is_background.get() else "client"
-    return peer_threads.start((stored.key, "piece", purpose), partial(stored.read, body, stripes))
+    is_background, began_at = disk_priority.is_background.get(), clock.monotonic()
+
+    def read_and_time() -> list[Block]:
+        blocks = stored.read(body, stripes)
+        if blocks and not is_background:
+            _recent_seconds.append(clock.monotonic() - began_at)
+        return blocks
+
+    return peer_threads.start(
+        (stored.key, "piece", "repair" if is_background else ""), read_and_time
+    )
+
+
+def _late_seconds() -> float:
+    if disk_priority.is_background.get():
+        return BACKGROUND_LATE_SECONDS
+    usual_seconds = median_low(_recent_seconds.copy() or [LATE_SECONDS_MIN])
+    return min(LATE_SECONDS_MAX, LATE_SECONDS_MIN + LATE_FACTOR * usual_seconds)
 
 
 def _blocks_of(reading: Reading) -> list[Block]:
@@ -115,7 +133,7 @@ class _Window:
         self._blocks: dict[int, list[Block]] = {}
         self._running: dict[Reading, StoredPiece] = {}
         self._unasked, self._late = list(reader.found), set[StoredPiece]()
-        self._began_at = self._asked_at = clock.monotonic()
+        self._asked_at = clock.monotonic()
         self._ask()
 
     def _is_enough(self, numbers: Collection[int]) -> bool:
@@ -135,20 +153,16 @@ class _Window:
 
     def wait(self) -> bool:
         """Return whether enough blocks have arrived."""
-        is_background = disk_priority.is_background.get()
-        late_seconds = BACKGROUND_LATE_SECONDS if is_background else LATE_SECONDS
+        self._asked_at = clock.monotonic()
         database.release_connections()
         while self._running and not self._is_enough(self._blocks):
             are_all_late = self._late.issuperset(self._running.values())
-            left_seconds = max(0.0, self._asked_at + late_seconds - clock.monotonic())
+            left_seconds = max(0.0, self._asked_at + _late_seconds() - clock.monotonic())
             seconds = WAIT_SECONDS_MAX if are_all_late else left_seconds
             done, _ = wait(self._running, seconds, FIRST_COMPLETED)
             if not done and are_all_late:
                 break
             self._take(done)
-            if self._blocks and not is_background:
-                quickest_seconds = clock.monotonic() - self._began_at
-                late_seconds = min(late_seconds, LATE_SECONDS_MIN + LATE_FACTOR * quickest_seconds)
             self._ask()
         self._reader.has_waited = bool(self._late)
         return self._is_enough(self._blocks)
