@@ -83,6 +83,12 @@ class Spool:
                 self._relay(chain(self._empty_file(file), chunks), error)
                 return
             del chunk
+        try:
+            if self._forwarding:
+                # Its streams end where the file does.
+                file.flush()
+        except OSError as error:
+            self._relay(self._empty_file(file), error)
 
     def _empty_file(self, file: IncomingFile) -> Iterator[bytes]:
         try:

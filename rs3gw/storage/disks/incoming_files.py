@@ -112,6 +112,11 @@ class IncomingFile:
         if len(chunk) == self.size_bytes == self.expected_bytes and self._on_write is None:
             return
         if self._buffered_bytes > self._buffer_bytes_max or crowd.is_present():
+            self.flush()
+
+    def flush(self) -> None:
+        """Write what is buffered, without a sync."""
+        if self._buffer:
             self._report_write(self._flush(None))
 
     def finish(self) -> tuple[Folder, Path]:

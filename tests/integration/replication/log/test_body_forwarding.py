@@ -27,7 +27,7 @@ from replication.log.writes import body_forwarding, new_bodies
 from rs3gw.common import identity
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.request_body import receive_body
-from rs3gw.storage.disks import blobs, body_locations
+from rs3gw.storage.disks import blobs, body_locations, disk_probes
 from rs3gw.storage.disks.body_folders import data_folder
 from tests.integration.cluster.peer_caller import PeerCaller
 from tests.integration.replication import span_stand_in
@@ -166,6 +166,16 @@ def test_unsigned_body_is_forwarded_as_stored_if_every_member_holds_it(
 
     assert body.md5_hex == hashlib.md5(data, usedforsecurity=False).hexdigest()
     eventually(lambda: all(one.bodies == {body.sha256_hex} for one in holders.values()))
+
+
+def test_node_with_disks_forwards_the_end_of_a_body_too(bucket, holders, data, settings, tmp_path):
+    settings.RS3GW_BODY_DIRS = [str(tmp_path / "disk")]
+    disk_probes.check_all()
+    settings.RS3GW_REPLICATION_FACTOR, data = 3, data[: 4 * MIB + 5]
+
+    receive(bucket, data, UNSIGNED)
+
+    eventually(lambda: all(one.bodies == {name_of(data)} for one in holders.values()))
 
 
 @pytest.mark.parametrize("case", ["unsigned", "encrypted", "async", "already there"])
