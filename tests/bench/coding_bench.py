@@ -10,8 +10,8 @@ from pathlib import Path
 
 from tests.bench import load, report
 from tests.chaos.lab.disk import Disk
+from tests.probe.cluster import wait_until
 from tests.probe.machines import Machine
-from tests.servers import wait_until
 
 LAYOUTS = {"1 node, 4 disks": (1, 4), "1 node, 7 disks": (1, 7), "3 nodes, 2 disks each": (3, 2)}
 OBJECT_BYTES, CLIENTS = 8 * 2**20, 8
@@ -42,7 +42,9 @@ class Region:
             if self.machines:
                 machine = self.machines[0].start_another_node(number, f"--disks {paths}")
             else:
-                (machine := Machine("east-1")).start_region(f"--write-mode quorum --disks {paths}")
+                (machine := Machine("east-1")).start_region(
+                    f"--name first --write-mode quorum --disks {paths}"
+                )
             stack.callback(machine.remove)
             machine.wait_until_ready()
             self.machines.append(machine)
@@ -107,7 +109,8 @@ def measure(region, count):
     reading, stored = read_all(region.links("get", count)), region.pieces()
     piece_bytes = stored[0].stat().st_blocks * 512
     # So that no rebuild competes with the reads.
-    region.first.api("POST", "/api/cluster/nodes/east-1/maintenance", {})
+    maintenance = "/api/cluster/nodes/first/maintenance"
+    region.first.api("POST", maintenance, {})
     for disk in region.disks[:2]:
         disk.pull()
     lost_bytes = piece_bytes * (len(stored) - len(region.pieces()))
@@ -115,7 +118,7 @@ def measure(region, count):
     for disk in region.first.api("GET", "/api/disks/")["results"][:2]:
         region.first.api("POST", f"/api/disks/{disk['id']}/replace/", {"path": region.new_disk()})
     drop_caches()
-    region.first.api("DELETE", "/api/cluster/nodes/east-1/maintenance")
+    region.first.api("DELETE", maintenance)
     rebuilding = seconds_until(lambda: len(region.pieces()) >= len(stored), "all is rebuilt")
 
     def rate(size_bytes, seconds):

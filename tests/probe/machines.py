@@ -138,12 +138,12 @@ class Machine:
         log_file = self.home / "log"
         self._server = ServerProcess(command, env=self._env, log_file=log_file, cwd=self.folder)
 
-    def start_another_node(self, number=2):
+    def start_another_node(self, number=2, flags=""):
         """Start a node of the same region on another machine, with a join token; return that."""
         other = Machine(f"{self.name[:-1]}{number}", self._ports, first=self, manage=self._manage)
         other.add_settings(self._settings)
         token = self.api("POST", "/api/cluster/join-tokens", {"is_preapproved": True})["token"]
-        other.start(f"rs3gw setup {token} {other._own_flags}")
+        other.start(f"rs3gw setup {token} {flags} {other._own_flags}")
         return other
 
     def wait_until_ready(self):

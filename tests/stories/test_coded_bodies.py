@@ -5,6 +5,8 @@ from itertools import combinations
 import pytest
 
 from rs3gw.common import clock
+from rs3gw.storage.disks import disk_probes
+from tests.simulation.regions.body_life.disk_region import own_file_system
 from tests.simulation.regions.body_life.region_life import lifecycle_of
 
 THREE_COPIES = {1: 3}
@@ -116,3 +118,26 @@ def test_deleted_objects_leave_no_piece(coded):
         for one in ("blobs", "pieces", "trash")
         for name in node.files(one)
     ]
+
+
+def test_pieces_move_apart_when_two_folders_come_onto_one_file_system(coded, monkeypatch):
+    region = coded((5,), {2: 4})
+    first, second = (path.parents[3] for path in region.files("object-0")[:2])
+    monkeypatch.setattr(
+        disk_probes,
+        "space_at",
+        lambda path: own_file_system(first if path == str(second) else path),
+    )
+    region.wait_for(
+        lambda: {first, second} - {path.parents[3] for path in region.files("object-0")}
+    )
+    assert region.form("object-0") == {2: 4}
+
+
+def test_lower_protection_does_without_a_dead_disk(coded):
+    region = coded((4,), {2: 4})
+    region.pull(region.files("object-0")[0].parents[3])
+    region.protect(disks=1)
+    region.wait_for_forms(large={2: 3}, small={1: 2})
+    region.wait(6)
+    assert region.up[0].api("GET", "protection/progress")["is_done"]

@@ -87,6 +87,10 @@ def start_due(view: View) -> bool:
     rows = {name: (basis, is_open, job) for name, basis, is_open, job in member_tables.all_sweeps()}
     for disk, place in view.places.items():
         basis = {Place.DISK: "", Place.DRAINING_DISK: "draining"}.get(place, FAILED)
+        sharers = sorted(one for one, n in view.devices.items() if n == view.devices.get(disk))
+        if view.region.copies and place is Place.DISK and len(sharers) > 1:
+            # Pieces of one body may have come onto one file system.
+            basis = " ".join(sharers)
         job = max((pk for (_, of), pk in view.jobs.items() if of == disk), default=NO_JOB)
         last_basis, _, last_job = rows.get(DISK_PREFIX + disk, ("", False, NO_JOB))
         if basis != last_basis or (basis and job not in (NO_JOB, last_job)):

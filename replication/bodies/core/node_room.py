@@ -5,6 +5,7 @@ from functools import cached_property
 
 # Rebuilds and moves leave this part of a node to clients.
 CLIENT_SHARE = 0.05
+CLIENT_SHARE_BESIDE_PIECES = 0.025
 UNREPORTED_SHARE = 0.005
 UNREPORTED_BYTES_MIN = 128 * 1024
 
@@ -23,7 +24,7 @@ class Room:
     @cached_property
     def coding_bytes(self) -> int:
         """Coding frees room in the end, so it goes on where copies have used up theirs."""
-        return max(0, self.free_bytes - int(CLIENT_SHARE / 2 * self.total_bytes))
+        return max(0, self.free_bytes - int(CLIENT_SHARE_BESIDE_PIECES * self.total_bytes))
 
     @cached_property
     def certain_bytes(self) -> int:

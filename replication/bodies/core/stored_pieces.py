@@ -49,7 +49,10 @@ def _scheme(plan: PiecePlan, working: tuple[Machine, ...], before: Scheme | None
     if any(schemes.shortfall(disks, nodes, plan.machines)):
         return before
     if before and working != plan.machines and schemes.fits(before, disks, nodes, plan.machines):
-        return before
+        intact = schemes.choose(disks, nodes, plan.machines, before)
+        # Unless a person has lowered the protection, perhaps to do without the failed disk.
+        if intact and intact.parity >= before.parity:
+            return before
     return schemes.choose(disks, nodes, working, before)
 
 

@@ -14,7 +14,7 @@ from typing import NamedTuple
 from replication.bodies import body_queue
 from replication.bodies.census import body_states
 from replication.bodies.core.body_facts import BodyState, Place, RegionState, Step
-from replication.bodies.core.node_room import CLIENT_SHARE
+from replication.bodies.core.node_room import CLIENT_SHARE, CLIENT_SHARE_BESIDE_PIECES
 from replication.bodies.core.piece_steps import PieceWork
 from replication.bodies.steps.batch_pacing import Batch
 from replication.bodies.steps.body_locks import body_locks
@@ -98,6 +98,7 @@ class _File(NamedTuple):
     name: str
     size_bytes: int
     devices: Collection[int] | None = None
+    client_share: float = CLIENT_SHARE
 
 
 def _file_to_move(item: HealingItem, state: BodyState, region: RegionState) -> _File | None:
@@ -106,10 +107,11 @@ def _file_to_move(item: HealingItem, state: BodyState, region: RegionState) -> _
     work = PieceWork(state, region)
     if (piece := work.to_move) is None or work.files[piece].disk != item.disk:
         return None
-    free, shared = work.devices_for(piece)
+    free, _ = work.devices_for(piece)
     # Its job counts the bytes of files.
     item.size_bytes = Stripes(piece.k, item.size_bytes).file_bytes
-    return _File(piece.file_name(item.sha256), item.size_bytes, free or shared)
+    share = CLIENT_SHARE if piece.k == 1 else CLIENT_SHARE_BESIDE_PIECES
+    return _File(piece.file_name(item.sha256), item.size_bytes, free, share)
 
 
 def _move(source: Folder, target_id: str, file: _File, paced: Paced) -> None:
@@ -151,7 +153,7 @@ def _target_with_room(source: Folder, target_id: str, file: _File) -> Folder:
         is_apart = file.devices is None or device_of(folder) in file.devices
         if is_apart and folder.disk and folder.id != source.id and target_id in ("", folder.id):
             # A move within one file system frees what it takes.
-            share = 0 if folder.disk.device == device_of(source) else CLIENT_SHARE
+            share = 0 if folder.disk.device == device_of(source) else file.client_share
             needed_bytes = file.size_bytes + int(share * folder.disk.total_bytes)
             with suppress(OSError):
                 check = partial(disk_reserve.require_space, folder.root, needed_bytes)

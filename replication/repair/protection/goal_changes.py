@@ -25,6 +25,8 @@ from rs3gw.storage.core.pieces import PARITY_MAX
 from rs3gw.storage.disks import disk_list
 
 FAILURES_MAX = PARITY_MAX
+# The census has to see the plan, the new files, and then the drops.
+ROUNDS_SECONDS = 20.0
 PERMISSION = "cluster.change_node"
 
 
@@ -112,7 +114,7 @@ def _seconds(plan: PiecePlan, bodies: Stored) -> float:
         worked_seconds=0,
         limit_bytes_per_second=settings.RS3GW_HEAL_BYTES_PER_SECOND,
     )
-    return max(1.0, round(seconds / max(1, len(plan.working_disks))))
+    return ROUNDS_SECONDS + round(seconds / max(1, len(plan.working_disks)))
 
 
 def _notes(plan: PiecePlan) -> Iterator[str]:

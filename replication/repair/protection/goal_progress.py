@@ -140,7 +140,7 @@ def _unsettled(until_ms: int) -> tuple[Load, str]:
 
 
 def _map_jobs() -> QuerySet[HealingJob]:
-    kinds = JobKind.AUDIT, JobKind.REBUILD
+    kinds = JobKind.AUDIT, JobKind.REBUILD, JobKind.SPREAD, JobKind.UNLOAD
     return HealingJob.objects.filter(kind__in=kinds, state__in=OPEN_STATES)
 
 
@@ -150,7 +150,12 @@ def _left_in_jobs() -> Load:
     for job in _map_jobs():
         items = HealingItem.objects.filter(job=job.pk, kind__in=_CHANGING_KINDS)
         # A finished item becomes a change, and that the next item.
-        if items.exists() or BodyChange.objects.filter(job=job.pk).exists() or items.exists():
+        if (
+            job.disk
+            or items.exists()
+            or BodyChange.objects.filter(job=job.pk).exists()
+            or items.exists()
+        ):
             bodies, size = job.total_bodies - job.done_bodies, job.total_bytes - job.done_bytes
             left = left.plus(Load(max(1, bodies), max(0, size)))
     return left
