@@ -1,24 +1,28 @@
 """Finds the unused files of this node whose object is still on its way from a running member.
 
 A body may be stored here long before its event comes, and may have no other copy until then.
-The pieces of a body are of use only together, so all stay while any member refers to it.
+The pieces of a body are of use only together, so all stay while any member or its backup needs it.
 `absent_writers` does the same for members that are down.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from functools import partial
 
+from cluster.core.node import NodeInfo
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, call_many, json_of
-from replication.bodies import body_queue, body_requests
+from replication.bodies import body_holders, body_queue, body_requests
 from replication.models import HealingItem, ItemKind, RegionBody
 from rs3gw.common import identity
 from rs3gw.common.releases import Level
 from rs3gw.storage import commit
+from rs3gw.storage.core import pieces
 from rs3gw.storage.core.checksums import is_hash
+from rs3gw.storage.disks import backup_holds, body_locations, collector_lock, unused_bodies
+from rs3gw.storage.disks.body_folders import working_folders
 from rs3gw.storage.disks.body_references import is_referenced
 
-#: Answers to which of up to 400 bodies this node's index refers.
+#: Answers which of up to 400 bodies this node's index needs, or which pieces its backups need.
 REFERENCED_BODIES = Endpoint(
     "POST",
     "/_cluster/blobs/referenced",
@@ -37,8 +41,31 @@ def among(names: Collection[str]) -> set[str]:
     peers = [node for node in body_requests.reachable_peers() if node.level >= Level.V0_4_0]
     if not peers or not (new := list(_ASKED_ABOUT.filter(pk__in=names))):
         return set()
-    replies = call_many(peers, REFERENCED_BODIES, new)
-    return set(new) if replies.errors else set[str]().union(*replies.answers.values())
+    return _claimed_by(peers, new)
+
+
+def needed_by_backups(hashes: Sequence[str]) -> set[str]:
+    """Return those of a batch of unused bodies whose pieces a running member's backup may need.
+
+    Call it after `among`: a backup may begin as long as the member has the object.
+    """
+    if not (body_holders.current_plan().pieces and (peers := body_requests.reachable_peers())):
+        return set()
+    full = {one.id for one in working_folders() if unused_bodies.is_nearly_full(one)}
+    asked = [
+        piece
+        for sha256, files in body_locations.file_names(hashes).items()
+        if (piece := next(filter(pieces.is_coded, files), ""))
+        and full.isdisjoint(files.values())
+        # This node's own hold wakes the delete when it ends.
+        and not backup_holds.is_held(sha256)
+    ]
+    return set(map(pieces.hash_of, _claimed_by(peers, asked))) if asked else set()
+
+
+def _claimed_by(peers: Sequence[NodeInfo], names: list[str]) -> set[str]:
+    replies = call_many(peers, REFERENCED_BODIES, names)
+    return set(names) if replies.errors else set[str]().union(*replies.answers.values())
 
 
 def is_any_only_here() -> bool:
@@ -56,6 +83,11 @@ def expect(names: Collection[str]) -> None:
 
 @serve(REFERENCED_BODIES)
 def handle_reference_request(_: Caller, names: list[str]) -> list[str]:
+    names = list(filter(pieces.is_file_name, names[: body_queue.BATCH_ROWS]))
+    # Before the holds: a backup sets its hold, and then ends its pause.
+    is_paused = not all(map(is_hash, names)) and collector_lock.is_paused()
     return [
-        name for name in names[: body_queue.BATCH_ROWS] if is_hash(name) and is_referenced(name)
+        name
+        for name in names
+        if (is_referenced(name) if is_hash(name) else is_paused or backup_holds.is_held(name))
     ]

@@ -22,6 +22,7 @@ from replication.regions.mirrors import region_catch_up
 from replication.regions.sync_status import region_watch
 from replication.repair import writer_ids
 from rs3gw.backup import going_back, unknown_report
+from rs3gw.backup.on_disks import newer_index
 from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.crypto import named_keys
 from rs3gw.common.node_confirmation import CannotConfirm, Mark
@@ -97,7 +98,7 @@ def status() -> Status:
         obstacle=node_confirmation.why_not_confirmable() or mark.obstacle,
         original_runs_at=_probe_original_node(mark),
         effects=effects,
-        summary=[*_describe_effects(effects), *_describe_due_keys()],
+        summary=[*newer_index.warnings(), *_describe_effects(effects), *_describe_due_keys()],
         undone=going_back.describe(),
     )
 

@@ -9,6 +9,7 @@ from functools import partial
 from django.conf import settings
 
 from replication.bodies import body_search
+from replication.repair.protection import protection_goal
 from rs3gw.common import node_confirmation
 from rs3gw.storage.core import pieces
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
@@ -101,6 +102,9 @@ class SurvivingFiles:
         if self._prefix != sha256[:2]:
             self._prefix, self._pieces = sha256[:2], _list_pieces(sha256[:2])
         found = self._pieces.get(sha256, {})
+        # Without a goal, nothing repairs pieces. The cache does not know the restored rows yet.
+        if not found or protection_goal.GOALS.read(protection_goal.NAME) is None:
+            return False
         return sha256 in body_search.readable_from(n for n in found if _is_intact(found[n], n))
 
 

@@ -40,6 +40,7 @@ from rs3gw.backup.core.backup_format import (
     read,
 )
 from rs3gw.backup.core.backup_names import SUFFIX
+from rs3gw.backup.on_disks import newer_index
 from rs3gw.common import clock, connection_guard, data_location, identity, ids, node_confirmation
 from rs3gw.common.identity import Identity
 from rs3gw.common.private_file import sync_directory, write_durably
@@ -170,7 +171,8 @@ def _body_records(writer: Writer, needed_files: bytes) -> Iterator[bytes]:
         if body_holders.current_plan().pieces or any(map(_is_piece, names)):
             files = list(filter(pieces.is_file_name, names))
             for body in coded_bodies.own_share(prefix, files, is_needed):
-                yield from writer.body(body[0], coded_bodies.read(*body))
+                if not _comes_from_endpoint(body[0]):
+                    yield from writer.body(body[0], coded_bodies.read(*body))
         else:
             yield from _file_records(writer, filter(is_needed, names))
     # A body in the trash may have been referenced again.
@@ -180,6 +182,11 @@ def _body_records(writer: Writer, needed_files: bytes) -> Iterator[bytes]:
         chunks = None if blobs.file_status(sha256) else s3_bodies.read_whole(sha256)
         if chunks is not None:
             yield from writer.body(sha256, chunks)
+
+
+def _comes_from_endpoint(sha256: str) -> bool:
+    has_endpoint = settings.RS3GW_BODY_ENDPOINT is not None
+    return has_endpoint and not blobs.file_status(sha256) and s3_bodies.size_of(sha256) is not None
 
 
 def _is_piece(name: str) -> bool:
@@ -417,6 +424,7 @@ def restore_from(reader: Reader, *, is_replacing: bool) -> Summary:
     clock_shards.shard_count.cache_clear()
     location_fill.finish()
     body_inventory.forget_garbage(consumer.garbage)
+    newer_index.note_restore(summary.manifest["created_at"] if has_index(summary.manifest) else "")
     return summary
 
 

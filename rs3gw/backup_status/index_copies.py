@@ -51,12 +51,14 @@ class State:
         behind_since: Since when a change or a disk waits for a backup; else 0.
         serial: The time in the name of the newest backup. It grows whatever the clock does.
         key_ids: Those of the keys that this node has used; empty if it keeps no backup.
+        newer_serial: That of a backup on the disks that the last restore has passed over; else 0.
     """
 
     copies: dict[str, Copy] = field(default_factory=dict)
     behind_since: float = 0.0
     serial: int = 0
     key_ids: list[str] = field(default_factory=list)
+    newer_serial: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -26,6 +26,7 @@ from replication.regions.pauses import region_pauses
 from replication.regions.standby import held_changes
 from replication.repair.core import plan_texts
 from replication.repair.healing import body_health
+from replication.repair.protection import goal_status
 from rs3gw.alerts import measuring
 from rs3gw.backup_status import node_backups
 from rs3gw.common.prepared_query import prepared, prepared_for_arguments
@@ -197,7 +198,17 @@ def _redundancy_findings() -> Iterator[Finding]:
             buttons=[button],
             value=lost,
         )
-    if summary.violations:
+    if goal_status.has_pieces_without_goal():
+        yield declared.PLACEMENT_BROKEN.finding(
+            "Objects have pieces that nothing repairs",
+            " ".join(
+                ["No protection is set, as after restoring an older backup.", *summary.violations]
+            ),
+            [OPEN_NODES],
+            advice="Set it again with `rs3gw protection set`.",
+            value=1 + len(summary.violations),
+        )
+    elif summary.violations:
         detail = " ".join(summary.violations)
         yield declared.PLACEMENT_BROKEN.finding(
             "Objects have less redundancy than configured",

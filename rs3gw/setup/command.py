@@ -158,7 +158,7 @@ def _choices(flags: dict[str, Any]) -> Choices:
         token = questions.read_pasted()
     if token == "":
         raise SetupError("The token is empty. Leave it out to start a new region.")
-    if flags["survive_disks"] and flags["restore"]:
+    if flags["survive_disks"] and (flags["restore"] or flags["recover"]):
         raise SetupError(
             f"Leave out {disk_protection.FLAG}, and run `rs3gw protection set` once the restored "
             "node is confirmed."

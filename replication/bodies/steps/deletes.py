@@ -22,6 +22,8 @@ _WAITING = (
 )
 _WAKE = "UPDATE replication_healingitem SET next_attempt_at = %s WHERE id = %s"
 AWAITED_SECONDS = 30.0
+# A member's backup may need pieces for days. A disk that fills up wakes their deletes.
+HELD_ELSEWHERE_SECONDS = 3600.0
 # Delays are rounded up.
 ROUNDING_SECONDS = 1.0
 # The worker may postpone woken deletes again meanwhile.
@@ -32,7 +34,10 @@ def run(items: Sequence[HealingItem]) -> None:
     """Carry out items of one disk. Those for which time runs out stay due."""
     by_hash = {item.sha256: item for item in items}
     awaited = awaited_objects.among(list(by_hash))
-    delays = _delete_files(items[0].disk, [name for name in by_hash if name not in awaited])
+    unused = [name for name in by_hash if name not in awaited]
+    held = awaited_objects.needed_by_backups(unused)
+    delays = _delete_files(items[0].disk, [name for name in unused if name not in held])
+    delays |= dict.fromkeys(held, HELD_ELSEWHERE_SECONDS)
     delays |= dict.fromkeys(awaited, AWAITED_SECONDS)
     later = defaultdict(list)
     for name, seconds in delays.items():

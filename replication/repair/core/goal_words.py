@@ -2,7 +2,9 @@
 
 from collections.abc import Iterator
 
+from replication.bodies.core import piece_room
 from replication.bodies.core.piece_plans import PiecePlan
+from replication.repair.core import plan_texts
 from rs3gw.common.units import format_size_with_unit
 from rs3gw.storage.core.pieces import CODED_BYTES_MIN
 
@@ -21,7 +23,7 @@ def failures(plan: PiecePlan) -> str:
 
 
 def form(plan: PiecePlan) -> str:
-    copies = "one copy" if plan.copies == 1 else f"{plan.copies} copies"
+    copies = plan_texts.copies(plan)
     if plan.scheme is None:
         return f"Each object is kept as {copies}."
     return (
@@ -32,8 +34,8 @@ def form(plan: PiecePlan) -> str:
 
 def what_to_add(plan: PiecePlan) -> str:
     """Return "" if the working nodes and disks are enough."""
-    working = [one for one in plan.machines if one.node_id in plan.working_disks]
-    disks = sum(plan.working_disks[one.node_id] if one.disks else 1 for one in working)
+    working = piece_room.working(plan)
+    disks = sum(len(one.disks) or 1 for one in working)
     needs = (("node", plan.node_copies, len(working)), ("disk", plan.copies, disks))
     return " ".join(
         f"To survive the loss of {counted(needed - 1, noun)}, the region needs {needed} that "

@@ -18,10 +18,13 @@ def failures(plan: PiecePlan) -> str:
     return f"{disks} or {_count(nodes, 'failed node')}" if nodes else disks
 
 
+def copies(plan: PiecePlan) -> str:
+    return "one copy" if plan.copies == 1 else f"{plan.copies} copies"
+
+
 def form(plan: PiecePlan) -> str:
     """Say how large objects are kept."""
-    copies = "one copy" if plan.copies == 1 else f"{plan.copies} copies"
-    return f"{plan.scheme} pieces" if plan.scheme else copies
+    return f"{plan.scheme} pieces" if plan.scheme else copies(plan)
 
 
 def lack(plan: PiecePlan, disks: int, nodes: int) -> str:

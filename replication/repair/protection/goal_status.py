@@ -7,7 +7,7 @@ from typing import Protocol
 from cluster.conf import default_write_mode
 from cluster.core.config import ReplicationMode
 from replication.bodies import body_holders, copy_counts
-from replication.bodies.core import copy_tally, stored_pieces
+from replication.bodies.core import copy_tally, holdings, stored_pieces
 from replication.bodies.core.piece_plans import PiecePlan
 from replication.bodies.core.schemes import Goal
 from replication.log.core.durability import Layout, promise
@@ -16,6 +16,8 @@ from replication.log.writes.write_modes import current_layout
 from replication.repair.core import goal_costs, goal_words
 from replication.repair.core.goal_costs import Stored
 from replication.repair.core.goal_words import counted
+from replication.repair.protection import protection_goal
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.slots import Slot
 
 # What a region does until a person sets a goal.
@@ -69,6 +71,14 @@ def plan_for(goal: Goal) -> PiecePlan:
 def stored() -> Stored:
     large = copy_counts.large_groups()
     return Stored(copy_tally.minus(copy_counts.groups(), large), large)
+
+
+@cached_while_quiet
+def has_pieces_without_goal() -> bool:
+    """That happens when an index from before the goal is restored beside the disks."""
+    return protection_goal.current() is None and any(
+        k > 1 for group in copy_counts.groups() for k in holdings.counts_in(group)
+    )
 
 
 def describe(plan: PiecePlan, bodies: Stored) -> WantedProtection:

@@ -19,6 +19,15 @@ def files_on(disk: str, pattern: str) -> list[Path]:
     return []
 
 
+def ended_serial(disks: Sequence[str]) -> int:
+    ends = [one.name.removeprefix(ENDED) for disk in disks for one in files_on(disk, f"{ENDED}*")]
+    return max(map(int, filter(str.isdecimal, ends)), default=0)
+
+
+def recovery_command(disks: Sequence[str]) -> str:
+    return f"rs3gw setup --recover --disks {shlex.quote(','.join(disks))} --key-file FILE"
+
+
 def why_no_new_node(disks: Sequence[str]) -> str:
     """Return "" unless these disks could bring a node back."""
     found = [disk for disk in disks if files_on(disk, HEADS)]
@@ -27,6 +36,6 @@ def why_no_new_node(disks: Sequence[str]) -> str:
     return (
         f"{found[0]} has the objects of a node, and a backup of its index. If that node's data "
         "directory is only not mounted, mount it. If it is lost, bring the node back:\n"
-        f"  rs3gw setup --recover --disks {shlex.quote(','.join(disks))} --key-file FILE\n"
+        f"  {recovery_command(disks)}\n"
         "For a container, see docs/guide/recover-from-disks.md. A new node needs empty disks."
     )

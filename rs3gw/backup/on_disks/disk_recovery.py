@@ -14,7 +14,7 @@ from rs3gw.backup.backup_encryption import BackupKey, WrongKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.core.region_format import HeadName
 from rs3gw.backup.destinations import FolderDestination
-from rs3gw.backup.on_disks.disk_layout import ENDED, HEADS, STORE_ID, files_on
+from rs3gw.backup.on_disks.disk_layout import HEADS, STORE_ID, ended_serial, files_on
 from rs3gw.backup.packs.pack_store import Store, key_id
 from rs3gw.backup.region import first_node
 from rs3gw.backup.region.stored_backup import RegionBackup
@@ -107,8 +107,7 @@ def _open_all(disks: Sequence[str], key: BackupKey) -> list[RegionBackup]:
 
 
 def _current_heads(disks: Sequence[str]) -> list[tuple[HeadName, Path]]:
-    ends = [one.name.removeprefix(ENDED) for disk in disks for one in files_on(disk, f"{ENDED}*")]
-    ended = max(map(int, filter(str.isdecimal, ends)), default=0)
+    ended = ended_serial(disks)
     files = [file for disk in disks for file in files_on(disk, HEADS)]
     heads = [(name, file.parent) for file in files for name in HeadName.among([file.name])]
     if current := [one for one in heads if _serial(one[0]) > ended]:

@@ -46,10 +46,19 @@ def try_collector_lock(*, heeds_region: bool = True) -> Iterator[bool]:
         except BlockingIOError:
             is_free = False
         else:
-            is_free = _request(file, fcntl.F_OFD_GETLK, fcntl.F_WRLCK, _PAUSING) == fcntl.F_UNLCK
+            is_free = not _is_paused(file)
         if not is_free:
             file.close()
         yield is_free
+
+
+def is_paused() -> bool:
+    with lock_path().open("a+") as file:
+        return _is_paused(file)
+
+
+def _is_paused(file: IO[str]) -> bool:
+    return _request(file, fcntl.F_OFD_GETLK, fcntl.F_WRLCK, _PAUSING) != fcntl.F_UNLCK
 
 
 def _request(file: IO[str], command: int, kind: int, byte: int) -> int:

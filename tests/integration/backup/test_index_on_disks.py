@@ -274,3 +274,14 @@ def test_it_is_no_backup_of_the_region_and_leaves_schedules_alone(disks, folder)
     schedules.schedule(folder), schedules.work()
     delete("file"), back_up(), tasks.trim_row_changes()
     assert RowFollower.objects.count() == 4 and schedules.back_up().problem == ""
+
+
+@pytest.mark.parametrize("is_older", [True, False])
+def test_restore_says_if_the_disks_have_a_newer_index(disks, tmp_path, is_older):
+    put_some(small=SMALL)
+    index_copies.save(index_copies.State(serial=int(clock.now()) + 60 * is_older))
+    back_up()
+    with mock.patch.object(clock, "utcnow", return_value=clock.from_ms(clock.now_ms() + 10_000)):
+        schedules.command(disks[0], "create", file := str(tmp_path / "node"), "--with-index")
+    said = schedules.command(disks[0], "restore", file, "--replace")
+    assert ("setup --recover" in said) == is_older

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from rs3gw.setup import disk_protection
+from rs3gw.setup import command, disk_protection
 from rs3gw.setup.core.choices import Choices, SetupError
 from rs3gw.storage.disks import shared_space
 
@@ -36,3 +36,9 @@ def test_folders_on_one_file_system_are_one_disk(tmp_path):
     assert not disk_protection.proposal(choices)
     with pytest.raises(SetupError, match="needs 2 disks, and this node has 1"):
         disk_protection.choose(choices, 1, is_new=True)
+
+
+@pytest.mark.parametrize("flag", ["--recover", "--restore=backups"])
+def test_restored_node_takes_no_goal(flag, tmp_path, capsys):
+    assert command.main([flag, "--survive-disks=1", f"--dir={tmp_path}"]) == 1
+    assert "Leave out --survive-disks" in capsys.readouterr().err

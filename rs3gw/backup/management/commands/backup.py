@@ -29,6 +29,7 @@ from rs3gw.backup.backup_encryption import BackupKey, read_key
 from rs3gw.backup.core.backup_names import SUFFIX
 from rs3gw.backup.core.region_format import HEAD_SUFFIX
 from rs3gw.backup.destinations import Destination
+from rs3gw.backup.on_disks import newer_index
 from rs3gw.backup.on_disks.disk_recovery import Recovery
 from rs3gw.backup.region import finding, first_node
 from rs3gw.backup.region.finding import Found, Location
@@ -187,7 +188,7 @@ class Command(ReportCommand):
                     self.progress(f"Its data and its secret key are in {settings.RS3GW_DATA_DIR}.")
                 if not summary.manifest["has_bodies"]:
                     self.progress(*_unreadable_objects())
-                self.progress(*region_settings.changes(), UNCONFIRMED)
+                self.progress(*region_settings.changes(), UNCONFIRMED, *newer_index.warnings())
             else:
                 self._write_secrets(services.read_secrets(file, key), options["output"])
 
@@ -207,6 +208,7 @@ class Command(ReportCommand):
             self.progress(going_back.HEADING, *(f"- {one}" for one in going_back.describe()))
             unreadable = () if found.of_region else _unreadable_objects()
             self.progress(*lines, *unreadable, *region_settings.changes(), REGION_UNCONFIRMED)
+            self.progress(*newer_index.warnings())
         elif found.of_region:
             self._show_summary("The backup is intact", found.of_region.verify())
         else:

@@ -11,10 +11,12 @@ import pytest
 from django.core.management import CommandError, call_command
 
 from cluster.rpc import recent_failures
-from replication.bodies import body_reads
+from replication.bodies import body_holders, body_reads
+from replication.bodies.core.schemes import Goal
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import DamagedBody, HealingItem
 from replication.repair.healing import disk_workers
+from replication.repair.protection import protection_goal
 from rs3gw.backup import services as backup
 from rs3gw.backup import tables, unknown_report
 from rs3gw.backup.backup_encryption import BackupKey
@@ -24,6 +26,7 @@ from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.common.errors import SettingError
 from rs3gw.server import first_start
 from rs3gw.storage import checks
+from rs3gw.storage.core import pieces
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import (
     blobs,
@@ -173,6 +176,10 @@ def test_backup_has_all_bodies(store, put, monkeypatch):
     put()
     file = io.BytesIO()
     key = BackupKey(secret="k" * 32, is_passphrase=False)
+    assert backup.create(file, key, has_bodies=True).totals.bodies == 1
+    monkeypatch.setattr(pieces, "CODED_BYTES_MIN", len(DATA))
+    protection_goal.store(Goal(disks=0))
+    assert body_holders.current_plan().pieces
     assert backup.create(file, key, has_bodies=True).totals.bodies == 1
 
 

@@ -37,7 +37,9 @@ def replace_by_one_node(region, *, keeps_disks=True):
     old = region.up[0]
     for one in region.up:
         region.stop(one)
-    node = StorageNode(old.region, old.number, old.secret, old.directory.with_name("new"))
+    node = StorageNode(
+        old.region, old.number, old.secret, old.directory.with_name(f"{old.directory.name}-new")
+    )
     node.token, node.disks = old.token, old.disks if keeps_disks else []
     node.settings["RS3GW_BODY_DIRS"] = list(map(str, node.disks))
     region.nodes[0] = region.connect(node)
