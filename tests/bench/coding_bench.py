@@ -52,9 +52,10 @@ class Region:
         self._clients = [one.s3(self.first.printed_key) for one in self.machines]
         self._clients[0].create_bucket(Bucket="coded")
 
-    def new_disk(self):
-        path = self._folder / str(len(self.disks))
-        self.disks.append(disk := Disk(f"{path}.img", path, size_mib=16_384))
+    def new_disk(self, path=None):
+        image = self._folder / f"{len(self.disks)}.img"
+        path = path or image.with_suffix("")
+        self.disks.append(disk := Disk(image, path, size_mib=16_384))
         self._stack.callback(disk.destroy)
         disk.create()
         device = f"{os.major(path.stat().st_dev)}:{os.minor(path.stat().st_dev)}"
@@ -116,7 +117,9 @@ def measure(region, count):
     lost_bytes = piece_bytes * (len(stored) - len(region.pieces()))
     degraded = read_all(region.links("get", count))
     for disk in region.first.api("GET", "/api/disks/")["results"][:2]:
-        region.first.api("POST", f"/api/disks/{disk['id']}/replace/", {"path": region.new_disk()})
+        Path(disk["path"]).rmdir()
+        region.new_disk(Path(disk["path"]))
+        region.first.api("POST", f"/api/disks/{disk['id']}/replace/", {})
     drop_caches()
     region.first.api("DELETE", maintenance)
     rebuilding = seconds_until(lambda: len(region.pieces()) >= len(stored), "all is rebuilt")
