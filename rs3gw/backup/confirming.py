@@ -21,8 +21,7 @@ from replication.regions.agreed import region_instance
 from replication.regions.mirrors import region_catch_up
 from replication.regions.sync_status import region_watch
 from replication.repair import writer_ids
-from rs3gw.backup import going_back, unknown_report
-from rs3gw.backup.on_disks import newer_index
+from rs3gw.backup import going_back, newer_index, unknown_report
 from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.crypto import named_keys
 from rs3gw.common.node_confirmation import CannotConfirm, Mark

@@ -22,6 +22,7 @@ from rs3gw.backup import (
     coded_bodies,
     disk_restore,
     lost_bodies,
+    newer_index,
     region_settings,
     restored_versions,
     stored_secrets,
@@ -40,7 +41,6 @@ from rs3gw.backup.core.backup_format import (
     read,
 )
 from rs3gw.backup.core.backup_names import SUFFIX
-from rs3gw.backup.on_disks import newer_index
 from rs3gw.common import clock, connection_guard, data_location, identity, ids, node_confirmation
 from rs3gw.common.identity import Identity
 from rs3gw.common.private_file import sync_directory, write_durably

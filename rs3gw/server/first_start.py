@@ -15,7 +15,7 @@ from cluster.services import joining
 from replication.log.receiving import copy_on_join
 from replication.log.sending import lanes
 from replication.repair.protection import protection_goal
-from rs3gw.backup.on_disks import disk_layout
+from rs3gw.backup import disk_layout
 from rs3gw.common import identity
 from rs3gw.common.crypto import keyring, secretbox
 from rs3gw.common.environment import env, join_grant

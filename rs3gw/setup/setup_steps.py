@@ -11,7 +11,7 @@ from enum import Enum, auto
 from hashlib import sha256
 from pathlib import Path
 
-from rs3gw.backup.on_disks import disk_layout
+from rs3gw.backup import disk_layout
 from rs3gw.common.environment import env_file, join_grant, rehearsal_mark
 from rs3gw.common.private_file import sync_directory
 from rs3gw.setup import node_processes, wanted_settings

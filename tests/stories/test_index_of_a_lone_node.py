@@ -4,7 +4,7 @@ import pytest
 
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError
-from rs3gw.backup.on_disks.disk_layout import HEADS, files_on
+from rs3gw.backup.disk_layout import HEADS, files_on
 from rs3gw.backup.on_disks.disk_recovery import Recovery
 from rs3gw.backup_status import index_copies
 from rs3gw.common import clock

@@ -5,17 +5,12 @@ from datetime import timedelta
 from functools import partial
 
 from cluster.rpc import peer_threads
-from replication.bodies import (
-    body_queue,
-    indexed_sizes,
-)
+from replication.bodies import body_queue, indexed_sizes
 from replication.bodies.census import body_states
 from replication.bodies.core import body_steps
 from replication.bodies.core.body_facts import BodyState, RegionState
 from replication.bodies.core.piece_steps import PieceWork
-from replication.bodies.steps import (
-    piece_making,
-)
+from replication.bodies.steps import piece_making
 from replication.bodies.steps.batch_pacing import Batch, first_to_prove
 from replication.bodies.steps.body_locks import body_locks
 from replication.bodies.transfers.body_transfers import Paced

@@ -15,6 +15,7 @@ from replication.bodies.core.piece_steps import PieceWork
 from replication.bodies.sources import piece_places, piece_reads
 from replication.bodies.transfers.body_transfers import Paced
 from rs3gw.storage.core import erasure_code, pieces
+from rs3gw.storage.core.disk_choice import always_needed
 from rs3gw.storage.core.pieces import Block, Piece, Stripes
 from rs3gw.storage.disks import blobs, disk_devices, disk_reserve
 from rs3gw.storage.disks.body_folders import Folder, Wait
@@ -30,7 +31,7 @@ Blocks = Iterable[Mapping[int, Block]]
 def make(body: Body, work: PieceWork, paced: Paced) -> None:
     """Raises `OSError` or `StorageError`."""
     k = work.to_make[0].k
-    with_room = folders_for(work, work.to_make[0], Stripes(k, body[1]).file_bytes)
+    with_room = _folders_for(work, work.to_make[0], Stripes(k, body[1]).file_bytes)
     if not (folders := dict(zip(work.to_make, with_room, strict=False))):
         raise StorageFull(NO_DISK)
     others = {one.piece: one for one in piece_places.by_census(body[0])} if k > 1 else {}
@@ -49,11 +50,18 @@ def rewrite(body: Body, piece: Piece, folder: Folder) -> None:
     )
 
 
-def folders_for(work: PieceWork, piece: Piece, size_bytes: int) -> Iterator[Folder]:
+def _folders_for(work: PieceWork, piece: Piece, size_bytes: int) -> Iterator[Folder]:
     """Yield a folder on each device that may take a piece and has room now, the best first."""
     ordered = disk_devices.one_of_each(folders_for_writing())
     for devices in work.devices_for(piece):
-        for folder in (one for one in ordered if disk_devices.device_of(one) in devices):
+        allowed = [one for one in ordered if disk_devices.device_of(one) in devices]
+        rooms = {
+            one.id: work.room_bytes(piece.k, member_room.room_on(one.disk))
+            for one in allowed
+            if one.disk
+        }
+        needed = always_needed(rooms, len(work.to_make))
+        for folder in sorted(allowed, key=lambda one: one.id not in needed):
             total_bytes = (folder.disk or member_room.own_room()).total_bytes
             kept_bytes = total_bytes - work.room_bytes(piece.k, Room(total_bytes, total_bytes))
             check = partial(disk_reserve.require_space, folder.root, size_bytes + kept_bytes)

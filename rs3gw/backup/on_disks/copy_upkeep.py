@@ -6,8 +6,8 @@ from contextlib import suppress
 
 from replication.bodies.errors import TransferInterrupted
 from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.disk_layout import STORE_ID
 from rs3gw.backup.on_disks import copy_writing, index_changes
-from rs3gw.backup.on_disks.disk_layout import STORE_ID
 from rs3gw.backup.packs import pack_store
 from rs3gw.backup_status import index_copies
 from rs3gw.backup_status.index_copies import Copy, State

@@ -11,9 +11,9 @@ from replication.bodies.errors import TransferInterrupted
 from rs3gw.backup import services
 from rs3gw.backup.core.region_format import Head, HeadName, Index, pack_folder
 from rs3gw.backup.destinations import UNFINISHED
+from rs3gw.backup.disk_layout import ENDED, STORE_ID
 from rs3gw.backup.on_disks import index_changes
 from rs3gw.backup.on_disks.disk_destination import DiskDestination
-from rs3gw.backup.on_disks.disk_layout import ENDED, STORE_ID
 from rs3gw.backup.on_disks.inline_rows import INLINE_BYTES_MAX, InlineRows
 from rs3gw.backup.packs import catalog_file
 from rs3gw.backup.packs.inventory import Inventory

@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from rs3gw.backup.core.pack_format import PACK_BYTES
 from rs3gw.backup.destinations import FolderDestination
-from rs3gw.backup.on_disks.disk_layout import FOLDER
+from rs3gw.backup.disk_layout import FOLDER
 from rs3gw.storage.core.disk_states import Disk
 from rs3gw.storage.disks import disk_reserve
 from rs3gw.storage.disks.body_folders import disk_folder

@@ -14,7 +14,7 @@ from rs3gw.backup.backup_encryption import BackupKey, WrongKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.core.region_format import HeadName
 from rs3gw.backup.destinations import FolderDestination
-from rs3gw.backup.on_disks.disk_layout import HEADS, STORE_ID, ended_serial, files_on
+from rs3gw.backup.disk_layout import HEADS, STORE_ID, ended_serial, files_on
 from rs3gw.backup.packs.pack_store import Store, key_id
 from rs3gw.backup.region import first_node
 from rs3gw.backup.region.stored_backup import RegionBackup

@@ -38,6 +38,20 @@ def divide(total_bytes: float, sizes: Sequence[float], each_bytes_max: float) ->
     return parts
 
 
+def always_needed(free_bytes: Mapping[str, int], count: int) -> set[str]:
+    """Return the disks that must get one of each body's `count` pieces.
+
+    Chance alone would use them too rarely, and the small disks would be full long before them.
+    """
+    left, needed = sorted(free_bytes, key=free_bytes.__getitem__), set[str]()
+    while left and len(needed) < count:
+        share_bytes = sum(free_bytes[disk] for disk in left) / (count - len(needed))
+        if free_bytes[left[-1]] < (1 - SHARE_TOLERANCE) * share_bytes:
+            break
+        needed.add(left.pop())
+    return needed
+
+
 def bytes_to_move(
     disks: Sequence[Disk],
     stored_bytes: Mapping[str, int],

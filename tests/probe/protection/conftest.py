@@ -12,12 +12,14 @@ class Disks:
     def __init__(self, directory):
         self._directory, self.working = directory, []
 
-    def new(self, count):
+    def new(self, count, size="8g"):
         """Return the paths of so many new disks, as `--disks` takes them."""
         for _ in range(count):
             disk = self._directory / f"disk-{len(list(self._directory.iterdir()))}"
             disk.mkdir()
-            subprocess.run(["mount", "-t", "tmpfs", "-o", "size=8g", "tmpfs", disk], check=True)
+            subprocess.run(
+                ["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", disk], check=True
+            )
             self.working.append(disk)
         return ",".join(map(str, self.working[-count:]))
 

@@ -12,6 +12,7 @@ import pytest
 from rs3gw.storage.core.pieces import CODED_BYTES_MIN, piece_of
 from tests.probe.cluster import wait_until
 from tests.probe.machines import HOSTS, Machine, commands_in, token_in
+from tests.servers import PostgresServer
 
 BUCKET, SECONDS = "life", 120
 BACKUP_KEY = "b" * 32
@@ -23,12 +24,12 @@ PROTECT = "rs3gw protection set --disks 2 --yes --wait"
 class Objects:
     """What the region has acknowledged. A plain object has the hash of its body as its key."""
 
-    def __init__(self, machine):
+    def __init__(self, machine, count=16):
         self._s3, self._bodies = machine.s3(machine.printed_key), {}
         self._sizes = cycle((1_200_001, 40_000, CODED_BYTES_MIN, INLINE_BYTES))
         self._s3.create_bucket(Bucket=BUCKET)
         self._put_encrypted_parts()
-        for _ in range(16):
+        for _ in range(count):
             self._put()
 
     def _put(self):
@@ -171,3 +172,24 @@ def test_objects_survive_growth_dead_disks_a_restore_and_the_way_back(new_machin
         objects.compare(restored)
         reach(restored, "rs3gw protection set --copies-only --yes --wait", 1, 3)
         objects.compare(restored)
+
+
+@pytest.fixture
+def postgres():
+    server = PostgresServer()
+    server.start()
+    yield server
+    server.stop()
+
+
+def test_unequal_disks_without_room_for_both_forms_are_coded(postgres, new_machine, disks):
+    machine, paths = new_machine("east-1"), f"{disks.new(3, '100m')},{disks.new(2, '60m')}"
+    flags = f"--disks {paths} --set RS3GW_DATABASE_URL={postgres.url} --address {HOSTS['east-1']}"
+    machine.start(f"rs3gw setup --region us-east-1 {flags} && exec rs3gw serve --init --worker")
+    machine.wait_until_ready()
+    # 165 of 420 MiB as one copy, and twice that as pieces.
+    objects = Objects(machine, count=380)
+    printed = machine.shell(PROTECT)
+    assert not other_forms(objects.so_far(), disks, 2, 4), printed
+    disks.destroy(*disks.working[:2])
+    objects.compare(machine)

@@ -7,6 +7,8 @@ import pytest
 from pyeclib.ec_iface import ECDriver
 
 from rs3gw.storage.core import erasure_code, pieces
+from rs3gw.storage.core.disk_choice import always_needed, order_for_writing
+from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
 from rs3gw.storage.core.pieces import BLOCK_BYTES, PARITY_MAX, Stripes
 
 HASH = "ab" * 32
@@ -74,3 +76,19 @@ def test_block_of_another_piece_or_position_is_damage(name, stripe):
 @pytest.mark.parametrize("end", [".1.0", ".0.1", ".2.01", ".5.0", ".2.0/..", ".2", "\n"])
 def test_other_names_are_no_pieces(end):
     assert not pieces.is_file_name(HASH + end)
+
+
+@pytest.mark.parametrize("sizes", [(400, 400, 400, 200, 200), (400, 300, 300, 300, 200, 100)])
+def test_unequal_disks_are_full_of_pieces_together(sizes):
+    free, stored = {str(n): size for n, size in enumerate(sizes)}, 0
+    while len(disks := [disk_with(name, size) for name, size in free.items() if size]) >= 4:
+        needed, order = always_needed(free, 4), order_for_writing(disks, str(stored))
+        for disk in sorted(order, key=lambda one: one.id not in needed)[:4]:
+            free[disk.id] -= 1
+        stored += 1
+    assert stored == 400
+
+
+def disk_with(name, free_bytes):
+    working = {"use": DiskUse.IN_USE, "state": DiskState.OK}
+    return Disk(id=name, path=name, device=int(name), free_bytes=free_bytes, **working)

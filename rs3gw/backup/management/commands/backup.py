@@ -20,6 +20,7 @@ from rs3gw.backup import (
     chunk_reader,
     going_back,
     listed_backups,
+    newer_index,
     region_settings,
     scheduling,
     serve_backup,
@@ -29,7 +30,6 @@ from rs3gw.backup.backup_encryption import BackupKey, read_key
 from rs3gw.backup.core.backup_names import SUFFIX
 from rs3gw.backup.core.region_format import HEAD_SUFFIX
 from rs3gw.backup.destinations import Destination
-from rs3gw.backup.on_disks import newer_index
 from rs3gw.backup.on_disks.disk_recovery import Recovery
 from rs3gw.backup.region import finding, first_node
 from rs3gw.backup.region.finding import Found, Location

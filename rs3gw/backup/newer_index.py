@@ -7,7 +7,7 @@ from datetime import datetime
 from django.conf import settings
 
 from rs3gw.backup.core.region_format import HeadName
-from rs3gw.backup.on_disks.disk_layout import HEADS, ended_serial, files_on, recovery_command
+from rs3gw.backup.disk_layout import HEADS, ended_serial, files_on, recovery_command
 from rs3gw.backup_status import index_copies
 from rs3gw.common import clock
 from rs3gw.storage.disks import disk_list
