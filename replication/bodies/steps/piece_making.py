@@ -55,19 +55,21 @@ def _folders_for(work: PieceWork, piece: Piece, size_bytes: int) -> Iterator[Fol
     ordered = disk_devices.one_of_each(folders_for_writing())
     for devices in work.devices_for(piece):
         allowed = [one for one in ordered if disk_devices.device_of(one) in devices]
-        rooms = {
-            one.id: work.room_bytes(piece.k, member_room.room_on(one.disk))
-            for one in allowed
-            if one.disk
-        }
-        needed = always_needed(rooms, len(work.to_make))
-        for folder in sorted(allowed, key=lambda one: one.id not in needed):
+        for folder in _needed_first(allowed, len(work.to_make)):
             total_bytes = (folder.disk or member_room.own_room()).total_bytes
             kept_bytes = total_bytes - work.room_bytes(piece.k, Room(total_bytes, total_bytes))
             check = partial(disk_reserve.require_space, folder.root, size_bytes + kept_bytes)
             with suppress(OSError):
                 folder.run(check, wait=Wait.IF_FEW)
                 yield folder
+
+
+def _needed_first(folders: Sequence[Folder], count: int) -> list[Folder]:
+    """Sizes come first: while copies wait to be dropped, a disk has more room than it shows."""
+    disks = [folder.disk for folder in folders if folder.disk]
+    by_room = always_needed({d.id: member_room.room_on(d).free_bytes for d in disks}, count)
+    by_size = always_needed({disk.id: disk.total_bytes for disk in disks}, count)
+    return sorted(folders, key=lambda one: (one.id not in by_size, one.id not in by_room))
 
 
 def compute(body: Body, wanted: Sequence[Piece], chunks: Iterable[bytes]) -> Blocks:
