@@ -21,7 +21,7 @@ from tests.command_lines import CommandFailed, call_rs3gw, management_commands
 PLAIN = {
     *("quota_objects", "soft_events", "hard_events", "count", "part_number", "limit", "offset"),
     *("port", "priority", "queue_limit", "compression_level", "files", "lane", "shard", "weight"),
-    *("after", "cursor", "keep", "keep_weeks", "keep_months"),
+    *("after", "cursor", "keep", "keep_weeks", "keep_months", "disks", "nodes"),
 }
 # For each unit, a text and its number.
 SAMPLES = {

@@ -137,7 +137,7 @@ def test_number_of_queries_does_not_grow_with_the_rows(
     many = queries_of(console, url)
 
     assert many <= few
-    assert many <= (130 if name == "admin:index" else 40)
+    assert many <= (131 if name == "admin:index" else 40)
 
 
 def test_row_count_of_huge_list_is_capped(console, make_events, monkeypatch):

@@ -60,6 +60,7 @@ ELSEWHERE = {
 SCOPES_WITHOUT_BUCKETS = {
     "node_maintenance:",
     "placement_map:",
+    "protection_goal:",
     "delete-undo:",
     "dismissed-conflict:",
     "alert:",

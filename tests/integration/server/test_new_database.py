@@ -33,6 +33,11 @@ def connect(url):
     )
 
 
+def without_length(column):
+    """SQLite ignores the length of a text, so `WidenText` leaves it as it was."""
+    return column._replace(type_code=column.type_code.partition("(")[0], display_size=None)
+
+
 def describe(url):
     """Return what a database holds, without the order of columns and the names of constraints."""
     with connect(url) as database:
@@ -40,7 +45,9 @@ def describe(url):
         for table in look.table_names():
             cursor.execute(f"SELECT COUNT(*) FROM {table}")
             found[f"{table} rows"] = cursor.fetchone()
-            found[f"{table} columns"] = sorted(look.get_table_description(cursor, table))
+            found[f"{table} columns"] = sorted(
+                map(without_length, look.get_table_description(cursor, table))
+            )
             found[f"{table} constraints"] = set(
                 map(str, look.get_constraints(cursor, table).values())
             )

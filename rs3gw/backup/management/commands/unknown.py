@@ -22,7 +22,12 @@ class Command(ReportCommand):
         step = parser.add_mutually_exclusive_group()
         step.add_argument("--paths", action="store_true", help="print the path of each file")
         step.add_argument(
-            "--export", type=Path, metavar="DIR", help="write them there, with pieces joined"
+            "--export",
+            type=Path,
+            nargs="?",
+            const="unknown-files",
+            metavar="DIR",
+            help="write them there (default: ./unknown-files), with pieces joined",
         )
         step.add_argument("--delete", action="store_true", help="delete them permanently")
         parser.add_argument("--yes", action="store_true", help="do not ask")
