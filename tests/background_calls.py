@@ -18,18 +18,16 @@ def install():
     submit = PeerThreads.submit
 
     def submit_and_count(threads, key, work):
-        ticket = object()
-
         def run():
             try:
                 work()
             finally:
                 with _changed:
-                    _open.discard(ticket)
+                    _open.discard(run)
                     _changed.notify_all()
 
         with _changed:
-            _open.add(ticket)
+            _open.add(run)
         return submit(threads, key, run)
 
     PeerThreads.submit = submit_and_count

@@ -63,8 +63,6 @@ class PeerThreads:
         while work := self._take(key, queue):
             try:
                 work()
-                # An idle thread must not keep the result.
-                del work
                 release_connections()
             finally:
                 with self._lock:

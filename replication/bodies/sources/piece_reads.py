@@ -54,7 +54,7 @@ def read_each(body: Body, chosen: Sequence[StoredPiece]) -> Iterator[dict[int, B
         running = {one.piece.number: _start(one, body, some) for one in chosen}
         peer_threads.release_database()
         wait(running.values(), WAIT_SECONDS_MAX)
-        blocks = {number: _blocks_of(reading) for number, reading in running.items()}
+        blocks = {number: _take_blocks(reading) for number, reading in running.items()}
         if not all(blocks.values()):
             return
         yield from ({n: own[index] for n, own in blocks.items()} for index in range(len(some)))
@@ -86,9 +86,13 @@ def _late_seconds() -> float:
     return min(LATE_SECONDS_MAX, LATE_SECONDS_MIN + LATE_FACTOR * usual_seconds)
 
 
-def _blocks_of(reading: Reading) -> list[Block]:
-    is_answered = reading.done() and not isinstance(reading.exception(), PeerError)
-    return reading.result() if is_answered else []
+def _take_blocks(reading: Reading) -> list[Block]:
+    if not reading.done() or isinstance(reading.exception(), PeerError):
+        return []
+    blocks = reading.result().copy()
+    # An idle thread keeps its last result.
+    reading.result().clear()
+    return blocks
 
 
 def _number(stored: StoredPiece) -> int:
@@ -173,7 +177,7 @@ class _Window:
             self._reader.avoided |= self._late
         for reading in done:
             stored = self._running.pop(reading)
-            if blocks := _blocks_of(reading):
+            if blocks := _take_blocks(reading):
                 self._blocks[_number(stored)] = blocks
             else:
                 self._reader.avoided.add(stored)
