@@ -1,6 +1,5 @@
 """The one order in which reads and repairs ask for a body, and the loop that reads it."""
 
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -14,7 +13,7 @@ from replication.bodies.core.body_spans import Span
 from replication.bodies.sources import member_copies, own_copies, piece_places, piece_reads
 from replication.models import ItemKind
 from rs3gw.storage.core.disk_states import DiskUse
-from rs3gw.storage.core.pieces import WHOLE
+from rs3gw.storage.core.pieces import WHOLE, are_enough
 from rs3gw.storage.disks import body_locations
 from rs3gw.storage.disks.body_folders import Wait
 from rs3gw.storage.errors import (
@@ -110,8 +109,7 @@ def _from_any_pieces(span: Span, search: _Search) -> Iterator[bytes]:
     yield from piece_reads.read(span, found)
     known = {one.piece for one in [*found, *piece_places.by_census(span.sha256)]}
     known.update(piece for piece, disk in own.items() if _may_return(disk))
-    counts = Counter(piece.k for piece in known - {WHOLE})
-    if type(search.error) is BodyLost and any(count >= k for k, count in counts.items()):
+    if type(search.error) is BodyLost and are_enough(known - {WHOLE}):
         raise BodyMissing("Too few pieces of this object can be read now. Retry later.")
 
 

@@ -1,7 +1,6 @@
 """Looks at bodies that may be damaged or missing, and puts damaged ones into quarantine."""
 
 import logging
-from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -175,10 +174,7 @@ def _is_readable_without(name: str, body: Body) -> bool:
     own.pop(pieces.piece_of(name), None)
     others = piece_places.in_folders(own) + piece_places.by_census(body[0])
     # Only wholly intact ones count: their nodes may be putting the others away just now.
-    intact = Counter(
-        piece.k for piece in {o.piece for o in others if piece_reads.is_intact(body, o)}
-    )
-    if any(count >= k for k, count in intact.items()):
+    if pieces.are_enough(one.piece for one in others if piece_reads.is_intact(body, one)):
         return True
     answers = body_requests.fetch_inventories(body_requests.reachable_peers(), [body])
     return any(one.present for one in answers.values()) or bool(outside_copies.find([body]))

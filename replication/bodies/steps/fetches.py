@@ -2,7 +2,7 @@
 
 A new item has no `disk`. It gets that of the member from which it will be read, or `OTHER_SOURCES`,
 and is then fetched by the worker of that name. So a slow source delays only its own files.
-Pieces, and copies that no member can send as they are, go to the worker `CODING`.
+Pieces, and copies that no member can send as they are, go to `coding.WORKER`.
 """
 
 import math
@@ -49,7 +49,6 @@ from rs3gw.storage.errors import BodyMismatch, StorageError
 
 NO_SOURCE = "no reachable node has it"
 OTHER_SOURCES = "other"
-CODING = coding.WORKER
 # A large region has more disks than one node can keep busy.
 BATCHES_MAX = 32
 SLOT_WAIT_SECONDS = 10.0
@@ -63,7 +62,7 @@ def run(items: Sequence[HealingItem]) -> None:
     peer_threads.release_database()
     if not items[0].disk:
         _run_batch(items)
-    elif items[0].disk == CODING:
+    elif items[0].disk == coding.WORKER:
         coding.run(items, _finish)
     elif slots.acquire(timeout=SLOT_WAIT_SECONDS):
         try:
@@ -75,7 +74,9 @@ def run(items: Sequence[HealingItem]) -> None:
 def _run_batch(items: Sequence[HealingItem]) -> None:
     batch, view = Batch(items), body_states.current_view()
     states = body_states.still_wanted(batch.items if items[0].disk else items, view)
-    computed = {item: CODING for item, one in states.items() if coding.is_needed(one, view.region)}
+    computed = {
+        item: coding.WORKER for item, one in states.items() if coding.is_needed(one, view.region)
+    }
     body_queue.assign_disks(computed)
     states = {item: one for item, one in states.items() if item not in computed}
     peers = body_requests.reachable_peers()

@@ -146,7 +146,7 @@ def _may_work(disk: str, kind: ItemKind) -> bool:
 
 
 def _is_urgent(disk: str, kind: ItemKind, job: int) -> bool:
-    if disk == fetches.CODING:
+    if disk == coding.WORKER:
         return not job and coding.has_overdue_writes()
     if kind not in (ItemKind.DELETE, ItemKind.DROP):
         return kind == ItemKind.CHECK

@@ -13,7 +13,7 @@ from replication.bodies.body_queue import ATTEMPTS_MAX, NO_JOB
 from replication.bodies.census import member_tables
 from replication.bodies.census.table_reports import OLDER_MS
 from replication.bodies.core.body_placement import Load
-from replication.bodies.steps import fetches
+from replication.bodies.steps import coding
 from replication.jobs.controls import start_local
 from replication.models import (
     OPEN_STATES,
@@ -66,9 +66,9 @@ def needs_repair_job(items: Sequence[HealingItem]) -> bool:
     """Return whether these are fetches without a job, other than first attempts at new writes."""
     if (items[0].kind, items[0].job) != (ItemKind.FETCH, NO_JOB):
         return False
-    if body_holders.current_plan().pieces and items[0].disk in ("", fetches.CODING):
+    if body_holders.current_plan().pieces and items[0].disk in ("", coding.WORKER):
         rows = HealingItem.objects.filter(pk__in=[item.pk for item in items])
-        return items[0].disk == fetches.CODING and _without_coding(rows).exists()
+        return items[0].disk == coding.WORKER and _without_coding(rows).exists()
     new = RegionBody.objects.filter(was_protected=False, since_ms__gt=clock.now_ms() - OLDER_MS)
     first_attempts = [item.sha256 for item in items if not item.attempts]
     return new.filter(sha256__in=first_attempts).count() < len(items)
@@ -93,7 +93,7 @@ def start_repair(disk: str) -> None:
 
     def adopt_next() -> int:
         job = start_or_extend(JobKind.REPAIR, "objects are missing or damaged here", Load())
-        return adopt(_without_coding(due) if disk == fetches.CODING else due, job)
+        return adopt(_without_coding(due) if disk == coding.WORKER else due, job)
 
     peer_threads.release_database()
     with _starting_repair:

@@ -6,6 +6,7 @@ piece is a whole copy: its number only tells the copies of one node apart.
 
 import re
 import struct
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
@@ -62,6 +63,11 @@ def piece_of(file_name: str) -> Piece:
 
 def is_coded(file_name: str) -> bool:
     return piece_of(file_name).k > 1
+
+
+def are_enough(found: Iterable[Piece]) -> bool:
+    """Return whether these pieces of a body give it."""
+    return any(count >= k for k, count in Counter(piece.k for piece in set(found)).items())
 
 
 class Stripes(NamedTuple):
