@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from rs3gw.common.free_space import STORED_CHANGE_FRACTION_MIN
+from rs3gw.storage.core.drives import Drive
 
 # The free space of a nearly full disk is also stored again when it has changed by this part of it.
 STORED_FREE_FRACTION_MIN = 0.1
@@ -62,6 +63,7 @@ class Disk:
         relapses: How often in a row it has failed soon after it had recovered.
         device: The number of its file system or ZFS pool. Disks that share one have the same.
         dataset: The number of its ZFS dataset, whose total leaves out what the others use.
+        drives: What its file system was on when it last answered; none if that cannot be seen.
         is_indexed: False while the database may not know all of its files.
     """
 
@@ -78,6 +80,7 @@ class Disk:
     free_bytes: int = 0
     device: int = 0
     dataset: int = 0
+    drives: tuple[Drive, ...] = ()
     is_indexed: bool = True
 
     @property
@@ -97,6 +100,20 @@ class Disk:
     @property
     def takes_writes(self) -> bool:
         return self.use == DiskUse.IN_USE and self.state in {DiskState.OK, DiskState.SLOW}
+
+    @property
+    def is_assumed_separate(self) -> bool:
+        """Whether it could share hardware with another disk without the node seeing that."""
+        return not self.drives or any(drive.is_virtual for drive in self.drives)
+
+    @property
+    def drive_warning(self) -> str:
+        """Why SMART expects one of its drives to fail; "" if it does not."""
+        return " ".join(f"{one.device}: {one.warning}" for one in self.drives if one.warning)
+
+    def describe_drives(self) -> str:
+        """Return device, model and serial of its drives; "" if they are not known."""
+        return " and ".join(drive.describe() for drive in self.drives)
 
     def with_state(self, state: DiskState, problem: str, now_ms: int) -> "Disk":
         disk = self

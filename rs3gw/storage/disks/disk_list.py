@@ -16,11 +16,13 @@ from django.conf import settings
 from rs3gw.common import clock, process_state
 from rs3gw.common.private_file import locked_directory, write_durably
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
+from rs3gw.storage.core.drives import Drive
 from rs3gw.storage.errors import DiskError
 
 logger = logging.getLogger(__name__)
 FILE_NAME = "disks.json"
 _FIELDS = frozenset(field.name for field in fields(Disk))
+_DRIVE_FIELDS = frozenset(field.name for field in fields(Drive))
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,6 +109,10 @@ def _read(path: str) -> tuple[Disk, ...]:
 
 def _parse(stored: dict[str, Any]) -> Disk:
     known = {name: stored[name] for name in _FIELDS.intersection(stored)}
+    known["drives"] = tuple(
+        Drive(**{name: drive[name] for name in _DRIVE_FIELDS.intersection(drive)})
+        for drive in stored.get("drives", ())
+    )
     return Disk(**known | {"use": DiskUse(stored["use"]), "state": DiskState(stored["state"])})
 
 
