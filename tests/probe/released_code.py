@@ -11,8 +11,9 @@ RELEASED = "24eb8f0e9219435a225ed7c871f4217345bb757f"
 FORMAT_2 = "319fd02df2d0768f80c777ace35058abfed47761"
 FORMAT_3 = "1901a5e790187447cc9fe84342f9c84fc20ddcd8"
 FORMAT_4 = "807d75d16949218744da550ea446f9b2ffe581de"
-# The only one whose running nodes it works beside.
 FORMAT_5 = "bb614e835d302a809d439bcb00b8c411720e0113"
+# The only one whose running nodes it works beside.
+FORMAT_6 = "6287348a66318e7aedf95d77aee733fd4a845956"
 
 
 def code_of(commit, place):

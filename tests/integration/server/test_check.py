@@ -131,7 +131,7 @@ def test_upgrade_check_sees_a_failed_node_in_the_tables_of_the_last_release(regi
 
 
 def test_upgrade_check_refuses_a_release_that_is_too_old_for_a_member(region, capsys):
-    region.update(metadata={"rs3gw.level": "8"}, version="0.6.0")
+    region.update(metadata={"rs3gw.level": "9"}, version="0.7.0")
     selectors.invalidate_cache()
 
     status, checks = upgrade_check(capsys)

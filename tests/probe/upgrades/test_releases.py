@@ -16,7 +16,7 @@ from tests.probe.shop import BUCKET, StoredData
 from tests.server_process import without_settings
 
 US, EU = "us-east-1", "eu-west-1"
-INSTALL_FIRST = "Install 0.3.0"
+INSTALL_FIRST = "Install 0.4.0"
 
 
 @pytest.fixture

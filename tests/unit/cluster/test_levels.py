@@ -16,8 +16,9 @@ FEATURES = "rs3gw.features"
         ("0.2.0", {FEATURES: "failover gate history mirror"}, 3),
         ("0.2.0", {FEATURES: "failover gate promises write-causes"}, 4),
         ("0.3.0", {"rs3gw.level": "5", FEATURES: "gate promises"}, 5),
-        ("0.4.0", announced_levels.own_labels(), CURRENT),
-        ("0.5.0", {"rs3gw.level": "7"}, 7),
+        ("0.4.0", {"rs3gw.level": "6"}, 6),
+        ("0.5.0", announced_levels.own_labels(), CURRENT),
+        ("0.6.0", {"rs3gw.level": "8"}, 8),
         ("0.2.0", {"rs3gw.level": "²", FEATURES: "gate"}, 3),
     ],
 )
@@ -27,7 +28,12 @@ def test_level_of_a_member_follows_from_its_labels(version, labels, level):
 
 @pytest.mark.parametrize(
     ("headers", "is_too_old"),
-    [({}, True), ({"x-rs3gw-protocol": "1-2"}, True), ({"x-rs3gw-level": "5"}, False)],
+    [
+        ({}, True),
+        ({"x-rs3gw-protocol": "1-2"}, True),
+        ({"x-rs3gw-level": "5"}, True),
+        ({"x-rs3gw-level": "6"}, False),
+    ],
 )
 def test_answer_shows_whether_its_release_is_too_old(headers, is_too_old):
     assert announced_levels.is_too_old(announced_levels.level_of_answer(headers)) is is_too_old

@@ -142,7 +142,7 @@ def test_member_that_is_too_old_may_only_keep_the_membership(region, settings):
     refused = caller.send("GET", path)
 
     assert refused.status_code == 503
-    assert "Install 0.3.0 on node-2 first" in refused.json()["message"]
+    assert "Install 0.4.0 on node-2 first" in refused.json()["message"]
     assert caller.post("heartbeat", {}).status_code == 200
     assert "node-2" not in [node.node_id for node in selectors.routable()]
     # It has been upgraded, and gossip has not said so yet.
