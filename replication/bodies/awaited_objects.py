@@ -14,7 +14,6 @@ from cluster.rpc import Endpoint, call_many, json_of
 from replication.bodies import body_holders, body_queue, body_requests
 from replication.models import HealingItem, ItemKind, RegionBody
 from rs3gw.common import identity
-from rs3gw.common.releases import Level
 from rs3gw.storage import commit
 from rs3gw.storage.core import pieces
 from rs3gw.storage.core.checksums import is_hash
@@ -38,7 +37,7 @@ _ASKED_ABOUT = _NEVER_USED | RegionBody.objects.filter(nodes__contains="/").valu
 
 def among(names: Collection[str]) -> set[str]:
     """Return those of a batch of unused bodies that a running member needs, or may need."""
-    peers = [node for node in body_requests.reachable_peers() if node.level >= Level.V0_4_0]
+    peers = body_requests.reachable_peers()
     if not peers or not (new := list(_ASKED_ABOUT.filter(pk__in=names))):
         return set()
     return _claimed_by(peers, new)

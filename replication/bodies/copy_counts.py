@@ -52,7 +52,7 @@ class Coverage:
 
     Attributes:
         trusted: The members whose copies count while they are up.
-        incomplete: Those whose tables are still being filled or read, or whose release has none.
+        incomplete: Those whose tables are being filled or read, or whose release is too old.
         doubtful: How many lost or damaged copies of each member `groups` may still count.
         unread: Other changes that were announced or noted, and are not counted yet.
     """

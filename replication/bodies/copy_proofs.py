@@ -11,10 +11,9 @@ from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, call, json_of
 from replication.bodies import body_queue, body_requests
 from replication.bodies.body_endpoints import OfferedBodies
-from replication.bodies.body_requests import EMPTY_INVENTORY, BodyInventory
+from replication.bodies.body_requests import BodyInventory
 from replication.models import DropMark, HealingItem, ItemKind
 from rs3gw.common import clock
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import rows
 from rs3gw.storage.core import pieces
 from rs3gw.storage.disks import blobs, body_locations, body_references, body_upkeep, disk_devices
@@ -50,10 +49,9 @@ def ask_targets(targets: Mapping[Body, Collection[str]]) -> dict[str, BodyInvent
     answers = {}
     for node in body_requests.reachable_peers():
         if bodies := [body for body, names in targets.items() if node.node_id in names]:
-            ask = _ask if node.level >= Level.V0_4_0 else _ask_for_sizes
             with suppress(PeerError):
-                answers[node.node_id] = ask(node, bodies)
-    return {name: answer for name, answer in answers.items() if answer is not EMPTY_INVENTORY}
+                answers[node.node_id] = _ask(node, bodies)
+    return answers
 
 
 def _ask(node: NodeInfo, bodies: Sequence[Body]) -> BodyInventory:
@@ -61,12 +59,6 @@ def _ask(node: NodeInfo, bodies: Sequence[Body]) -> BodyInventory:
     seconds = PROVE_BODIES.timeout_seconds + reading_seconds
     answer = call(node, PROVE_BODIES, OfferedBodies(bodies=list(bodies)), timeout_seconds=seconds)
     return BodyInventory(held=frozenset(answer["needed"]), present=frozenset(answer["intact"]))
-
-
-@fallback_for(Level.V0_3_0)
-def _ask_for_sizes(node: NodeInfo, bodies: Sequence[Body]) -> BodyInventory:
-    """Only a leaving node asks such a member: without its table, nothing is dropped."""
-    return body_requests.fetch_inventory(node, bodies)
 
 
 @serve(PROVE_BODIES)

@@ -10,7 +10,6 @@ from cluster.errors import PeerRefused
 from replication.bodies import body_holders, member_room
 from replication.bodies.core import piece_room
 from rs3gw.common import clock, identity, node_confirmation, process_state
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage.errors import RegionFull
 
 # The code of a member's refusal. Its status is 503, because a 507 would open the link's breaker.
@@ -43,15 +42,8 @@ def record_refusal(node_id: str, size_bytes: int) -> None:
 def is_refusal(error: BaseException) -> bool:
     """Return whether a member has answered that it has no room for a body."""
     return isinstance(error, PeerRefused) and (
-        error.peer_code == NO_ROOM
-        or error.status == HTTPStatus.INSUFFICIENT_STORAGE
-        or _is_refusal_without_code(error)
+        error.peer_code == NO_ROOM or error.status == HTTPStatus.INSUFFICIENT_STORAGE
     )
-
-
-@fallback_for(Level.V0_3_0)
-def _is_refusal_without_code(error: PeerRefused) -> bool:
-    return b"the space is free within" in error.body or b"has room for a body" in error.body
 
 
 def taker_ids() -> list[str]:

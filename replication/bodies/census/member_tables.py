@@ -5,7 +5,6 @@ from typing import TypedDict
 from cluster.core.node import NodeInfo
 from replication.models import BodyReport, BodySweep, MemberTable
 from rs3gw.common.prepared_query import prepared
-from rs3gw.common.releases import Level
 from rs3gw.storage.disks import body_locations, disk_list
 
 # The names of two sweeps, and the basis of that of a failed disk.
@@ -56,10 +55,7 @@ def failed_disks() -> tuple[str, ...]:
 
 def is_trusted(table: MemberTable | None, node: NodeInfo) -> bool:
     """Return whether the copies that the census has for a member are from its present table."""
-    if table is None or table.read_to is not None or table.actor != node.actor:
-        return False
-    if node.level < Level.V0_4_0:
-        # It has gone back to that release, and no longer keeps its table.
+    if table is None or table.read_to is not None or table.actor != node.actor or node.is_too_old:
         return False
     position, token = table.announced.get("position", 0), table.announced.get("token", "")
     return bool(position != table.position or token == table.token)

@@ -19,7 +19,6 @@ from replication.bodies.core.holdings import Report
 from replication.models import BodyReport, MemberTable
 from rs3gw.common import clock, database, identity, json_codec
 from rs3gw.common.commit_detection import cached_while_quiet
-from rs3gw.common.releases import Level
 from rs3gw.storage.disks import body_locations
 
 logger = logging.getLogger(__name__)
@@ -137,7 +136,7 @@ def unread_tables(skipped: Collection[str] = ()) -> list[tuple[MemberTable, Node
     former = tables.keys() - {node.node_id for node in snapshot.registered}
     unread: list[tuple[MemberTable, NodeInfo | None]] = [(tables[name], None) for name in former]
     for node in snapshot.routable:
-        if node.is_self or node.level < Level.V0_4_0 or node.node_id in skipped:
+        if node.is_self or node.node_id in skipped:
             continue
         table = tables.get(node.node_id) or MemberTable.objects.create(node_id=node.node_id)
         told = table.announced.get("token"), table.announced.get("is_whole")

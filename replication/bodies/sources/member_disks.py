@@ -8,7 +8,6 @@ from cluster.core.node import NodeInfo
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, json_of, recent_failures, start_calls
 from replication.bodies import body_queue
-from rs3gw.common.releases import Level
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.core.disk_states import DiskState
 from rs3gw.storage.disks import body_locations, disk_list
@@ -59,7 +58,6 @@ def locate(
         (node, names)
         for node in peers
         if (names := [name for name, nodes in nodes_by_body.items() if node.node_id in nodes])
-        if node.level >= Level.V0_4_0
         if not recent_failures.is_failing(node.node_id, within_seconds=SKIP_SECONDS)
     ]
     answers = start_calls(LOCATE_BODIES, requests).wait().answers
@@ -74,7 +72,7 @@ def locate(
 
 def _disk_of(sha256: str, node: NodeInfo, answer: LocatedBodies | None) -> MemberDisk:
     if answer is None:
-        return MemberDisk(node.node_id, is_slow=node.level >= Level.V0_4_0)
+        return MemberDisk(node.node_id, is_slow=True)
     disk_id, count = answer["disks"].get(sha256, ""), max(1, answer["disk_count"])
     return MemberDisk(node.node_id, disk_id, count, disk_id in answer["slow"])
 

@@ -4,15 +4,12 @@ Registers are otherwise compared by their last write, which a damaged one still 
 """
 
 from collections.abc import Mapping
-from http import HTTPStatus
 from typing import TypedDict
 
 from cluster.core.node import NodeInfo
-from cluster.errors import PeerRefused
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, call, json_of
 from rs3gw.common.crypto import named_keys
-from rs3gw.common.releases import Level, fallback_for
 
 
 class SecretDigests(TypedDict):
@@ -40,18 +37,8 @@ def are_secrets_equal(node: NodeInfo, *, repairs: bool) -> bool:
     if not named_keys.exist():
         return True
     request = SecretDigests(digests=named_keys.service().secret_digests(), repairs=repairs)
-    try:
-        differing = call(node, COMPARE_SECRETS, request)
-    except PeerRefused as refusal:
-        if _lacks_endpoint(refusal):
-            return True
-        raise
+    differing = call(node, COMPARE_SECRETS, request)
     return not _unrepaired(differing, repairs=repairs)
-
-
-@fallback_for(Level.V0_3_0)
-def _lacks_endpoint(refusal: PeerRefused) -> bool:
-    return refusal.status == HTTPStatus.NOT_FOUND
 
 
 def _differing(theirs: Mapping[str, str]) -> list[str]:

@@ -10,7 +10,6 @@ from replication.bodies.core.body_placement import Plan
 from replication.bodies.core.node_room import UNLIMITED, Room
 from replication.bodies.core.region_room import writable_bytes
 from replication.repair.placement import map_versions, move_previews
-from rs3gw.common.releases import Level
 from rs3gw.common.units import format_bytes
 
 # The overview recommends the change from this gain on.
@@ -100,8 +99,7 @@ def worthwhile_gain_bytes() -> int:
 
 def _offered_plan() -> Plan | None:
     now = body_holders.current_inputs()
-    # 0.3.0 announces no size.
-    if now.stored.is_by_size or cluster.nodes_below(Level.V0_4_0):
+    if now.stored.is_by_size or cluster.too_old_members():
         return None
     return now.by_size().plan()
 

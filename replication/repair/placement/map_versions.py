@@ -19,7 +19,6 @@ from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.writes.register_writes import write_register
 from rs3gw.common import cache, clock, process_state
-from rs3gw.common.releases import Level
 
 logger = logging.getLogger(__name__)
 NAME = "bodies"
@@ -76,8 +75,8 @@ def _lasting_sizes(now: PlanInputs) -> dict[str, int]:
 
 
 def why_not_changeable() -> str:
-    if old := cluster.nodes_below(Level.V0_4_0):
-        return f"Upgrade {', '.join(old)} first: 0.3.0 does not read the map."
+    if old := [node.node_id for node in cluster.too_old_members()]:
+        return f"Upgrade {', '.join(old)} first: the release there is too old for this node."
     if not cluster.is_quorum_available() or not cluster.has_vote():
         return "This node does not reach a majority of its region. Try again when it does."
     return cluster.write_refusal_reason()

@@ -10,7 +10,6 @@ from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.writes.register_writes import write_register
 from rs3gw.common import cache, clock
-from rs3gw.common.releases import Level
 
 SECONDS_DEFAULT = 4 * 3600
 SECONDS_MAX = 30 * 86_400
@@ -51,8 +50,6 @@ def start(node_id: str, lasts_seconds: float, *, reason: str = "", author: str =
     _require_member(node_id)
     if not 1 <= lasts_seconds <= SECONDS_MAX:
         raise ControlError("Maintenance lasts between 1 second and 30 days.")
-    if old := cluster.nodes_below(Level.V0_4_0):
-        raise ControlError(f"Upgrade {', '.join(old)} first: 0.3.0 ignores maintenance.")
     until_ms = clock.now_ms() + round(1000 * lasts_seconds)
     value = MaintenanceValue(until_ms=until_ms, reason=reason, author=author)
     write_register(PERIODS, node_id, value, author=author)

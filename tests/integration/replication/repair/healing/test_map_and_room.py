@@ -121,9 +121,8 @@ def test_upgraded_region_moves_nothing_until_it_is_asked(crowded, client):
     assert LABEL_BEFORE_MAP in cluster.self_info().metadata
     map_versions.store_if_changed()
     assert map_versions.stored() is None
-    for line in ("rebalance --by-size", "maintenance start node-2"):
-        with pytest.raises(CommandFailed, match="Upgrade node-2, node-3, node-4 first"):
-            run(line)
+    with pytest.raises(CommandFailed, match="Upgrade node-2, node-3, node-4 first"):
+        run("rebalance --by-size")
 
     for name, size in SIZES.items():
         crowded.change(name, metadata=labels(size) | {LABEL_BEFORE_MAP: "yes"})

@@ -196,10 +196,12 @@ def test_failed_disk_of_a_lone_node_counts_before_its_sweep(region, put, setting
     assert (current().unreadable_objects, current().repair) == (1, "no_source")
 
 
-def test_beside_an_older_release_nothing_is_called_safe_or_lost(region, put, aged, monkeypatch):
+def test_nothing_is_called_safe_or_lost_while_a_table_fills(region, put, aged, monkeypatch):
     first, _ = put("copied"), put("single")
-    region.add("node-2")[0].take(first[:2])
-    region.change("node-2", metadata={})
+    [member] = region.add("node-2")
+    member.take(first[:2])
+    filling = member.status() | {"is_whole": False}
+    monkeypatch.setattr(member, "status", lambda: filling)
     count(region)
     assert (current().is_counted, current().degraded_objects, warnings()) == (False, None, [])
     assert not degraded_objects.page().is_counted
