@@ -6,7 +6,7 @@ import os
 import shutil
 import tempfile
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
@@ -14,14 +14,17 @@ from typing import Protocol
 
 from django.conf import settings
 
-from rs3gw.backup.core.backup_format import BackupError, DamagedFile
+from rs3gw.backup.core.backup_format import BackupError, DamagedFile, DestinationFull
 from rs3gw.common.private_file import sync_directory
 from rs3gw.common.units import format_bytes
-from rs3gw.storage.disks import disk_list, disk_reserve, unused_bodies
+from rs3gw.storage.disks import disk_list, disk_reserve, shared_space, unused_bodies
 
 READ_BYTES = 1024 * 1024
 SPACE_CHECK_BYTES = 8 * 1024 * 1024
 UNFINISHED = ".partial"
+# Even a backup that frees room leaves so many reserves on a disk to which the node writes too.
+SHARED_DISK_RESERVES = 1.5
+_NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
 # Delays the bytes that are written; it may raise to end the write.
 Throttle = Callable[[Iterable[bytes]], Iterable[bytes]]
 
@@ -84,6 +87,7 @@ class FolderDestination:
 
     def __init__(self, path: str, throttle: Throttle = iter) -> None:
         self._path, self._throttle = Path(path), throttle
+        self._reserves: float = unused_bodies.FULL_DISK_RESERVES
 
     def prepare(self) -> None:
         with self._explained():
@@ -167,6 +171,22 @@ class FolderDestination:
         with self._explained():
             return self._path.stat().st_dev == Path(settings.RS3GW_DATA_DIR).stat().st_dev
 
+    @contextmanager
+    def using_reserve(self) -> Iterator[None]:
+        """Let writes take the end of the disk, which backups otherwise leave free."""
+        usual = self._reserves
+        self._reserves = SHARED_DISK_RESERVES if self._shares_disk_with_node() else 0
+        try:
+            yield
+        finally:
+            self._reserves = usual
+
+    def _shares_disk_with_node(self) -> bool:
+        with self._explained():
+            device = shared_space.space_at(self._path).device
+        used = {disk.device for disk in disk_list.all_disks()}
+        return device in used or self.shares_disk_with_index()
+
     def _write(self, name: str, chunks: Iterable[bytes], next_check: float) -> None:
         partial = self._path / f"{name}{UNFINISHED}"
         with self._explained():
@@ -190,9 +210,7 @@ class FolderDestination:
     def _require_space(self, size_bytes: int = 0) -> None:
         """Leave more free than the node needs, in case it writes to the same disk."""
         disk = shutil.disk_usage(self._path)
-        spare = disk.free - unused_bodies.FULL_DISK_RESERVES * disk_reserve.reserve_bytes(
-            disk.total
-        )
+        spare = disk.free - self._reserves * disk_reserve.reserve_bytes(disk.total)
         if spare < 0:
             raise OSError(errno.ENOSPC, "Its disk is nearly full")
         if spare < size_bytes:
@@ -218,12 +236,13 @@ class FolderDestination:
         try:
             yield
         except OSError as error:
-            raise BackupError(
+            kind = DestinationFull if error.errno in _NO_ROOM else BackupError
+            raise kind(
                 f"{self._path} cannot be used: {error.strerror}. {self._advice(error)}"
             ) from None
 
     def _advice(self, error: OSError) -> str:
-        if error.errno in (errno.ENOSPC, errno.EDQUOT):
+        if error.errno in _NO_ROOM:
             return "Make room there, keep fewer backups, or choose another destination."
         if error.errno == errno.EROFS:
             return (
@@ -250,3 +269,10 @@ def _is_private_to_service(path: Path) -> bool:
         nearest = max(filter(path.is_relative_to, mounts), key=len, default="")
         return "/systemd-private-" in mounts.get(nearest, "")
     return False
+
+
+def using_reserve(destination: Destination) -> AbstractContextManager[None]:
+    """For the writes that free room. A bucket has no reserve."""
+    if isinstance(destination, FolderDestination):
+        return destination.using_reserve()
+    return nullcontext()

@@ -11,7 +11,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from botocore.parsers import ResponseParserError
 from urllib3.exceptions import HTTPError
 
-from rs3gw.backup.core.backup_format import BackupError, DamagedFile
+from rs3gw.backup.core.backup_format import BackupError, DamagedFile, DestinationFull
 from rs3gw.backup.core.part_sizes import part_sizes
 from rs3gw.backup.destinations import READ_BYTES, Lock, Throttle
 from rs3gw.backup.s3_retries import ATTEMPTS_MIN, Retries
@@ -33,7 +33,7 @@ _PATH_REFUSALS = frozenset({"SecondLevelDomainForbidden", "PathStyleDomainForbid
 LOCK_MARGIN_SHARE = 0.25
 _NO_VERSIONS = frozenset({"AccessDenied", "NotImplemented", "MethodNotAllowed"})
 # Providers have many codes for a full bucket.
-_FULL = re.compile("quota|storagefull|insufficient|cap.?exceeded", re.IGNORECASE)
+_FULL = re.compile("quota|storagefull|is full|insufficient|cap.?exceeded", re.IGNORECASE)
 _ADVICE = {
     "SlowDown": "The provider is busy. Try again later.",
     "NoSuchBucket": "Create the bucket first.",
@@ -256,11 +256,11 @@ class S3Destination:
         except ClientError as error:
             code = printable(code_of(error))[:80]
             advice = _ADVICE.get(code, "Check the address, the signing region and the endpoint.")
+            answer = f"{self._description} answers {error.operation_name} with {code}."
             if _FULL.search(str(error)):
                 advice = "It is full. Raise its quota, or keep fewer backups."
-            raise BackupError(
-                f"{self._description} answers {error.operation_name} with {code}. {advice}"
-            ) from None
+                raise DestinationFull(f"{answer} {advice}") from None
+            raise BackupError(f"{answer} {advice}") from None
         except (BotoCoreError, HTTPError) as error:
             raise BackupError(
                 f"{self._description} cannot be reached: {failure_reason(error)}."

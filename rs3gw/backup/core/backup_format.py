@@ -42,6 +42,10 @@ class DamagedBackup(BackupError):
         self.damage = damage
 
 
+class DestinationFull(BackupError):
+    """A destination has refused a write for lack of room."""
+
+
 class DamagedFile(BackupError):
     """A file at a destination is of no use, and waiting does not help."""
 

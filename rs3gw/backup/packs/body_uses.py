@@ -149,6 +149,22 @@ class BodyUses:
         query = "SELECT name FROM pack INDEXED BY pack_mostly_unused WHERE name > ?"
         return self._file.column(f"{query} AND used > 0 AND 2 * used - size < 0", "")
 
+    def emptiest_packs(self, count_max: int) -> list[tuple[str, int, int]]:
+        """Return name, used bytes and size of packs of which a tenth and 64 KiB are unused."""
+        query = (
+            "SELECT name, used, size FROM pack WHERE used > 0 "
+            "AND size - used > MAX(size / 10, 65536) ORDER BY used LIMIT ?"
+        )
+        return self._file.execute(query, (count_max,)).fetchall()
+
+    def unused_bytes(self) -> int:
+        """Return how much of the kept backups' packs the next backup does not need."""
+        query = (
+            "SELECT TOTAL(pack.size - used) FROM pack JOIN file USING (name) "
+            "WHERE needs > 0 AND is_whole"
+        )
+        return int(self._file.value(query))
+
     def used_offsets(self, pack: str) -> set[int]:
         query = "SELECT start FROM piece JOIN pack ON id = pack WHERE name = ? AND refs > 0"
         return {offset for (offset,) in self._file.execute(query, (pack,))}

@@ -11,7 +11,7 @@ A full destination takes no list of retired packs. A few packs are then deleted 
 makes room for it. A backup needs room too, and looks for its new packs when it ends.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from itertools import islice
 
@@ -19,6 +19,7 @@ from rs3gw.backup.core.backup_format import BackupError, DamagedFile
 from rs3gw.backup.core.region_format import Head, HeadName
 from rs3gw.backup.packs.inventory import Inventory
 from rs3gw.backup.packs.known_heads import KnownHeads
+from rs3gw.backup.packs.pack_catalog import FileState
 from rs3gw.backup.packs.pack_store import Store
 from rs3gw.common import clock
 
@@ -30,6 +31,8 @@ RETIRED_PER_STEP = 10_000
 # Release 0.3.0 does not see the backups of a restored region, and would delete their packs. It
 # takes this file for a claim that never gets old.
 LASTING_CLAIM = f"ffffffffffff-restored{CLAIM}"
+# Says which of the packs that no backup names are to be deleted.
+PackFilter = Callable[[Store, FileState], bool]
 
 
 def retired_packs(store: Store) -> set[str]:
@@ -85,14 +88,19 @@ class Claim:
         self._require_usable(sorted(new_packs), self._retired_since_claimed() or ())
         self._store.replace_head(name, head)
 
-    def delete_unused_packs(self, before: float | None = None) -> None:
+    def commit_compacted(self, name: HeadName, head: Head) -> None:
+        """Let the newest backup name the packs that have replaced some of its own."""
+        self._require_whole()
+        self._store.replace_head(name, head)
+
+    def delete_unused_packs(self, only: PackFilter | None = None) -> None:
         """It deletes none while another backup runs."""
-        while (unused := self._unused(before)) and not self._has_rivals():
+        while (unused := self._unused(only)) and not self._has_rivals():
             is_retired = self._try_to_retire(unused)
             if self._has_rivals():
                 break
             # Another backup may have ended meanwhile.
-            unused &= self._unused(before)
+            unused &= self._unused(only)
             self._delete(sorted(unused)[: None if is_retired else UNRETIRED_DELETES_MAX])
 
     def close(self) -> None:
@@ -140,14 +148,14 @@ class Claim:
                     f"{name} has another size than was written. Check the destination."
                 )
 
-    def _unused(self, before: float | None) -> set[str]:
+    def _unused(self, only: PackFilter | None) -> set[str]:
         """Return the next files to delete; raises `DamagedFile` if a head may need them."""
         damaged = KnownHeads(self._inventory).update()
         unused = (
             one.name
             for one in self._catalog.in_doubt()
             if not one.is_needed and one.size_bytes is not None
-            if before is None or self._store.is_older(one.name, before)
+            if only is None or only(self._store, one)
         )
         if damaged:
             raise DamagedFile(str(damaged[0]))

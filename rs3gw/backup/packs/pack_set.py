@@ -1,5 +1,6 @@
 """Collects the packs of a new backup: it uses intact ones again, and writes the rest."""
 
+from collections.abc import Iterable
 from contextlib import ExitStack, closing
 from dataclasses import replace
 
@@ -67,11 +68,15 @@ class PackSet:
             self.go_on()
         self.blocks.mark_wanted_twins()
 
-    def finish(self, head: Head) -> Head:
-        """Write the blocks, and return the head with them and with its packs."""
+    def finish(self, head: Head, compacted: Iterable[str] | None = None) -> Head:
+        """Write the blocks, and return the head with them and with its packs.
+
+        Args:
+            compacted: The packs to replace by smaller ones; by default the mostly unused ones.
+        """
         self.settle()
         lacking = self._uses.wanted_amount()
-        self._compact()
+        self._compact(self._uses.mostly_unused_packs() if compacted is None else compacted)
         if not self.is_plain:
             pack_lists.update(self.catalog.file, self.blocks)
             self.settle()
@@ -110,9 +115,9 @@ class PackSet:
         for pack in self.avoided:
             self._uses.release(pack)
 
-    def _compact(self) -> None:
-        """Copy the pieces in use out of mostly unused packs. None merge, so twins stay apart."""
-        for packs in stream_batches.by_count(self._uses.mostly_unused_packs(), COMPACTED_PER_STEP):
+    def _compact(self, names: Iterable[str]) -> None:
+        """Copy the pieces in use out of these packs. None merge, so twins stay apart."""
+        for packs in stream_batches.by_count(names, COMPACTED_PER_STEP):
             with self.packer.replacing():
                 for pack in packs:
                     self._copy_pieces(pack)

@@ -1,6 +1,7 @@
 """Looks after all kept backups of a schedule while it runs: checks, mends, expires and locks."""
 
 import hashlib
+import math
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 
@@ -9,13 +10,13 @@ from replication.bodies import body_reads
 from replication.bodies.core.body_spans import Span
 from rs3gw.backup import expired_backups, scheduling
 from rs3gw.backup.core.backup_format import BackupError, DamagedBackup, DamagedFile
-from rs3gw.backup.core.region_format import HeadName, newest_first
-from rs3gw.backup.destinations import Destination
-from rs3gw.backup.packs import expiry, pack_locks
+from rs3gw.backup.core.region_format import Head, HeadName, newest_first
+from rs3gw.backup.destinations import Destination, using_reserve
+from rs3gw.backup.packs import expiry, pack_locks, shrinking
 from rs3gw.backup.packs.inventory import Inventory
 from rs3gw.backup.packs.mending import Mending
-from rs3gw.backup.packs.pack_catalog import open_catalog
-from rs3gw.backup.packs.pack_claims import Claim
+from rs3gw.backup.packs.pack_catalog import FileState, open_catalog
+from rs3gw.backup.packs.pack_claims import Claim, PackFilter
 from rs3gw.backup.packs.pack_set import PackSet
 from rs3gw.backup.packs.pack_store import Store
 from rs3gw.backup.region import backup_sources, source_checks, source_reads
@@ -115,7 +116,33 @@ class Care:
         for last in newest_first(own or sound, clock.utcnow())[:1]:
             self.delete_expired(last, spared)
             before = max(before, last.made_at.timestamp())
-        self.delete_unused_packs(before)
+        if not self._awaits_missing_backup():
+            self.delete_unused_packs(lambda store, pack: store.is_older(pack.name, before))
+
+    def discard_attempt(self, compacted_at: float | None) -> None:
+        """Delete what a backup that did not fit has written, except the bodies that it needs."""
+        may_delete_older = not self._awaits_missing_backup()
+
+        def is_spare(store: Store, pack: FileState) -> bool:
+            is_copy = compacted_at is not None and not store.is_older(pack.name, compacted_at)
+            return is_copy or (may_delete_older and not pack.is_used)
+
+        self.delete_unused_packs(is_spare)
+
+    def is_only_one_kept(self, new: HeadName) -> bool:
+        """Return whether all present backups expire once this one is made."""
+        names = set(map(str, self.store.heads()))
+        return names <= set(expired_backups.among(self._schedule.id, names, str(new)))
+
+    def shrink(self, name: HeadName, head: Head) -> int:
+        """Compact the backup that was just made; return the size of its packs."""
+        try:
+            with using_reserve(self._destination), self.writing() as packs:
+                shrinking.shrink(packs, name, head)
+                return packs.catalog.uses.amounts().pack_bytes
+        finally:
+            # A step that did not fit has left its copies.
+            self.delete_unused_packs()
 
     def delete_expired(self, last: HeadName, spared: Collection[str] = ()) -> None:
         def expired(names: Collection[str], complete: Collection[str]) -> list[str]:
@@ -130,13 +157,13 @@ class Care:
         finally:
             backup_sources.withdraw(self._schedule, deleted)
 
-    def delete_unused_packs(self, before: float | None = None) -> None:
+    def delete_unused_packs(self, only: PackFilter | None = None) -> None:
         for source in self._sources():
             with (
                 self._opened(source) as inventory,
                 closing(Claim(inventory, self._owner)) as claim,
             ):
-                claim.delete_unused_packs(before)
+                claim.delete_unused_packs(only)
 
     def extend_locks(self, newest: HeadName) -> None:
         """The provider's clock has dated the newest lock, so a wrong one here locks nothing."""
@@ -144,6 +171,13 @@ class Care:
             for source in self._sources():
                 with self._opened(source) as inventory:
                     pack_locks.extend_locks(inventory, lock)
+
+    def _awaits_missing_backup(self) -> bool:
+        """The packs of a missing backup stay until a person accepts its loss or lowers `keep`."""
+        missing = (one.name for one in self._verdicts() if one.health is BackupHealth.MISSING)
+        # A name has whole seconds.
+        released_at = math.floor(self._schedule.released_at)
+        return any(name.made_at.timestamp() >= released_at for name in HeadName.among(missing))
 
     def _sources(self) -> list[Source]:
         earlier = backup_sources.earlier(self._schedule)

@@ -3,14 +3,14 @@
 import logging
 import math
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from typing import Any
 
 from replication.repair.anti_entropy import missing_events
 from rs3gw.backup import folder_mounts, restored_schedules, scheduling, services
-from rs3gw.backup.core.backup_format import BackupError, DamagedFile
+from rs3gw.backup.core.backup_format import BackupError, DamagedFile, DestinationFull
 from rs3gw.backup.core.region_format import Head, HeadName, Index, newest_first
-from rs3gw.backup.destinations import Destination
+from rs3gw.backup.destinations import Destination, using_reserve
 from rs3gw.backup.packs.pack_set import PackSet
 from rs3gw.backup.packs.pack_store import Store
 from rs3gw.backup.region import backup_sources, body_sending, head_facts, trial_restore
@@ -30,12 +30,18 @@ logger = logging.getLogger(__name__)
 TRIAL_SECONDS = 7 * DAY_SECONDS
 CATCH_UP_SECONDS_MAX = 30.0
 LACKING_SHOWN_MAX = 5
+NEARLY_FULL = (
+    "The destination is nearly full. Make room there, or keep only one backup for a while, "
+    "which frees the room of deleted objects."
+)
 
 
 class RegionRun(Run):
     def __init__(self, schedule: Schedule, before: Report, order_id: str) -> None:
         super().__init__(schedule, before, order_id)
         self._update(holds_bodies=False)
+        self._is_short_of_room = False
+        self._compacted_at: float | None = None
 
     def _back_up(self, destination: Destination, key: str) -> None:
         # However often a backup fails, all its attempts read less than two shares.
@@ -43,12 +49,23 @@ class RegionRun(Run):
         care = Care(self.schedule, destination, self._count, budget_bytes)
         self._check_and_prepare(care)
         damaged = care.damaged()
-        with care.writing() as packs:
-            name, head = self._write(packs)
-            size_bytes, sent_bytes = packs.commit(name, head)
+        try:
+            name, head, size_bytes, sent_bytes = self._write(care)
+        except DestinationFull:
+            self._is_short_of_room = True
+            # A destination may forbid deletes on purpose.
+            with suppress(BackupError):
+                care.make_room()
+                care.discard_attempt(self._compacted_at)
+            name, head, size_bytes, sent_bytes = self._write(care)
         if not self.schedule.is_s3:
             folder_mounts.record(self.schedule, str(name))
         notes, problems = self._look_after_older(care, name, damaged)
+        if self._is_short_of_room and not care.misses_backups():
+            with _noting(notes, "The room of deleted objects was not freed."):
+                size_bytes = care.shrink(name, head)
+                if len(care.store.heads()) > 1:
+                    notes.append(NEARLY_FULL)
         problem = " ".join(filter(None, [_problem(head), *problems]))
         notes += self._notes(head)
         self._succeed(destination, size_bytes, notes, problem, sent_bytes=sent_bytes)
@@ -116,7 +133,21 @@ class RegionRun(Run):
         care.check_former_destinations()
         return [*filter(None, [self.report.mended]), *notes], problems
 
-    def _write(self, packs: PackSet) -> tuple[HeadName, Head]:
+    def _write(self, care: Care) -> tuple[HeadName, Head, int, int]:
+        """Make the backup; also return the size of all its packs, and of the new ones.
+
+        Only a new backup lets an old one go. So where room is short, it compacts no packs, and its
+        index may use the reserve.
+        """
+        with care.writing() as packs:
+            name, head = self._collect(care, packs)
+            self._compacted_at = clock.now()
+            with using_reserve(care.store.destination) if self._is_short_of_room else nullcontext():
+                head = packs.finish(head, compacted=() if self._is_short_of_room else None)
+                head = head_facts.added_to(head, packs)
+                return name, head, *packs.commit(name, head)
+
+    def _collect(self, care: Care, packs: PackSet) -> tuple[HeadName, Head]:
         """Members go on freeing space. If a body is gone, the backup moves on to a later moment.
 
         Only when such rounds get no shorter do the members keep all bodies, for a last one.
@@ -125,19 +156,20 @@ class RegionRun(Run):
         before_bytes = math.inf
         while True:
             name, manifest = self._copy_index(packs, index)
-            new_bytes = self._send_new_bodies(packs)
-            if not self._lacks_deleted_body(packs):
-                body_sending.send_rest(packs)
+            may_borrow = self._is_short_of_room and _gives_room_back(care, packs, name)
+            with using_reserve(care.store.destination) if may_borrow else nullcontext():
+                new_bytes = self._send_new_bodies(packs)
                 if not self._lacks_deleted_body(packs):
-                    break
+                    body_sending.send_rest(packs)
+                    if not self._lacks_deleted_body(packs):
+                        break
             if 2 * new_bytes > before_bytes:
                 self._update(holds_bodies=True)
                 self.publish()
             before_bytes = new_bytes
         self._update(holds_bodies=False)
         manifest["ended_lines"] = other_instances.ends(self.schedule)
-        head = packs.finish(Head(manifest=manifest, index=Index(columns=index.columns)))
-        return name, head_facts.added_to(head, packs)
+        return name, Head(manifest=manifest, index=Index(columns=index.columns))
 
     def _lacks_deleted_body(self, packs: PackSet) -> bool:
         """Return whether a later moment would lack less."""
@@ -198,6 +230,13 @@ class RegionRun(Run):
         except BackupError as error:
             problem = f"The trial restore has failed. {error.message} {self.report.problem}"
             self._end(BackupState.DONE, problem.strip())
+
+
+def _gives_room_back(care: Care, packs: PackSet, name: HeadName) -> bool:
+    """Return whether a backup will free at least the room that its new bodies take."""
+    uses = packs.catalog.uses
+    _, new_bytes = uses.wanted_amount()
+    return not new_bytes or (new_bytes <= uses.unused_bytes() and care.is_only_one_kept(name))
 
 
 def _manifest(name: HeadName, absent: list[str]) -> dict[str, Any]:

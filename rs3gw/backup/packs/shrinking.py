@@ -1,0 +1,36 @@
+"""Compacts the only backup at a full destination in steps, each of which makes room for the next.
+
+A step copies what the backup uses of some packs, replaces the head, and then deletes those packs.
+So the backup can be restored at any moment.
+"""
+
+from itertools import accumulate
+
+from rs3gw.backup.core.region_format import Head, HeadName
+from rs3gw.backup.packs.pack_set import COMPACTED_PER_STEP, PackSet
+
+
+def shrink(packs: PackSet, name: HeadName, head: Head) -> None:
+    """`head` must be the last one that was made with this catalog."""
+    freed_bytes = 0
+    # Another backup would keep the old packs, so the copies would only take room.
+    while packs.inventory.store.heads() == [name] and (step := _next_step(packs, freed_bytes)):
+        smaller = packs.finish(head, compacted=step)
+        lacking_count, _ = packs.catalog.uses.wanted_amount()
+        if smaller.index != head.index or lacking_count > head.totals.damaged:
+            # The destination has lost a pack meanwhile. The next backup mends that.
+            return
+        packs.claim.commit_compacted(name, smaller)
+        packs.claim.delete_unused_packs()
+        if any(packs.catalog.state(pack).size_bytes for pack in step):
+            # Another node is making a backup, so nothing was deleted.
+            return
+        freed_bytes += sum(step.values())
+
+
+def _next_step(packs: PackSet, room_bytes: int) -> dict[str, int]:
+    """Return the packs whose copies fit into the room, at least one, with what each frees."""
+    found = packs.catalog.uses.emptiest_packs(COMPACTED_PER_STEP)
+    totals = accumulate(used_bytes for _, used_bytes, _ in found)
+    count = max(1, sum(total <= room_bytes for total in totals))
+    return {pack: size_bytes - used_bytes for pack, used_bytes, size_bytes in found[:count]}
