@@ -1,13 +1,22 @@
 """The room of each member: this node's as it is now, the others' as they last reported it."""
 
+from collections.abc import Sequence
+
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.services import disk_space
 from replication.bodies.core.node_room import UNLIMITED, Room
 from rs3gw.common import identity
-from rs3gw.storage.core.disk_states import Disk, DiskUse, separate_sizes, space_of
-from rs3gw.storage.disks import disk_list, disk_reserve
+from rs3gw.storage.core.disk_states import (
+    Disk,
+    DiskUse,
+    separate_sizes,
+    space_of,
+    sum_by_file_system,
+)
+from rs3gw.storage.disks import disk_devices, disk_list, disk_reserve
+from rs3gw.storage.disks.body_folders import disk_folder
 
 
 def room_of(node_id: str) -> Room:
@@ -33,12 +42,7 @@ def own_room() -> Room:
         has_inodes = disk_reserve.has_free_inodes(settings.RS3GW_DATA_DIR)
         return Room(_above_reserve(free_bytes, total_bytes) if has_inodes else 0, total_bytes)
     in_use = [disk for disk in disks if disk.is_working and disk.use == DiskUse.IN_USE]
-    by_file_system = {
-        disk.device: _above_reserve(disk.free_bytes, disk.total_bytes)
-        for disk in sorted(in_use, key=lambda disk: disk.free_bytes)
-        if disk.takes_writes
-    }
-    return Room(sum(by_file_system.values()), space_of(in_use)[1])
+    return room_on_all(sorted(in_use, key=lambda disk: disk.free_bytes))
 
 
 def own_disk_sizes() -> list[int]:
@@ -47,9 +51,23 @@ def own_disk_sizes() -> list[int]:
 
 
 def own_devices() -> dict[int, Room]:
-    """Return the room on each file system that takes bodies."""
-    disks = disk_list.all_disks()
-    return {d.device: room_on(d) for d in disks if d.takes_writes} if disks else {0: own_room()}
+    """Return the room for a file on each device that takes bodies: that of its emptiest disk."""
+    if not (disks := disk_list.all_disks()):
+        return {0: own_room()}
+    rooms: dict[int, list[Room]] = {}
+    for disk in (disk for disk in disks if disk.takes_writes):
+        rooms.setdefault(disk_devices.device_of(disk_folder(disk)), []).append(room_on(disk))
+    return {
+        device: max(own, key=lambda room: (room.coding_bytes, room.free_bytes))
+        for device, own in rooms.items()
+    }
+
+
+def room_on_all(disks: Sequence[Disk]) -> Room:
+    """Return the room on some disks together, counting each file system once."""
+    writable = [disk for disk in disks if disk.takes_writes]
+    free_bytes = sum_by_file_system(writable, lambda disk: room_on(disk).free_bytes)
+    return Room(free_bytes, space_of(disks)[1])
 
 
 def room_on(disk: Disk) -> Room:

@@ -119,7 +119,12 @@ def _different_pieces(held: Iterable[tuple[str, Holding]], k: int) -> Counter[st
 
     for number in sorted(places, key=lambda one: len(places[one])):
         match(number, set())
-    return Counter(node for node, _ in taken)
+    counts = Counter(node for node, _ in taken)
+    if len(taken) < k <= len(places):
+        # The pieces crowd on fewer than k disks. They give the body, so they count as one copy.
+        unmatched = sorted(places.keys() - taken.values())[: k - len(taken)]
+        counts.update(places[number][0][0] for number in unmatched)
+    return counts
 
 
 @lru_cache(maxsize=4096)

@@ -26,7 +26,7 @@ from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.core.pieces import Stripes
 from rs3gw.storage.disks import blobs, body_locations, disk_reserve
 from rs3gw.storage.disks.body_folders import Folder, Wait
-from rs3gw.storage.disks.disk_devices import device_of
+from rs3gw.storage.disks.disk_devices import device_of, file_system_of
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.disks.incoming_files import folders_for_writing
 from rs3gw.storage.errors import StorageError, StorageFull
@@ -153,7 +153,7 @@ def _target_with_room(source: Folder, target_id: str, file: _File) -> Folder:
         is_apart = file.devices is None or device_of(folder) in file.devices
         if is_apart and folder.disk and folder.id != source.id and target_id in ("", folder.id):
             # A move within one file system frees what it takes.
-            share = 0 if folder.disk.device == device_of(source) else file.client_share
+            share = 0 if folder.disk.device == file_system_of(source) else file.client_share
             needed_bytes = file.size_bytes + int(share * folder.disk.total_bytes)
             with suppress(OSError):
                 check = partial(disk_reserve.require_space, folder.root, needed_bytes)

@@ -8,6 +8,7 @@ import hashlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from itertools import islice
 
 from replication.bodies import body_reads, member_room
 from replication.bodies.core.node_room import Room
@@ -52,24 +53,32 @@ def rewrite(body: Body, piece: Piece, folder: Folder) -> None:
 
 def _folders_for(work: PieceWork, piece: Piece, size_bytes: int) -> Iterator[Folder]:
     """Yield a folder on each device that may take a piece and has room now, the best first."""
-    ordered = disk_devices.one_of_each(folders_for_writing())
+    folders = disk_devices.grouped(folders_for_writing())
+
+    def has_room(folder: Folder) -> bool:
+        total_bytes = (folder.disk or member_room.own_room()).total_bytes
+        kept_bytes = total_bytes - work.room_bytes(piece.k, Room(total_bytes, total_bytes))
+        check = partial(disk_reserve.require_space, folder.root, size_bytes + kept_bytes)
+        with suppress(OSError):
+            folder.run(check, wait=Wait.IF_FEW)
+            return True
+        return False
+
     for devices in work.devices_for(piece):
-        allowed = [one for one in ordered if disk_devices.device_of(one) in devices]
-        for folder in _needed_first(allowed, len(work.to_make)):
-            total_bytes = (folder.disk or member_room.own_room()).total_bytes
-            kept_bytes = total_bytes - work.room_bytes(piece.k, Room(total_bytes, total_bytes))
-            check = partial(disk_reserve.require_space, folder.root, size_bytes + kept_bytes)
-            with suppress(OSError):
-                folder.run(check, wait=Wait.IF_FEW)
-                yield folder
+        allowed = [own for device, own in folders.items() if device in devices]
+        for own in _needed_first(allowed, len(work.to_make)):
+            yield from islice(filter(has_room, own), 1)
 
 
-def _needed_first(folders: Sequence[Folder], count: int) -> list[Folder]:
+def _needed_first(devices: Sequence[list[Folder]], count: int) -> list[list[Folder]]:
     """Sizes come first: while copies wait to be dropped, a disk has more room than it shows."""
-    disks = [folder.disk for folder in folders if folder.disk]
-    by_room = always_needed({d.id: member_room.room_on(d).free_bytes for d in disks}, count)
-    by_size = always_needed({disk.id: disk.total_bytes for disk in disks}, count)
-    return sorted(folders, key=lambda one: (one.id not in by_size, one.id not in by_room))
+    rooms = {
+        own[0].id: member_room.room_on_all([folder.disk for folder in own if folder.disk])
+        for own in devices
+    }
+    by_room = always_needed({name: room.free_bytes for name, room in rooms.items()}, count)
+    by_size = always_needed({name: room.total_bytes for name, room in rooms.items()}, count)
+    return sorted(devices, key=lambda own: (own[0].id not in by_size, own[0].id not in by_room))
 
 
 def compute(body: Body, wanted: Sequence[Piece], chunks: Iterable[bytes]) -> Blocks:

@@ -1,11 +1,11 @@
 """The disks of a node: what each may be used for, and what a probe of its path says about it."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from rs3gw.common.free_space import STORED_CHANGE_FRACTION_MIN
-from rs3gw.storage.core.drives import Drive
+from rs3gw.storage.core.drives import Drive, with_known_warnings
 
 # The free space of a nearly full disk is also stored again when it has changed by this part of it.
 STORED_FREE_FRACTION_MIN = 0.1
@@ -46,6 +46,7 @@ class DiskUse(StrEnum):
 WORKING_STATES = frozenset({DiskState.OK, DiskState.FULL, DiskState.SLOW})
 _READABLE_STATES = WORKING_STATES | {DiskState.READ_ONLY, DiskState.FAILING}
 _FAULTY_STATES = frozenset({DiskState.FAILING, DiskState.HANGING})
+_KEEPING_BODIES = frozenset({DiskUse.IN_USE, DiskUse.DRAINING})
 _WITHOUT_MARKER = frozenset({DiskUse.NEW, DiskUse.UNUSED})
 
 
@@ -62,6 +63,7 @@ class Disk:
         recovered_ms: When it last stopped hanging or failing.
         relapses: How often in a row it has failed soon after it had recovered.
         device: The number of its file system or ZFS pool. Disks that share one have the same.
+            It tells who shares free space; `by_drive` tells who fails together.
         dataset: The number of its ZFS dataset, whose total leaves out what the others use.
         drives: What its file system was on when it last answered; none if that cannot be seen.
         is_indexed: False while the database may not know all of its files.
@@ -159,6 +161,7 @@ class Probe:
     free_bytes: int = 0
     device: int = 0
     dataset: int = 0
+    drives: tuple[Drive, ...] = ()
 
 
 def follow_markers(disks: Sequence[Disk], probes: Mapping[str, Probe]) -> list[Disk]:
@@ -199,12 +202,24 @@ def apply_probes(
         disk for disk in follow_markers(disks, probes) if disk.has_marker or disk.path in listed
     ]
     paths = {disk.id: disk.path for disk in kept}
-    return [
+    probed = [
         _apply_probe(disk, probes[disk.path], paths, node_id, now_ms)
         if disk.path in probes
         else disk
         for disk in kept
     ]
+    return _with_lost_names(probed)
+
+
+def _with_lost_names(disks: Sequence[Disk]) -> list[Disk]:
+    """Mark the drives of failed disks whose names would now make a person pull a healthy one."""
+    owners = {one.device: one.key for disk in disks if disk.is_working for one in disk.drives}
+
+    def marked(drive: Drive) -> Drive:
+        is_taken = owners.get(drive.device, drive.key) != drive.key
+        return replace(drive, has_lost_name=True) if is_taken else drive
+
+    return [d if d.is_working else replace(d, drives=tuple(map(marked, d.drives))) for d in disks]
 
 
 def _apply_probe(
@@ -217,6 +232,7 @@ def _apply_probe(
     if probe.marker is None and probe.total_bytes and disk.use != DiskUse.NEW:
         problem = "Its folder has no marker, so the disk is probably not mounted."
         return disk.with_state(DiskState.MISSING, problem, now_ms)
+    disk = _with_drives(disk, probe)
     is_better = probe.state == DiskState.OK or (
         probe.state in WORKING_STATES and not disk.is_working
     )
@@ -225,6 +241,15 @@ def _apply_probe(
     if probe.state == DiskState.SLOW and not disk.is_working and disk.since_ms:
         return disk
     return _with_space(disk.with_state(probe.state, probe.problem, now_ms), probe)
+
+
+def _with_drives(disk: Disk, probe: Probe) -> Disk:
+    """The kernel forgets a dead drive while its file system still answers from the cache."""
+    has_moved = probe.total_bytes and probe.device != disk.device
+    is_healthy = probe.drives and probe.state in WORKING_STATES
+    if has_moved or is_healthy or not disk.drives:
+        return replace(disk, drives=with_known_warnings(probe.drives, disk.drives))
+    return disk
 
 
 def _with_space(disk: Disk, probe: Probe) -> Disk:
@@ -259,7 +284,7 @@ def why_refused(marker: Marker, paths: Mapping[str, str], node_id: str) -> str:
 
 
 def sharing_file_system(disks: Sequence[Disk]) -> list[list[Disk]]:
-    """Return the groups of working disks that are on one file system, and so fail together."""
+    """Return the groups of working disks that are on one file system, and so fill together."""
     groups: dict[int, list[Disk]] = {}
     for disk in disks:
         if disk.is_working and disk.use != DiskUse.DRAINED:
@@ -276,10 +301,56 @@ def space_of(disks: Sequence[Disk]) -> tuple[int, int]:
     return sum(free.values()), sum(free.values()) + sum(used.values())
 
 
+def by_drive(disks: Sequence[Disk]) -> list[list[Disk]]:
+    """Group the disks that count as one: they share a drive or file system, or a third joins them.
+
+    Groups and their members keep the order of `disks`.
+    """
+    groups: list[tuple[set[object], list[int]]] = []
+    for place, disk in sorted(enumerate(disks), key=lambda one: one[1].use not in _KEEPING_BODIES):
+        parts, places = _parts_of(disk), [place]
+        touched = [group for group in groups if not parts.isdisjoint(group[0])]
+        if touched and disk.use not in _KEEPING_BODIES:
+            # A volume that was drained or given up no longer ties its drives together.
+            touched[0][1].append(place)
+            continue
+        for group in touched:
+            groups.remove(group)
+            parts, places = parts | group[0], places + group[1]
+        groups.append((parts, places))
+    ordered = sorted(sorted(places) for _, places in groups)
+    return [[disks[place] for place in places] for places in ordered]
+
+
+def _parts_of(disk: Disk) -> set[object]:
+    """The number of a failed disk's file system says little: another may have taken it since."""
+    parts: set[object] = {drive.key for drive in disk.drives}
+    if disk.is_working or not parts:
+        parts.add((disk.is_working, disk.device))
+    return parts
+
+
+def sharing_drive(disks: Sequence[Disk]) -> list[list[Disk]]:
+    """Return the groups of several working disks that count as one."""
+    groups = (
+        [disk for disk in group if disk.is_working and disk.use != DiskUse.DRAINED]
+        for group in by_drive(disks)
+    )
+    return [group for group in groups if len(group) > 1]
+
+
+def sum_by_file_system(disks: Sequence[Disk], bytes_of: Callable[[Disk], int]) -> int:
+    """Add up a figure of these disks, counting each file system once."""
+    return sum({disk.device: bytes_of(disk) for disk in disks}.values())
+
+
 def separate_sizes(disks: Sequence[Disk]) -> list[int]:
-    """Return the size of each file system that is to keep bodies; negative if it has failed."""
-    groups: dict[tuple[bool, int], list[Disk]] = {}
-    for disk in disks:
-        if disk.use in {DiskUse.IN_USE, DiskUse.REPLACED}:
-            groups.setdefault((disk.is_working, disk.device), []).append(disk)
-    return [space_of(one)[1] * (1 if works else -1) for (works, _), one in groups.items()]
+    """Return the size of each drive that is to keep bodies; negative if it has failed."""
+    sizes = []
+    for group in by_drive(disks):
+        counted = [disk for disk in group if disk.use in {DiskUse.IN_USE, DiskUse.REPLACED}]
+        if working := [disk for disk in counted if disk.is_working]:
+            sizes.append(space_of(working)[1])
+        elif counted:
+            sizes.append(-space_of(counted)[1])
+    return sizes

@@ -158,6 +158,7 @@ def _probe(disk: Disk, node_id: str) -> Probe:
         free_bytes=usage.free,
         device=space.device,
         dataset=space.dataset,
+        drives=space.drives,
     )
     try:
         _check_writes(disk, marker)

@@ -1,4 +1,4 @@
-"""Finds out which folders draw on the same free space.
+"""Finds out which folders draw on the same free space, and on which drives.
 
 Each subvolume of a btrfs and each dataset of a ZFS pool has a device number of its own.
 """
@@ -10,6 +10,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from rs3gw.storage.core.drives import Drive
+from rs3gw.storage.disks.block_devices import drives_under
+
 MOUNTS = Path("/proc/self/mountinfo")
 # Above every device number of Linux.
 _POOL_NUMBERS = 2**48
@@ -20,6 +23,7 @@ class Space(NamedTuple):
 
     device: int
     dataset: int = 0
+    drives: tuple[Drive, ...] = ()
 
 
 def space_at(path: str | Path) -> Space:
@@ -28,12 +32,13 @@ def space_at(path: str | Path) -> Space:
     with suppress(OSError, ValueError):
         numbers, kind, source = _mount_of(os.path.realpath(path))
         if kind == "btrfs":
-            return Space(os.makedev(*map(int, numbers.split(":"))))
+            device = os.makedev(*map(int, numbers.split(":")))
         if kind == "zfs":
             pool, dataset = (
                 zlib.crc32(os.fsencode(name)) for name in (source.split("/")[0], source)
             )
             return Space(_POOL_NUMBERS + pool, dataset)
+        return Space(device, drives=drives_under(device, source))
     return Space(device)
 
 

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import fields
 from functools import partial
-from itertools import count
+from itertools import chain, count
 from pathlib import Path
 
 from rs3gw.common import database
@@ -38,8 +38,11 @@ def stage(
 
 
 def _write(copies: list[Copy], expected_bytes: int, chunks: Iterator[bytes]) -> None:
-    folders = disk_devices.one_of_each(folders_for_writing())
-    files = [IncomingFile(folders[n::2], expected_bytes, stays_cached=not n) for n in (1, 0)]
+    # Each copy may try the folders of every second device, so the two never meet.
+    devices = list(disk_devices.grouped(folders_for_writing()).values())
+    files = [
+        IncomingFile([*chain(*devices[n::2])], expected_bytes, stays_cached=not n) for n in (1, 0)
+    ]
 
     @contextmanager
     def unless_it_fails(file: IncomingFile) -> Iterator[None]:

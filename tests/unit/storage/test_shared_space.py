@@ -25,7 +25,7 @@ def test_shared_free_space_is_counted_once(tmp_path, monkeypatch, mounts, total)
     for name in "012":
         folder = tmp_path / f"disk {name}" / "objects"
         folder.mkdir(parents=True)
-        device, dataset = shared_space.space_at(folder)
+        device, dataset, _ = shared_space.space_at(folder)
         disks.append(Disk(id=name, path=str(folder), device=device, dataset=dataset, **working))
 
     assert space_of(disks) == (140, total)
