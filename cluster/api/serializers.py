@@ -103,6 +103,9 @@ class LeftSerializer(serializers.Serializer[object]):
         child=serializers.CharField(), help_text="Nodes that were informed."
     )
     room = serializers.CharField(required=False, help_text="Whether the copies to rebuild fit.")
+    loss = serializers.CharField(
+        required=False, help_text="Which objects are lost, and how its disks bring them back."
+    )
 
 
 class LeaveRunSerializer(serializers.ModelSerializer[LeaveRun]):

@@ -28,8 +28,9 @@ class PendingSources:
         whom = names if self.count >= len(self.nodes) else f"{self.count} of {names}"
         return (
             f"It waits for {whom}, which may have the only copy of changes confirmed before it "
-            "joined. If one of those nodes is lost for good or also has a new disk, remove it "
-            "from the cluster first; changes that only its old disk had are then lost."
+            "joined. Start such a node. If it has lost its data directory too, set it up again "
+            "with its name and its disks. If it is lost for good, remove it from the cluster. In "
+            "both cases, changes that only the lost data directories had are gone."
         )
 
 

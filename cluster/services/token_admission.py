@@ -12,7 +12,7 @@ from django.conf import settings
 
 from cluster import conf, selectors
 from cluster.core.membership import MalformedMessage
-from cluster.core.node import Lifecycle
+from cluster.core.node import Lifecycle, Liveness
 from cluster.core.token_states import (
     Candidate,
     JoinToken,
@@ -133,7 +133,8 @@ def _assign_token(token: JoinToken, candidate: Candidate) -> JoinToken:
 
 def _confirm_token_owner(token: JoinToken, candidate: Candidate) -> JoinToken:
     """Return a token as a majority knows it; raises `TokenRefused` if another node owns it."""
-    owner = token_votes.agree_on_owner(token, candidate.fingerprint, _replaced_partner(candidate))
+    voters = _survivors_who_decide(token, candidate)
+    owner = token_votes.agree_on_owner(token, candidate.fingerprint, voters)
     if owner != candidate.fingerprint:
         known = join_tokens.find(token.token_id).candidate
         raise _already_used_error(known.node_id if known else "another node")
@@ -142,16 +143,23 @@ def _confirm_token_owner(token: JoinToken, candidate: Candidate) -> JoinToken:
     return token
 
 
-def _replaced_partner(candidate: Candidate) -> list[str]:
-    """Return the only other member, if it is down and the candidate has its name and address.
+def _survivors_who_decide(token: JoinToken, candidate: Candidate) -> set[str]:
+    """Return the members that may admit a node without a majority, if all of them agree.
 
-    A region of two could otherwise never replace a disk. This node has voted in every decision.
+    The node must replace a member, and no absent member may have decided about the token. So the
+    token must be newer than the last contact with each failed member. In a region of two, this node
+    has voted in every decision. The set is empty if a majority is needed.
     """
-    peers = [(node.node_id, node.address) for node in selectors.registered_peers()]
-    if peers != [(candidate.node_id, candidate.address)]:
-        return []
-    is_up = member_table.was_seen_recently(selectors.snapshot().rows[candidate.node_id])
-    return [] if is_up else [candidate.node_id]
+    snapshot = selectors.snapshot()
+    peers = [node for node in snapshot.peers if node.is_counted]
+    if [(node.node_id, node.address) for node in peers] == [(candidate.node_id, candidate.address)]:
+        is_up = member_table.was_seen_recently(snapshot.rows[candidate.node_id])
+        return set() if is_up else {snapshot.own.node_id}
+    failed = {node.node_id: node for node in peers if node.liveness == Liveness.FAILED}
+    contacts_ms = (clock.to_ms(selectors.last_seen(node)) for node in failed.values())
+    if candidate.node_id not in failed or token.created_at_ms <= max(contacts_ms):
+        return set()
+    return {node.node_id for node in snapshot.registered} - failed.keys()
 
 
 def _grant_response(token: JoinToken, candidate: Candidate, public_key: str) -> dict[str, object]:

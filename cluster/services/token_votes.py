@@ -54,11 +54,11 @@ VOTE = Endpoint(
 )
 
 
-def agree_on_owner(token: JoinToken, wanted: str, replaced: Collection[str] = ()) -> str:
+def agree_on_owner(token: JoinToken, wanted: str, survivors: Collection[str] = ()) -> str:
     """Return the fingerprint of the only node that may ever use a token.
 
-    `wanted` is the fingerprint of the requester; members in `replaced` count as agreeing. Raises
-    `RetryLater` without a majority, or if others are deciding at the same moment.
+    `wanted` is the fingerprint of the requester. If `survivors` are given and all agree, that is
+    as good as a majority. Raises `RetryLater` without either, or if others are deciding just now.
     """
     own_id, number = selectors.self_info().node_id, 0
     for attempt in range(ATTEMPTS_MAX):
@@ -68,16 +68,24 @@ def agree_on_owner(token: JoinToken, wanted: str, replaced: Collection[str] = ()
         stored = JoinVote.objects.filter(token_id=token.token_id).first()
         ballot = Ballot(max(number, stored.promised_number if stored else 0) + 1, own_id)
         promises, number = _collect_votes(token, ballot, "")
-        if not selectors.electorate().is_reached({*promises, *replaced}):
+        if not _are_enough(promises, survivors):
             continue
         value = value_to_propose(promises.values(), wanted)
         accepted, number = _collect_votes(token, ballot, value)
-        if selectors.electorate().is_reached({*accepted, *replaced}):
+        if _are_enough(accepted, survivors):
             return value
     raise RetryLater(
         "No majority of the members can be reached, or they have not agreed yet which node may "
-        "use the token. The node keeps trying."
+        "use the token. The node keeps trying. If this node replaces a member that has lost its "
+        "data directory or machine, it needs no majority: give it that member's name with "
+        "`rs3gw setup TOKEN --name NAME --disks ...`, and use a token that was made after the "
+        "members failed. It is admitted once `rs3gw nodes` shows them as failed."
     )
+
+
+def _are_enough(voters: Collection[str], survivors: Collection[str]) -> bool:
+    have_all_agreed = bool(survivors) and set(voters).issuperset(survivors)
+    return have_all_agreed or selectors.electorate().is_reached(voters)
 
 
 def _collect_votes(token: JoinToken, ballot: Ballot, value: str) -> tuple[dict[str, Vote], int]:

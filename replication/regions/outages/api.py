@@ -39,6 +39,9 @@ class ProspectSerializer(Serializer):
     )
     has_majority = serializers.BooleanField(help_text="Whether a majority answers now.")
     room = RoomCheckSerializer()
+    lost_objects = serializers.IntegerField(
+        help_text="Objects that cannot be read after a removal; the first effect names some."
+    )
 
 
 class EffectsView(APIView):

@@ -15,11 +15,20 @@ from replication.bodies.core.body_placement import Load, Plan
 from replication.log.errors import ControlError
 from replication.models import DestinationKind, Lane
 from replication.regions.outages import simulator
-from replication.regions.outages.core.removal_effects import Effect, Facts, Step, predict_effects
+from replication.regions.outages.core.removal_effects import (
+    Effect,
+    Facts,
+    Step,
+    loss_sentences,
+    predict_effects,
+)
 from replication.repair.core import plan_texts
 from replication.repair.core.room_for_copies import RoomCheck
 from replication.repair.healing import body_health
 from replication.repair.placement import move_previews, room_checks
+from replication.repair.protection import degraded_objects
+
+LOST_KEYS_MAX = 5
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,6 +39,7 @@ class StepPrediction:
         effects: The most harmful first.
         seconds: How long moving the data takes; None if no speed is known.
         refusing: Buckets that refuse writes afterwards.
+        lost_objects: How many objects cannot be read after a removal.
     """
 
     effects: tuple[Effect, ...]
@@ -38,6 +48,7 @@ class StepPrediction:
     refusing: tuple[str, ...]
     has_majority: bool
     room: RoomCheck
+    lost_objects: int
 
 
 def available_steps(node: NodeInfo) -> tuple[Step, ...]:
@@ -81,7 +92,15 @@ def predict_step(node_id: str, step: Step) -> StepPrediction:
         refusing=facts.outage.refusing,
         has_majority=cluster_selectors.is_quorum_available(),
         room=facts.room,
+        lost_objects=facts.outage.unreadable_objects if step is Step.REMOVE else 0,
     )
+
+
+def describe_removal(node_id: str) -> dict[str, str]:
+    """Return the sentences `loss` and `room` for the answer to a removal, where they apply."""
+    facts = _facts_without_node(node_id, Step.REMOVE)
+    notes = {"loss": " ".join(loss_sentences(facts)), "room": facts.room.sentence}
+    return {name: text for name, text in notes.items() if text}
 
 
 def _unavailable_reason(node: NodeInfo, step: Step) -> str:
@@ -111,6 +130,14 @@ def _facts_without_node(node_id: str, step: Step) -> Facts:
     size_bytes = sum(move.load.size_bytes for move in moves)
     lanes = Lane.objects.filter(destination_kind=DestinationKind.MEMBER)
     rate = lanes.aggregate(best=Max("peak_bytes_per_second"))["best"]
+    outage = simulator.node_outage([node_id], remaining)
+    room = room_checks.room_after(node_id, is_leave=step is Step.LEAVE)
+    lost = []
+    if step is Step.REMOVE and outage.unreadable_objects:
+        lost = degraded_objects.unreadable(now.copies.without([node_id]), LOST_KEYS_MAX)
+        # The check assumes that every object can be rebuilt.
+        prefix = "For the objects that can be read: "
+        room = replace(room, sentence="" if room.fits else prefix + room.sentence)
     return Facts(
         node_id=node_id,
         buckets=len(now.buckets),
@@ -124,11 +151,12 @@ def _facts_without_node(node_id: str, step: Step) -> Facts:
             for node in cluster_selectors.members()
             if node.awaits is not None and node_id in node.awaits.nodes
         ),
-        outage=simulator.node_outage([node_id], remaining),
+        outage=outage,
+        lost_keys=[f"{one.bucket}/{one.key}" for one in lost],
         moves=moves,
         is_counted=now.copies.is_counted,
         seconds=size_bytes / rate if rate else None,
-        room=room_checks.room_after(node_id, is_leave=step is Step.LEAVE),
+        room=room,
     )
 
 

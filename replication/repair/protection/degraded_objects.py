@@ -66,7 +66,18 @@ def page(after: str = "", limit: int = PAGE_ROWS) -> DegradedObjects:
     start, tally = _parse_position(after), copy_counts.tally()
     if not tally.is_counted:
         return DegradedObjects([], None, is_counted=False)
-    selection = Selection.of(tally, tally.below(tally.wanted_copies))
+    return _page_below(tally, tally.wanted_copies, after, start, limit)
+
+
+def unreadable(tally: Tally, limit: int) -> list[DegradedObject]:
+    """Return the first objects of which the live members have no copy, and too few pieces."""
+    return _page_below(tally, 1, "", _parse_position(""), limit).results if tally.is_counted else []
+
+
+def _page_below(
+    tally: Tally, copies: int, after: str, start: tuple[CountedBody, int], limit: int
+) -> DegradedObjects:
+    selection = Selection.of(tally, tally.below(copies))
     found: dict[int, CountedBody] = {}
     first_parts: dict[int, str] = {}
     rows_read = 0

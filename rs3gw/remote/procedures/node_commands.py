@@ -54,7 +54,7 @@ def leave(*, no_wait: bool, cancel: bool) -> None:
     node_id = api.send("GET", "/api/cluster/status")["node_id"]
     path = f"/api/cluster/nodes/{quote(node_id, safe='')}/leave"
     if not cancel and invocation.reader() is Reader.PERSON:
-        invocation.tell(_room_lines(node_id, "leave"), is_warning=True)
+        invocation.tell(_effect_lines(node_id, "leave"), is_warning=True)
     run = api.send("DELETE" if cancel else "POST", path, body={})
     if cancel:
         outcome = "stays in its region"
@@ -72,12 +72,14 @@ def leave(*, no_wait: bool, cancel: bool) -> None:
     invocation.show(run, lambda _: [on_node if is_on_node else f"{node_id} {outcome}."])
 
 
-def _room_lines(node_id: str, step: str) -> Iterator[str]:
+def _effect_lines(node_id: str, step: str) -> Iterator[str]:
     # If the step is not possible, its own request says why.
     with suppress(RemoteError):
         path = f"/api/cluster/nodes/{quote(node_id, safe='')}/effects"
-        room = invocation.api().send("GET", path, query={"step": step}).get("room")
-        if room and room["sentence"] and (room["fits"] or step == "remove"):
+        found = invocation.api().send("GET", path, query={"step": step})
+        if step == "remove":
+            yield from (one["text"] for one in found["effects"] if one["tone"] in ("bad", "warn"))
+        if (room := found.get("room")) and room["sentence"] and room["fits"]:
             yield room["sentence"]
 
 
@@ -109,9 +111,10 @@ def remove_node(name: str, *, force: bool, yes: bool) -> None:
         raise RemoteError(f"{name} is the node that answers. Take it out with `rs3gw leave`.")
     path = f"/api/cluster/nodes/{quote(name, safe='')}"
     if not yes:
-        invocation.tell(_room_lines(name, "remove"), is_warning=True)
+        invocation.tell(_effect_lines(name, "remove"), is_warning=True)
         invocation.ask(f"Writes that only {name} has will be lost. Remove it?")
     removed = api.send("POST", f"{path}/leave", body={"is_forced": force})
+    invocation.tell(filter(None, [removed.get("loss")]), is_warning=True)
     invocation.show(removed, lambda _: filter(None, [f"{name} is removed.", removed.get("room")]))
 
 

@@ -117,6 +117,45 @@ def test_join_without_majority_returns_503(seeded, make):
     assert "sealed" in new.ask().json()
 
 
+def _fail(*peers):
+    for peer in peers:
+        peer.is_down = True
+        Node.objects.filter(node_id=peer.node_id).update(liveness="failed")
+    selectors.invalidate_cache()
+    # Tokens are dated in milliseconds.
+    clock.sleep(0.002)
+
+
+@pytest.mark.parametrize("names", [["node-2"], ["node-2", "node-3"]])
+def test_survivor_admits_only_replacements_of_failed_members(seeded, make, names):
+    _fail(*seeded(*names))
+    token = make(is_preapproved=True)
+
+    assert "--name NAME" in Newcomer(token).ask().json()["message"]
+    assert "sealed" in Newcomer(token, "node-2").ask(address="new-machine:9001").json()
+    assert Newcomer(token, names[-1]).ask().status_code == 409
+
+
+def test_token_that_the_failed_majority_may_have_used_admits_nobody(seeded, make):
+    peers = seeded("node-2", "node-3")
+    token = make(is_preapproved=True)
+    JoinToken.objects.update(created_at=clock.utcnow() - timedelta(hours=1))
+    _fail(*peers)
+
+    assert Newcomer(token, "node-2").ask().status_code == 503
+
+
+def test_replacement_without_majority_needs_every_survivor(seeded, make):
+    survivor, *lost = seeded("node-2", "node-3", "node-4", "node-5")
+    _fail(*lost)
+    new = Newcomer(make(is_preapproved=True), "node-3")
+
+    survivor.is_down = True
+    assert new.ask().status_code == 503
+    survivor.is_down = False
+    assert "sealed" in new.ask().json()
+
+
 def test_revocation_known_only_to_another_member_applies(seeded, make):
     (peer,) = seeded("node-2")
     new = Newcomer(make())

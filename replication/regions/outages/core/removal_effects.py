@@ -40,6 +40,7 @@ class Facts:
         protection: Replaces those two in a region with a protection goal.
         awaited_by: Nodes with a new disk that cannot be members before they have copied from it.
         outage: What stops, has a single copy or cannot be read without the node.
+        lost_keys: The first of the objects that cannot be read, each as `bucket/key`.
         seconds: How long that takes; None when no speed is known.
         room: Whether the new copies fit.
         missing: Bodies that the node itself lacks.
@@ -57,6 +58,7 @@ class Facts:
     outage: Outage = field(
         default_factory=lambda: Outage(nodes=(), has_majority=True, only_there={})
     )
+    lost_keys: Sequence[str] = ()
     moves: Sequence[Move] = ()
     seconds: float | None = None
     room: RoomCheck = RoomCheck()
@@ -95,7 +97,33 @@ def _leave_effects(facts: Facts) -> Iterator[Effect]:
     )
 
 
+def loss_sentences(facts: Facts) -> list[str]:
+    """Say which objects a removal loses, and how to keep them; nothing if it loses none."""
+    count, name = facts.outage.unreadable_objects, facts.node_id
+    if not count and facts.is_counted:
+        return []
+    loss = "The copies are not counted yet: this node may have the only ones."
+    if count:
+        objects = "1 object is" if count == 1 else f"{count:,} objects are"
+        about = "" if facts.outage.is_exact else "About "
+        more = count - len(facts.lost_keys)
+        keys = ", ".join(facts.lost_keys) + (f" and {more:,} more" if more > 0 else "")
+        loss = (
+            f"{about}{objects} lost in this region without {name}"
+            f"{f': {keys}' if facts.lost_keys else ''}. The nodes that answer have no copy, and "
+            "too few pieces. `rs3gw protection list` names each, with 0 copies."
+        )
+    return [
+        loss,
+        f"Keep the disks of {name}. If they are healthy, mount them in another node and run "
+        "`rs3gw disks add PATH` there for each, before or after the removal: their objects can "
+        "then be read again.",
+    ]
+
+
 def _remove_effects(facts: Facts) -> Iterator[Effect]:
+    is_loss = bool(facts.outage.unreadable_objects)
+    yield from (Effect("bad" if is_loss else "warn", text) for text in loss_sentences(facts))
     lost = facts.outage.only_there.get(facts.node_id, 0)
     if lost:
         changes = "1 change exists" if lost == 1 else f"{lost:,} changes exist"
@@ -107,15 +135,13 @@ def _remove_effects(facts: Facts) -> Iterator[Effect]:
             f"{names} can then join without it. Changes that only this node and other lost nodes "
             "had are gone for good.",
         )
-    if count := facts.outage.unreadable_objects:
-        objects = "1 object" if count == 1 else f"{count:,} objects"
-        about = "" if facts.outage.is_exact else "About "
-        yield Effect("bad", f"{about}{objects} cannot be read: no node that answers has a copy.")
-    if not facts.is_counted:
+    if is_loss and not facts.is_counted:
         yield Effect("warn", "The copies are not counted yet: this node may have the only ones.")
-    yield from _copy_count_effects(facts)
+    # What is true of the other objects must not sound like a promise for the lost ones.
+    yield from (one for one in _copy_count_effects(facts) if one.tone != "ok" or not is_loss)
     yield from _quorum_effects(facts)
-    yield _data_move_effect(facts, "between the others, to replace its copies")
+    if not is_loss:
+        yield _data_move_effect(facts, "between the others, to replace its copies")
     yield from _room_effects(facts, "The rest stays missing")
     yield Effect("info", f"If {facts.node_id} comes back, it is refused until it joins again.")
 

@@ -55,9 +55,10 @@ def test_removal_preview_reports_data_lost_with_the_disk():
         node_id="c", copies_before=2, copies_after=2, members=3, answering=1, outage=outage
     )
     texts = [text for tone, text in preview_lines(Step.REMOVE, lost) if tone == "bad"]
-    assert texts == [
+    assert texts[0].startswith("1 object is lost in this region without c. ")
+    assert texts[1].startswith("Keep the disks of c.")
+    assert texts[2:] == [
         "120 changes exist only on this node's disk.",
-        "1 object cannot be read: no node that answers has a copy.",
         "A majority is then 2 of 3, and only 1 answers: quorum writes are refused.",
     ]
 

@@ -243,7 +243,7 @@ def test_removal_names_the_objects_that_only_that_node_has(region, written):
     fail(region, "node-2")
     count(region)
     texts = [one.text for one in node_removal.predict_step("node-2", Step.REMOVE).effects]
-    assert "1 object cannot be read: no node that answers has a copy." in texts
+    assert texts[0].startswith("1 object is lost in this region without node-2: ")
 
 
 @pytest.mark.parametrize("limit", [1, 2, 200])
