@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 
 from django.db import DatabaseError
-from django.db.models import F, QuerySet
+from django.db.models import F, Q, QuerySet
 
 from replication.models import HealingCount, HealingItem, HealingJob, ItemKind
 from replication.models.jobs import RUNNABLE_STATES
@@ -51,6 +51,7 @@ _HAS_ANY = "SELECT 1 FROM replication_healingitem WHERE kind = %s AND disk = %s 
 _NEXT_SOURCE = "SELECT MIN(disk) FROM replication_healingitem WHERE kind = 'fetch' AND disk > %s"
 _ASSIGN = "UPDATE replication_healingitem SET disk = %s WHERE id = %s AND kind = %s"
 _DISKS = "SELECT sha256, disk FROM storage_bodylocation WHERE sha256 IN"
+_DAMAGED = "SELECT damaged_files FROM replication_healingitem WHERE sha256 IN"
 _NOTE = "INSERT INTO replication_bodychange (sha256) VALUES (%s)"
 _ITEM = "replication_healingitem WHERE id = %s AND kind = %s"
 _NOTE_WITH_JOB = f"INSERT INTO replication_bodychange (sha256, job) SELECT sha256, job FROM {_ITEM}"  # noqa: S608
@@ -131,8 +132,27 @@ def suspects() -> QuerySet[HealingItem]:
 
 
 def lost_items() -> QuerySet[HealingItem]:
-    """Return the bodies that no source had in `ATTEMPTS_MAX` attempts."""
-    return HealingItem.objects.filter(kind=ItemKind.FETCH, attempts__gte=ATTEMPTS_MAX)
+    """Return the bodies that no source had in `ATTEMPTS_MAX` attempts, or to mend their damage."""
+    is_missing = Q(kind=ItemKind.FETCH, attempts__gte=ATTEMPTS_MAX)
+    is_damaged = Q(kind=ItemKind.CHECK, damaged_files__isnull=False)
+    return HealingItem.objects.filter(is_missing | is_damaged)
+
+
+def record_damaged_files(sha256: str, names: Collection[str]) -> None:
+    """Record which files of a body are still damaged after a check of all of them."""
+
+    def write() -> None:
+        HealingItem.objects.filter(sha256=sha256).update(damaged_files=" ".join(names) or None)
+        note_changes([sha256])
+
+    if damaged_files([sha256]) != set(names):
+        commit.run(write)
+
+
+def damaged_files(hashes: Collection[str]) -> set[str]:
+    """Return the names of the files of these bodies that are in place, but known to be damaged."""
+    pages = (database.fetch_where_in(_DAMAGED, (), some) for some in batches(list(hashes)))
+    return {name for page in pages for (names,) in page for name in (names or "").split()}
 
 
 def running_jobs() -> list[int]:
@@ -220,7 +240,7 @@ def add_to_job(job: int, figure: str, bodies: int, size_bytes: int) -> None:
     if job != NO_JOB:
         sums = {name: F(name) + amount for name, amount in amounts.items()}
         rows = _unless_of_disk(job) if figure == "done" else HealingJob.objects.filter(pk=job)
-        rows.update(**sums)
+        rows.update(**sums, advanced_at=F("advanced_at") if figure == "total" else clock.utcnow())
 
 
 def postpone(items: Iterable[HealingItem], seconds: float, problem: str = "") -> None:

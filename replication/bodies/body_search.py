@@ -51,11 +51,15 @@ def readable_from(file_names: Iterable[str]) -> set[str]:
 
 
 def own_pieces(bodies: Iterable[Body]) -> list[str]:
-    """Return the names of the pieces and further copies that this node's working disks have."""
+    """Return the names of the pieces and further copies that this node's working disks have.
+
+    Files that are known to be damaged are left out.
+    """
     sizes = dict(bodies)
-    return [
-        name for name in recorded_pieces(sizes) if _is_present(name, sizes[pieces.hash_of(name)])
-    ]
+    names = recorded_pieces(sizes)
+    damaged = body_queue.damaged_files(set(map(pieces.hash_of, names)))
+    usable = (name for name in names if name not in damaged)
+    return [name for name in usable if _is_present(name, sizes[pieces.hash_of(name)])]
 
 
 def recorded_pieces(hashes: Collection[str]) -> list[str]:

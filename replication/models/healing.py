@@ -27,6 +27,8 @@ class HealingItem(models.Model):
         disk: The disk whose worker carries it out; for a fetch, its source. It may be "".
         job: The `HealingJob` that shows and pauses it; 0 for none.
         live_copies: Those with the fewest come first. It is 0 for known damage.
+        damaged_files: The names of the files that a check found damaged and left in place, because
+            nothing can replace them. They do not count, but reads still use their intact blocks.
     """
 
     sha256 = models.CharField("SHA-256", max_length=64, unique=True)
@@ -40,6 +42,8 @@ class HealingItem(models.Model):
     next_attempt_at = models.DateTimeField()
     last_error = models.TextField(blank=True, default="")
     created_at = models.DateTimeField()
+    # With a default in place of NULL, SQLite would copy the whole queue in an upgrade.
+    damaged_files = models.TextField(null=True, editable=False)  # noqa: DJ001
 
     class Meta:
         verbose_name = "body to be healed"

@@ -2,11 +2,16 @@
 
 from typing import Any, ClassVar
 
+from django.conf import settings
 from django.db import models
 
 from replication.core.job_state import percent_done, seconds_left
+from rs3gw.common import clock
 from rs3gw.storage.fields import KeyField
 
+# A job stands still if it has finished no body for this long, plus the time for one at this rate.
+STALLED_SECONDS = 30.0
+SLOW_BYTES_PER_SECOND = 5 * 2**20
 SAMPLE_MAX = 20
 
 
@@ -187,6 +192,8 @@ class HealingJob(Job):
     # Of a scrub: the day and the amount, for each disk and for the database.
     budget_used = models.JSONField(default=dict, db_default={}, editable=False)
     started_at = models.DateTimeField()
+    # When the queue last finished a body for this job.
+    advanced_at = models.DateTimeField(null=True, editable=False)
 
     class Meta:
         ordering = ["-id"]
@@ -200,9 +207,26 @@ class HealingJob(Job):
         return JobOutcome.DAMAGE_FOUND if is_damaged else super().final_outcome()
 
     @property
+    def is_advancing(self) -> bool:
+        """Whether the job has got further lately. Only then does it have a rate and a time left."""
+        # A scrub does not use the queue, and each of its rounds reads something.
+        moment = self.worked_at if self.kind == JobKind.SCRUB else self.advanced_at
+        if self.state != JobState.RUNNING or moment is None:
+            return False
+        limit = self.limit_bytes_per_second or settings.RS3GW_HEAL_BYTES_PER_SECOND
+        rate = min(limit or SLOW_BYTES_PER_SECOND, SLOW_BYTES_PER_SECOND)
+        body_seconds: float = self.total_bytes / max(1, self.total_bodies) / rate
+        return (clock.utcnow() - moment).total_seconds() < STALLED_SECONDS + body_seconds
+
+    @property
+    def seconds_left(self) -> float | None:
+        """The remaining time at the average rate; None unless the job is getting further."""
+        return super().seconds_left if self.is_advancing else None
+
+    @property
     def rate_bytes_per_second(self) -> float:
-        """How much was fetched or sent in a second so far; 0 when the job is over."""
-        is_moving = self.is_open and self.worked_seconds > 0
+        """How much was fetched or sent in a second so far; 0 when the job stands still."""
+        is_moving = self.is_advancing and self.worked_seconds > 0
         return self.moved_bytes / self.worked_seconds if is_moving else 0.0
 
 

@@ -29,7 +29,7 @@ from rs3gw.common import clock, database
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.core.disk_states import DiskUse
-from rs3gw.storage.core.pieces import CODED_BYTES_MIN, WHOLE, Piece
+from rs3gw.storage.core.pieces import CODED_BYTES_MIN, WHOLE, Piece, piece_of
 from rs3gw.storage.disks import body_locations, disk_devices, disk_list
 from rs3gw.storage.disks.blobs import EMPTY_SHA256
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
@@ -53,7 +53,7 @@ _FACTS = (
     "(SELECT length(data) FROM storage_inlinebody WHERE sha256 = column1), l.disk, l.size_bytes, "
     "r.size_bytes, r.nodes, r.is_needed, r.is_settled, r.has_right_count, r.was_protected, "
     "r.since_ms, r.had_object, r.holdings, "
-    "i.id, i.kind, i.is_requested, i.disk, i.job, i.live_copies, "
+    "i.id, i.kind, i.is_requested, i.disk, i.job, i.live_copies, i.damaged_files, "
     "(SELECT MIN(sha256) FROM storage_bodylocation WHERE sha256 > column1) < column1 || 'z' "
     "FROM {keys} wanted "
     "LEFT JOIN storage_bodylocation l ON l.sha256 = column1 "
@@ -94,6 +94,7 @@ class Item(NamedTuple):
     disk: str
     job: int
     live_copies: int
+    damaged_files: str | None
 
 
 @dataclass(slots=True)
@@ -207,17 +208,29 @@ def _add_pieces(body: Known, disks: Mapping[Piece, str], view: View) -> None:
         for piece, disk in disks.items()
     }
     asked = body.item.disk if body.item and state.requested else ""
+    damaged = _damaged_pieces(body, files)
+    if damaged:
+        # Only a check replaces these files, and it asks backups and other regions too.
+        state.requested, asked = Step.CHECK, files[min(damaged)].disk
     suspect = asked if state.requested is Step.CHECK else None
     counted = {
         piece: file.device
         for piece, file in files.items()
-        if file.place in body_facts.COUNTED_PLACES and file.disk != suspect
+        if file.place in body_facts.COUNTED_PLACES and file.disk != suspect and piece not in damaged
     }
     held = body.held | {own: holdings.holding_of(counted)}
     body.held = {node: holding for node, holding in held.items() if holding}
     state.nodes = _with_first_copy(body.held)
     slots = plan.slots(body.sha256) if plan and _is_to_be_coded(state, view.region) else ()
     state.pieces = PieceState(held=body.held, files=files, slots=slots, requested_disk=asked)
+
+
+def _damaged_pieces(body: Known, files: Mapping[Piece, OwnFile]) -> set[Piece]:
+    """Return the files on working disks that the last check found damaged."""
+    if not (body.item and body.item.damaged_files):
+        return set()
+    named = files.keys() & map(piece_of, body.item.damaged_files.split())
+    return {piece for piece in named if files[piece].place in body_facts.COUNTED_PLACES}
 
 
 def _with_first_copy(held: Mapping[str, Holding]) -> frozenset[str]:

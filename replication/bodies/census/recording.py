@@ -59,8 +59,8 @@ _END_WAIT = (
 )
 _INSERT_ITEM = (
     "INSERT INTO replication_healingitem (sha256, size_bytes, kind, is_requested, disk, job, "
-    "live_copies, next_attempt_at, created_at, attempts, last_error) "
-    "VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, 0, '') ON CONFLICT (sha256) DO NOTHING"
+    "live_copies, next_attempt_at, created_at, damaged_files, attempts, last_error) "
+    "VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, %s, 0, '') ON CONFLICT (sha256) DO NOTHING"
 )
 UNMARK = "DELETE FROM replication_dropmark WHERE sha256 BETWEEN %s AND %s"
 _OPEN_DAMAGE = "WHERE sha256 = %s AND repaired_at IS NULL"
@@ -192,7 +192,8 @@ class _Changes:
         if is_queued:
             due_at = self._now + timedelta(seconds=self._delay_seconds(body, step, job))
             what = body.sha256, body.state.size_bytes, step.value, is_requested
-            self._rows[_INSERT_ITEM].append((*what, disk, job, copies, due_at, self._now))
+            damaged = item.damaged_files if item and step is Step.CHECK else None
+            self._rows[_INSERT_ITEM].append((*what, disk, job, copies, due_at, self._now, damaged))
 
     def _step(self, body: Known) -> Step:
         step = body_steps.decide(body.state, self._region)
@@ -236,7 +237,8 @@ class _Changes:
         assert item is not None
         if fields != (item.disk, item.job, item.live_copies):
             self._rows[_UPDATE_ITEM].append((*fields, *item[:3]))
-        if body.count and not body.held.items() <= body.count.held.items():
+        has_other_files = body.count and not body.held.items() <= body.count.held.items()
+        if has_other_files or (item.damaged_files and body.state.use is Use.UNUSED):
             self._rows[_RETRY_ITEM].append((self._now, item.id))
         is_untried = body.state.pieces and item.kind == Step.FETCH and not item.disk
         if is_untried and (fields[2] < item.live_copies or not self._is_stopgap(body)):

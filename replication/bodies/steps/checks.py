@@ -25,6 +25,7 @@ from rs3gw.storage.errors import BodyStoreDown, StorageError
 logger = logging.getLogger(__name__)
 PATH_CHARS_MAX = 255
 RETRY_SECONDS = 15.0
+MISPLACED = "it was not where the table said"
 NO_ANSWER = "the disk or store that has it does not answer"
 
 
@@ -34,7 +35,7 @@ def read(items: Sequence[HealingItem]) -> None:
         if stopping.is_stopping():
             return
         try:
-            problem = max(_check(name, item) for name in _files_of(item))
+            problem = _check_files(item)
         except (DiskTimeout, BodyStoreDown):
             body_queue.postpone(items[index:], RETRY_SECONDS, NO_ANSWER)
             return
@@ -44,6 +45,14 @@ def read(items: Sequence[HealingItem]) -> None:
             body_queue.record_failures({item: problem})
         else:
             body_queue.finish([item])
+
+
+def _check_files(item: HealingItem) -> str:
+    """Check all files of a body on this node; return why it stays a suspect, if it does."""
+    problems = {name: _check(name, item) for name in _files_of(item)}
+    damaged = [name for name, problem in problems.items() if problem not in ("", MISPLACED)]
+    body_queue.record_damaged_files(item.sha256, damaged)
+    return max(problems.values())
 
 
 def _files_of(item: HealingItem) -> list[str]:
@@ -65,7 +74,7 @@ def _check(name: str, item: HealingItem) -> str:
     if inline and not file:
         return ""
     if body_locations.confirm(name) is not None:
-        return "" if file else "it was not where the table said"
+        return "" if file else MISPLACED
     if is_referenced(name):
         body_queue.request(ItemKind.FETCH, [(name, item.size_bytes)])
     return ""

@@ -39,8 +39,9 @@ _QUEUED = (
     "SELECT COUNT(*), COUNT(*) FILTER (WHERE is_missing), "
     "SUM(size_bytes) FILTER (WHERE is_missing), "
     "COUNT(*) FILTER (WHERE is_missing AND attempts = 0 AND live_copies >= %s), "
-    "COUNT(*) FILTER (WHERE is_missing AND attempts >= %s), COUNT(*) FILTER (WHERE kind = 'check') "
-    "FROM (SELECT kind, size_bytes, attempts, live_copies, "
+    "COUNT(*) FILTER (WHERE is_missing AND attempts >= %s OR damaged_files IS NOT NULL), "
+    "COUNT(*) FILTER (WHERE kind = 'check') "
+    "FROM (SELECT kind, size_bytes, attempts, live_copies, damaged_files, "
     "kind = 'fetch' AND (is_requested OR {is_repair}) AS is_missing "
     "FROM replication_healingitem WHERE kind IN ('check', 'fetch') LIMIT %s) queued"
 )
@@ -74,7 +75,7 @@ class Summary:
         given_up: Members whose copies are rebuilt on others.
         missing: Bodies that this node should have and lacks, as far as it knows.
         moving: Missing bodies that have all their copies on other nodes.
-        lost: Missing bodies that no reachable node has.
+        lost: Missing or damaged bodies that no reachable node has.
         suspects: Bodies that wait for a checksum test because their size was wrong.
         damaged: Damaged bodies without a good copy here yet.
         damaged_entries: Damaged entries of the index without a good copy here yet.

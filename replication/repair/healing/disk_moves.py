@@ -164,6 +164,8 @@ def _problem_with_goal(job: HealingJob, plan: PiecePlan, left: int) -> str:
     if not (check := goal_checks.check(plan)).fits:
         return f"{check.sentence} {plan_texts.CURE}"
     down = ", ".join(n.node_id for n in cluster.absent_peers() if n.node_id in plan.working_disks)
+    if not down and 0 < left <= body_queue.lost_items()[:left].count():
+        return f"Files that cannot be rebuilt: {left:,}. `rs3gw disks lost` names their objects."
     return down and f"Files that wait for {down}: {left:,}."
 
 
@@ -179,6 +181,8 @@ def _record_progress(job: HealingJob) -> int:
     left = body_locations.contents_of(job.disk)
     bodies = max(job.done_bodies, job.total_bodies - left.bodies)
     size_bytes = max(job.done_bytes, job.total_bytes - left.size_bytes)
+    if bodies > job.done_bodies:
+        _save(job, advanced_at=clock.utcnow())
     _save(
         job,
         done_bodies=bodies,

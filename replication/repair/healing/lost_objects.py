@@ -1,13 +1,15 @@
-"""Lists the objects whose bodies were on a failed disk, and have not been copied again."""
+"""Lists the objects that lack a file of a failed disk, and those that the region cannot read."""
 
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from django.db.models import CharField, Exists, OuterRef, QuerySet, Value
 from django.db.models.functions import Concat, NullIf, Substr
 
-from replication.bodies import body_search, region_bodies, table_answers
+from replication.bodies import body_queue, body_search, copy_counts, region_bodies, table_answers
+from replication.models import RegionBody
 from rs3gw.storage import rows
 from rs3gw.storage.core import pieces
 from rs3gw.storage.core.objects import Entry
@@ -21,7 +23,7 @@ _HASH = Substr("sha256", 1, pieces.HASH_CHARS)
 
 @dataclass(frozen=True, slots=True)
 class LostObject:
-    """A version of an object whose copy or piece on this node was on a failed disk."""
+    """A version that had a file on a failed disk of this node, or that the region cannot read."""
 
     bucket: str
     key: str
@@ -41,12 +43,19 @@ class LostObjects:
 
 def versions_on(disk_ids: Sequence[str]) -> QuerySet[ObjectVersion]:
     """Return the versions that have a body or a part on these disks, in the order of their rows."""
-    names = BodyLocation.objects.filter(disk__in=disk_ids).values(hash=_HASH)
-    # SQLite uses the partial index only if the query repeats its condition.
-    whole = ObjectVersion.objects.filter(sha256__in=names).exclude(sha256="").values("pk")
-    parted = PartReference.objects.filter(sha256__in=names).values("version")
-    # For an OR of the two, PostgreSQL reads all versions.
-    found = ObjectVersion.objects.filter(pk__in=whole.order_by().union(parted.order_by()))
+    return _versions_with(BodyLocation.objects.filter(disk__in=disk_ids))
+
+
+def _versions_with(*tables: QuerySet[Any]) -> QuerySet[ObjectVersion]:
+    """Return the versions with a body or a part that these rows name in their column `sha256`."""
+    ids: list[QuerySet[Any, Any]] = []
+    for names in (table.order_by().values(hash=_HASH) for table in tables):
+        # SQLite uses the partial index only if the query repeats its condition.
+        whole = ObjectVersion.objects.filter(sha256__in=names).exclude(sha256="").values("pk")
+        parted = PartReference.objects.filter(sha256__in=names).values("version")
+        ids += whole.order_by(), parted.order_by()
+    # For an OR of these, PostgreSQL reads all versions.
+    found = ObjectVersion.objects.filter(pk__in=ids[0].union(*ids[1:]))
     return found.filter(state=ObjectState.LIVE).order_by("pk")
 
 
@@ -69,12 +78,13 @@ def estimate_versions(disk_id: str, bodies: int, *, sample_size: int) -> int:
 def page(after: int = 0) -> LostObjects:
     """Return the next objects, and ask the other nodes and regions whether they have them."""
     failed = [disk.id for disk in disk_list.all_disks() if disk.has_marker and not disk.is_working]
-    listed, searched_to = _versions_after(failed, after)
+    unreadable = _unreadable_bodies()
+    listed, searched_to = _versions_after(failed, unreadable, after)
     bucket_ids = dict(listed.values_list("pk", "bucket")[:PAGE_ROWS])
     entries = rows.intact_entries(rows.read_rows(list(bucket_ids)))
     buckets = dict(Bucket.objects.filter(pk__in=bucket_ids.values()).values_list("pk", "name"))
     sizes = dict(body for entry in entries for body in entry.bodies())
-    missing = _without_other_copy(sizes, failed)
+    missing = _without_other_copy(sizes, failed, unreadable)
     in_regions = region_bodies.find([body for body in sizes.items() if body[0] in missing])
 
     def region_with(entry: Entry) -> str:
@@ -95,30 +105,42 @@ def page(after: int = 0) -> LostObjects:
     return LostObjects(results, max(bucket_ids) if len(bucket_ids) == PAGE_ROWS else searched_to)
 
 
+def _unreadable_bodies() -> QuerySet[RegionBody]:
+    """Return the bodies of which the census counts too few files, on whichever nodes they were."""
+    tally = copy_counts.tally()
+    groups = [" ".join(sorted(group)) for group in tally.below(1) if tally.is_counted]
+    return RegionBody.objects.filter(is_needed=True, nodes__in=groups)
+
+
 def _versions_after(
-    disk_ids: Sequence[str], after: int
+    disk_ids: Sequence[str], unreadable: QuerySet[RegionBody], after: int
 ) -> tuple[QuerySet[ObjectVersion], int | None]:
-    """Return the next versions on these disks, and the last id searched unless that is the end."""
+    """Return the next versions to list, and the last id searched unless that is the end."""
     files = BodyLocation.objects.filter(disk__in=disk_ids)
-    if not files[SEARCH_ROWS:].exists():
-        return versions_on(disk_ids).filter(pk__gt=after), None
+    if not (files[SEARCH_ROWS:].exists() or unreadable[SEARCH_ROWS:].exists()):
+        return _versions_with(files, unreadable).filter(pk__gt=after), None
     # Sorting the versions of millions of files takes minutes, so this goes along the index.
     rest = ObjectVersion.objects.filter(pk__gt=after).order_by("pk")
     last = rest.values_list("pk", flat=True)[SEARCH_ROWS:].first()
     # The names of a body's pieces sort right after its hash. Without a hash, the range is empty.
     first = NullIf(OuterRef("sha256"), Value(""), output_field=CharField())
     end = Concat(first, Value("z"), output_field=CharField())
-    is_there = Exists(files.filter(sha256__gte=first, sha256__lt=end))
+    is_on_failed_disk = Exists(files.filter(sha256__gte=first, sha256__lt=end))
+    is_there = is_on_failed_disk | Exists(unreadable.filter(sha256=OuterRef("sha256")))
     has_part = Exists(PartReference.objects.filter(is_there, version=OuterRef("pk")))
     searched = rest if last is None else rest.filter(pk__lte=last)
     return searched.filter(is_there | has_part, state=ObjectState.LIVE), last
 
 
-def _without_other_copy(sizes: dict[str, int], disk_ids: Sequence[str]) -> set[str]:
-    names, on_failed = list(sizes), set[str]()
-    for start in range(0, len(names), PAGE_ROWS):
-        files = body_locations.files_of(names[start : start + PAGE_ROWS]).items()
-        on_failed.update(name for name, own in files if not set(own.values()).isdisjoint(disk_ids))
-    wanted = [(name, sizes[name]) for name in on_failed if not blobs.is_on_disk(name)]
+def _without_other_copy(
+    sizes: dict[str, int], disk_ids: Sequence[str], unreadable: QuerySet[RegionBody]
+) -> set[str]:
+    doubtful = set[str]()
+    for names in body_queue.batches(list(sizes)):
+        files = body_locations.files_of(names).items()
+        doubtful.update(name for name, own in files if not set(own.values()).isdisjoint(disk_ids))
+        doubtful.update(unreadable.filter(pk__in=names).values_list("pk", flat=True))
+    damaged = body_queue.damaged_files(doubtful)
+    wanted = [(n, sizes[n]) for n in doubtful if n in damaged or not blobs.is_on_disk(n)]
     missing = body_search.search(table_answers.perhaps_not_elsewhere(wanted)).missing
     return {name for name, _ in missing}

@@ -137,10 +137,11 @@ def finish(job: HealingJob, problem: str = "") -> None:
 
 def retry_given_up() -> None:
     """Give each item that has used up its attempts one more."""
+    now = clock.utcnow()
     given_up = HealingItem.objects.filter(
-        kind__in=ItemKind.values, attempts=ATTEMPTS_MAX, next_attempt_at__gte=body_queue.NEVER
+        kind__in=ItemKind.values, attempts=ATTEMPTS_MAX, next_attempt_at__gt=now
     )
-    update_in_batches(given_up, next_attempt_at=clock.utcnow())
+    update_in_batches(given_up, next_attempt_at=now)
 
 
 def adopt_cancelled(job: int) -> None:
