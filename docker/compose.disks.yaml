@@ -4,6 +4,8 @@
 # and let the user 10001 write there. With `rslave`, the node sees a disk that is mounted while it runs.
 x-disks: &disks
   RS3GW_BODY_DIRS: /mnt/disk-1,/mnt/disk-2,/mnt/disk-3
+  # Any two disks may fail. A node counts its volumes on one drive as one disk.
+  RS3GW_INIT_PROTECTION_DISKS: "2"
 
 services:
   east-1:

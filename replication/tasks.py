@@ -29,6 +29,7 @@ from replication.repair.healing import (
     scrub_jobs,
 )
 from replication.repair.placement import map_versions
+from replication.repair.protection import first_goal
 from rs3gw.common import clock, traffic_tables
 from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
@@ -117,7 +118,9 @@ def trim_log(**_: object) -> NextRun:
 @background_task("replication.tasks.update_map", Every(5.0, "update-map"))
 def update_map(**_: object) -> NextRun:
     """Announce this node's size, and store the placement map when the nodes have changed."""
-    is_waiting = run_steps(own_weight.announce_if_changed, map_versions.store_if_changed)
+    is_waiting = run_steps(
+        own_weight.announce_if_changed, first_goal.record_if_possible, map_versions.store_if_changed
+    )
     return AGAIN if any(is_waiting) else IDLE
 
 

@@ -6,6 +6,7 @@ This is no entry script, because compose files often replace `entrypoint:` with 
 import os
 import shlex
 import sys
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
@@ -14,7 +15,7 @@ from rs3gw.common.errors import SettingError
 from rs3gw.server import minio_root_key
 
 
-def prepare(folder: Path) -> None:
+def prepare(folder: Path, disks: Iterable[Path] = ()) -> None:
     """Exit unless the node can write to the folder. May run the command again as another user."""
     with suppress(OSError):
         folder.mkdir(mode=0o700, parents=True)
@@ -24,7 +25,9 @@ def prepare(folder: Path) -> None:
         sys.exit(f"rs3gw: {error.message}")
     if user and os.geteuid() == 0:
         try:
-            _restart_as(*_take_from_root(folder.resolve(), user), home=folder)
+            owner = _take_from_root(folder.resolve(), user)
+            _give_new_disks(disks, owner)
+            _restart_as(*owner, home=folder)
         except OSError as error:
             why = f"The node cannot give up root's rights for {folder}: {error.strerror}."
             advice = _advice(folder, user)
@@ -56,6 +59,14 @@ def _take_from_root(folder: Path, user: int) -> tuple[int, int]:
     owner = (status.st_uid, status.st_gid or status.st_uid) if status.st_uid else (user, user)
     _give(str(folder), owner, None)
     return owner
+
+
+def _give_new_disks(disks: Iterable[Path], owner: tuple[int, int]) -> None:
+    for disk in disks:
+        # The node starts without a disk that does not work, and reports it.
+        with suppress(OSError):
+            if disk.stat().st_uid == 0:
+                os.chown(disk, *owner)
 
 
 def _give(name: str, owner: tuple[int, int], parent: int | None) -> None:

@@ -2,9 +2,11 @@
 
 import argparse
 import os
+import re
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from itertools import chain, islice
 from pathlib import Path
 from typing import NoReturn
 
@@ -13,6 +15,7 @@ from rs3gw.common.errors import SettingError
 from rs3gw.server import data_volume, minio_root_key
 from rs3gw.storage.core.bucket_name_rules import check_new_bucket_name
 
+FOLDERS_MAX = 256
 # Silo is a fork of MinIO.
 _WITH_PROGRAM = (["minio", "server"], ["silo", "server"])
 _REGION_VARIABLES = ("MINIO_SITE_REGION", "MINIO_REGION", "MINIO_REGION_NAME")
@@ -37,7 +40,14 @@ def translate(words: Sequence[str]) -> list[str]:
     _refuse_silent_loss_of_tls(options.certs_dir)
     for theirs, ours in _EQUIVALENTS.items():
         _set_default(ours, os.environ.get(theirs, ""))
-    folder = _data_directory(options.folder or os.environ.get("MINIO_VOLUMES", "").split())
+    folders = _folders(options.folder or os.environ.get("MINIO_VOLUMES", "").split())
+    # A node keeps its index when the folders come in another order.
+    folder = next((one for one in folders if os.access(one / "identity.json", os.F_OK)), folders[0])
+    listed = list(filter(None, map(str.strip, os.environ.get("RS3GW_BODY_DIRS", "").split(","))))
+    data_volume.prepare(folder, disks=[*folders, *map(Path, listed)])
+    if len(folders) > 1:
+        os.environ["RS3GW_BODY_DIRS"] = ",".join([*map(os.path.abspath, folders), *listed])
+        _say(f"Each folder is a disk, and {folder} also has the index.")
     os.environ["RS3GW_DATA_DIR"] = str(folder)
     if address := options.address or os.environ.get("MINIO_ADDRESS"):
         os.environ["RS3GW_BIND_ADDR"] = f"0.0.0.0{address}" if address[0] == ":" else address  # noqa: S104
@@ -56,7 +66,7 @@ def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="rs3gw server", description="Run a node with the command line of MinIO."
     )
-    parser.add_argument("folder", nargs="*", help="the data directory")
+    parser.add_argument("folder", nargs="*", help="the data directory, or disks: /data{1...4}")
     parser.add_argument("--address", "-address", help="HOST:PORT or :PORT of S3 and the admin")
     parser.add_argument("--console-address", "-console-address", help="has no effect")
     parser.add_argument("--certs-dir", "-S", help="needs RS3GW_TLS_CERT and RS3GW_TLS_KEY")
@@ -75,21 +85,33 @@ def _refuse_silent_loss_of_tls(certs_dir: str | None) -> None:
         )
 
 
-def _data_directory(folders: Sequence[str]) -> Path:
-    if not folders:
+def _folders(words: Sequence[str]) -> list[Path]:
+    if not words:
         _refuse("Name a folder, as in `rs3gw server /data`, or run `rs3gw serve`.")
-    if any("://" in folder for folder in folders):
-        _refuse("Name one folder, not other servers: further nodes join with `rs3gw setup`.")
-    if len(folders) > 1 or "..." in folders[0]:
-        _refuse("Name one folder for the index, and list the disks in RS3GW_BODY_DIRS.")
-    folder = Path(folders[0])
-    if os.access(folder / ".minio.sys", os.F_OK):
+    if any("://" in word for word in words):
+        _refuse("Name folders, not other servers: further nodes join with `rs3gw setup`.")
+    names = list(islice(chain.from_iterable(map(_expanded, words)), FOLDERS_MAX + 1))
+    if len(names) > FOLDERS_MAX:
+        _refuse(f"Name at most {FOLDERS_MAX} folders.")
+    if any("..." in name or ("," in name and len(names) > 1) for name in names):
+        _refuse("Name the disks without commas, one by one or as in /data{1...4}.")
+    folders = list(dict.fromkeys(map(Path, names)))
+    for folder in (one for one in folders if os.access(one / ".minio.sys", os.F_OK)):
         _refuse(
             f"{folder} holds MinIO's data, which rs3gw cannot read and has not touched. Give rs3gw "
             "an empty volume, run MinIO beside it, and use Buckets > Move from MinIO in the admin."
         )
-    data_volume.prepare(folder)
-    return folder
+    return folders
+
+
+def _expanded(word: str) -> Iterator[str]:
+    """Yield the names that MinIO's ranges stand for, such as `disk{01...12}`."""
+    found = re.search(r"\{([0-9]{1,9})\.\.\.([0-9]{1,9})\}", word)
+    if found is None or int(found[1]) > int(found[2]):
+        yield word
+        return
+    for number in range(int(found[1]), int(found[2]) + 1):
+        yield from _expanded(word.replace(found[0], str(number).zfill(len(found[1])), 1))
 
 
 def _allow_what_minio_allows() -> None:

@@ -22,6 +22,7 @@ EXAMPLES = {
         "replicas": 5,
         "existingSecret": "mine",
         "disks": {"count": 2, "className": "large"},
+        "protection": {"disks": 2, "nodes": 0, "copiesOnly": True},
         "buckets": ["photos"],
         "settings": {"RS3GW_OUTBOX_MAX_EVENTS": 20_000_000, "RS3GW_NODE_WEIGHT": 0.5},
         "image": {"repository": "registry.example.com/rs3gw", "pullSecrets": [{"name": "pull"}]},
@@ -102,6 +103,8 @@ def test_chart_passes_settings_unchanged():
     found = {variable["name"]: variable.get("value") for variable in node["env"]}
     assert found["RS3GW_OUTBOX_MAX_EVENTS"] == "20000000"
     assert found["RS3GW_NODE_WEIGHT"] == "0.5"
+    protection = [found[f"RS3GW_INIT_PROTECTION_{n}"] for n in ("DISKS", "NODES", "COPIES_ONLY")]
+    assert protection == ["2", "0", "true"]
     assert len(found["RS3GW_CLUSTER_SEED_NODES"].split(",")) == 3
 
 

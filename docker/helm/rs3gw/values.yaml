@@ -40,6 +40,10 @@ disks:
   size: 1Ti
   className: ""
 
+# How many disks, or how many nodes, may fail: { disks: 2 } or { disks: 2, nodes: 1, copiesOnly: true }. It is set once
+# enough pods have joined. After that, only `rs3gw protection set` changes it.
+protection: {}
+
 # Where S3 clients and the admin connect.
 service:
   type: ClusterIP

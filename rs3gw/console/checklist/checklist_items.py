@@ -31,6 +31,13 @@ class _Goal:
 
 
 _GOALS = {
+    "protection": _Goal(
+        "Objects survive the loss of a disk",
+        "Protect the objects against a dead disk",
+        lambda _: readiness.protection(),
+        Button("Open protection", "admin:protection"),
+        applies=readiness.needs_protection,
+    ),
     "tls": _Goal(
         "Clients connect with TLS", "Turn on TLS for clients", lambda _: readiness.client_tls()
     ),

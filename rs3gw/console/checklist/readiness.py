@@ -16,12 +16,15 @@ from cluster import conf
 from cluster import selectors as cluster
 from cluster.core import region_wide_settings
 from cluster.core.node import LABEL_SETTINGS
+from replication.bodies import body_holders
 from replication.log.writes import durability_report
 from replication.models import RegionKind, ReplicationRegion
 from replication.regions.agreed import mirror_terms, tls_links
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.failover import drills, report_exchange
 from replication.regions.sync_status.remote_copies import RemoteCopies
+from replication.repair.core import goal_words
+from replication.repair.protection import first_goal, goal_status
 from rs3gw.alerts import channel_list, mirror_channels
 from rs3gw.alerts import selectors as alert_selectors
 from rs3gw.backup_status import index_copies, node_backups
@@ -73,6 +76,27 @@ def cluster_tls() -> Remedy | None:
     plain = [one.name for one in endpoints if any(u.startswith("http:") for u in one.endpoints)]
     advice = f"Objects travel to {_listed(plain)} by plain HTTP. Enter an https address."
     return Remedy(advice, "rs3gw regions") if plain else None
+
+
+def needs_protection() -> bool:
+    """Return whether a node has several disks, or the settings ask for a protection."""
+    if first_goal.own_disk_count() > 1 or first_goal.awaited():
+        return True
+    return any(len(node.disks) > 1 for node in body_holders.current_inputs().nodes)
+
+
+def protection() -> Remedy | None:
+    if goal := first_goal.awaited():
+        advice = f"The protection of the settings is not set yet. {first_goal.why_it_waits(goal)}"
+        return Remedy(advice.strip(), "rs3gw protection")
+    plan = goal_status.current_plan()
+    if plan.copies > 1:
+        shortfall = goal_words.what_to_add(plan)
+        return Remedy(shortfall, "rs3gw protection") if shortfall else None
+    advice = "A disk that dies takes its objects with it."
+    if (count := sum(len(one.disks) for one in plan.machines)) < 2:
+        advice += " Add a disk on another drive first: folders on one drive count as one disk."
+    return Remedy(advice, f"rs3gw protection set --disks {2 if count >= 4 else 1}")
 
 
 def durability() -> Remedy | None:

@@ -79,12 +79,25 @@ def test_command_and_variables_become_settings(variables, tmp_path, capsys):
     assert all(text in notes for text in ("/admin/", "start private", "MINIO_BROWSER"))
 
 
+def test_several_folders_are_disks_and_one_keeps_the_index(variables, tmp_path):
+    minio_command.translate(["server", f"{tmp_path}/d{{09...11}}"])
+    disks = [f"{tmp_path}/d{number}" for number in ("09", "10", "11")]
+    assert variables.pop("RS3GW_BODY_DIRS").split(",") == disks
+    assert variables["RS3GW_DATA_DIR"] == disks[0]
+
+    (tmp_path / "d09" / "identity.json").touch()
+    minio_command.translate(["server", *reversed(disks)])
+    assert variables["RS3GW_DATA_DIR"] == disks[0]
+
+
 @pytest.mark.parametrize(
     ("words", "advice"),
     [
         ("", "Name a folder"),
         ("old", "holds MinIO's data"),
-        ("disk{1...4}", "list the disks"),
+        ("new old", "holds MinIO's data"),
+        ("disk{4...1}", "one by one"),
+        ("disk{1...999999999}", "at most 256"),
         ("http://minio{1...4}/data", "nodes join"),
         ("new --certs-dir certs", "RS3GW_TLS_CERT=certs/public.crt"),
         ("/dev/null", "cannot write"),

@@ -64,6 +64,9 @@ spec:
                 "RS3GW_LOG_FORMAT" "json" }}
             {{- if .Values.caBundle }}{{ $_ := set $settings "RS3GW_CA_BUNDLE" "/etc/rs3gw-ca/ca.crt" }}{{ end }}
             {{- if $disks }}{{ $_ := set $settings "RS3GW_BODY_DIRS" (printf "/mnt/%s" (join ",/mnt/" $disks)) }}{{ end }}
+            {{- range $key, $value := .Values.protection }}
+            {{- $_ := set $settings (printf "RS3GW_INIT_PROTECTION_%s" (snakecase $key | upper)) (toString $value) }}
+            {{- end }}
             {{- range $key, $value := merge (deepCopy .Values.settings) $settings }}
             {{- /* Helm reads whole numbers as floats, and writes large ones as 1e+07. */}}
             {{- if and (kindIs "float64" $value) (eq $value (floor $value)) }}{{ $value = int64 $value }}{{ end }}
