@@ -101,6 +101,12 @@ def test_whole_copies_stay_while_a_piece_is_wrong_despite_its_sums(region, monke
 def test_program_in_the_manual_decodes_pieces(region):
     [key] = put_coded(region)
     flip(region.files(key)[1], 100)
+    flip(region.files(key)[2], 15)
+    region.files(key)[0].write_bytes(b"")
     program = re.search(r"```python\n(.*?)```", FORMAT_PAGE.read_text(), re.DOTALL)[1]
-    printed = subprocess.check_output([sys.executable, "-c", program, *region.files(key)[1:]])
+    printed = subprocess.check_output([sys.executable, "-c", program, *region.files(key)])
     assert hash(printed) == hash(region.objects[key])
+    too_few = subprocess.run(
+        [sys.executable, "-c", program, *region.files(key)[:3]], capture_output=True
+    )
+    assert too_few.stderr == b"Stripe 0 needs 2 intact blocks, and has 1.\n"

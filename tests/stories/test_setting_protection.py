@@ -162,6 +162,8 @@ def test_file_sets_it_and_lowers_it_only_with_prune(lone):
         config.apply(config.plan_file(text, **options), secret_of=str, author="")
         assert not config.plan_file(text).changes
 
+    with pytest.raises(BadConfiguration, match="`region:` is missing above the field disks"):
+        config.plan_file("protection: {disks: 2}")
     apply("disks: 2")
     assert config.export()["protection"] == {"region": {"disks": 2}}
     assert not config.plan({"protection": {}}, is_pruning=True).changes

@@ -75,6 +75,7 @@ class SectionSchema:
         refers: Fields that name an object, and the section that it is in.
         is_removed_last: Other objects use these, by settings that are not in the file.
         permanent: Objects that are never removed.
+        only_name: The name of its object, if it can have only one.
         check: Given a name and all fields, returns them normalized; raises ValueError or
             Rs3gwError, with the reason, if they are invalid.
     """
@@ -90,6 +91,7 @@ class SectionSchema:
     refers: Mapping[str, str] = field(default_factory=dict)
     is_removed_last: bool = False
     permanent: frozenset[str] = frozenset()
+    only_name: str = ""
     check: Callable[[str, Fields], Fields] = lambda name, fields: fields
 
     def defaults_of(self, name: str) -> dict[str, Any]:
@@ -111,11 +113,23 @@ def read_document(given: object, kinds: Iterable[SectionSchema]) -> dict[str, di
             problems.append(
                 Problem(f"{section}: expected names, each with its fields.", (section,))
             )
+        elif advice := _advice_if_name_is_missing(known[section], objects or {}):
+            problems.append(Problem(f"{section}: {advice}", (section,)))
         else:
             document[section] = _read_section(known[section], objects or {}, problems)
     if problems:
         raise BadConfiguration(problems)
     return document
+
+
+def _advice_if_name_is_missing(kind: SectionSchema, objects: Mapping[Any, Any]) -> str:
+    """Return "" unless a field stands where the name of an object belongs."""
+    for key, value in objects.items():
+        if key in kind.defaults and not isinstance(value, dict | None):
+            name = kind.only_name or "NAME"
+            example = f"{kind.section}: {{{name}: {{{key}: ...}}}}"
+            return f"`{name}:` is missing above the field {key}. Write `{example}`."
+    return ""
 
 
 def _read_section(

@@ -70,6 +70,7 @@ PROTECTION = Section(
         defaults=_DEFAULTS,
         kept=frozenset({"disks", "nodes"}),
         permanent=frozenset({NAME}),
+        only_name=NAME,
         check=_validate_fields,
     ),
     permission=goal_changes.PERMISSION,

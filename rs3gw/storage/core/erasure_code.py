@@ -46,6 +46,8 @@ def self_test() -> None:
             for numbers in combinations([*range(k + 2), max(blocks)], k):
                 some = {number: blocks[number] for number in numbers}
                 is_decoded &= _decode(k, some, len(_TEST_STRIPE)) == _TEST_STRIPE
+    except ModuleNotFoundError as error:
+        raise CodeBroken(_advice("is not installed")) from error
     except Exception as error:
         raise CodeBroken(_advice(f"does not work ({error})")) from error
     if not is_decoded or digest.hexdigest() != _TEST_DIGEST:
@@ -53,7 +55,7 @@ def self_test() -> None:
 
 
 def _advice(problem: str) -> str:
-    return f"The library for erasure coding {problem}. Install pyeclib from its wheel again."
+    return f"The library for erasure coding {problem}. Install pyeclib from its wheel."
 
 
 def _encode(k: int, stripe: bytes, numbers: Collection[int]) -> dict[int, Block]:

@@ -4,8 +4,11 @@ import json
 import os
 import subprocess
 import sys
+import tomllib
+from pathlib import Path
 
 import pytest
+from packaging.requirements import Requirement
 
 from rs3gw.remote import help_page
 from tests.servers import python_path, write_empty_database
@@ -21,6 +24,7 @@ ON_WINDOWS = """
 import click, os, pwd, ssl, subprocess, sys, urllib.request, zoneinfo
 sys.platform = "win32"
 sys.modules.update(dict.fromkeys(["django", "fcntl", "grp", "pwd", "resource", "termios"]))
+sys.modules["pyeclib"] = None
 del os.O_DIRECTORY, os.geteuid, os.sched_getaffinity
 from rs3gw.__main__ import main
 sys.exit(main())
@@ -73,6 +77,13 @@ def test_node_command_on_another_system_points_to_the_container(tmp_path, comman
     done = run(tmp_path, command, program=ON_WINDOWS)
     assert done.returncode == 1
     assert done.stderr.startswith("rs3gw: A node needs Linux, so run it in the container")
+
+
+def test_only_linux_installs_the_library_for_erasure_coding():
+    project = tomllib.loads((Path(__file__).parents[3] / "pyproject.toml").read_text())["project"]
+    [marker] = [r.marker for r in map(Requirement, project["dependencies"]) if r.name == "pyeclib"]
+    systems = ("linux", "darwin", "win32")
+    assert [name for name in systems if marker.evaluate({"sys_platform": name})] == ["linux"]
 
 
 def test_api_command_without_a_node_creates_none(tmp_path):

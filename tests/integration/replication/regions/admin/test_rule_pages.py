@@ -213,3 +213,15 @@ def test_conditions_are_shown_again_as_they_were_typed(console, rule):
     url = f"{url_of('preview')}?rule={rule.pk}"
     lines = console.post(url, as_json, headers={"HX-Request": "true"}).content.decode()
     assert 'name="filter-text" value="b/"' in lines
+
+
+def test_preview_tells_matching_from_copying_beside_a_higher_rule(
+    console, rule, put_object, bucket
+):
+    put_object(bucket, "logs/1"), put_object(bucket, "logs/2")
+    rule_writes.save_rule(
+        name="high", bucket="photos", region=rule.region, priority=9, author="vera"
+    )
+    page = console.post(url_of("preview"), form_of(rule)).content.decode()
+    assert "<dt>0</dt><dd>of 2 objects would be copied by this rule" in page
+    assert "2 objects match, but the rule high" in page
