@@ -207,6 +207,11 @@ def read_fresh_snapshot() -> Snapshot:
     return _cache.get()
 
 
+def has_other_members() -> bool:
+    """Return whether the region has another node, whether that runs or not."""
+    return Node.objects.filter(is_self=False).exclude(state=Lifecycle.LEFT).exists()
+
+
 @receiver(setting_changed)
 @process_state.on_reset
 def invalidate_cache(**_: object) -> None:

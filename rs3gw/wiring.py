@@ -13,6 +13,7 @@ from prometheus_client.core import Metric
 from cluster import conf, transport
 from cluster.peer import auth, instance_door, join_requests, plain_requests, relaying
 from cluster.peer.serving import PAIR_PREFIX
+from cluster.selectors import has_other_members
 from cluster.services import (
     disk_space,
     hooks,
@@ -145,7 +146,13 @@ from rs3gw.shared_people import (
 )
 from rs3gw.storage import quota_usage
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.disks import backup_holds, disk_reserve, unused_bodies, waiting_deletes
+from rs3gw.storage.disks import (
+    backup_holds,
+    disk_reserve,
+    disk_stamps,
+    unused_bodies,
+    waiting_deletes,
+)
 from rs3gw.storage.models import Bucket
 from rs3gw.teams import invitations
 from rs3gw.usage import team_usage
@@ -171,6 +178,7 @@ def _connect_membership() -> None:
     conf.disk_sizes.connect(member_room.own_disk_sizes)
     conf.capacity_bytes.connect(disk_reports.capacity_bytes)
     unused_bodies.absent_writer_may_need.connect(absent_writers.may_need)
+    disk_stamps.has_other_members.connect(has_other_members)
     disk_reserve.others_have_room.connect(write_room.others_have_room)
     disk_reserve.has_stand_ins.connect(write_room.has_stand_ins)
     relaying.receiver_with_room.connect(body_receivers.batch_receiver)

@@ -9,8 +9,8 @@ from django.conf import settings
 from django.db.models import Exists, OuterRef
 
 from cluster import selectors as cluster
-from cluster.core.node import Lifecycle
 from replication.bodies import body_reads, body_search
+from replication.bodies.sources import piece_places
 from rs3gw.backup.core.backup_format import Writer
 from rs3gw.common import database
 from rs3gw.storage import commit, rows
@@ -106,9 +106,7 @@ def recover_from_trash() -> None:
 
 def entries_without_files() -> Iterator[Entry]:
     """Yield the versions that a node alone cannot read; a member has only its share anyway."""
-    nodes = cluster.read_fresh_snapshot().rows.values()
-    has_others = any(not row.is_self and row.state != Lifecycle.LEFT for row in nodes)
-    if has_others or settings.RS3GW_BODY_ENDPOINT is not None:
+    if cluster.has_other_members() or settings.RS3GW_BODY_ENDPOINT is not None:
         return
     for page in pages_of_entries():
         for entry in page:
@@ -118,10 +116,11 @@ def entries_without_files() -> Iterator[Entry]:
 
 
 def can_read_alone(sha256: str) -> bool:
-    """Return whether this node's tables have a body, or enough of its pieces."""
+    """Return whether this node's tables have a body, or enough pieces on readable disks."""
     if body_reads.has_body(sha256):
         return True
-    return sha256 in body_search.readable_from(body_search.recorded_pieces([sha256]))
+    found = piece_places.in_folders(body_locations.search_pieces(sha256))
+    return sha256 in body_search.readable_from(one.piece.file_name(sha256) for one in found)
 
 
 def pages_of_entries() -> Iterator[list[Entry]]:

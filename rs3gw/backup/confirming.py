@@ -139,8 +139,7 @@ def renew_shared_writer_id() -> None:
     mark = node_confirmation.unconfirmed_mark()
     if mark is None or mark.shared_actor != identity.load().actor:
         return
-    others = [row for row in cluster.read_fresh_snapshot().rows.values() if not row.is_self]
-    if all(row.state == Lifecycle.LEFT for row in others):
+    if not cluster.has_other_members():
         writer_ids.renew_writer_id()
         node_confirmation.save(replace(mark, shared_actor=0), is_update=True)
 

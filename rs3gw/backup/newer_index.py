@@ -1,41 +1,190 @@
-"""Warns if the disks of a restored node have a newer index than the backup that it came from."""
+"""Finds backups of the index on the disks that are newer than this node's database.
 
+A node that went on with that database would replace them. So it does not start, unless it is
+unconfirmed; then its confirmation warns.
+"""
+
+import os
+import shlex
 from collections.abc import Iterator
-from dataclasses import replace
+from contextlib import suppress
 from datetime import datetime
+from enum import StrEnum
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
 
 from django.conf import settings
+from django.db import DatabaseError, OperationalError, connection
 
 from rs3gw.backup.core.region_format import HeadName
-from rs3gw.backup.disk_layout import HEADS, ended_serial, files_on, recovery_command
+from rs3gw.backup.disk_layout import HEADS, STORE_ID, ended_serial, files_on
+from rs3gw.backup.packs.pack_store import key_id
 from rs3gw.backup_status import index_copies
-from rs3gw.common import clock
-from rs3gw.storage.disks import disk_list
+from rs3gw.common import clock, data_location, identity, node_confirmation
+from rs3gw.common.crypto import secretbox
+from rs3gw.common.environment import env_file, folder_node, systemd_node
+from rs3gw.storage.core.generations import Expected
+from rs3gw.storage.disks import disk_list, disk_probes, disk_stamps
+from rs3gw.storage.disks.body_folders import disk_folder
+from rs3gw.storage.errors import DiskError
+from rs3gw.storage.models import ClockShard, DiskStamp
+
+GUIDE = "docs/guide/recover-from-disks.md"
+
+
+class Database(StrEnum):
+    """Whose the database is. Each value completes "The database ..." if the disks know more."""
+
+    OWN = "is older than the disks"
+    EMPTY = "is empty"
+    DAMAGED = "is damaged"
+    FOREIGN = "belongs to another data directory"
+
+
+class Backup(NamedTuple):
+    """A backup of the index. Its `serial` is the generation that its disk got for it."""
+
+    serial: int
+    path: str
+    disk_id: str
+    key_id: str
+    has_stamp: bool
+
+    def describe(self) -> str:
+        return f"from {clock.from_ms(1000 * self.serial):%F %T} UTC"
+
+
+def refuse_start() -> None:
+    """Raise `DiskError` if a recovery would give more than the database has; it changes neither."""
+    if settings.RS3GW_STAY_UNCONFIRMED or settings.IS_REHEARSAL or not own_paths():
+        return
+    data_location.detect_copy()
+    database = database_state()
+    if database is Database.OWN and node_confirmation.has_unconfirmed_mark():
+        return
+    if newer := [one for one, known in _compare(database) if one.serial > known.highest]:
+        found = f"Its disks have a backup of its index {max(newer).describe()}."
+    elif database is not Database.OWN and index_copies.load().copies:
+        found = "It has kept a backup of its index on its disks: mount them."
+    else:
+        return
+    raise DiskError(
+        f"This node does not start, because its database {database}. {found} Nothing on the disks "
+        "was changed. If the right database is only not mounted or not named, correct that. "
+        f"Otherwise, bring the node back with:\n  {recovery_command()}\nSee {GUIDE}."
+    )
+
+
+def recovery_command() -> str:
+    """Return what recovers this node with its own settings and key."""
+    file = Path(os.environ.get(env_file.VARIABLE, ""))
+    if file == systemd_node.SETTINGS:
+        return "sudo rs3gw setup --recover"
+    if file.name == folder_node.SETTINGS and file.with_name(folder_node.SECRETS).exists():
+        is_here = file.parent.resolve() == Path.cwd()
+        return "rs3gw setup --recover" + f" --dir {shlex.quote(str(file.parent))}" * (not is_here)
+    folder = shlex.quote(str(settings.RS3GW_DATA_DIR))
+    return f"RS3GW_DATA_DIR={folder} rs3gw backup restore --from-disks"
+
+
+def find() -> list[Backup]:
+    """Return the backups that are newer than the database."""
+    return [one for one, known in _compare(database_state()) if one.serial > known.issued]
+
+
+def warnings() -> Iterator[str]:
+    if newer := find():
+        yield (
+            f"Warning: the disks have a newer index, {max(newer).describe()}. Confirming the node "
+            "gives it up, with all changes that this database lacks. To use it instead, stop the "
+            f"node and run `{recovery_command()}`. See {GUIDE}."
+        )
 
 
 def note_restore(created_at: str) -> None:
     """`created_at` is that of the backup; "" if it has no index."""
-    restored = datetime.fromisoformat(created_at).timestamp() if created_at else 0
+    restored = int(datetime.fromisoformat(created_at).timestamp()) if created_at else 0
+    disk_stamps.note_restore(restored=restored, found=_newest_serial())
+
+
+def note_recovery() -> None:
+    """Record that the database has the best of the backups on the disks."""
     serial = _newest_serial()
-    index_copies.save(replace(index_copies.load(), newer_serial=serial if serial > restored else 0))
+    disk_stamps.note_restore(restored=serial, found=serial)
 
 
-def warnings() -> Iterator[str]:
-    serial = index_copies.load().newer_serial
-    if serial and serial == _newest_serial():
-        yield (
-            f"Warning: the disks have a newer index, from {clock.from_ms(1000 * serial):%F %T} "
-            "UTC. Confirming the node gives it up, with all changes since the restored backup. To "
-            f"use it instead, stop the node, move the contents of {settings.RS3GW_DATA_DIR} away, "
-            f"and run `{recovery_command(_disks())}`. See docs/guide/recover-from-disks.md."
-        )
+def own_paths() -> list[str]:
+    known = (disk.path for disk in disk_list.all_disks() if disk.path)
+    return list(dict.fromkeys([*known, *settings.RS3GW_BODY_DIRS]))
+
+
+def database_state() -> Database:
+    """Look at a database that may lack tables or migrations."""
+    is_sqlite = connection.vendor == "sqlite"
+    # Beside a missing file, SQLite would delete the log that belongs to it.
+    is_unopened = is_sqlite and connection.connection is None
+    if is_unopened and not Path(connection.settings_dict["NAME"]).exists():
+        return Database.EMPTY
+    try:
+        actors = ClockShard.objects.filter(shard=0).values_list("actor", flat=True)
+        actor = actors.first() if _has_table(ClockShard._meta.db_table) else None
+    except DatabaseError as error:
+        if not is_sqlite or isinstance(error, OperationalError):
+            raise
+        return Database.DAMAGED
+    if actor is None:
+        return Database.EMPTY
+    own = identity.load() if identity.path().exists() else None, identity.load_proposed()
+    return Database.OWN if any(one and one.actor == actor for one in own) else Database.FOREIGN
+
+
+def _has_table(name: str) -> bool:
+    return name in connection.introspection.table_names()
+
+
+def _compare(database: Database) -> Iterator[tuple[Backup, Expected]]:
+    """Yield each backup, with what the database knows of its disk."""
+    has_rows = database is Database.OWN and _has_table(DiskStamp._meta.db_table)
+    expected = disk_stamps.expectations() if has_rows else disk_stamps.Expectations()
+    for backup in _own_backups():
+        known = expected[backup.disk_id]
+        if database is Database.OWN and not backup.has_stamp and not known.highest:
+            # Stored up to 6287348a: no stamps, and only the data directory counts the backups.
+            state = index_copies.load()
+            issued = 0 if backup.serial == state.newer_serial else state.serial
+            known = Expected(issued=issued, noticed=max(state.serial, state.newer_serial))
+        yield backup, known
 
 
 def _newest_serial() -> int:
-    names = HeadName.among([file.name for disk in _disks() for file in files_on(disk, HEADS)])
-    serial = max((int(name.made_at.timestamp()) for name in names), default=0)
-    return serial if serial > ended_serial(_disks()) else 0
+    return max((one.serial for one in _own_backups()), default=0)
 
 
-def _disks() -> list[str]:
-    return [disk.path for disk in disk_list.all_disks() if disk.path and disk.is_working]
+def _own_backups() -> list[Backup]:
+    """Leave out those of other nodes, and those that were ended."""
+    found, ended = list[Backup](), 0
+    for path in own_paths():
+        # A disk that hangs now is compared when it returns.
+        with suppress(OSError):
+            folder = disk_folder(disk_probes.new_disk(path))
+            found += folder.run(partial(_backups_on, path))
+            ended = max(ended, folder.run(partial(ended_serial, [path])))
+    keys = {key_id(index_copies.key(secret), STORE_ID) for secret in secretbox.node_secrets()}
+    # An old system disk may have a former key.
+    own = (b for b in found if b.key_id in keys or (b.has_stamp and disk_list.find(b.disk_id)))
+    return [backup for backup in own if backup.serial > ended]
+
+
+def _backups_on(path: str) -> list[Backup]:
+    return [
+        Backup(
+            serial=int(name.made_at.timestamp()),
+            path=path,
+            disk_id=file.parents[1].name.removeprefix("disk-"),
+            key_id=name.key_id,
+            has_stamp=bool(disk_stamps.read_file(file.parents[1]).generation),
+        )
+        for file in files_on(path, HEADS)
+        for name in HeadName.among([file.name])
+    ]

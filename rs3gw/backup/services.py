@@ -395,7 +395,7 @@ def restore_from(reader: Reader, *, is_replacing: bool) -> Summary:
     the numbers that it would use again. In a region it joins as with a new disk. It is
     unconfirmed until a person or its region confirms it.
     """
-    _require_stopped()
+    require_stopped()
     if identity.path().exists() and not is_replacing:
         raise BackupError(
             f"There is a node in {settings.RS3GW_DATA_DIR} already. Use --replace to overwrite "
@@ -418,13 +418,13 @@ def restore_from(reader: Reader, *, is_replacing: bool) -> Summary:
     region_settings.adopt()
     identity.adopt_proposed()
     data_location.record()
+    newer_index.note_restore(summary.manifest["created_at"] if has_index(summary.manifest) else "")
     disk_restore.rewrite_markers(node_id)
     body_inventory.recover_from_trash()
     unknown_report.record_start()
     clock_shards.shard_count.cache_clear()
     location_fill.finish()
     body_inventory.forget_garbage(consumer.garbage)
-    newer_index.note_restore(summary.manifest["created_at"] if has_index(summary.manifest) else "")
     return summary
 
 
@@ -456,7 +456,7 @@ def _mark_node_unconfirmed() -> Iterator[None]:
         raise
 
 
-def _require_stopped() -> None:
+def require_stopped() -> None:
     host, _, port = settings.RS3GW_BIND_ADDR.rpartition(":")
     host = {"0.0.0.0": "127.0.0.1", "[::]": "::1"}.get(host, host.strip("[]"))  # noqa: S104
     try:

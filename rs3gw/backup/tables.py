@@ -38,6 +38,7 @@ _NOT_BACKED_UP = frozenset(
         "replication.comparisoncursor",
         *(f"s3.{name}" for name in ("classcheck", "notedbody")),
         "storage.bodylocation",
+        "storage.diskstamp",
         "storage.disktotal",
         "storage.locationfill",
         "storage.rowchange",

@@ -1,6 +1,7 @@
 """The background task that makes scheduled backups."""
 
 import math
+from dataclasses import replace
 
 from cluster import selectors as cluster
 from rs3gw.backup import backup_turns, restored_versions, row_changes
@@ -54,8 +55,11 @@ def back_up_index(**_: object) -> NextRun:
 
     if count:
         copy_upkeep.take_turn(count)
-    else:
+    elif index_copies.is_ended():
         copy_upkeep.end(state)
+    else:
+        # The backups stay as they are, but no longer keep deleted files in the trash.
+        index_copies.save(replace(state, copies={}))
     # A disk fails without a commit.
     return AGAIN
 

@@ -12,7 +12,6 @@ from django.conf import settings
 from django.db.models import Count, Max, Min, Sum
 
 from cluster import selectors as cluster
-from cluster.core.node import Lifecycle
 from replication.log.errors import ControlError
 from replication.models import StorageClass
 from rs3gw.backup import coded_bodies
@@ -59,9 +58,7 @@ class UnknownFiles:
 def record_start() -> None:
     """Note what the index may have missed, before the node changes anything."""
     # Members share the storage classes, and have seen what was moved while this one was down.
-    rows = cluster.read_fresh_snapshot().rows.values()
-    has_others = any(not row.is_self and row.state != Lifecycle.LEFT for row in rows)
-    is_covered = has_others and node_confirmation.is_confirmed()
+    is_covered = cluster.has_other_members() and node_confirmation.is_confirmed()
     location_fill.record_start(
         () if is_covered else StorageClass.objects.values_list("uid", flat=True)
     )

@@ -34,6 +34,7 @@ class Copy:
         made_at: It has all changes before this time; 0 until it is complete.
         mark: Differs from that of the index once that has changed.
         failures: In a row.
+        returned_ms: That of the disk when the backup began there.
     """
 
     made_at: float = 0.0
@@ -41,6 +42,7 @@ class Copy:
     tried_at: float = 0.0
     failures: int = 0
     problem: str = ""
+    returned_ms: int = 0
 
 
 @dataclass(slots=True, kw_only=True)
@@ -51,7 +53,7 @@ class State:
         behind_since: Since when a change or a disk waits for a backup; else 0.
         serial: The time in the name of the newest backup. It grows whatever the clock does.
         key_ids: Those of the keys that this node has used; empty if it keeps no backup.
-        newer_serial: That of a backup on the disks that the last restore has passed over; else 0.
+        newer_serial: Stored up to 6287348a: that of a backup that a restore has passed over.
     """
 
     copies: dict[str, Copy] = field(default_factory=dict)
@@ -84,12 +86,16 @@ class IndexBackup:
 
 def wanted_count() -> int:
     """Return on how many disks this node should keep the backup."""
-    if protection_goal.current() is None or not disk_list.all_disks():
-        return 0
-    plan = body_holders.current_plan()
-    is_alone = all(one.node_id == identity.load().node_id for one in plan.members)
-    copies = plan.pieces.copies if plan.pieces and is_alone else 0
-    return copies if copies > 1 else 0
+    goal = protection_goal.current()
+    return goal.disks + 1 if goal and disk_list.all_disks() and not is_ended() else 0
+
+
+def is_ended() -> bool:
+    """Return whether a recorded decision has ended the backup. A missing goal or disk is none."""
+    goal, own = protection_goal.current(), identity.load().node_id
+    if goal is None:
+        return False
+    return not goal.disks or any(one.node_id != own for one in body_holders.current_plan().members)
 
 
 def status() -> IndexBackup | None:

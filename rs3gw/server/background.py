@@ -7,6 +7,7 @@ from celery.signals import worker_init, worker_shutting_down
 from django.conf import settings
 
 from cluster.rpc import member_streams
+from rs3gw.backup import newer_index
 from rs3gw.common import identity, live_columns, shared_state, stopping
 from rs3gw.common.background_tasks import clock_jumps, status_socket
 from rs3gw.common.environment.broker_url import redis_program
@@ -31,6 +32,7 @@ def prepare() -> EmbeddedBroker | None:
     clock_jumps.start_watching()
     live_columns.copy_from_other_processes()
     if not shared_state.has_supervisor():
+        newer_index.refuse_start()
         unconfirmed_start.detect_restore_or_copy()
     program = redis_program()
     if settings.RS3GW_BROKER_URL or program is None:

@@ -15,7 +15,7 @@ from cluster.services import joining
 from replication.log.receiving import copy_on_join
 from replication.log.sending import lanes
 from replication.repair.protection import protection_goal
-from rs3gw.backup import disk_layout
+from rs3gw.backup import disk_layout, newer_index
 from rs3gw.common import identity
 from rs3gw.common.crypto import keyring, secretbox
 from rs3gw.common.environment import env, join_grant
@@ -78,14 +78,16 @@ def prepare() -> FirstStart:
         SettingError: The settings name other nodes, and leave open whether to join them.
         NotJoined: The node must join first, or it would seal secrets with the wrong key.
         UnusableDatabase: A node cannot run on this database.
+        DiskError: The disks have a newer index than the database.
     """
     if token_startup.must_join():
         raise token_startup.NotJoined
+    database_checks.check()
+    newer_index.refuse_start()
     _refuse_disks_of_lost_node()
     _refuse_accidental_standalone()
     minio_user, minio_password = _key_from_minio()
     settings.RS3GW_DATA_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
-    database_checks.check()
     migrating.ensure_tables()
     node = identity.ensure()
     clock_shards.init_clock()
@@ -125,6 +127,7 @@ def _key_from_minio() -> tuple[str, str]:
 
 
 def _refuse_disks_of_lost_node() -> None:
+    """With the key of these disks, `newer_index` has named a shorter command already."""
     if not identity.path().exists() and (
         reason := disk_layout.why_no_new_node(settings.RS3GW_BODY_DIRS)
     ):
@@ -255,22 +258,24 @@ def check(*, has_tables: bool = False) -> None:
         TablesNewer: They are of a newer one.
         SettingError: The keyring or the S3 endpoint for bodies cannot be used.
         UnusableDatabase: A node cannot run on this database.
+        DiskError: The disks have a newer index than the database.
         CodeBroken: The region may have pieces, and this machine cannot compute them.
     """
     database_checks.check()
     database_checks.log_warnings()
     identity.load()
     if not has_tables:
+        newer_index.refuse_start()
         migrating.check()
     keyring.check()
     for problem in secret_key_change.check(["default"]):
         logger.warning("%s %s", problem.msg, problem.hint)
     clock_shards.init_clock()
+    disk_probes.check_all()
     unconfirmed_start.prepare()
     _check_body_endpoint()
     if protection_goal.current():
         erasure_code.self_test()
-    disk_probes.check_all()
     abandoned_files.delete_at_start()
     unused_bodies.create_lock_file()
 

@@ -66,7 +66,9 @@ COLUMNS = 100
     help="Bring a lost region back from its newest backup there.",
 )
 @click.option(
-    "--recover", is_flag=True, help="Bring a lone node back from its --disks, with --key-file."
+    "--recover",
+    is_flag=True,
+    help="Bring a lone node back from its disks. A new machine needs --disks and --key-file.",
 )
 @click.option(
     rehearsal_mark.FLAG,
@@ -88,6 +90,25 @@ def setup(*, systemd: bool, folder: str | None, **flags: Any) -> None:
     to a region, and one from `rs3gw mirror invite` makes it a second site.
     """
     choices, files = _choices(flags), _files(folder, is_service=systemd)
+    if flags["recover"] and setup_steps.can_recover_itself(
+        files, has_key_file=bool(flags["key_file"])
+    ):
+        _recover(files, choices, flags)
+    else:
+        _set_up(files, choices, flags)
+
+
+def _recover(files: NodeFiles, choices: Choices, flags: dict[str, Any]) -> None:
+    key = found_backup.read_secret(flags["key_file"]) if flags["key_file"] else ""
+    if files.is_service:
+        node_processes.install_service()
+    with locked_directory(files.settings.parent):
+        setup_steps.recover(files, choices, key, allows_damage=flags["allow_damage"])
+    _start_service(files, Outcome.RESTORED)
+    _say([setup_report.next_step(files, Outcome.RESTORED), setup_report.AFTER_RECOVERY])
+
+
+def _set_up(files: NodeFiles, choices: Choices, flags: dict[str, Any]) -> None:
     flags, choices = found_backup.with_recovery(flags, choices)
     found_backup.check_flags(flags, files, has_token=choices.token is not None)
     if flags["restore"]:
@@ -110,10 +131,7 @@ def setup(*, systemd: bool, folder: str | None, **flags: Any) -> None:
         else:
             outcome = setup_steps.configure(files, choices)
     _say([*setup_report.summary(files, outcome), *setup_report.warnings(choices)])
-    if files.is_service:
-        node_processes.install_service()  # Again, so that it may write to the disks.
-        _say(["Waiting for the service."])
-        node_processes.start_service(files, must_restart=outcome is not Outcome.UNCHANGED)
+    _start_service(files, outcome)
     _protect_disks(files, choices, outcome, survived_disks)
     if choices.mirror_token:
         setup_steps.join_mirror(files, choices.mirror_token)
@@ -131,6 +149,13 @@ def main(argv: list[str]) -> int:
     except (Rs3gwError, OSError, subprocess.TimeoutExpired) as error:
         _say([f"rs3gw: {error}"], is_error=True)
     return 1
+
+
+def _start_service(files: NodeFiles, outcome: Outcome) -> None:
+    if files.is_service:
+        node_processes.install_service()  # Again, so that it may write to the disks.
+        _say(["Waiting for the service."])
+        node_processes.start_service(files, must_restart=outcome is not Outcome.UNCHANGED)
 
 
 def _protect_disks(files: NodeFiles, choices: Choices, outcome: Outcome, disks: int | None) -> None:
@@ -158,6 +183,9 @@ def _choices(flags: dict[str, Any]) -> Choices:
         token = questions.read_pasted()
     if token == "":
         raise SetupError("The token is empty. Leave it out to start a new region.")
+    is_other_source = token or any(flags[one] for one in ("restore", "at", "rehearsal", "endpoint"))
+    if flags["recover"] and is_other_source:
+        raise SetupError("--recover takes no token, --restore, --at, --rehearsal or --endpoint.")
     if flags["survive_disks"] and (flags["restore"] or flags["recover"]):
         raise SetupError(
             f"Leave out {disk_protection.FLAG}, and run `rs3gw protection set` once the restored "

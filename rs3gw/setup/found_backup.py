@@ -3,7 +3,7 @@
 import json
 import sys
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import IO, Any
@@ -49,23 +49,29 @@ class FoundBackup:
         return settings | {"RS3GW_CLUSTER_SECRET_FILE": "", "RS3GW_CLUSTER_ENABLED": "false"}
 
     def restore(self, files: NodeFiles, *, is_replacing: bool) -> None:
-        # The node's user may be unable to read the operator's file.
-        key_file = files.secrets / "key_of_restore"
-        try:
-            files.write(key_file, self.key)
-            words = ["backup", "restore", self.file, f"--key-file={key_file}", *self.options]
-            words += ["--replace"] * is_replacing
-            node_processes.run(files, files.draft, *words, **self.variables)
-        finally:
-            key_file.unlink(missing_ok=True)
+        words = [self.file, *self.options, *["--replace"] * is_replacing]
+        run_restore(files, words, self.key, self.variables)
+
+
+def run_restore(
+    files: NodeFiles, words: Sequence[str], key: str, variables: Mapping[str, str]
+) -> None:
+    """Run `rs3gw backup restore` with the draft of the settings."""
+    # The node's user may be unable to read the operator's file.
+    key_file = files.secrets / "key_of_restore"
+    try:
+        if key:
+            files.write(key_file, key)
+            words = [*words, f"--key-file={key_file}"]
+        node_processes.run(files, files.draft, "backup", "restore", *words, **variables)
+    finally:
+        key_file.unlink(missing_ok=True)
 
 
 def with_recovery(flags: dict[str, Any], choices: Choices) -> tuple[dict[str, Any], Choices]:
-    """Turn `--recover` into a restore whose destination is the disks."""
+    """Turn `--recover` on an empty machine into a restore whose destination is the disks."""
     if not flags["recover"]:
         return flags, choices
-    if choices.token or any(flags[name] for name in ("restore", "at", "rehearsal", "endpoint")):
-        raise SetupError("--recover takes no token, --restore, --at, --rehearsal or --endpoint.")
     if not (choices.disks and flags["key_file"]):
         raise SetupError(
             "Give --disks the folders of all disks that are left, and --key-file the key that "
@@ -92,8 +98,8 @@ def check_flags(flags: Mapping[str, Any], files: NodeFiles, *, has_token: bool) 
 
 def find(flags: Mapping[str, Any]) -> FoundBackup:
     """Look at the destination; nothing changes on this machine."""
-    key, secret_file = _read_secret(flags["key_file"]), flags["secret_key_file"]
-    variables = {"AWS_SECRET_ACCESS_KEY": _read_secret(secret_file)} if secret_file else {}
+    key, secret_file = read_secret(flags["key_file"]), flags["secret_key_file"]
+    variables = {"AWS_SECRET_ACCESS_KEY": read_secret(secret_file)} if secret_file else {}
     try:
         return _find(flags, key, variables)
     except SetupError as error:
@@ -133,7 +139,7 @@ def _options(flags: Mapping[str, Any], *names: str) -> list[str]:
     return [f"--{name.replace('_', '-')}={flags[name]}" for name in names if flags[name]]
 
 
-def _read_secret(file: IO[bytes]) -> str:
+def read_secret(file: IO[bytes]) -> str:
     try:
         return decode_text(file.read(SECRET_BYTES_MAX)).strip()
     except UnicodeDecodeError:

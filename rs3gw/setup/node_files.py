@@ -72,6 +72,11 @@ class NodeFiles:
         if self.is_service and any(map(folder.resolve().is_relative_to, HIDDEN_FROM_SERVICES)):
             raise SetupError(f"Services cannot see {folder}. Use a folder below /mnt or /srv.")
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        if os.statvfs(folder).f_flag & os.ST_RDONLY:
+            # A disk that has a node's files can still give them.
+            if any(folder.glob("disk-*/")):
+                return
+            raise SetupError(f"{folder} is read-only. Mount it for writing, or use another.")
         if not os.access(folder, os.W_OK):
             raise SetupError(f"You may not write to {folder}. Change its owner, or use another.")
         with suppress(KeyError):  # Its owner may have no name.

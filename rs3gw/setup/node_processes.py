@@ -69,6 +69,20 @@ def start_service(files: NodeFiles, *, must_restart: bool) -> None:
         )
 
 
+@contextmanager
+def service_stopped(files: NodeFiles) -> Iterator[None]:
+    """Keep systemd from starting the node meanwhile. After an error, it may try again."""
+    if not files.is_service:
+        yield
+        return
+    _run(["systemctl", "stop", *UNITS])
+    try:
+        yield
+    except SetupError:
+        _run(["systemctl", "start", *UNITS])
+        raise
+
+
 def is_running(files: NodeFiles) -> bool:
     return not _health_problem(files.values(), "live")
 

@@ -17,7 +17,7 @@ from rs3gw.common.private_file import sync_directory
 from rs3gw.setup import node_processes, wanted_settings
 from rs3gw.setup.core.choices import Choices, SetupError, Token, name_after, refuse_change
 from rs3gw.setup.core.settings_text import HEADER, with_values
-from rs3gw.setup.found_backup import FoundBackup
+from rs3gw.setup.found_backup import FROM_DISKS, FoundBackup, run_restore
 from rs3gw.setup.node_files import NodeFiles, forget_name, stored_name
 from rs3gw.setup.wanted_settings import ADVERTISED, NAME
 
@@ -90,6 +90,33 @@ def restore(files: NodeFiles, choices: Choices, backup: FoundBackup) -> Outcome:
     _adopt_draft(files)
     mark.unlink()
     return Outcome.REHEARSAL if is_rehearsal else Outcome.RESTORED
+
+
+def can_recover_itself(files: NodeFiles, *, has_key_file: bool) -> bool:
+    """Return whether the node's settings are still here, with its data directory or its key."""
+    present = files.values()
+    data_dir = _data_dir(files, present)
+    if not present or _is_restore_open(files, data_dir):
+        return False
+    has_key = any(present.get(f"RS3GW_SECRET_KEY{end}") for end in ("", "_FILE"))
+    return bool(stored_name(data_dir)) or (has_key and not has_key_file)
+
+
+def recover(files: NodeFiles, choices: Choices, key: str, *, allows_damage: bool) -> None:
+    """Give a node that `can_recover_itself` the index on its disks; `key` may be empty."""
+    present = files.values()
+    name = present.get(NAME) or stored_name(_data_dir(files, present))
+    # Unlike other changes, this one may name another database and leave out dead disks.
+    changes = wanted_settings.for_existing_node(replace(choices, settings={}), present, name)
+    if choices.disks:
+        changes["RS3GW_BODY_DIRS"] = ",".join(choices.disks)
+    try:
+        _write_draft(files, choices, {**changes, **choices.settings})
+        with node_processes.service_stopped(files):
+            run_restore(files, [FROM_DISKS, *["--allow-damage"] * allows_damage], key, {})
+        _adopt_draft(files)
+    finally:
+        files.draft.unlink(missing_ok=True)
 
 
 def time_first_start(files: NodeFiles) -> rehearsal_mark.Record:

@@ -378,12 +378,30 @@ class LocationFill(models.Model):
         prefixes: The directories to compare with the table, separated by spaces.
         digits: Those of `DiskTotal` that must be counted.
         blind_until: The end of the last blind period that `prefixes` has taken into account.
+        returned_ms: Likewise, the last return of the disk.
     """
 
     disk = models.CharField(primary_key=True, max_length=16)
     prefixes = models.TextField(blank=True, default="")
     digits = models.CharField(max_length=16, blank=True, default="")
     blind_until = models.FloatField(default=0.0)
+    returned_ms = models.BigIntegerField(default=0, db_default=0)
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return self.disk
+
+
+class DiskStamp(models.Model):
+    """What this index expects of the stamp on a disk: see `generations.Expected`."""
+
+    disk = models.CharField(primary_key=True, max_length=16)
+    written = models.BigIntegerField()
+    issued = models.BigIntegerField()
+    noticed = models.BigIntegerField()
+    contents = models.TextField(blank=True)
 
     class Meta:
         default_permissions = ()

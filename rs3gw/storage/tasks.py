@@ -63,7 +63,7 @@ def check_disks(**_: object) -> NextRun:
 
 @background_task("rs3gw.storage.tasks.record_files", Every(2.0, "record-files"))
 def record_files(**_: object) -> NextRun:
-    """Fill the table of this node's files after an upgrade, a crash or a change of disks."""
+    """Stamp the disks that have changed, and read those whose files the index may not know."""
     # No commit announces that a disk is back.
     return AGAIN if location_fill.take_turn() or disk_list.all_disks() else IDLE
 

@@ -11,10 +11,10 @@ from rs3gw.backup.on_disks import copy_writing, index_changes
 from rs3gw.backup.packs import pack_store
 from rs3gw.backup_status import index_copies
 from rs3gw.backup_status.index_copies import Copy, State
-from rs3gw.common import clock
+from rs3gw.common import clock, node_confirmation
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
-from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks import disk_list, disk_stamps
 
 logger = logging.getLogger(__name__)
 PAUSE_SECONDS, RETRY_SECONDS = 60.0, 15.0
@@ -28,7 +28,7 @@ def take_turn(count: int) -> None:
     """Bring the backup up to date on so many disks. If it is, no disk is touched."""
     state, mark = index_copies.load(), index_changes.mark()
     chosen = _choose(state, count)
-    copies = {disk: state.copies.setdefault(disk.id, Copy()) for disk in chosen}
+    copies = {disk: _copy_on(disk, state) for disk in chosen}
     behind = [disk for disk in chosen if copies[disk].mark != mark or copies[disk].failures]
     if (key_id := pack_store.key_id(index_copies.key(), STORE_ID)) not in state.key_ids:
         state.key_ids.append(key_id)
@@ -49,7 +49,7 @@ def take_turn(count: int) -> None:
 
 def end(state: State) -> None:
     """Remove a backup that nothing keeps current any more."""
-    for disk in _working_disks():
+    for disk in _compared_disks():
         with suppress(BackupError):
             copy_writing.mark_ended(disk, state.serial)
     _erase_others(state, [], "")
@@ -77,6 +77,15 @@ def _choose(state: State, count: int) -> list[Disk]:
     return list(by_device.values())[:count]
 
 
+def _copy_on(disk: Disk, state: State) -> Copy:
+    """A disk that has returned may have any backup or none, so its catalog is made again."""
+    copy = state.copies.get(disk.id)
+    if copy is None or copy.returned_ms != disk.returned_ms:
+        copy_writing.delete_catalogs(disk.id)
+        copy = state.copies[disk.id] = Copy(returned_ms=disk.returned_ms)
+    return copy
+
+
 def _is_due(copy: Copy) -> bool:
     pause_seconds = RETRY_SECONDS if 0 < copy.failures < FAILURES_MAX else PAUSE_SECONDS
     return not 0 <= clock.now() - copy.tried_at < pause_seconds
@@ -85,10 +94,11 @@ def _is_due(copy: Copy) -> bool:
 def _write(state: State, disk: Disk) -> None:
     copy, began_at, mark = state.copies[disk.id], clock.now(), index_changes.mark()
     takes_turns = not copy.made_at and any(one.made_at for one in state.copies.values())
-    state.serial = max(state.serial + 1, int(began_at))
-    index_copies.save(state)
     try:
-        copy_writing.CopyRun(disk, TURN_SECONDS if takes_turns else math.inf).write(state.serial)
+        state.serial = disk_stamps.renew(disk, above=state.serial)
+        index_copies.save(state)
+        run = copy_writing.CopyRun(disk, TURN_SECONDS if takes_turns else math.inf)
+        run.write(state.serial, is_first=not copy.made_at)
     except TransferInterrupted:
         return
     except Rs3gwError as error:
@@ -105,10 +115,16 @@ def _erase_others(state: State, chosen: list[Disk], key_id: str) -> None:
     state.copies = {disk.id: state.copies[disk.id] for disk in chosen}
     index_copies.save(state)
     copy_writing.keep_catalogs(state.copies, key_id)
-    for disk in _working_disks():
+    for disk in _compared_disks():
         kept = {key_id} if disk.id in state.copies else set()
         with suppress(BackupError):
             copy_writing.erase(disk, set(state.key_ids) - kept)
+
+
+def _compared_disks() -> list[Disk]:
+    """Return the working disks; none if one of them turns out to be newer than the index."""
+    disks = [disk for disk in disk_stamps.compare() if disk.is_working]
+    return disks if node_confirmation.is_confirmed() else []
 
 
 def _working_disks() -> list[Disk]:

@@ -20,7 +20,7 @@ from rs3gw.backup.packs.inventory import Inventory
 from rs3gw.backup.packs.pack_catalog import open_catalog
 from rs3gw.backup.packs.pack_checks import Check
 from rs3gw.backup.packs.pack_set import PackSet
-from rs3gw.backup.packs.pack_store import Store
+from rs3gw.backup.packs.pack_store import PACK_SUFFIX, Store
 from rs3gw.backup.region import body_sending, head_facts
 from rs3gw.backup.region.index_copy import IndexCopy
 from rs3gw.backup_status import index_copies
@@ -44,13 +44,15 @@ class CopyRun:
         self._disk, self._seconds_max, self._ends_at = disk, seconds_max, math.inf
         self._store = Store(DiskDestination(disk), index_copies.key(), STORE_ID)
 
-    def write(self, serial: int) -> None:
+    def write(self, serial: int, *, is_first: bool) -> None:
         store, place = self._store, self._store.destination
         name = store.name_at(clock.from_ms(1000 * serial))
         place.prepare()
         path = _catalogs() / f"{self._disk.id}-{store.key_id}.sqlite3"
         with open_catalog(path) as catalog, ExitStack() as stack:
             inventory = Inventory(store, catalog, self._go_on)
+            if is_first:
+                self._read_earlier_packs(inventory)
             check = Check(inventory, files_max=CHECKED_FILES)
             check.read_packs(CHECKED_BYTES, "")
             check.verdicts()
@@ -61,6 +63,15 @@ class CopyRun:
                 if file in older or file.endswith(UNFINISHED):
                     place.delete(file)
             packs.claim.delete_unused_packs()
+
+    def _read_earlier_packs(self, inventory: Inventory) -> None:
+        """A disk that was away or recovered from may have damaged ones, which must not be used."""
+        self._ends_at = clock.monotonic() + self._seconds_max
+        inventory.list_files()
+        for pack, _ in self._store.walk():
+            if pack.endswith(PACK_SUFFIX) and not inventory.catalog.fingerprint(pack):
+                inventory.read_pack(pack)
+        self._ends_at = math.inf
 
     def _fill(self, packs: PackSet) -> Head:
         index = IndexCopy(packs, index_changes.follower(self._disk.id), clock.sleep, InlineRows)
@@ -127,6 +138,11 @@ def keep_catalogs(disk_ids: Collection[str], key_id: str) -> None:
     for path in _catalogs().glob("*.sqlite3"):
         if path.stem not in {f"{one}-{key_id}" for one in disk_ids}:
             catalog_file.delete(path)
+
+
+def delete_catalogs(disk_id: str) -> None:
+    for path in _catalogs().glob(f"{disk_id}-*.sqlite3"):
+        catalog_file.delete(path)
 
 
 def _catalogs() -> Path:

@@ -3,13 +3,13 @@
 import logging
 import os
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
 from django.conf import settings
 
-from rs3gw.backup import services
+from rs3gw.backup import newer_index, services
 from rs3gw.backup.backup_encryption import BackupKey, WrongKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.core.region_format import HeadName
@@ -28,13 +28,18 @@ logger = logging.getLogger(__name__)
 class Recovery:
     """Looks at the disks without changing them; raises `BackupError` if they bring nothing back.
 
+    Args:
+        preferred: Disks whose backups come first, because an old database has made the others.
+
     Attributes:
         backups: One of each disk that has one, the newest first.
     """
 
-    def __init__(self, disks: Sequence[str], key: BackupKey) -> None:
+    def __init__(
+        self, disks: Sequence[str], *keys: BackupKey, preferred: Collection[str] = ()
+    ) -> None:
         self._disks, self._disk_ids = disks, set(map(_id_of, disks))
-        self.backups = _open_all(disks, key)
+        self.backups = _open_all(disks, keys, preferred)
 
     def describe(self) -> dict[str, Any]:
         """Return what `rs3gw setup` needs, like `finding.describe`."""
@@ -55,7 +60,7 @@ class Recovery:
             yield f"Of its {len(paths)} disks, those that were at {', '.join(missing)} are missing."
 
     def restore(self, *, is_replacing: bool, allows_damage: bool) -> services.Summary:
-        listed = set(map(os.path.realpath, settings.RS3GW_BODY_DIRS))
+        listed = set(map(os.path.realpath, newer_index.own_paths()))
         if not listed.issuperset(map(os.path.realpath, self._disks)):
             raise BackupError(
                 f"Set RS3GW_BODY_DIRS={','.join(self._disks)} for this command and for the node."
@@ -71,7 +76,7 @@ class Recovery:
         # The new machine's clock may be behind.
         newest = self.backups[0].name
         index_copies.save(index_copies.State(serial=_serial(newest), key_ids=[newest.key_id]))
-        index_copies.note_key_shown()
+        newer_index.note_recovery()
         return services.Summary.of(backup.head.manifest, backup.head.totals)
 
 
@@ -84,16 +89,21 @@ def _id_of(disk: str) -> str:
     return probe.marker.disk_id if probe.marker else ""
 
 
-def _open_all(disks: Sequence[str], key: BackupKey) -> list[RegionBackup]:
+def _open_all(
+    disks: Sequence[str], given: Sequence[BackupKey], preferred: Collection[str]
+) -> list[RegionBackup]:
     # The node's secret key will do too.
-    keys = [k for one in key.candidates() for k in (one.secret, index_copies.key(one.secret))]
+    texts = [one.secret for key in given for one in key.candidates()]
+    keys = [*texts, *map(index_copies.key, texts)]
     by_id = {key_id(one, STORE_ID): one for one in keys}
     heads = [one for one in _current_heads(disks) if one[0].key_id in by_id]
     if not heads:
         raise WrongKey(
             "The key is wrong. These disks need the one that "
-            f"`{index_copies.KEY_COMMAND}` printed on their node, or its RS3GW_SECRET_KEY."
+            f"`{index_copies.KEY_COMMAND}` printed on their node, or its RS3GW_SECRET_KEY. "
+            "Give it with --key-file."
         )
+    heads.sort(key=lambda head: str(head[1].parents[1]) not in preferred)
     backups, problem = [], ""
     for name, folder in heads:
         store = Store(FolderDestination(str(folder)), by_id[name.key_id], STORE_ID)

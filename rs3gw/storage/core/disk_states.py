@@ -67,6 +67,7 @@ class Disk:
         dataset: The number of its ZFS dataset, whose total leaves out what the others use.
         drives: What its file system was on when it last answered; none if that cannot be seen.
         is_indexed: False while the database may not know all of its files.
+        returned_ms: When it last came back, or turned out to be older or newer than the index.
     """
 
     id: str
@@ -84,6 +85,7 @@ class Disk:
     dataset: int = 0
     drives: tuple[Drive, ...] = ()
     is_indexed: bool = True
+    returned_ms: int = 0
 
     @property
     def has_marker(self) -> bool:
@@ -98,6 +100,11 @@ class Disk:
     def is_readable(self) -> bool:
         """Whether a read is worth trying, even if the disk has failed."""
         return self.has_marker and self.state in _READABLE_STATES
+
+    @property
+    def can_be_listed(self) -> bool:
+        """Whether its directories tell what it has."""
+        return self.is_working or (self.has_marker and self.state == DiskState.READ_ONLY)
 
     @property
     def takes_writes(self) -> bool:
@@ -119,6 +126,9 @@ class Disk:
 
     def with_state(self, state: DiskState, problem: str, now_ms: int) -> "Disk":
         disk = self
+        if self.has_marker and self.since_ms and not self.is_working and state in WORKING_STATES:
+            # Meanwhile it may have lost files, and the table may have forgotten others.
+            disk = replace(disk, is_indexed=False, returned_ms=now_ms)
         if self.state in _FAULTY_STATES and state in WORKING_STATES:
             disk = replace(disk, recovered_ms=now_ms)
         elif self.state in WORKING_STATES and state in _FAULTY_STATES:

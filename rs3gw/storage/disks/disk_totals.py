@@ -30,6 +30,9 @@ _KEPT = (
     "SELECT COALESCE(SUM(bodies), 0) AS n, COALESCE(SUM(size_bytes), 0) AS size "
     "FROM storage_disktotal WHERE disk = %s"
 )
+_CHANGE_MARK = (
+    "SELECT SUM(bodies), SUM(size_bytes), MAX(changed_ms) FROM storage_disktotal WHERE disk = %s"
+)
 # One statement sees both tables at one moment, and later changes leave the difference as it is.
 _DIFFERENCE = (
     "SELECT counted.n - kept.n, counted.size - kept.size FROM "  # noqa: S608  (our own SQL)
@@ -47,6 +50,12 @@ class DiskContents:
 def read(disk_id: str) -> DiskContents:
     [(bodies, size_bytes)] = database.fetch_all(_KEPT, (disk_id,))
     return DiskContents(max(0, int(bodies)), max(0, int(size_bytes)))
+
+
+def change_mark(disk_id: str) -> str:
+    """Return a text that changes when a disk gets or loses a file."""
+    [row] = database.fetch_all(_CHANGE_MARK, (disk_id,))
+    return " ".join(map(str, row))
 
 
 def has_rows(disk_id: str) -> bool:

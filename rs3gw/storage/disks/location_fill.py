@@ -1,9 +1,9 @@
 """Fills the table of files in the background, where it may be incomplete.
 
-After an upgrade or a restore, and on a disk that came with files, that is every directory. After
-any other start it is those that have changed later than the database: few after a crash, and more
-for an old copy of the database. What is left to do is in the database too, so it is always as old
-as the table.
+After an upgrade or a restore, and on a disk that came with files, was away or has an unexpected
+stamp, that is every directory. After any other start it is those that have changed later than the
+database, which are few even after a crash. What is left to do is in the database too, so it is
+always as old as the table.
 """
 
 import logging
@@ -20,15 +20,17 @@ from rs3gw.common import clock, database, stopping
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.named_locks import NamedLock
 from rs3gw.storage import commit
+from rs3gw.storage.core.disk_states import Disk
 from rs3gw.storage.disks import (
     blind_periods,
     body_locations,
     disk_comparison,
     disk_list,
+    disk_stamps,
     disk_totals,
     s3_bodies,
 )
-from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, PREFIXES
+from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, PREFIXES, Wait
 from rs3gw.storage.disks.body_locations import ENDPOINT_ID
 from rs3gw.storage.errors import BodyStoreDown
 from rs3gw.storage.models import LocationFill
@@ -40,7 +42,10 @@ TURN_SECONDS = 25.0
 SAVE_SECONDS = 2.0
 # After so much work on a disk, it is left to clients for as long.
 WORK_SECONDS = 1.0
-_FILLS = "SELECT disk, prefixes, digits, blind_until FROM storage_locationfill ORDER BY disk"
+_FILLS = (
+    "SELECT disk, prefixes, digits, blind_until, returned_ms FROM storage_locationfill "
+    "ORDER BY disk"
+)
 
 
 class _Fill(NamedTuple):
@@ -48,6 +53,7 @@ class _Fill(NamedTuple):
     prefixes: str
     digits: str
     blind_until: float
+    returned_ms: int
 
 
 @cached_while_quiet
@@ -57,6 +63,8 @@ def _all_fills() -> list[_Fill]:
 
 def record_start(class_uids: Iterable[str] = ()) -> None:
     """Note what the index and the table may have missed, before the node changes anything."""
+    with body_locations.if_possible():
+        disk_stamps.compare()
     earlier = _unplanned_ids()
     changed = blind_periods.record_start(class_uids) | dict.fromkeys(earlier, PREFIXES)
     disk_totals.has_noted_start.set()
@@ -93,10 +101,11 @@ def _unplanned_ids() -> list[str]:
 
 
 def _plan(disk_id: str, prefixes: Sequence[str], digits: str = "") -> None:
-    period = blind_periods.open_periods().get(disk_id)
+    period, disk = blind_periods.open_periods().get(disk_id), disk_list.find(disk_id)
 
     def add(fill: LocationFill) -> None:
         fill.prefixes = " ".join(dict.fromkeys([*fill.prefixes.split(), *prefixes]))
+        fill.returned_ms = disk.returned_ms if disk and prefixes == PREFIXES else fill.returned_ms
         fill.digits = digits or fill.digits
         fill.blind_until = period.until if period else fill.blind_until
 
@@ -123,19 +132,27 @@ def skip_empty_endpoint() -> None:
 
 def take_turn() -> bool:
     """Work on each disk for a while, beside the clients; return whether there was work."""
-    return _fill_all(body_locations.working_ids(), TURN_SECONDS)
+    compared = disk_stamps.compare()
+    disk_stamps.renew_changed(compared)
+    return _fill_all(_ids_with(compared), TURN_SECONDS)
+
+
+def _ids_with(disks: Iterable[Disk]) -> list[str]:
+    """Return the IDs of these disks, and of the places that are no disks."""
+    return [*(disk.id for disk in disks), *(one for one in _all_ids() if not disk_list.find(one))]
 
 
 def finish(*, with_endpoint: bool = False) -> None:
     """Fill the table now and at full speed, for a command that needs all of it."""
-    ids = body_locations.working_ids()
+    ids = _ids_with(disk_stamps.compare(Wait.FULLY))
     _fill_all([one for one in ids if with_endpoint or one != ENDPOINT_ID], math.inf)
 
 
 def _fill_all(working_ids: Sequence[str], seconds_max: float) -> bool:
-    planned = {fill.disk for fill in _all_fills() if fill.prefixes}
-    unindexed = {d.id for d in disk_list.all_disks() if d.has_marker and not d.is_indexed}
-    for disk_id in (unindexed - planned).union(_unplanned_ids()):
+    planned = {fill.disk: fill.returned_ms for fill in _all_fills() if fill.prefixes}
+    unindexed = (d for d in disk_list.all_disks() if d.has_marker and not d.is_indexed)
+    unplanned = {disk.id for disk in unindexed if planned.get(disk.id) != disk.returned_ms}
+    for disk_id in unplanned.union(_unplanned_ids()):
         _plan(disk_id, PREFIXES)
     turns = [
         _DiskTurn(fill.disk, seconds_max, is_working=fill.disk in working_ids)
@@ -223,9 +240,12 @@ class _DiskTurn:
                 is not None
             ):
                 del left[0]
-        if not left and disk_list.find(fill.disk):
+        disk = disk_list.find(fill.disk)
+        if not left and disk and disk.returned_ms == fill.returned_ms:
             disk_list.update_disk(fill.disk, is_indexed=True)
         # Another process may have started meanwhile, and planned more.
-        unchanged = rows.filter(prefixes=fill.prefixes, blind_until=fill.blind_until)
+        unchanged = rows.filter(
+            prefixes=fill.prefixes, blind_until=fill.blind_until, returned_ms=fill.returned_ms
+        )
         commit.run(partial(unchanged.update, prefixes=" ".join(left)))
         return True

@@ -268,6 +268,20 @@ def test_backup_ends_with_the_protection_and_returns_with_it(disks):
     assert len(found_on(disks)) == 2
 
 
+def test_missing_goal_erases_no_backup(disks, monkeypatch):
+    back_up()
+    before = files(*disks)
+    monkeypatch.setattr(protection_goal, "current", lambda: None)
+    tasks.back_up_index()
+    assert files(*disks) == before
+
+
+def test_recovery_leaves_a_database_alone_that_is_up_to_date(disks):
+    back_up()
+    with pytest.raises(CommandError, match="no newer index than the database"):
+        call_command("backup", "restore", "--from-disks")
+
+
 def test_it_is_no_backup_of_the_region_and_leaves_schedules_alone(disks, folder):
     put_some(file=FILE), back_up()
     assert not node_backups.is_region_backed_up() and not node_backups.statuses()
@@ -284,4 +298,4 @@ def test_restore_says_if_the_disks_have_a_newer_index(disks, tmp_path, is_older)
     with mock.patch.object(clock, "utcnow", return_value=clock.from_ms(clock.now_ms() + 10_000)):
         schedules.command(disks[0], "create", file := str(tmp_path / "node"), "--with-index")
     said = schedules.command(disks[0], "restore", file, "--replace")
-    assert ("setup --recover" in said) == is_older
+    assert ("restore --from-disks" in said) == is_older

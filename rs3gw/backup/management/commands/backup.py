@@ -30,6 +30,7 @@ from rs3gw.backup.backup_encryption import BackupKey, read_key
 from rs3gw.backup.core.backup_names import SUFFIX
 from rs3gw.backup.core.region_format import HEAD_SUFFIX
 from rs3gw.backup.destinations import Destination
+from rs3gw.backup.on_disks import own_recovery
 from rs3gw.backup.on_disks.disk_recovery import Recovery
 from rs3gw.backup.region import finding, first_node
 from rs3gw.backup.region.finding import Found, Location
@@ -103,7 +104,7 @@ class Command(ReportCommand):
         secrets = actions.add_parser("secrets", help="write the secrets of the node to files")
         secrets.add_argument("--output", required=True, metavar="DIR")
         for action in (verify, open_action, restore, secrets):
-            action.add_argument("file", help=FILE_HELP)
+            action.add_argument("file", nargs="?" if action is restore else None, help=FILE_HELP)
             action.add_argument("--at", type=_moment, help="the newest up to this time, in UTC")
             action.add_argument("--region", default="", help="if the destination has several")
         for action in (open_action, restore):
@@ -112,7 +113,10 @@ class Command(ReportCommand):
         for action in (restore, secrets):
             action.add_argument("--first-node", action="store_true", help=argparse.SUPPRESS)
             action.add_argument(
-                "--from-disks", action="store_true", help="`file` is a node's disks, with commas"
+                "--from-disks",
+                action="store_true",
+                help="`file` is a node's disks, with commas. Without it, a restore uses the disks "
+                "and the key of this node",
             )
         for action in (listing, verify, open_action, restore, secrets):
             action.add_argument("--endpoint", default="", metavar="URL", help="for s3://")
@@ -135,24 +139,30 @@ class Command(ReportCommand):
             self.show({"key": index_copies.key()}, [index_copies.key()])
             index_copies.note_key_shown()
             return
-        key = read_key(options["key_file"], options["passphrase_file"])
         if options.get("from_disks"):
-            self._handle_disks(key, options)
+            self._handle_disks(options)
+        elif options["file"] is None:
+            raise CommandError("Name a backup, or give --from-disks.")
         else:
-            self._handle_backup(key, options)
+            self._handle_backup(_given_key(options), options)
 
-    def _handle_disks(self, key: BackupKey, options: dict[str, Any]) -> None:
+    def _handle_disks(self, options: dict[str, Any]) -> None:
         if options["at"] or options.get("rehearsal"):
             raise CommandError("--from-disks takes neither --at nor --rehearsal.")
-        recovery = Recovery([one.strip() for one in options["file"].split(",") if one.strip()], key)
         if options["action"] == "secrets":
+            recovery = _named_disks(options)
             secrets = recovery.backups[0].head.manifest["secrets"]
             self._write_secrets(secrets, options["output"], backup=recovery.describe())
             return
         rehearsal_mark.require_restorable(settings.RS3GW_DATA_DIR, is_rehearsal=False)
-        summary = recovery.restore(
-            is_replacing=options["replace"], allows_damage=options["allow_damage"]
-        )
+        allows_damage = options["allow_damage"]
+        if options["file"] is None:
+            key = _given_key(options) if options["key_file"] else None
+            summary = own_recovery.recover(key, self.progress, allows_damage=allows_damage)
+        else:
+            recovery = _named_disks(options)
+            summary = recovery.restore(is_replacing=options["replace"], allows_damage=allows_damage)
+            index_copies.note_key_shown()
         self._show_summary("The node is recovered from its disks", summary)
         self.progress(*_unreadable_objects(), *region_settings.changes(), REGION_UNCONFIRMED)
 
@@ -285,6 +295,15 @@ class Command(ReportCommand):
             lines += [f"  {printable(name)}" for name in manifest.get("lacking", ())]
         shown = {name: value for name, value in manifest.items() if name != "tables"}
         self.show({**shown, **totals.to_json()}, lines)
+
+
+def _given_key(options: dict[str, Any]) -> BackupKey:
+    return read_key(options["key_file"], options["passphrase_file"])
+
+
+def _named_disks(options: dict[str, Any]) -> Recovery:
+    disks = [one.strip() for one in options["file"].split(",") if one.strip()]
+    return Recovery(disks, _given_key(options))
 
 
 def _handle_stop_signal(*_: object) -> None:

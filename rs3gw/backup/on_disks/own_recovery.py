@@ -1,0 +1,85 @@
+"""Recovers a node that still has its settings and its key, and so needs no arguments."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from pathlib import Path
+
+from django.conf import settings
+from django.db import connection
+
+from rs3gw.backup import newer_index, services
+from rs3gw.backup.backup_encryption import BackupKey
+from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.newer_index import Database
+from rs3gw.backup.on_disks.disk_recovery import Recovery
+from rs3gw.backup.region import first_node
+from rs3gw.common import clock
+from rs3gw.common.crypto import secretbox
+from rs3gw.common.private_file import sync_directory
+from rs3gw.storage.core.disk_states import Disk, DiskUse
+from rs3gw.storage.disks import disk_list, disk_probes
+
+
+def recover(
+    key: BackupKey | None, say: Callable[[str], None], *, allows_damage: bool
+) -> services.Summary:
+    """Replace the database by the newer index on the disks; raises `BackupError` without one."""
+    services.require_stopped()
+    database, newer = newer_index.database_state(), newer_index.find()
+    if database is Database.OWN and not newer:
+        raise BackupError(
+            "The disks have no newer index than the database, so nothing was changed. Start the "
+            "node. If its database is damaged, move it away or empty it, and run this again."
+        )
+    if database is Database.FOREIGN:
+        first_node.require_unused_database()
+    markers = {path: disk_probes.probe_path(path).marker for path in newer_index.own_paths()}
+    present = {marker.disk_id: path for path, marker in markers.items() if marker}
+    if not present:
+        raise BackupError("No disk of this node was found. Mount them, and set RS3GW_BODY_DIRS.")
+    keys = [key] if key else [BackupKey(one, False) for one in secretbox.node_secrets()]
+    recovery = Recovery(list(present.values()), *keys, preferred={one.path for one in newer})
+    say(recovery.describe()["description"])
+    _list_disks(recovery.backups[0].head.manifest["disk_paths"], present)
+    if folder := _move_database_aside():
+        say(f"The former database is in {folder}. Delete it once you have checked the node.")
+    return recovery.restore(is_replacing=True, allows_damage=allows_damage)
+
+
+def _list_disks(paths: Mapping[str, str], present: Mapping[str, str]) -> None:
+    """Give an old or lost list the disks of the backup. Both arguments have paths by the ID.
+
+    A dead disk is listed too, or its empty mount point would be taken for a new disk.
+    """
+
+    def complete(disks: tuple[Disk, ...]) -> list[Disk]:
+        by_id = {one: Disk(id=one, path=path, use=DiskUse.IN_USE) for one, path in paths.items()}
+        by_id |= {disk.id: disk for disk in disks if disk.has_marker and disk.path}
+        by_path: dict[str, Disk] = {}
+        for disk in by_id.values():
+            if disk.id in present:
+                by_path[present[disk.id]] = replace(disk, path=present[disk.id])
+            elif disk.path not in present.values():
+                by_path.setdefault(disk.path, disk)
+        return list(by_path.values())
+
+    settings.RS3GW_DATA_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
+    disk_list.update(complete)
+
+
+def _move_database_aside() -> Path | None:
+    """Keep SQLite's files, which may have writes that no backup has; return their new folder."""
+    if connection.vendor != "sqlite":
+        return None
+    connection.close()
+    name = connection.settings_dict["NAME"]
+    files = [file for end in ("", "-wal", "-shm") if (file := Path(f"{name}{end}")).exists()]
+    if not any(file.stat().st_size for file in files):
+        return None
+    folder = Path(name).with_name(f"before-recovery-{clock.utcnow():%Y%m%dT%H%M%SZ}")
+    folder.mkdir(mode=0o700)
+    for file in files:
+        file.rename(folder / file.name)
+    sync_directory(folder)
+    sync_directory(folder.parent)
+    return folder

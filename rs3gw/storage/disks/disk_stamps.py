@@ -1,0 +1,229 @@
+"""Stamps the disks that have changed, and compares their stamps with the index.
+
+`generations` has the rule. A disk that differs is read again. If it is newer, its unknown files
+stay, and a node that has no member to learn from becomes unconfirmed, and so deletes nothing.
+"""
+
+import json
+import logging
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import asdict, replace
+from functools import partial
+from pathlib import Path
+
+from django.db import connection
+
+from rs3gw.common import clock, database, identity, json_codec, node_confirmation, unchanged_files
+from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.named_locks import NamedLock
+from rs3gw.common.node_confirmation import Cause
+from rs3gw.common.private_file import write_durably
+from rs3gw.common.slots import Slot
+from rs3gw.storage import commit
+from rs3gw.storage.core.disk_states import Disk
+from rs3gw.storage.core.generations import Age, Expected, Stamp
+from rs3gw.storage.disks import blind_periods, body_locations, disk_list, disk_totals
+from rs3gw.storage.disks.body_folders import Wait, disk_folder
+from rs3gw.storage.errors import DiskError
+from rs3gw.storage.models import DiskStamp
+
+logger = logging.getLogger(__name__)
+FILE_NAME = "stamp.json"
+# A restore writes the row of this name. It stands for each disk that has no row yet.
+ANY_DISK = "any"
+# A disk that keeps changing gets a stamp this often.
+PAUSE_SECONDS = 5
+LOCK_SECONDS_MAX = 60.0
+_ROWS = "SELECT disk, written, issued, noticed, contents FROM storage_diskstamp"
+has_other_members: Slot[[], bool] = Slot()
+
+
+class Expectations(dict[str, Expected]):
+    """By the ID of the disk."""
+
+    def __missing__(self, disk_id: str) -> Expected:
+        return self.get(ANY_DISK, Expected())
+
+
+def expectations() -> Expectations:
+    return Expectations({row[0]: Expected(*row[1:]) for row in database.fetch_all(_ROWS, ())})
+
+
+_cached_expectations = cached_while_quiet(expectations)
+
+
+def read_file(root: Path) -> Stamp:
+    """Return the stamp in a disk's folder. A damaged one counts as none."""
+    try:
+        return json_codec.decode(Stamp, json.loads(unchanged_files.read_bytes(root / FILE_NAME)))
+    except (OSError, ValueError):
+        return Stamp()
+
+
+def _read_all(disks: Iterable[Disk], wait: Wait) -> dict[Disk, Stamp]:
+    """Leave out the disks that are gone or do not answer."""
+
+    def read(disk: Disk) -> Stamp:
+        stamp = read_file(Path(disk_folder(disk).root))
+        disk_folder(disk).require_mounted()
+        return stamp
+
+    found = {}
+    for disk in disks:
+        with suppress(OSError):
+            found[disk] = disk_folder(disk).run(partial(read, disk), wait=wait)
+    return found
+
+
+def _present_disks() -> list[Disk]:
+    return [disk for disk in disk_list.all_disks() if disk.can_be_listed]
+
+
+def compare(wait: Wait = Wait.BRIEFLY) -> list[Disk]:
+    """React to each disk that differs from the index; return the disks that have answered."""
+    stamps = _read_all(_present_disks(), wait)
+    expected = _cached_expectations() if stamps else Expectations()
+    if any(expected[d.id].age_of(one.generation) is not Age.SAME for d, one in stamps.items()):
+        # Another thread may have stamped a disk just now.
+        with _locked():
+            stamps = _read_all(stamps, wait)
+            _react(stamps)
+    return list(stamps)
+
+
+def _react(stamps: Mapping[Disk, Stamp]) -> None:
+    expected = expectations()
+    ages = {disk: expected[disk.id].age_of(one.generation) for disk, one in stamps.items()}
+    newer = [disk for disk in stamps if ages[disk] is Age.NEWER]
+    if newer and max((stamps[disk] for disk in newer), key=lambda one: one.generation).is_alone:
+        _wait_for_confirmation(newer)
+    for disk, age in ages.items():
+        if age is Age.SAME:
+            continue
+        logger.warning("%s is %s than the index, and is read again", disk.path, age.name.lower())
+        if age is Age.NEWER:
+            blind_periods.record_used_disk(disk.id)
+        disk_list.update_disk(disk.id, is_indexed=False, returned_ms=clock.now_ms())
+        _accept(disk, stamps[disk])
+
+
+def _wait_for_confirmation(newer: Sequence[Disk]) -> None:
+    if node_confirmation.has_unconfirmed_mark():
+        return
+    reason = (
+        f"Its database is older than its disks {', '.join(disk.path for disk in newer)}. If you "
+        "have a newer database or backup, stop the node and put that back. `rs3gw confirm "
+        "--dry-run` says what the disks can give."
+    )
+    node_confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=identity.load().actor)
+    logger.error("this node deletes and sends nothing until it is confirmed. %s", reason)
+
+
+def accept(disk: Disk) -> None:
+    """Record that a person has given this node a disk that another index may have stamped."""
+    with _locked():
+        for stamp in _read_all([disk], Wait.FULLY).values():
+            _accept(disk, stamp)
+
+
+def _accept(disk: Disk, stamp: Stamp) -> None:
+    known = expectations()[disk.id]
+    noticed = max(known.noticed, stamp.generation)
+    _store({disk.id: Expected(stamp.generation, known.issued, noticed)})
+
+
+def note_restore(*, restored: int, found: int) -> None:
+    """Record the generation of a restored index, and that the present disks may be newer.
+
+    Args:
+        found: The generation of the newest backup of the index on the disks.
+    """
+    stamps = _read_all(_present_disks(), Wait.FULLY).values()
+    noticed = max([found, *(stamp.generation for stamp in stamps)])
+    _store({ANY_DISK: Expected(issued=restored, noticed=noticed)})
+
+
+def renew_changed(disks: Iterable[Disk]) -> None:
+    """Stamp those of the disks whose files have changed. The others can go on sleeping."""
+    due = [disk for disk in disks if disk.is_working and _is_due(disk)]
+    if due:
+        _stamp(due, 0, Wait.BRIEFLY)
+
+
+def _is_due(disk: Disk) -> bool:
+    known = _cached_expectations()[disk.id]
+    is_recent = 0 <= clock.now() - known.issued < PAUSE_SECONDS
+    return not is_recent and known.contents != _contents_of(disk.id)
+
+
+@cached_while_quiet
+def _contents_of(disk_id: str) -> str:
+    return f"{disk_totals.change_mark(disk_id)} {has_other_members()}"
+
+
+def renew(disk: Disk, *, above: int) -> int:
+    """Stamp a disk before its backup of the index is replaced, and return the generation.
+
+    Raises:
+        DiskError: The disk is newer than the index, or cannot be written.
+    """
+    if not (generation := _stamp([disk], above, Wait.FULLY)):
+        raise DiskError(f"{disk.path} cannot be written. `rs3gw disks` shows its state.")
+    return generation
+
+
+def _stamp(disks: Sequence[Disk], above: int, wait: Wait) -> int:
+    """Return the new generation; 0 if no disk has got it."""
+    with _locked():
+        stamps = _read_all(disks, wait)
+        _react(stamps)
+        if not node_confirmation.is_confirmed():
+            return 0
+        expected = expectations()
+        last = max([above, *(one.highest for one in expected.values())])
+        new = max(last + 1, int(clock.now()))
+        contents = {disk.id: _contents_of(disk.id) for disk in stamps}
+        _store({disk.id: replace(expected[disk.id], issued=new) for disk in stamps})
+        stamp = Stamp(new, is_alone=not has_other_members())
+        done = [disk.id for disk in stamps if _write(disk, stamp, wait)]
+        _store({disk_id: Expected(new, new, contents=contents[disk_id]) for disk_id in done})
+    return new if done else 0
+
+
+def _write(disk: Disk, stamp: Stamp, wait: Wait) -> bool:
+    folder = disk_folder(disk)
+
+    def write() -> None:
+        folder.require_mounted()
+        write_durably(Path(folder.root, FILE_NAME), json.dumps(asdict(stamp)))
+
+    try:
+        folder.run(write, wait=wait)
+    except OSError as error:
+        folder.report_write_error(error)
+        return False
+    return True
+
+
+def _store(rows: Mapping[str, Expected]) -> None:
+    def write() -> None:
+        if connection.vendor == "postgresql":
+            # Even a server that may lose its last commits must not fall behind a stamp.
+            database.execute("SET LOCAL synchronous_commit = on", ())
+        for disk_id, row in rows.items():
+            DiskStamp(disk=disk_id, **asdict(row)).save()
+
+    if rows:
+        commit.run(write)
+
+
+@contextmanager
+def _locked() -> Iterator[None]:
+    lock = NamedLock(body_locations.LOCK_NAME, "stamps")
+    if not lock.acquire(LOCK_SECONDS_MAX):
+        raise DiskError("Another process still waits for a disk. `rs3gw disks` shows which.")
+    try:
+        yield
+    finally:
+        lock.release()
