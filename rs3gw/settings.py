@@ -568,6 +568,9 @@ RS3GW_BODY_DIRS = list(dict.fromkeys(str(Path(path)) for path in _body_dirs))
 #: A disk of `RS3GW_BODY_DIRS` that does not answer for this long has failed. Allow for the time
 #: that it needs to wake up.
 RS3GW_DISK_TIMEOUT_SECONDS = envduration("RS3GW_DISK_TIMEOUT", 20, minimum=0.1, maximum=600)
+#: The program that is asked about each drive's health, or `off`. See
+#: [Drives](drives.md#warnings-before-a-drive-dies).
+RS3GW_SMARTCTL = envstr("RS3GW_SMARTCTL", "smartctl")
 #: Rack or room of this node. Copies of an object go to different zones as long as there are enough.
 RS3GW_ZONE = envstr(
     "RS3GW_ZONE",

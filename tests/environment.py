@@ -67,6 +67,7 @@ def prepare():
     os.environ["RS3GW_CLUSTER_SECRET"] = secrets.token_hex(32)
     os.environ["RS3GW_CLUSTER_NODE_ID"] = "node-1"
     os.environ["RS3GW_BROKER_URL"] = "memory://"
+    os.environ["RS3GW_SMARTCTL"] = "off"
 
 
 @pytest.hookimpl(tryfirst=True)

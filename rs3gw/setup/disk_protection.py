@@ -2,6 +2,7 @@
 
 import json
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -10,6 +11,7 @@ from replication.bodies.core import schemes
 from rs3gw.setup import node_processes
 from rs3gw.setup.core.choices import Choices, SetupError
 from rs3gw.setup.node_files import NodeFiles
+from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, by_drive
 from rs3gw.storage.core.pieces import PARITY_MAX
 from rs3gw.storage.disks import shared_space
 
@@ -29,7 +31,7 @@ def choose(choices: Choices, given: int | None, *, is_new: bool) -> int | None:
     if given and given >= count:
         raise SetupError(
             f"{FLAG} {given} needs {given + 1} disks, and this node has {count}. Name more with "
-            "--disks; folders on one file system count as one. Nothing was changed."
+            "--disks; folders on one file system or drive count as one. Nothing was changed."
         )
     if given is not None or count < 2 or not (sys.stdin.isatty() and sys.stdout.isatty()):
         return given
@@ -70,7 +72,9 @@ def raise_to(files: NodeFiles, disks: int) -> list[str]:
 def _disk_count(choices: Choices) -> int:
     """A folder that does not exist yet will be on the file system of its parent."""
     paths = (next(filter(Path.exists, (disk, *disk.parents))) for disk in map(Path, choices.disks))
-    return max(1, len({shared_space.space_at(path).device for path in paths}))
+    working = Disk(id="", path="", use=DiskUse.IN_USE, state=DiskState.OK)
+    disks = [replace(working, **shared_space.space_at(path)._asdict()) for path in paths]
+    return max(1, len(by_drive(disks)))
 
 
 def _proposed(count: int) -> int:

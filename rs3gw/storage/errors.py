@@ -132,6 +132,12 @@ class DiskError(Rs3gwError):
     code = "DiskError"
 
 
+class DiskNotMounted(DiskError):
+    """A person may confirm that the folder is meant as it is."""
+
+    code = "DiskNotMounted"
+
+
 class NoSuchDisk(DiskError):
     code = "NoSuchDisk"
 

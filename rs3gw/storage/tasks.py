@@ -24,6 +24,7 @@ from rs3gw.storage.disks import (
     leftovers,
     location_fill,
     move_bodies,
+    smart_checks,
     waiting_deletes,
 )
 
@@ -58,7 +59,9 @@ def collect_unused_blobs(**_: object) -> NextRun:
 )
 def check_disks(**_: object) -> NextRun:
     """Check that each disk is mounted, answers and has room."""
-    return AGAIN if disk_probes.check_all() else IDLE
+    disks = disk_probes.check_all()
+    smart_checks.check_due(disks)
+    return AGAIN if disks else IDLE
 
 
 @background_task("rs3gw.storage.tasks.record_files", Every(2.0, "record-files"))

@@ -13,12 +13,12 @@ from replication.bodies.body_holders import current_plan
 from replication.bodies.core import piece_room, region_room
 from replication.bodies.core.node_room import UNLIMITED, Room
 from replication.bodies.core.piece_plans import PiecePlan
-from replication.bodies.member_room import room_of, room_on
+from replication.bodies.member_room import room_of, room_on_all
 from rs3gw.common import clock
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared_for_arguments
-from rs3gw.storage.core.disk_states import DiskUse
+from rs3gw.storage.core.disk_states import DiskUse, by_drive
 from rs3gw.storage.disks import disk_list
 from rs3gw.storage.disks.disk_reserve import FULL_BYTES
 from rs3gw.usage import member_figures
@@ -77,11 +77,11 @@ def _writable_bytes(
 def _with_goal(
     plan: PiecePlan, rooms: Mapping[str, Room], file_systems: Mapping[str, str], *, is_empty: bool
 ) -> int:
-    in_use = (d for d in disk_list.all_disks() if d.is_working and d.use == DiskUse.IN_USE)
-    own = {d.device: room_on(d).free_bytes if d.takes_writes else 0 for d in in_use}
+    in_use = [d for d in disk_list.all_disks() if d.is_working and d.use == DiskUse.IN_USE]
+    own = [room_on_all(group).free_bytes for group in by_drive(in_use)]
     machines = piece_room.with_rooms(plan, rooms)
     if not is_empty:
-        machines = piece_room.with_disks(machines, cluster.self_info().node_id, own.values())
+        machines = piece_room.with_disks(machines, cluster.self_info().node_id, own)
     pools = [file_systems.get(one.node_id, one.node_id) for one in machines]
     machines = [
         replace(one, disks=tuple(size // pools.count(pool) for size in one.disks))

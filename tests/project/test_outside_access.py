@@ -52,6 +52,7 @@ ALLOWED = {
     "rs3gw/common/postgresql/direct_statements.py": "OperationalError error_from_result",
     "rs3gw/server/broker.py": "Popen socket",
     "rs3gw/server/systemd.py": "run",
+    "rs3gw/storage/disks/smart_checks.py": "run",
 }
 
 

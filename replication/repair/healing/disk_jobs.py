@@ -2,6 +2,7 @@
 
 import dataclasses
 
+from cluster.services import own_weight
 from replication.bodies import body_queue
 from replication.bodies.body_holders import current_plan
 from replication.core.failure_causes import Cause
@@ -125,7 +126,9 @@ def _mark_draining(disk_id: str) -> None:
 
 def disk_states() -> tuple[object, ...]:
     """Return what `disk_round` acts on; it changes without a commit."""
-    return tuple((d.id, d.use, d.state, d.since_ms) for d in disk_list.all_disks())
+    return tuple(
+        (d.id, d.use, d.state, d.since_ms, d.device, d.drives) for d in disk_list.all_disks()
+    )
 
 
 def disk_round() -> bool:
@@ -138,6 +141,8 @@ def disk_round() -> bool:
         # This commit wakes the census, also if it is just ending a round with the old states.
         body_queue.note_changes([EMPTY_SHA256])
         queue_jobs.retry_given_up()
+        # Disks may have come onto one drive, and no commit would wake the task that announces them.
+        own_weight.announce_if_changed()
         _last_states[:] = [states]
     if not has_changed and not open_jobs().exists():
         return True

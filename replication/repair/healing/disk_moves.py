@@ -95,7 +95,7 @@ def is_refill_cancelled(disk: Disk) -> bool:
 def lack_of_room(folder: Folder) -> str:
     """Return the figures if the files of a folder do not fit on the other disks."""
     others = [disk for disk in disk_list.all_disks() if disk.takes_writes and disk.id != folder.id]
-    if folder.is_working and any(disk.device == disk_devices.device_of(folder) for disk in others):
+    if folder.is_working and disk_devices.file_system_of(folder) in {d.device for d in others}:
         # A move within one file system frees what it takes.
         return ""
     if not folder.is_working and settings.RS3GW_BODY_STORE == "s3":

@@ -17,6 +17,7 @@ CONFLICTS = frozenset(
         "BucketNotEmpty",
         "ClusterConflict",
         "Conflict",
+        "DiskNotMounted",
         "ObjectsLeave",
     }
 )

@@ -1,0 +1,100 @@
+"""Asks smartctl about each drive, and stores its warnings in the list of disks.
+
+A question can keep a drive from falling asleep, and some USB bridges wake it in spite of
+`--nocheck`. So after the first time, a drive is asked only just after it has read or written.
+"""
+
+import json
+import logging
+import math
+import os
+import shutil
+import subprocess
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from functools import partial
+
+from django.conf import settings
+
+from rs3gw.common import clock, process_state
+from rs3gw.storage.core import smart_reports
+from rs3gw.storage.core.disk_states import Disk
+from rs3gw.storage.core.drives import Drive
+from rs3gw.storage.disks import block_devices, disk_list
+from rs3gw.storage.disks.disk_threads import Call, threads_of
+
+logger = logging.getLogger(__name__)
+INTERVAL_SECONDS = 3600.0
+TIMEOUT_SECONDS = 30.0
+OFF = "off"
+
+
+@dataclass(slots=True)
+class _Check:
+    """The last question to a drive, and its count of requests since the next became due."""
+
+    asked_at: float = -math.inf
+    call: Call[str | None] | None = None
+    request_counts: tuple[str, ...] | None = None
+
+
+_checks: dict[str, _Check] = process_state.resettable({})
+os.register_at_fork(after_in_child=_checks.clear)
+
+
+def check_due(disks: Iterable[Disk]) -> None:
+    """Store the answers that have come, and ask the drives that are due. It waits for none."""
+    if settings.RS3GW_SMARTCTL == OFF:
+        for drive in (one for disk in disks for one in disk.drives):
+            _store(drive, "")
+        return
+    # The name of a failed disk's drive may belong to another drive by now.
+    drives = {one.key: one for disk in disks if disk.is_working for one in disk.drives}
+    for key, drive in drives.items():
+        check = _checks.setdefault(key, _Check())
+        if check.call is None and _is_due(check, drive):
+            call = threads_of(f"smart {key}").submit(partial(_ask, drive))
+            _checks[key] = _Check(clock.monotonic(), call)
+        elif check.call is not None and check.call.is_done:
+            call, check.call = check.call, None
+            _store(drive, call.result())
+
+
+def _is_due(check: _Check, drive: Drive) -> bool:
+    if clock.monotonic() - check.asked_at < INTERVAL_SECONDS:
+        return False
+    before, check.request_counts = check.request_counts, block_devices.request_counts(drive)
+    return check.asked_at == -math.inf or before not in (None, check.request_counts)
+
+
+def _ask(drive: Drive) -> str | None:
+    """Return the drive's warning; None if it sleeps, has no SMART, or may not be asked."""
+    name = settings.RS3GW_SMARTCTL
+    if not (program := shutil.which(name) or shutil.which(name, path="/usr/sbin")):
+        return None
+    try:
+        # Its exit status is also set for a drive that fails, so only the output counts.
+        answer = subprocess.run(  # noqa: S603
+            [program, "--json", "--nocheck=standby", "--health", "--attributes", drive.device],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            timeout=TIMEOUT_SECONDS,
+            check=False,
+        )
+        return smart_reports.warning_in(json.loads(answer.stdout))
+    except (OSError, ValueError, subprocess.TimeoutExpired) as error:
+        logger.info("%s gave no report on %s: %s", program, drive.device, error)
+        return None
+
+
+def _store(drive: Drive, warning: str | None) -> None:
+    if warning is None or warning == drive.warning:
+        return
+
+    def with_warning(disk: Disk) -> Disk:
+        drives = (replace(d, warning=warning) if d.key == drive.key else d for d in disk.drives)
+        return replace(disk, drives=tuple(drives))
+
+    disk_list.update(lambda disks: map(with_warning, disks))
+    if warning:
+        logger.warning("the drive %s may fail soon: %s", drive.describe(), warning)
