@@ -19,7 +19,9 @@ from rs3gw.storage.core.copy_wanted import is_removed
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import PartInfo
 
-PLAIN_MAGIC, MAGIC = b"rs3gw region backup 1\n", b"rs3gw region backup 2\n"
+MAGIC = b"rs3gw region backup 2\n"
+# Stored up to 0.4.0: heads without lists of packs, subfolders or dropped rows.
+PLAIN_MAGIC = b"rs3gw region backup 1\n"
 HEAD_SUFFIX = ".rs3gw-region"
 NONCE_BYTES = 12
 # So many bytes at its start tell a head from one that has replaced it.
@@ -134,12 +136,6 @@ class Head:
         return [one for block in blocks for one in (block.base, block.changes) if one]
 
     @property
-    def is_plain(self) -> bool:
-        """Whether the first version of the format can say all of it."""
-        is_flat = all(name.count("/") == 1 for name in self.packs)
-        return is_flat and not self.pack_lists and not any(b.dropped for b in self.index.blocks)
-
-    @property
     def absent_nodes(self) -> list[str]:
         return list(self.manifest.get("absent_nodes", ()))
 
@@ -160,8 +156,7 @@ class Head:
 
 def seal_head(head: Head, name: str, key: bytes, nonce: bytes) -> bytes:
     plain = compress(json.dumps(json_codec.encode(head)).encode())
-    magic = PLAIN_MAGIC if head.is_plain else MAGIC
-    return magic + nonce + AESGCM(key).encrypt(nonce, plain, name.encode())
+    return MAGIC + nonce + AESGCM(key).encrypt(nonce, plain, name.encode())
 
 
 def decrypt_head(stored: bytes, name: str, key: bytes) -> bytes:

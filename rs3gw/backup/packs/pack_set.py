@@ -22,7 +22,6 @@ class PackSet:
 
     Args:
         stack: Ends the claim and the threads.
-        is_plain: Write the first version of the format; `blocks` must then drop no row.
         read_back_bytes: How much of the new packs to read back.
 
     Attributes:
@@ -35,16 +34,13 @@ class PackSet:
         stack: ExitStack,
         *,
         owner: str,
-        is_plain: bool = False,
         read_back_bytes: float = 0,
     ) -> None:
-        self.inventory, self.catalog, self.is_plain = inventory, inventory.catalog, is_plain
+        self.inventory, self.catalog = inventory, inventory.catalog
         self._store, self._uses = inventory.store, inventory.catalog.uses
         self.claim = stack.enter_context(closing(Claim(inventory, owner)))
         self.claim.renew()
-        self.packer = Packer(
-            self._store, self.catalog, is_flat=is_plain, read_back_bytes=read_back_bytes
-        )
+        self.packer = Packer(self._store, self.catalog, read_back_bytes=read_back_bytes)
         stack.callback(self.packer.close)
         self.blocks = IndexBlocks(self.catalog)
         self.avoided = retired_packs(self._store)
@@ -77,9 +73,8 @@ class PackSet:
         self.settle()
         lacking = self._uses.wanted_amount()
         self._compact(self._uses.mostly_unused_packs() if compacted is None else compacted)
-        if not self.is_plain:
-            pack_lists.update(self.catalog.file, self.blocks)
-            self.settle()
+        pack_lists.update(self.catalog.file, self.blocks)
+        self.settle()
         for number, sha256, body in self.blocks.unsent_twins():
             self.go_on(len(body))
             self.packer.add_body(Lane(number), sha256, len(body), [body])

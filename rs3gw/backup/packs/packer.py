@@ -1,7 +1,6 @@
 """Gathers bodies into packs, and writes a few packs at a time."""
 
 import hashlib
-import math
 import secrets
 from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Sequence
@@ -57,14 +56,12 @@ class Packer:
         written_bytes: The size of the packs that were written and are in the catalog.
     """
 
-    def __init__(
-        self, store: Store, catalog: Catalog, *, is_flat: bool, read_back_bytes: float
-    ) -> None:
+    def __init__(self, store: Store, catalog: Catalog, *, read_back_bytes: float) -> None:
         self.written_bytes, self._read_back_bytes = 0, read_back_bytes
         self._store, self._catalog = store, catalog
         self._reads_all = bool(catalog.file.fact(IS_SUSPECT))
         flat_count = catalog.count_before(store.subfolders, FLAT_PACKS_MAX)
-        self._flat_left = math.inf if is_flat else FLAT_PACKS_MAX - flat_count
+        self._flat_left = FLAT_PACKS_MAX - flat_count
         self._writers = ThreadPoolExecutor(WRITERS, "backup-packs")
         self._under_way: deque[Future[tuple[Table, bytes]]] = deque()
         self._drafts: dict[Lane, _Draft] = defaultdict(_Draft)

@@ -5,7 +5,6 @@ import math
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 
-from cluster import selectors as cluster
 from replication.bodies import body_reads
 from replication.bodies.core.body_spans import Span
 from rs3gw.backup import expired_backups, scheduling
@@ -25,7 +24,6 @@ from rs3gw.backup_status.core.backup_health import BackupHealth, Verdict
 from rs3gw.backup_status.core.backup_plans import Schedule, Source
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import SealError
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage.disks import body_references
 from rs3gw.storage.errors import StorageError
 
@@ -89,7 +87,6 @@ class Care:
                 inventory,
                 stack,
                 owner=self._owner,
-                is_plain=_needs_plain_format(),
                 read_back_bytes=NEW_PACKS_SHARE_MAX * self._share_bytes,
             )
 
@@ -194,12 +191,6 @@ class Care:
     def _opened(self, source: Source) -> Iterator[Inventory]:
         with open_catalog(backup_sources.catalog_path(source)) as catalog:
             yield Inventory(self._store_of(source), catalog, self._on_read)
-
-
-@fallback_for(Level.V0_3_0)
-def _needs_plain_format() -> bool:
-    """Such a member may take the schedule over, or restore objects from its backups."""
-    return bool(cluster.nodes_below(Level.V0_4_0))
 
 
 def _live_bytes(sha256: str, size_bytes: int) -> Iterator[bytes]:

@@ -48,10 +48,9 @@ class IndexCopy:
 
     def prepare(self) -> None:
         self._begin()
-        if not self._packs.is_plain:
-            marks = row_changes.settled_marks(self._pause)
-            with self._copying():
-                self._copy_changes(marks, is_snapshot=False)
+        marks = row_changes.settled_marks(self._pause)
+        with self._copying():
+            self._copy_changes(marks, is_snapshot=False)
 
     def take_snapshot(self) -> None:
         marks = row_changes.settled_marks(self._pause)
@@ -71,7 +70,7 @@ class IndexCopy:
         )
         basis = [identity.load().actor, tables.last_migrations(), self.columns, small_bytes_max]
         is_same = (token, basis) == (self._file.fact("token"), self._file.fact("basis"))
-        if not is_same or self._packs.is_plain:
+        if not is_same:
             position = row_changes.settled_marks(self._pause).position
             with self._file.transaction():
                 self._blocks.clear(self._tables, small_bytes_max)

@@ -13,11 +13,11 @@ import pytest
 from django.db import connection, connections, transaction
 from django.urls import reverse
 
-from cluster import selectors as cluster
 from replication.bodies import body_reads
 from replication.log.writes import bucket_writes, object_writes
 from replication.log.writes.register_writes import write_register
 from rs3gw.backup import row_changes, scheduling, tables, tasks
+from rs3gw.backup.core import region_format
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.core.region_format import PLAIN_MAGIC, VERSIONS, HeadName, bodies_of
 from rs3gw.backup.destinations import FolderDestination
@@ -228,12 +228,14 @@ def test_backup_after_the_loss_of_all_packs_is_whole(folder):
     assert "is intact" in command(folder, "verify", folder)
 
 
-def test_older_member_gets_the_first_format_whose_packs_are_used_later(folder, monkeypatch):
+def test_backup_of_the_first_format_opens_and_its_packs_are_used_later(folder, monkeypatch):
     fill(40), put_some(cat=LARGE), schedule(folder, keep=1)
     with monkeypatch.context() as patch:
-        patch.setattr(cluster, "nodes_below", lambda _: ["old"])
-        work(), delete("k1")
-        assert_equals_database(status := back_up())
+        patch.setattr(region_format, "MAGIC", PLAIN_MAGIC)
+        patch.setattr(packer, "FLAT_PACKS_MAX", 1000)
+        work()
+        status = back_up()
+    assert_equals_database(status)
     assert Path(status.last_file).read_bytes().startswith(PLAIN_MAGIC)
     delete("k2")
     assert_equals_database(status := back_up())
