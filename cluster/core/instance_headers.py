@@ -10,15 +10,10 @@ WANTED_HEADER = "X-Rs3gw-Wanted-Instance"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InstanceTerms:
-    """Who calls a paired region, and which of its instances may answer.
-
-    Attributes:
-        allows_unnamed: The wanted instance may have nodes of 0.3.0, which name none.
-    """
+    """Who calls a paired region, and which of its instances may answer."""
 
     sender: str
     wanted: str
-    allows_unnamed: bool
 
     def headers(self) -> dict[str, str]:
         return {HEADER: self.sender, WANTED_HEADER: self.wanted}
@@ -26,4 +21,4 @@ class InstanceTerms:
     def accepts(self, status: int, headers: Mapping[str, str]) -> bool:
         """Return whether a response counts; the names of its headers are in lower case."""
         named = headers.get(HEADER.lower())
-        return named == self.wanted if named else self.allows_unnamed or status >= 400
+        return named == self.wanted if named else status >= 400

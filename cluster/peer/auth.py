@@ -34,7 +34,6 @@ from cluster.services import hooks, shutting_out
 from rs3gw.common import clock, identity, node_confirmation, shared_state
 from rs3gw.common.errors import Rs3gwError, SignatureError
 from rs3gw.common.logs import request_ids
-from rs3gw.common.releases import Level, fallback_for
 
 logger = logging.getLogger(__name__)
 BODY_BYTES_MAX = 32 * 2**20
@@ -105,16 +104,6 @@ class WrongCertificate(SignatureError):
     """The signature and the certificate of a request name different nodes."""
 
     code = "WrongCertificate"
-
-
-@fallback_for(Level.V0_3_0)
-class CannotReadPieces(Rs3gwError):
-    code = "ReleaseTooOld"
-    retryable = True
-    default_message = (
-        "This region's protection is set, and releases before 0.4.0 cannot read its pieces. "
-        "Upgrade the node that wants to join."
-    )
 
 
 class ReleaseTooOld(Rs3gwError):
@@ -240,13 +229,13 @@ def is_still_allowed(request: SignedRequest, secret: str) -> bool:
 
 
 def _require_level(request: SignedRequest) -> None:
-    """Raise `ReleaseTooOld` for a sender that may only keep the membership up to date."""
+    """Raise `ReleaseTooOld` for an old sender, unless a known node updates its membership."""
     level = announced_levels.parse(request.META.get(_LEVEL_KEY, ""))
-    if announced_levels.is_refused(level, request.path):
-        raise ReleaseTooOld(request.peer.node_id, level)
-    is_older_member = level < Level.V0_4_0 and request.peer.scope == conf.cluster_id()
-    if is_older_member and hooks.protection_goal() is not None:
-        raise CannotReadPieces
+    if not announced_levels.is_too_old(level):
+        return
+    node_id = request.peer.node_id
+    if announced_levels.is_refused(level, request.path) or node_id not in selectors.snapshot().rows:
+        raise ReleaseTooOld(node_id, level)
 
 
 def _refusal(error: Rs3gwError) -> JsonResponse:

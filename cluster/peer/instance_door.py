@@ -5,13 +5,12 @@ from dataclasses import dataclass, field
 
 from django.http import HttpRequest
 
-from cluster import node_affinity, selectors
+from cluster import selectors
 from cluster.core import instance_headers
 from cluster.core.announced_levels import MEMBERSHIP_PATHS
 from cluster.request_signing import PeerRequest
 from cluster.transport import PING_PATH, READ_PATHS
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.slots import Slot
 
 INTRODUCTION_PATH = "/_cluster/pair/instance"
@@ -60,7 +59,7 @@ def check(request: HttpRequest, peer: PeerRequest) -> None:
         return
     card = _header(request, instance_headers.HEADER)
     # An unconfirmed node names no instance, and may read.
-    if card or not (request.path.startswith(READ_PATHS) or _may_be_relayed_unnamed(request)):
+    if card or not request.path.startswith(READ_PATHS):
         admit(Visitor(region, peer.node_id, card))
     if _header(request, instance_headers.WANTED_HEADER) not in ("", own_instance()):
         raise WrongInstance
@@ -76,13 +75,6 @@ def refusal_of_former_key(request: HttpRequest, peer: PeerRequest, key: str) -> 
     except Rs3gwError as error:
         return None if error.code == "InstanceUnknown" else error
     return None
-
-
-@fallback_for(Level.V0_3_0)
-def _may_be_relayed_unnamed(request: HttpRequest) -> bool:
-    """Such a member drops the headers when it passes a request on."""
-    is_relayable = request.path.startswith(node_affinity.PATHS)
-    return is_relayable and bool(selectors.nodes_below(Level.V0_4_0))
 
 
 def _header(request: HttpRequest, name: str) -> str:

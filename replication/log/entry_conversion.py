@@ -7,7 +7,6 @@ from typing import Any
 
 from django.conf import settings
 
-from cluster import selectors as cluster_selectors
 from replication.core.events import (
     COPIED,
     OF_ORIGINAL,
@@ -20,7 +19,6 @@ from replication.core.events import (
 from replication.core.filters import ObjectProperties
 from rs3gw.common import clock, hlc
 from rs3gw.common.logs import request_ids
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage.core.attribute_merging import (
     ACL,
     KEPT,
@@ -343,11 +341,6 @@ def bodies_for_members(event: ReplicationEvent) -> list[tuple[str, int]]:
     """
     bodies = event_bodies(event)
     is_placed = PARTS_PLACED in event.payload and event.origin_region == settings.RS3GW_REGION
-    if not is_placed or _does_any_member_demand_parts():
+    if not is_placed:
         return bodies
     return [body for body in bodies if body[1] <= settings.RS3GW_INLINE_BODY_MAX_BYTES]
-
-
-@fallback_for(Level.V0_3_0)
-def _does_any_member_demand_parts() -> bool:
-    return any(node.level < Level.V0_4_0 for node in cluster_selectors.peers())

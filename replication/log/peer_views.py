@@ -67,7 +67,7 @@ from replication.log.sending.event_transport import (
 )
 from replication.log.status import member_progress
 from replication.log.visibility import change_notes, promise_table
-from replication.log.writes import upload_ends, upload_records, upload_sharing
+from replication.log.writes import upload_ends, upload_records
 from rs3gw.common import clock, crowd, database
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.plain_response import PlainResponse
@@ -409,7 +409,7 @@ def end_upload(caller: Caller, report: UploadOutcomeReport) -> None:
 
 
 @serve(LIST_UPLOADS)
-def list_uploads(caller: Caller, query: UploadQuery) -> UploadPage:
+def list_uploads(_: Caller, query: UploadQuery) -> UploadPage:
     """Return a page of this node's uploads of a bucket."""
     bucket = selectors.find_incarnation(query.get("incarnation", ""))
     if bucket is None:
@@ -420,7 +420,5 @@ def list_uploads(caller: Caller, query: UploadQuery) -> UploadPage:
         query.get("key_marker", ""),
         query.get("id_marker", ""),
         min(query.get("limit", LIMIT_MAX), LIMIT_MAX),
-        # Such a member would add up what all members answer.
-        has_sizes=bool(query.get("sizes"))
-        and caller.node_id not in upload_sharing.members_without_records(),
+        has_sizes=bool(query.get("sizes")),
     )

@@ -9,7 +9,6 @@ import logging
 from contextlib import suppress
 from dataclasses import asdict
 
-from cluster import selectors as cluster
 from replication.log.writes.register_writes import write_register
 from rs3gw.alerts import mail
 from rs3gw.alerts.alert_registers import DELIVERIES, PURPOSE, DeliveryValue, unseal
@@ -17,15 +16,8 @@ from rs3gw.alerts.core.channel_choice import Channel
 from rs3gw.common import node_confirmation
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.releases import Level, fallback_for
 
 logger = logging.getLogger(__name__)
-
-
-@fallback_for(Level.V0_3_0)
-def are_recorded() -> bool:
-    """An older node would park the register. Beside one, each node goes by its own messages."""
-    return not cluster.nodes_below(Level.V0_4_0)
 
 
 def error_of(channel: Channel) -> str | None:
@@ -38,7 +30,7 @@ def error_of(channel: Channel) -> str | None:
 
 
 def record(channel: Channel, error: str = "") -> None:
-    if channel.problem or not are_recorded() or error_of(channel) == error:
+    if channel.problem or error_of(channel) == error:
         return
     # A restored node sends nothing, which is no fault of the channel.
     if not node_confirmation.is_confirmed():

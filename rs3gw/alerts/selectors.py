@@ -258,11 +258,8 @@ def channel_states() -> list[ChannelState]:
 
 def _channel_state(channel: Channel, messages: Sequence[AlertMessage]) -> ChannelState:
     waiting = [row for row in messages if row.state == MessageState.WAITING]
-    delivered = [row for row in messages if row.state == MessageState.SENT]
-    sent = [row.settled_at for row in delivered]
-    # A sent mail has an error if some of its recipients were refused.
-    own_result = delivered[-1].last_error if delivered else None
-    result = last_deliveries.error_of(channel) if last_deliveries.are_recorded() else own_result
+    sent = [row.settled_at for row in messages if row.state == MessageState.SENT]
+    result = last_deliveries.error_of(channel)
     return ChannelState(
         channel=channel,
         sent_at=_to_datetime(max(sent)) if sent else None,

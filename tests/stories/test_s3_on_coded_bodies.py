@@ -193,9 +193,7 @@ def test_coded_site_fills_its_mirror_mends_it_and_fails_over(region_with_disks):
     region.require_readable()
 
 
-def test_region_with_protection_refuses_a_node_of_the_former_release(
-    region_with_disks, monkeypatch
-):
+def test_region_with_protection_refuses_a_new_node_that_is_too_old(region_with_disks, monkeypatch):
     region = region_with_disks(4)
     region.protect(disks=2)
     monkeypatch.setattr(announced_levels, "parse", lambda _: Level.V0_3_0)

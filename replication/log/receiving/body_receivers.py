@@ -16,7 +16,6 @@ from replication.bodies import body_holders, body_queue, body_reads, write_room
 from replication.bodies.body_endpoints import WANTED_BODIES, OfferedBodies, WantedBodies
 from replication.log.core.body_copies import choose_keepers
 from rs3gw.common import database, identity
-from rs3gw.common.releases import Level
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.disks.body_locations import Body
 
@@ -109,8 +108,7 @@ def _answering_takers() -> list[NodeInfo]:
     return [
         node
         for node in cluster_selectors.routable()
-        # An older member does not say when it is full, and may pass a request on again.
-        if node.node_id in takers and node.level >= Level.V0_4_0
+        if node.node_id in takers
         if not recent_failures.is_failing(node.node_id, within_seconds=SKIP_SECONDS)
     ]
 

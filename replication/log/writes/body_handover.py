@@ -22,7 +22,6 @@ from replication.log.receiving.wanted_bodies import lasting_copies
 from replication.log.writes import quorum_writes, write_modes
 from replication.log.writes.body_spool import SpooledBody
 from rs3gw.common import clock, database, identity, process_state
-from rs3gw.common.releases import Level
 from rs3gw.storage.errors import BodyMissing, BodyStoreDown, RegionFull, StorageFull
 
 logger = logging.getLogger(__name__)
@@ -177,7 +176,7 @@ def _store_at(node_id: str, body: SpooledBody) -> bool:
         node.address, node_id=node_id, level=node.level, waits_for_sync=False
     )
     database.release_connections()
-    if data is None or node.level < Level.V0_4_0:
+    if data is None:
         offered = [(sha256, body.spool.size_bytes)]
         return not body_offers.send_for_write(client, offered, [sha256], read=body.read)
     stored = call(client, STORE_BODY, data)

@@ -36,7 +36,6 @@ from replication.log.writes import (
     part_writes,
     upload_ends,
     upload_records,
-    upload_sharing,
 )
 from replication.log.writes.object_writes import Condition, commit_upload
 from replication.log.writes.write_modes import ReplicationEngine
@@ -186,17 +185,15 @@ def gather_sizes(bucket: Bucket, prefix: str, *, limit: int) -> tuple[list[OpenU
     answers = call_many(upload_ends.answering(others), LIST_UPLOADS, query).answers
     is_complete = len(answers) == len(others)
     own = upload_records.describe_uploads(bucket, prefix, "", "", limit, has_sizes=True)
-    unshared = upload_sharing.members_without_records()
     by_id: dict[str, OpenUpload] = {}
-    for node_id, answer in sorted({"": own, **answers}.items(), key=lambda one: one[0] in unshared):
+    for answer in (own, *answers.values()):
         records = answer.get("uploads", [])
         is_complete &= len(records) <= limit and all("size_bytes" in one for one in records)
         for record in records:
             began = datetime.fromisoformat(record["initiated_at"])
             upload = OpenUpload(record["key"], record["upload_id"], began)
             upload = by_id.setdefault(upload.upload_id, upload)
-            sizes = upload.size_bytes, record.get("size_bytes", 0)
-            upload.size_bytes = sum(sizes) if node_id in unshared else max(sizes)
+            upload.size_bytes = max(upload.size_bytes, record.get("size_bytes", 0))
     unended = [
         one for one in by_id.values() if not multipart_parts.find_ended_upload(one.upload_id)
     ]
@@ -300,7 +297,6 @@ def complete_upload(*, upload: MultipartUpload, completion: Completion) -> Entry
     )
     part_writes.require_bodies(upload, chosen)
     records = [gathered.parts[part.number] for part in chosen]
-    part_writes.fetch_from_older_members(upload, records)
     is_placed = part_writes.are_placed(upload, records)
     members = [node.node_id for node in cluster_selectors.registered_peers()]
     digest = _part_list_digest(completion.parts)

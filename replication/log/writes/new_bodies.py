@@ -19,7 +19,6 @@ from replication.log.writes.body_forwarding import Forwarding
 from replication.log.writes.body_handover import Handover
 from replication.log.writes.body_spool import Spool, SpooledBody
 from rs3gw.common import identity
-from rs3gw.common.releases import Level
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.disks import blobs, two_disk_writes
 from rs3gw.storage.disks.blobs import StagedBody
@@ -94,7 +93,7 @@ def place(bucket: Bucket, body: StagedBody) -> frozenset[str]:
         return frozenset([identity.load().node_id] if body.inline is None else [])
     try:
         if mode != ReplicationMode.ASYNCHRONOUS or not _stays_here(body, mode):
-            _hand_over(body, mode)
+            Handover(body, mode).run()
         else:
             _start_sending(body.sha256_hex, body.spool.size_bytes)
     finally:
@@ -121,7 +120,7 @@ def keep_anywhere(body: StagedBody) -> None:
         if not isinstance(body, SpooledBody):
             body.install()
         elif not body.keepers and not try_to_keep(body):
-            _hand_over(body, ReplicationMode.ASYNCHRONOUS)
+            Handover(body, ReplicationMode.ASYNCHRONOUS).run()
     finally:
         body.discard()
 
@@ -129,7 +128,7 @@ def keep_anywhere(body: StagedBody) -> None:
 def prepare_commit(body: SpooledBody, mode: ReplicationMode) -> None:
     """Store an object's body here, to travel with its event, or else like `place`."""
     if not _stays_here(body, mode, records_later=True):
-        _hand_over(body, mode)
+        Handover(body, mode).run()
 
 
 def try_to_keep(body: SpooledBody, *, records_later: bool = False) -> bool:
@@ -149,13 +148,6 @@ def fetch_tiered_bodies(entry: Entry) -> None:
                 keep_anywhere(receive(chunks, expected_bytes=size_bytes))
 
 
-def _hand_over(body: SpooledBody, mode: ReplicationMode) -> None:
-    # An older member deletes a body whose row is late.
-    if cluster_selectors.nodes_below(Level.V0_4_0):
-        try_to_keep(body)
-    Handover(body, mode).run()
-
-
 def _stays_here(body: SpooledBody, mode: ReplicationMode, *, records_later: bool = False) -> bool:
     """Store a body on this node, unless it has to go to the others first."""
     return not _goes_first(body, mode) and try_to_keep(body, records_later=records_later)
@@ -171,7 +163,7 @@ def _goes_first(body: SpooledBody, mode: ReplicationMode) -> bool:
         margin_bytes = max(MARGIN_FRACTION * total_bytes, MARGIN_BYTES if is_near else 0)
         return write_room.free_bytes(node_id) >= body.spool.size_bytes + margin_bytes
 
-    is_spare = is_near and own not in holders and not cluster_selectors.nodes_below(Level.V0_4_0)
+    is_spare = is_near and own not in holders
     if mode != ReplicationMode.ASYNCHRONOUS:
         return is_spare or not all(map(has_ample_room, others))
     if is_spare and not has_ample_room(own):

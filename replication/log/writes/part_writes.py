@@ -1,12 +1,11 @@
 """Begins multipart uploads and stores their parts, as safely as the bucket's write mode says."""
 
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 
 from cluster import selectors as cluster_selectors
 from cluster.rpc import call_many
 from replication.bodies import body_reads, body_search
-from replication.bodies.body_endpoints import HELD_BODIES, WANTED_BODIES, HeldBodies, OfferedBodies
+from replication.bodies.body_endpoints import HELD_BODIES, HeldBodies, OfferedBodies
 from replication.log.core.durability import copy_rule
 from replication.log.errors import WriteIndeterminate
 from replication.log.writes import (
@@ -16,7 +15,6 @@ from replication.log.writes import (
     upload_sharing,
     write_modes,
 )
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import commit, multipart_parts
 from rs3gw.storage.core.objects import PartInfo
 from rs3gw.storage.disks import body_locations
@@ -62,8 +60,7 @@ def put_part(upload: MultipartUpload, number: int, body: StagedBody) -> PartReco
         StorageFull, WriteRefused: Too few members have room for it, or can be reached.
         WriteIndeterminate: Too few members confirmed it in time.
     """
-    # Without the record, a member deletes its copy after a while.
-    keepers = new_bodies.place(upload.bucket, body) - upload_sharing.members_without_records()
+    keepers = new_bodies.place(upload.bucket, body)
     if not keepers and body.inline is None:
         raise StorageFull
     write_modes.require_not_closed_by_leave()
@@ -99,7 +96,6 @@ def require_bodies(upload: MultipartUpload, parts: Sequence[PartInfo]) -> None:
     elsewhere = [body for body in numbers if not _is_here(body)]
     for first in range(0, len(elsewhere), ASKED_MAX):
         asked = elsewhere[first : first + ASKED_MAX]
-        _renew_at_older_members(asked)
         missing, _ = _missing_at_members(asked)
         # A body may have moved between two answers.
         missing, is_certain = _missing_at_members([one for one in missing if not _is_here(one)])
@@ -116,23 +112,6 @@ def _is_recorded(body: Body) -> bool:
     sha256, size_bytes = body
     pieces = body_locations.file_names([sha256]).get(sha256, {}).keys() - {sha256}
     return body_locations.row_of(sha256)[1] == size_bytes or bool(body_search.readable_from(pieces))
-
-
-@fallback_for(Level.V0_3_0)
-def _renew_at_older_members(bodies: list[Body]) -> None:
-    """Such a member may delete an old part as soon as its upload ends; an offer renews its age."""
-    if older := [one for one in cluster_selectors.registered_peers() if one.level < Level.V0_4_0]:
-        call_many(upload_ends.answering(older), WANTED_BODIES, OfferedBodies(bodies=bodies))
-
-
-@fallback_for(Level.V0_3_0)
-def fetch_from_older_members(upload: MultipartUpload, parts: Sequence[PartRecord]) -> None:
-    """Such a member would delete its parts if this node failed before it had sent their object."""
-    for part in parts if upload_sharing.members_without_records() else ():
-        body = multipart_parts.stored_body(upload, part.info)
-        if part.copies is None and not _is_here(body):
-            with suppress(StorageFull):
-                body_reads.fetch_body(*body)
 
 
 def _is_here(body: Body) -> bool:

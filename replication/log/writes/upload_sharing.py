@@ -27,8 +27,7 @@ from replication.log.member_endpoints import MERGE_UPLOAD, UploadDescription
 from replication.log.sending import link_breakers
 from replication.log.writes import bucket_consistency, upload_ends, upload_records, write_modes
 from rs3gw.common import clock, database, identity
-from rs3gw.common.releases import Level, fallback_for
-from rs3gw.storage import commit, selectors
+from rs3gw.storage import commit
 from rs3gw.storage.errors import NoSuchUpload
 from rs3gw.storage.models import MultipartUpload, UploadPart
 from rs3gw.storage.multipart_parts import PartRecord
@@ -45,15 +44,8 @@ _UNSENT = " UNION ALL ".join(
 )
 
 
-@fallback_for(Level.V0_3_0)
-def members_without_records() -> set[str]:
-    """Return the members that know only the parts that clients sent to them."""
-    return set(cluster_selectors.nodes_below(Level.V0_4_0))
-
-
 def _receivers() -> list[NodeInfo]:
-    left_out = {identity.load().node_id, *members_without_records()}
-    return [node for node in cluster_selectors.routable() if node.node_id not in left_out]
+    return [node for node in cluster_selectors.routable() if not node.is_self]
 
 
 def send_and_wait(
@@ -77,10 +69,10 @@ def send_and_wait(
         MERGE_UPLOAD, requests, timeout_seconds=settings.RS3GW_WRITE_TIMEOUT_SECONDS
     )
     needed, electorate = write_modes.needed_acks(mode), cluster_selectors.electorate()
-    counted = {identity.load().node_id, *members_without_records()}
+    own = identity.load().node_id
 
     def is_enough(answered: Collection[str]) -> bool:
-        confirmed = counted.union(answered)
+        confirmed = {own, *answered}
         has_majority = mode == ReplicationMode.ASYNCHRONOUS or electorate.is_reached(confirmed)
         return has_majority and len(confirmed) >= needed and confirmed.issuperset(keepers)
 
@@ -88,7 +80,7 @@ def send_and_wait(
     for answer in answers.values():
         _raise_if_ended(upload, answer)
     if not is_enough(answers):
-        acked = len(counted.union(answers))
+        acked = len({own, *answers})
         raise WriteIndeterminate(version_id="", acked=acked, needed=max(needed, acked + 1))
     return [part for answer in answers.values() for part in upload_records.parts_of(answer)]
 
@@ -181,12 +173,6 @@ def hand_over(progress: LeaveProgress) -> None:
         ControlError: They do not take them. The node is still leaving.
         LeaveCancelled: An operator cancelled the leave.
     """
-    if (older := members_without_records()) and selectors.open_parts().exists():
-        raise ControlError(
-            "This node has parts of unfinished multipart uploads, which the release of "
-            f"{', '.join(sorted(older))} cannot take over. The node stays. Upgrade the others, or "
-            "complete or abort the uploads; then leave again."
-        )
     report = partial(progress.report, "handing over unfinished uploads")
     deadline, fewest = 0.0, math.inf
     while left := send_missing(on_progress=report):

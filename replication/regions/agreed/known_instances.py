@@ -14,7 +14,6 @@ from replication.regions.core.instance_lines import FIRST, NAME, Card, Followed,
 from rs3gw.common import cache, identity, node_confirmation
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError
-from rs3gw.common.releases import Level
 
 AUTHOR = "instances"
 PURPOSE = "former-pairing"
@@ -33,7 +32,6 @@ def own_card() -> Card:
         begun_ms=instance.begun_ms,
         writer=identity.load().actor,
         is_serving=node.lifecycle in (Lifecycle.ACTIVE, Lifecycle.LEAVING),
-        has_old_nodes=bool(cluster.nodes_below(Level.V0_4_0)),
         address=as_on_card(node.address),
     )
 
@@ -46,12 +44,7 @@ def terms_for(region: str) -> InstanceTerms | None:
     """Return None on an unconfirmed node, which only reads and is no instance yet."""
     if not node_confirmation.is_confirmed():
         return None
-    theirs = followed(region)
-    return InstanceTerms(
-        sender=own_card().to_text(),
-        wanted=theirs.instance,
-        allows_unnamed=theirs.instance == FIRST or bool(theirs.old_nodes),
-    )
+    return InstanceTerms(sender=own_card().to_text(), wanted=followed(region).instance)
 
 
 @cache.cached_until_changed

@@ -23,12 +23,11 @@ from cluster.rpc.membership_endpoints import PING
 from replication.log.sending import event_transport, link_breakers
 from replication.models import ReplicationRegion
 from replication.regions.agreed import known_instances
-from replication.regions.core.instance_lines import FIRST, Card, Refused, State, judge
+from replication.regions.core.instance_lines import Card, Refused, State, judge
 from replication.regions.read_through import region_requests
 from replication.regions.sending import region_routes
 from rs3gw.common import clock, identity, process_state
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.releases import Level, fallback_for
 
 logger = logging.getLogger(__name__)
 MEET_AGAIN_SECONDS = 5.0
@@ -89,11 +88,7 @@ def _is_running_member(node_id: str, card: Card) -> bool:
     node = cluster.member(node_id)
     if node is None or node.lifecycle == Lifecycle.LEFT:
         return False
-    if card.writer:
-        known = node.actor, known_instances.as_on_card(node.address)
-        is_same = known == (card.writer, card.address)
-    else:
-        is_same = node.level < Level.V0_4_0 and not node.is_self
+    is_same = (node.actor, known_instances.as_on_card(node.address)) == (card.writer, card.address)
     if not is_same or node.is_self:
         return is_same
     return bool(call_many([node], PING, None, timeout_seconds=MEMBER_SECONDS).answers)
@@ -108,7 +103,7 @@ def admit(visitor: Visitor) -> None:
 
     def is_followed() -> bool:
         followed = known_instances.followed(region)
-        return not visitor.former_key and followed.includes(visitor.node_id, card)
+        return not visitor.former_key and card.instance == followed.instance
 
     # A node that cannot write its registers still admits and refuses.
     with suppress(Rs3gwError):
@@ -151,16 +146,9 @@ def _meet(visitor: Visitor, card: Card, name: str) -> None:
     cards = {Card.from_text(one["card"]): one["has_member"] for one in replies.answers.values()}
     witnesses = [one for one in cards if one.instance == followed.instance]
     if any(cards[one] for one in witnesses):
-        # Members tell each other their instance, except those of 0.3.0.
-        if not card.writer and not visitor.former_key:
-            old_nodes = (*followed.old_nodes, visitor.node_id)[-REFUSED_MAX:]
-            known_instances.save_followed(region, replace(followed, old_nodes=old_nodes))
         return
     is_unpaired = bool(visitor.former_key)
-    is_alive = bool(witnesses) or (
-        followed.instance == FIRST and not is_unpaired and _is_old_release_alive(replies, card)
-    )
-    verdict = judge(followed, card, is_followed_alive=is_alive, is_unpaired=is_unpaired)
+    verdict = judge(followed, card, is_followed_alive=bool(witnesses), is_unpaired=is_unpaired)
     if verdict is State.FOLLOWED:
         logger.info("%s was restored, and is now the instance %s", region, name)
         known_instances.follow(region, card)
@@ -169,12 +157,6 @@ def _meet(visitor: Visitor, card: Card, name: str) -> None:
         witness = witnesses[0].writer if witnesses else 0
         found = Refused(card=card, node_id=visitor.node_id, witness=witness)
         _doubt(region, name, replace(found, is_unpaired=is_unpaired))
-
-
-@fallback_for(Level.V0_3_0)
-def _is_old_release_alive(replies: Replies[Introduction], card: Card) -> bool:
-    errors = (one for one in replies.errors.values() if isinstance(one, PeerRefused))
-    return not card.has_old_nodes and any(one.status == 404 and not one.body for one in errors)
 
 
 def _doubt(region: str, name: str, found: Refused) -> None:

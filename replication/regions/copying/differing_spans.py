@@ -6,13 +6,11 @@ were all found right keeps the difference of its two sums, and counts as equal w
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from http import HTTPStatus
 from typing import TypeVar
 
 from django.conf import settings
 from django.db.models import F, QuerySet, Sum
 
-from cluster.errors import PeerRefused
 from cluster.rpc import Endpoint, call
 from replication.log.errors import ControlError
 from replication.log.senders import Sender
@@ -38,7 +36,6 @@ from replication.repair.core.sum_arithmetic import (
     differing_ranges,
 )
 from rs3gw.common import clock, process_state
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import commit
 
 Request = TypeVar("Request")
@@ -234,19 +231,9 @@ def _not_ready(region: str) -> ControlError:
 def _call(
     region: str, sender: Sender, endpoint: Endpoint[Request, Answer], request: Request
 ) -> Answer:
-    try:
-        answer = call(remote_index.peer_of(sender).client, endpoint, request)
-    except PeerRefused as refusal:
-        if _keeps_no_bucket_sums(refusal):
-            raise SumsUnusable from None
-        raise
+    answer = call(remote_index.peer_of(sender).client, endpoint, request)
     if not answer["is_ready"]:
         raise _not_ready(region)
     if not answer["is_usable"]:
         raise SumsUnusable
     return answer
-
-
-@fallback_for(Level.V0_3_0)
-def _keeps_no_bucket_sums(refusal: PeerRefused) -> bool:
-    return refusal.status == HTTPStatus.NOT_FOUND

@@ -26,7 +26,6 @@ from replication.regions.core.copy_comparison import (
 from replication.regions.delete_guard.delete_counts import GuardedSender
 from replication.regions.region_endpoints import COPIES
 from replication.regions.transforms.core.event_rewriting import bucket_mapping
-from rs3gw.common.releases import Level, fallback_for
 
 if TYPE_CHECKING:
     from replication.regions.s3_endpoints.sender import S3Sender
@@ -96,7 +95,7 @@ def _ask_by_name(
 ) -> dict[str, Any]:
     question = _question(destination, KeyRange(through_hlc=0, has_same_keys=False), ())
     named = {"items": list(map(item_to_json, items)), "bodies": list(map(item_to_json, bodies))}
-    return _request_comparison(peer_of(sender), question | named)
+    return call(peer_of(sender).client, COPIES, question | named)
 
 
 def peer_of(sender: Sender) -> PeerSender:
@@ -159,7 +158,7 @@ def _compare_with_region(
     if (
         span.has_same_keys
         and is_local
-        and _request_comparison(sender, question).get("is_equal") is True
+        and call(sender.client, COPIES, question).get("is_equal") is True
     ):
         return ComparisonResponse()
     # Only the first answer covers the range and names current versions, so the newest go first.
@@ -179,7 +178,7 @@ def _compare_with_region(
 def _compare_items(
     sender: PeerSender, question: Mapping[str, object], items: Sequence[Item]
 ) -> ComparisonResponse:
-    reply = _request_comparison(sender, {**question, "items": list(map(item_to_json, items))})
+    reply = call(sender.client, COPIES, {**question, "items": list(map(item_to_json, items))})
     return ComparisonResponse(
         until=str(reply["until"]),
         lacking=frozenset(items[int(index)] for index in reply["lacking"]),
@@ -187,16 +186,3 @@ def _compare_items(
         shown=frozenset(items[int(index)] for index in reply["shown"]),
         retained_until_ms={str(key): int(ms) for key, ms in reply.get("retained", ())},
     )
-
-
-def _request_comparison(sender: PeerSender, question: Mapping[str, object]) -> dict[str, Any]:
-    reply = call(sender.client, COPIES, dict(question))
-    if question["keys"] and _ignores_keys(reply):
-        raise SumsUnusable
-    return reply
-
-
-@fallback_for(Level.V0_3_0)
-def _ignores_keys(reply: Mapping[str, object]) -> bool:
-    """One address may lead to nodes of both releases."""
-    return not reply.get("knows_keys")

@@ -10,7 +10,7 @@ FIRST = "first"
 REPLACED_MAX = 64
 FORMER_KEYS_MAX = 6
 NAME = re.compile(r"first|[0-9a-f]{16}")
-_CARD = re.compile(rf"({NAME.pattern}) (\d{{1,14}}) (\d{{1,20}}) ([01])([01]) ([!-~]{{0,300}})")
+_CARD = re.compile(rf"({NAME.pattern}) (\d{{1,14}}) (\d{{1,20}}) ([01])[01] ([!-~]{{0,300}})")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,22 +34,21 @@ class Instance:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Card:
-    """What a node tells a paired region about itself. The defaults are for a node of 0.3.0.
+    """What a node tells a paired region about itself.
 
     Attributes:
         is_serving: False while it joins, when it may not know its instance yet, or has left.
-        has_old_nodes: Some members of its instance run 0.3.0.
     """
 
     instance: str = FIRST
     begun_ms: int = 0
     writer: int = 0
     is_serving: bool = True
-    has_old_nodes: bool = False
     address: str = ""
 
     def to_text(self) -> str:
-        flags = f"{self.is_serving:d}{self.has_old_nodes:d}"
+        # The second flag has no meaning any more, but 0.4.0 reads no card without it.
+        flags = f"{self.is_serving:d}0"
         return f"{self.instance} {self.begun_ms} {self.writer} {flags} {self.address or '-'}"
 
     @classmethod
@@ -63,8 +62,7 @@ class Card:
             begun_ms=int(found[2]),
             writer=int(found[3]),
             is_serving=found[4] == "1",
-            has_old_nodes=found[5] == "1",
-            address=found[6],
+            address=found[5],
         )
 
 
@@ -75,7 +73,6 @@ class Followed:
     Attributes:
         replaced: The instances that were followed before. Only a person brings one back.
         former_keys: Their sealed pairing keys, which serve only to recognise them.
-        old_nodes: Its members that run 0.3.0.
         choice: A random text if a person has chosen it in place of another.
     """
 
@@ -84,11 +81,7 @@ class Followed:
     address: str = ""
     replaced: tuple[str, ...] = ()
     former_keys: tuple[str, ...] = ()
-    old_nodes: tuple[str, ...] = ()
     choice: str = ""
-
-    def includes(self, node_id: str, card: Card) -> bool:
-        return card.instance == self.instance or (not card.writer and node_id in self.old_nodes)
 
     def replaced_by(self, card: Card, choice: str = "") -> "Followed":
         names = [one for one in (*self.replaced, self.instance) if one != card.instance]

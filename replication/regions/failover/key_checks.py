@@ -1,12 +1,11 @@
 """Asks nodes and regions about encryption keys, before this region takes over or erases one."""
 
-from http import HTTPStatus
 from typing import TypedDict
 
 from django.conf import settings
 
 from cluster import selectors as cluster
-from cluster.errors import PeerError, PeerRefused
+from cluster.errors import PeerError, PeerTooOld
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, call_many, json_of
 from replication.log.errors import ControlError
@@ -97,7 +96,7 @@ def first_objection(erasure: Erasure) -> str:
 
 
 def _describe_silence(name: str, error: Exception) -> str:
-    if isinstance(error, PeerRefused) and error.status == HTTPStatus.NOT_FOUND:
+    if isinstance(error, PeerTooOld):
         return f"It waits for {name} to be upgraded."
     return f"It waits for {name}, which does not answer. If that is lost for good, remove it."
 

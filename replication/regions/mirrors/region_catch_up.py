@@ -35,7 +35,6 @@ from replication.regions.sending import region_routes
 from replication.regions.sharing import share_comparison
 from replication.regions.standby import unmirrored_deletes
 from rs3gw.common import clock, hlc, process_state
-from rs3gw.common.releases import Level, fallback_for
 
 # The limits of notices that were stored up to 807d75d1.
 LOST_COUNT_MAX = 10_000
@@ -49,22 +48,14 @@ _resent_for: dict[str, int] = process_state.resettable({})
 _refilled: dict[str, Mirror] = process_state.resettable({})
 
 
-@fallback_for(Level.V0_3_0)
-class _UnusedFields(TypedDict, total=False):
-    """It requires `written` in a request and `lost_count` in an answer, though both say nothing."""
-
-    written: dict[str, int]
-    lost_count: int
-
-
-class Behind(_UnusedFields):
+class Behind(TypedDict):
     since_ms: int
     is_restored: bool
     has_rejoined: bool
     identity: dict[str, Any]
 
 
-class CatchUp(_UnusedFields):
+class CatchUp(TypedDict):
     is_sent: bool
 
 
@@ -163,7 +154,6 @@ def _report_behind(mirror: Mirror, notice: Notice) -> None:
         is_restored=notice.is_restored,
         has_rejoined=notice.has_rejoined,
         identity=asdict(region_identity.load_own()),
-        written={},
     )
     destination = region_routes.region_destination(
         ReplicationRegion.objects.get(name=mirror.region)
@@ -183,7 +173,7 @@ def handle_catch_up(caller: Caller, request: Behind) -> CatchUp:
     """Start to send the caller what it lacks, or report how far that is."""
     mirror = mirror_terms.active_mirror_with(caller.region)
     if mirror is None:
-        return CatchUp(is_sent=False, lost_count=0)
+        return CatchUp(is_sent=False)
     with reject_parse_errors():
         theirs = region_identity.IDENTITIES.decode(request["identity"])
     region_identity.remember(caller.region, theirs)
@@ -199,7 +189,7 @@ def handle_catch_up(caller: Caller, request: Behind) -> CatchUp:
         mirror_notices.save(mirror, Kind.BEHIND_THERE, notice)
         _send_missing(mirror, notice)
         notice = mirror_notices.read(mirror, Kind.BEHIND_THERE) or notice
-    return CatchUp(is_sent=notice.is_sent, lost_count=0)
+    return CatchUp(is_sent=notice.is_sent)
 
 
 def send_settings_changed_as_standby(mirror: Mirror) -> None:

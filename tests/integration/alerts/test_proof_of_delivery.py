@@ -4,8 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from cluster import selectors as cluster
-from rs3gw.alerts import alert_registers, channel_list, selectors, services
+from rs3gw.alerts import channel_list, selectors, services
 from rs3gw.alerts.models import AlertMessage
 from rs3gw.console.checklist import readiness
 from tests.integration.admin_messages import said_after
@@ -83,12 +82,6 @@ def test_mail_counts_only_with_the_server_that_took_it(console, hook, settings):
     )
     console.post("/admin/alerts/mail/", server | {"port": 9})
     assert not is_ticked()
-
-
-def test_node_beside_an_older_one_replicates_no_result(console, hook, monkeypatch):
-    monkeypatch.setattr(cluster, "nodes_below", lambda _: ["node-2"])
-    save(console, hook.url)
-    assert is_ticked() and not alert_registers.DELIVERIES.read_all()
 
 
 def save_rule(console, **changes):

@@ -29,7 +29,7 @@ from replication.log.sending import link_breakers
 from replication.log.writes import body_handover, body_spool, new_bodies
 from replication.models import DropMark
 from rs3gw.common import clock, identity
-from rs3gw.common.releases import CURRENT, Level
+from rs3gw.common.releases import CURRENT
 from rs3gw.storage.disks import blobs
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import RegionFull
@@ -193,16 +193,6 @@ def test_async_or_distant_writer_makes_no_further_request(members, monkeypatch, 
 def test_writer_short_of_room_makes_no_spare_copy(members):
     members.rooms[members.own] = Room(MIB, 2**40)
     assert members.write(ASYNC) == {"first", "second"}
-
-
-def test_older_members_get_only_requests_that_they_know(members, fill_disk):
-    members.nodes |= {
-        name: replace(node(name), metadata={LABEL: str(Level.V0_3_0.value)}) for name in PEERS
-    }
-    assert members.write(QUORUM) == {members.own}
-    fill_disk()
-    assert members.write(QUORUM) == {"first", "second"}
-    assert STORE_BODY.path not in members.paths
 
 
 def test_failed_sync_sends_the_body_to_others(members, monkeypatch):

@@ -12,7 +12,6 @@ import pytest
 
 from cluster import selectors as cluster_selectors
 from cluster.models import Node
-from replication.bodies import body_reads
 from replication.bodies.body_endpoints import HELD_BODIES
 from replication.core.events import ReplicationEvent
 from replication.log import bucket_state, entry_conversion, event_log
@@ -248,8 +247,6 @@ def test_completion_brings_placed_parts_only_to_other_regions(members, upload):
 
     assert entry_conversion.bodies_for_members(event) == []
     assert entry_conversion.bodies_for_members(replace(event, origin_region="far")) == bodies
-    change_member("third", version="0.3.0", metadata={})
-    assert entry_conversion.bodies_for_members(event) == bodies
 
 
 @pytest.mark.parametrize(("copies", "is_placed"), [(None, False), (1, False), (2, True)])
@@ -258,18 +255,6 @@ def test_parts_from_a_weaker_mode_or_an_older_release_still_need_copies(
 ):
     settings.RS3GW_REPLICATION_MODE = "quorum"
     assert part_writes.are_placed(upload, [record(copies=copies)]) == is_placed
-
-
-def test_completion_fetches_the_parts_that_an_older_member_would_delete(
-    members, upload, monkeypatch
-):
-    parts, fetched = [record(1, copies=None), record(2)], []
-    arrive(upload, *parts)
-    members.present = [part.info.sha256 for part in parts]
-    monkeypatch.setattr(body_reads, "fetch_body", lambda name, _: fetched.append(name))
-    change_member("third", version="0.3.0", metadata={})
-    complete(upload)
-    assert fetched == members.present[:1]
 
 
 def test_completion_is_refused_when_the_file_of_a_part_is_gone(members, upload):
@@ -295,12 +280,10 @@ def test_node_does_not_leave_before_the_members_have_its_records(members, upload
     assert members.sent == [("second", [1]), ("third", [1])]
 
 
-def test_member_of_the_release_before_gets_the_records_after_its_upgrade(members, upload):
+def test_member_that_is_too_old_gets_the_records_after_its_upgrade(members, upload):
     current = Node.objects.values("version", "metadata").get(node_id="third")
-    change_member("third", version="0.3.0", metadata={})
+    change_member("third", version="0.3.0", metadata={"rs3gw.level": "5"})
     arrive(upload, record())
     assert members.next_round() == [("second", [1])]
-    with pytest.raises(ControlError, match="Upgrade the others"):
-        upload_sharing.hand_over(PROGRESS)
     change_member("third", **current)
     assert members.next_round() == [("third", [1])]

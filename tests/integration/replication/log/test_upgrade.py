@@ -127,16 +127,30 @@ def test_node_announces_its_level(region, settings):
 
     assert json.loads(refused.content)["code"] == "MalformedBatch"
     for answer in (caller.send("GET", "/_cluster/ping"), refused):
-        assert answer["X-Rs3gw-Level"] == "6"
-    assert conf.configured_labels()["rs3gw.level"] == "6"
+        assert answer["X-Rs3gw-Level"] == "7"
+    assert conf.configured_labels()["rs3gw.level"] == "7"
 
 
-def test_member_that_is_too_old_may_only_keep_the_membership(region, settings):
+def test_node_that_is_too_old_does_not_become_a_member(region, settings):
+    settings.ROOT_URLCONF = "rs3gw.peer_urls"
+    caller = PeerCaller("node-9", settings.RS3GW_CLUSTER_SECRET, level=5)
+
+    for path in ("join", "gossip", "heartbeat"):
+        refused = caller.post(path, {})
+        assert refused.status_code == 503
+        assert "runs 0.3.0" in refused.json()["message"]
+        assert "Install 0.4.0 on node-9 first" in refused.json()["message"]
+
+
+@pytest.mark.parametrize(
+    ("level", "labels"), [(None, {"rs3gw.features": "gate promises"}), (5, {"rs3gw.level": "5"})]
+)
+def test_member_that_is_too_old_may_only_keep_the_membership(region, settings, level, labels):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     region.add("node-2", OTHER)
-    Node.objects.filter(node_id="node-2").update(metadata={"rs3gw.features": "gate promises"})
+    Node.objects.filter(node_id="node-2").update(metadata=labels)
     selectors.invalidate_cache()
-    caller = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET, level=None)
+    caller = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET, level=level)
     path = "/_cluster/frontier"
 
     refused = caller.send("GET", path)
@@ -150,7 +164,7 @@ def test_member_that_is_too_old_may_only_keep_the_membership(region, settings):
     assert caller.send("GET", path, headers=upgraded).status_code == 200
 
 
-@pytest.mark.parametrize(("level", "status"), [(None, 503), (5, 200), (6, 200), (7, 200)])
+@pytest.mark.parametrize(("level", "status"), [(None, 503), (5, 503), (6, 200), (7, 200), (8, 200)])
 def test_region_may_send_changes_unless_it_is_too_old(region, settings, level, status):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     region_writes.save_region(name="eu-west-1", endpoints=["127.0.0.2:9"], pairing_key="p" * 43)

@@ -6,7 +6,6 @@ from uuid import uuid4
 
 import pytest
 
-from cluster.errors import PeerRefused
 from cluster.rpc import call
 from replication.log.sending import event_transport
 from replication.log.writes import object_writes
@@ -376,11 +375,8 @@ def test_comparison_waits_for_sums_that_are_being_computed(sites, compare, monke
     assert compare().is_equal
 
 
-def test_region_without_sums_is_compared_by_key(sites, compare, monkeypatch):
-    def not_found(*_):
-        raise PeerRefused(EU, 404, b"")
-
-    monkeypatch.setattr(differing_spans, "call", not_found)
+def test_region_without_usable_sums_is_compared_by_key(sites, compare, monkeypatch):
+    monkeypatch.setattr(differing_spans, "call", lambda *_: {"is_ready": True, "is_usable": False})
     fill(sites[0], 0, 300)
     copy(sites, None)
     lose(sites[1], "k00z")

@@ -8,7 +8,6 @@ import pytest
 from cluster.services import leave_progress
 from replication.bodies import (
     body_holders,
-    copy_proofs,
 )
 from replication.log.errors import ControlError, WriteRefused
 from replication.models import (
@@ -99,16 +98,6 @@ def test_leave_replaces_a_damaged_copy_that_a_table_counts(region, put):
     region.change("node-1", state="leaving")
     leave_handover.drain_and_wait(Progress([]))
     assert three.bodies[sha256] == data
-
-
-def test_leave_hands_over_to_a_member_without_a_table(region, put):
-    (other,) = region.add("node-2")
-    region.change("node-2", metadata={})
-    sha256, data, _ = put("a")
-    region.change("node-1", state="leaving")
-    leave_handover.drain_and_wait(Progress([]))
-    assert other.bodies[sha256] == data
-    assert copy_proofs.PROVE_BODIES.path not in other.asked
 
 
 def test_leaving_node_hands_over_each_write_that_it_accepts(region, put):

@@ -43,7 +43,7 @@ def test_job_ends_when_the_holders_have_fetched_and_the_spare_copy_is_gone(regio
 
 
 @pytest.mark.parametrize(
-    "trouble", ["down", "unneeded", "few", "damaged", "wrong table", "no table", "own table"]
+    "trouble", ["down", "unneeded", "few", "damaged", "wrong table", "too old", "own table"]
 )
 def test_spare_copy_stays_while_a_holder_is_in_doubt(region, spare, settings, monkeypatch, trouble):
     sha256, data, three = spare
@@ -56,8 +56,8 @@ def test_spare_copy_stays_while_a_holder_is_in_doubt(region, spare, settings, mo
         three.take((sha256, bytes(len(data))))
     elif trouble == "wrong table":
         three.wrong_table, three.bodies = three.table(), {}
-    elif trouble == "no table":
-        region.change("node-3", metadata={})
+    elif trouble == "too old":
+        region.change("node-3", metadata={"rs3gw.level": "5"})
     elif trouble == "own table":
         monkeypatch.setattr(body_locations, "is_whole", lambda *_: False)
     region.settle()
