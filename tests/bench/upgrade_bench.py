@@ -1,4 +1,4 @@
-"""How long a node of the last release is down for its upgrade.
+"""How long a node of 0.3.0 is down for its upgrade.
 
     python -m tests.bench.upgrade_bench OBJECTS
 

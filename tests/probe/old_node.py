@@ -1,4 +1,4 @@
-"""A node of the release before this one, whose SQLite database is filled by SQL."""
+"""A node of 0.3.0, whose SQLite database is filled by SQL."""
 
 import sqlite3
 import subprocess

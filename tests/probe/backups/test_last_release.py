@@ -1,4 +1,4 @@
-"""A backup of the release before this one restores, and the next backup uses its packs."""
+"""A backup of 0.3.0 or 0.4.0 restores, and the next backup uses its packs."""
 
 import os
 import shutil
@@ -7,13 +7,14 @@ import pytest
 
 from tests.probe.cluster import MANAGE
 from tests.probe.old_node import BUCKET, OldNode
-from tests.probe.released_code import FORMAT_5, code_of
+from tests.probe.released_code import FORMAT_5, FORMAT_6, code_of
 
 pytestmark = pytest.mark.timeout(900)
 
 
-def test_old_backup_restores_and_its_packs_are_used_again(tmp_path):
-    node, old = OldNode(tmp_path), code_of(FORMAT_5, tmp_path / "code")
+@pytest.mark.parametrize("commit", [FORMAT_5, FORMAT_6], ids=["0.3.0", "0.4.0"])
+def test_old_backup_restores_and_its_packs_are_used_again(tmp_path, commit):
+    node, old = OldNode(tmp_path), code_of(commit, tmp_path / "code")
     folder, key = tmp_path / "backups", ("--key-file", tmp_path / "key")
     key[1].write_text(os.urandom(32).hex())
     bodies = {str(size): os.urandom(size) for size in (100, 100_000, 20_000_000)}

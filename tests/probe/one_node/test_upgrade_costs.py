@@ -1,4 +1,4 @@
-"""An upgrade from the last release does the same work beside few objects and beside many.
+"""An upgrade from 0.3.0 does the same work beside few objects and beside many.
 
 If this fails, a migration or a step of the start reads a table that grows with the objects. Add
 a new table instead, and let the worker fill it.

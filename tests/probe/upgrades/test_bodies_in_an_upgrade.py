@@ -1,12 +1,17 @@
-"""A region with fewer copies than nodes is upgraded node by node under load, and nothing moves."""
+"""A region with fewer copies than nodes is upgraded, and nothing moves.
+
+From 0.4.0 that happens node by node under load, and from 0.3.0 while all nodes are stopped.
+"""
 
 import hashlib
 from collections import defaultdict
 from pathlib import Path
 
+import pytest
+
 from tests.probe.cluster import MANAGE, LightCluster, wait_until
 from tests.probe.objects import body_of, put_many, wait_for_bodies
-from tests.probe.released_code import FORMAT_5, code_of
+from tests.probe.released_code import FORMAT_5, FORMAT_6, code_of
 from tests.probe.writers import Writers
 
 BUCKET, BODY_BYTES = "photos", 40_000
@@ -36,9 +41,26 @@ def upgrade_under_load(region, node):
     return writers.acknowledged
 
 
-def test_upgrade_moves_nothing_and_drops_only_spare_copies(clusters, tmp_path):
+def upgrade_node_by_node(region):
+    return {node["node_id"]: upgrade_under_load(region, node) for node in region.nodes}
+
+
+def upgrade_at_once(region):
+    region.kill()
+    region.command("up", "--detach")
+    return {}
+
+
+@pytest.mark.parametrize(
+    ("commit", "old_copies", "upgrade"),
+    [(FORMAT_5, {2, 3}, upgrade_at_once), (FORMAT_6, {2}, upgrade_node_by_node)],
+    ids=["0.3.0", "0.4.0"],
+)
+def test_upgrade_moves_nothing_and_drops_only_spare_copies(
+    clusters, tmp_path, commit, old_copies, upgrade
+):
     clusters.end()
-    words, manage = ("--replication-factor", "2"), code_of(FORMAT_5, tmp_path / "code")
+    words, manage = ("--replication-factor", "2"), code_of(commit, tmp_path / "code")
     with LightCluster(topology="us-east-1:3", mode="quorum", words=words, manage=manage) as region:
         first, second = map(region.s3, region.nodes[:2])
         for name in (BUCKET, *(node["node_id"] for node in region.nodes)):
@@ -50,11 +72,11 @@ def test_upgrade_moves_nothing_and_drops_only_spare_copies(clusters, tmp_path):
         part = body_of("part", BODY_BYTES)
         tag = first.upload_part(**upload, PartNumber=1, Body=part)["ETag"]
         wait_until(lambda: not region.waiting_events(region.nodes[0]), 30, "all is sent")
+        wait_until(lambda: copies(region, old) == old_copies, 90, "the copies are in place")
         before = places(region, old)
-        assert copies(region, old) == {2, 3}
 
         region.manage_file = MANAGE
-        written = {node["node_id"]: upgrade_under_load(region, node) for node in region.nodes}
+        written = upgrade(region)
         listed = {"Parts": [{"PartNumber": 1, "ETag": tag}]}
         second.complete_multipart_upload(**upload, MultipartUpload=listed)
 

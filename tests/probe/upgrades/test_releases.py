@@ -11,7 +11,15 @@ import pytest
 
 from tests.probe.cluster import MANAGE, LightCluster, wait_until
 from tests.probe.objects import body_of, list_all, wait_for_bodies
-from tests.probe.released_code import FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, RELEASED, code_of
+from tests.probe.released_code import (
+    FORMAT_2,
+    FORMAT_3,
+    FORMAT_4,
+    FORMAT_5,
+    FORMAT_6,
+    RELEASED,
+    code_of,
+)
 from tests.probe.shop import BUCKET, StoredData
 from tests.server_process import without_settings
 
@@ -49,9 +57,9 @@ def write(region, node, stored, prefix):
         region.s3(node).put_object(Bucket=BUCKET, Key=key, Body=stored.bodies[key])
 
 
-# The next test opens the data of FORMAT_4.
+# The next test opens the data of FORMAT_4 and FORMAT_5.
 @pytest.mark.parametrize(
-    "commit", [RELEASED, FORMAT_2, FORMAT_3, FORMAT_5], ids=lambda one: one[:8]
+    "commit", [RELEASED, FORMAT_2, FORMAT_3, FORMAT_6], ids=lambda one: one[:8]
 )
 def test_stopped_region_is_upgraded_with_its_unsent_changes(start, tmp_path, commit):
     region = start(commit, 2)
@@ -69,13 +77,14 @@ def test_stopped_region_is_upgraded_with_its_unsent_changes(start, tmp_path, com
     region.command("up", "--detach")
 
     assert status == 0
-    if commit != FORMAT_5:
+    if commit != FORMAT_6:
         assert checks[f"Release of {others[0]['node_id']}"]["verdict"] == "warning"
     stored.check({"unsent/2000"})
 
 
-def test_changes_wait_for_neighbours_that_are_too_old(start, tmp_path):
-    region = start(FORMAT_4, 2)
+@pytest.mark.parametrize("commit", [FORMAT_4, FORMAT_5], ids=lambda one: one[:8])
+def test_changes_wait_for_neighbours_that_are_too_old(start, tmp_path, commit):
+    region = start(commit, 2)
     new, old, far = region.nodes
     stored = StoredData(region, new, tmp_path)
     for node in (old, far):
