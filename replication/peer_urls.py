@@ -23,7 +23,7 @@ from replication.regions.sync_status import freshness, region_watch, statement_a
 from replication.repair import peer_views as repair
 from replication.repair.anti_entropy import index_fingerprint
 from replication.repair.healing import unreadable_bodies
-from replication.repair.protection import goal_progress
+from replication.repair.protection import goal_progress, machine_drawing
 
 urlpatterns = [
     path("events", log.events),
@@ -64,7 +64,7 @@ urlpatterns = [
         read_answers.handle_piece_request,
     ),
     *routes(unreadable_bodies.handle_missing_bodies),
-    *routes(goal_progress.handle_progress_request),
+    *routes(goal_progress.handle_progress_request, machine_drawing.handle_disks_request),
     *routes(sum_answers.handle_check, sum_answers.handle_question),
     *routes(instance_meetings.introduce),
     *routes(member_exchange.handle_exchange, member_exchange.handle_member_request),

@@ -99,7 +99,12 @@ from replication.repair import eviction, index_repair, returned_members, writer_
 from replication.repair.anti_entropy import comparison_jobs, missing_events
 from replication.repair.healing import disk_reports, leave_handover, scrub
 from replication.repair.placement import map_versions, node_maintenance, room_checks
-from replication.repair.protection import goal_status, protection_goal, repair_progress
+from replication.repair.protection import (
+    goal_status,
+    protection_goal,
+    repair_progress,
+    shared_disks,
+)
 from rs3gw.alerts import alert_registers, measuring
 from rs3gw.backup.on_disks import index_changes
 from rs3gw.backup_status import backup_registers, index_copies, node_backups
@@ -155,7 +160,7 @@ from rs3gw.storage.disks import (
 )
 from rs3gw.storage.models import Bucket
 from rs3gw.teams import invitations
-from rs3gw.usage import team_usage
+from rs3gw.usage import member_figures, team_usage
 
 
 def connect() -> None:
@@ -186,6 +191,7 @@ def _connect_membership() -> None:
     disk_space.own_room_bytes.connect(lambda: member_room.own_room().free_bytes)
     body_holders.stored_map.connect(map_versions.stored)
     body_holders.stored_piece_map.connect(map_versions.stored_piece_map)
+    shared_disks.file_systems.connect(member_figures.current_disk_ids)
     goal_status.index_backup.connect(index_copies.status)
     body_holders.protection_goal.connect(protection_goal.current)
     body_holders.under_maintenance.connect(node_maintenance.current)

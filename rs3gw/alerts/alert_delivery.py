@@ -22,6 +22,7 @@ from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.environment.mail_server import MailServer
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.prepared_query import prepared
+from rs3gw.conditions.core import declared
 
 logger = logging.getLogger(__name__)
 PENDING_MAX = 200
@@ -54,7 +55,10 @@ def enqueue(rule: Rule, step: Transition, listeners: Sequence[Channel], now: flo
     failure = alert_causes.UNKNOWN
     if step.state.fires:
         failure = alert_causes.failure_of(rule.measure, step.state.about)
-    document = alert_message.build_message(rule, step, origin_fields(now), *failure)
+    origin, drive = origin_fields(now), alert_causes.drive_of(rule.measure, step.state)
+    if rule.measure == declared.DISK_FAILED.id:
+        origin["page"] = f"{mail.admin_url()}disks/"
+    document = alert_message.build_message(rule, step, origin, *failure, drive=drive)
     for channel in listeners:
         AlertMessage.objects.get_or_create(
             message_id=alert_message.message_id(channel.name, step),

@@ -48,7 +48,8 @@ class Alert:
     @property
     def text(self) -> str:
         failure = alert_causes.failure_of(self.rule.measure, self.state.about)
-        return alert_text(self.rule, self.state, failure.cause if self.state.fires else "")
+        drive = alert_causes.drive_of(self.rule.measure, self.state)
+        return alert_text(self.rule, self.state, failure.cause if self.state.fires else "", drive)
 
     @property
     def tone(self) -> str:

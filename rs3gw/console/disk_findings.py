@@ -8,14 +8,15 @@ from django.conf import settings
 from cluster import selectors as cluster
 from cluster.core.node import NodeInfo
 from replication.bodies import body_holders, region_bodies
+from replication.repair.core.disk_advice import PARTLY_READABLE, DiskProblem
 from replication.repair.healing import disk_reports
-from replication.repair.healing.disk_reports import DATA_DIRECTORY_FULL, SHARED, DiskProblem
+from replication.repair.healing.disk_reports import DATA_DIRECTORY_FULL, SHARED
 from rs3gw.common import identity
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
-from rs3gw.storage.core.disk_states import separate_sizes
+from rs3gw.storage.core.disk_states import DiskUse, separate_sizes
 from rs3gw.storage.disks import disk_list, unknown_files
 
 _STATES = {
@@ -47,8 +48,9 @@ def failed_disk_counts() -> dict[str, int]:
 def disk_findings() -> Iterator[Finding]:
     own = identity.load().node_id
     for node_id, problems in disk_reports.problems_by_node().items():
-        for problem in problems:
-            node = None if node_id == own else cluster.member(node_id)
+        for problem in (one for one in problems if not one.get("is_being_read")):
+            # The page of every node has the steps for a failed disk.
+            node = None if node_id == own or problem["has_failed"] else cluster.member(node_id)
             finding = _disk_finding(node_id, problem).found_by(node_id)
             yield replace(finding, buttons=disks_button(node, "Open disks"))
 
@@ -83,6 +85,8 @@ def _disk_finding(node_id: str, disk: DiskProblem) -> Finding:
     if not disk["has_failed"]:
         return declared.DISK_LIMITED.finding(headline, disk["problem"], about=path)
     tone, headline, advice = _describe_failure(headline, disk)
+    if (drive := disk.get("drive")) and disk["kind"] != DiskUse.REPLACED:
+        advice = f"Its drive is {drive}. {advice}"
     return declared.DISK_FAILED.finding(headline, advice=advice, about=path, tone=tone)
 
 
@@ -95,7 +99,8 @@ def _describe_failure(headline: str, disk: DiskProblem) -> tuple[str, str, str]:
         detail = f"{disk['problem']} {elsewhere} {_repair_text(disk)}"
         return "bad", f"{headline}: {objects} unreadable here", detail
     objects = "1 object has" if count == 1 else f"{count:,} objects have"
-    return "bad", f"{headline}: {objects} fewer copies", f"{disk['problem']} {_repair_text(disk)}"
+    lack = "less protection" if body_holders.current_plan().pieces else "fewer copies"
+    return "bad", f"{headline}: {objects} {lack}", f"{disk['problem']} {_repair_text(disk)}"
 
 
 def other_regions_text() -> str:
@@ -110,11 +115,11 @@ def _was_only_copy(disk: DiskProblem) -> bool:
     copies: int = min(cluster.quorum_size(), body_holders.replication_factor())
     if plan := body_holders.current_plan().pieces:
         copies = plan.copies
-    return copies <= 1 and disk["kind"] not in ("read_only", "failing")
+    return copies <= 1 and disk["kind"] not in PARTLY_READABLE
 
 
 def _repair_text(disk: DiskProblem) -> str:
     if disk["seconds_left"] is None:
         return disk["job_problem"] or "The node is looking for other copies of these objects."
     left = format_duration(max(1, disk["seconds_left"]))
-    return f"Copying these objects to the node's other disks takes about {left} more."
+    return f"Rebuilding its files takes about {left} more."

@@ -1,6 +1,7 @@
 """The page "Nodes": their state, approval of new ones, and draining or removing them."""
 
 import os
+import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
@@ -45,6 +46,7 @@ from rs3gw.console.disk_findings import disks_button, failed_disk_counts
 from rs3gw.console.tiles import Tile
 from rs3gw.monitoring.core.state_facts import NodeFacts
 from rs3gw.monitoring.link_and_node_states import node_facts
+from rs3gw.storage.disks import disk_list
 from rs3gw.storage.selectors import total_usage
 
 PERMISSIONS = dict.fromkeys(Step, "cluster.change_node") | {
@@ -169,6 +171,7 @@ def maintenance_page(request: HttpRequest) -> HttpResponse:
         "title": "Replace a disk, back up, upgrade",
         "nodes": node_facts(selectors.members()),
         "data_dir": settings.RS3GW_DATA_DIR,
+        "disk_paths": ",".join(shlex.quote(d.path) for d in disk_list.all_disks() if d.path),
         "is_service": is_service,
         "key_file": systemd_node.SETTINGS.with_name("backup.key") if is_service else "backup.key",
     }

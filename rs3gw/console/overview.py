@@ -21,7 +21,7 @@ from rs3gw.console import replication_map
 from rs3gw.console.assessment import assess
 from rs3gw.console.checklist import checklist_items
 from rs3gw.console.core.charts import Chart, Sparkline, lag_chart, sparkline
-from rs3gw.console.first_steps import first_step, step_towards_production
+from rs3gw.console.first_steps import first_step, step_for_disks, step_towards_production
 from rs3gw.console.storage_tiles import storage_tiles, unresponsive_nodes_text
 from rs3gw.console.tiles import overview_tiles
 from rs3gw.monitoring.core.state_facts import LinkFacts
@@ -79,7 +79,9 @@ def overview_page(request: HttpRequest) -> HttpResponse:
         "paused": [region.name for region in regions if region.pause],
         "verdict": state.headline,
         "is_alone": is_alone,
-        "step": first_step() or (step_towards_production(checklist()) if is_alone else None),
+        "step": step_for_disks(state.protection)
+        or first_step()
+        or (step_towards_production(checklist()) if is_alone else None),
         "read_checklist": checklist,
         "may_dismiss": request.user.has_perm(checklist_items.PERMISSION),
         "storage_tiles": storage_tiles(storage, is_brief=is_alone),

@@ -188,14 +188,15 @@ def _redundancy_findings() -> Iterator[Finding]:
     summary, elsewhere = body_health.summary(), other_regions_text()
     if lost := summary.lost + summary.damaged + summary.damaged_entries:
         model = "replication_healingitem" if summary.lost else "replication_damagedbody"
-        button = changelist_button("Show them", model, "?kind__exact=fetch" if summary.lost else "")
+        button = changelist_button("Show the files" if summary.lost else "Show them", model, "")
+        objects = Button("Name the objects", "admin:lost-objects", permission="cluster.view_node")
         detail = declared.BODIES_LOST.advice
         if elsewhere:
             detail = f"{elsewhere} For the others, start the nodes that are down, or use a backup."
         yield declared.BODIES_LOST.finding(
             f"Objects without a readable copy: {lost:,}",
             advice=detail,
-            buttons=[button],
+            buttons=[objects, button] if summary.lost else [button],
             value=lost,
         )
     if goal_status.has_pieces_without_goal():

@@ -9,7 +9,7 @@ from replication.repair.healing.disk_reports import DiskReport
 
 METRIC_LABELS = ("disk", "path")
 _GAUGES: tuple[tuple[str, str, Callable[[DiskReport], float]], ...] = (
-    ("rs3gw_disk_failed", "1 while a disk has failed.", lambda disk: disk.has_failed),
+    ("rs3gw_disk_failed", "1 while a disk has failed.", disk_reports.needs_attention),
     ("rs3gw_disk_size_bytes", "Size of a disk.", lambda disk: disk.total_bytes),
     (
         "rs3gw_disk_free_bytes",
@@ -29,10 +29,11 @@ def collect() -> Iterator[Metric]:
     for name, text, value_of in _GAUGES:
         gauge = GaugeMetricFamily(name, text, labels=METRIC_LABELS)
         for disk in disks:
-            gauge.add_metric([disk.id, disk.path], value_of(disk))
+            # With another label, a disk that was given up would raise a second alert.
+            gauge.add_metric([disk.id, disk.path or disk.former_path], value_of(disk))
         yield gauge
     labels = ["disk", "path", "state", "use"]
     states = GaugeMetricFamily("rs3gw_disk_state", "1 for the state of a disk.", labels=labels)
     for disk in disks:
-        states.add_metric([disk.id, disk.path, disk.state, disk.use], 1)
+        states.add_metric([disk.id, disk.path or disk.former_path, disk.state, disk.use], 1)
     yield states

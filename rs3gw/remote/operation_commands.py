@@ -13,6 +13,7 @@ import click
 from rs3gw.common.json_text import read_json
 from rs3gw.common.text_files import BOM
 from rs3gw.remote import (
+    disk_guides,
     invocation,
     option_help,
     printing,
@@ -30,6 +31,10 @@ CHECKS: Mapping[str, Callable[[Any], bool]] = {
     "regions test": lambda test: test["verdict"] != "failed",
 }
 _CHECK = flag("--check", "Exit with status 1 unless all is well.")
+_WARNINGS: dict[str, terminal_views.View] = {
+    "rules": terminal_views.rule_warnings,
+    "disks": disk_guides.warnings,
+}
 
 
 def params_of(operation: Operation) -> list[click.Parameter]:
@@ -57,9 +62,9 @@ def run(operation: Operation, /, **params: Any) -> None:
     # Files are read first: on a node, root then becomes the node's user.
     response = _send(operation, _request_fields(operation, given))
     invocation.show(response, _piped_view(operation), terminal_views.of(operation))
-    if operation.command == "rules" and invocation.reader() is not invocation.Reader.PERSON:
+    if operation.command in _WARNINGS and invocation.reader() is not invocation.Reader.PERSON:
         # Programs read the columns of this table, so its warnings go elsewhere.
-        for line in () if invocation.is_json() else terminal_views.rule_warnings(response):
+        for line in () if invocation.is_json() else _WARNINGS[operation.command](response):
             click.echo(line, err=True)
     # Their former names always check.
     is_checked |= operation.command in CHECKS and invocation.command_name() != operation.command

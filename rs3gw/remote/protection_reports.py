@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from rs3gw.common.units import format_bytes, format_duration
-from rs3gw.remote import shared_reports
+from rs3gw.remote import disk_guides, shared_reports
 from rs3gw.remote.shared_reports import Report
 
 
@@ -11,6 +11,9 @@ def status(found: Report) -> Iterator[str]:
     wanted = found["wanted"]
     yield f"Wanted:   {_summary(wanted)}"
     yield f"Counted:  {' '.join(shared_reports.protection(found))}"
+    if guide := found.get("guide"):
+        further = guide["detail"].removeprefix(found["detail"]).strip()
+        yield f"Safe:     {guide['headline']}. {further}".rstrip()
     if found.get("uncoded_bytes"):
         yield f"To code:  {format_bytes(found['uncoded_bytes'])}"
     yield from _space(wanted)
@@ -19,6 +22,8 @@ def status(found: Report) -> Iterator[str]:
     yield from _not_covered(wanted)
     if not wanted["is_set"]:
         yield "This follows RS3GW_REPLICATION_FACTOR. `rs3gw protection set` changes it."
+    if guide:
+        yield from disk_guides.steps(guide)
 
 
 def change(found: Report) -> Iterator[str]:

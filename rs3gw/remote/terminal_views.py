@@ -7,7 +7,7 @@ from typing import Any
 
 from rs3gw.common.build_info import format_release
 from rs3gw.common.units import format_exact_rate
-from rs3gw.remote import printing, protection_reports, shared_reports
+from rs3gw.remote import disk_guides, printing, protection_reports, shared_reports
 from rs3gw.remote.for_people import cell, details, table
 from rs3gw.remote.operations import Operation
 from rs3gw.remote.printing import format_cell, rows_in
@@ -36,6 +36,16 @@ def _one(fields: str, *advice: str) -> View:
 
 def _steps(group: str, steps: str, view: View) -> dict[str, View]:
     return {f"{group} {step}": view for step in steps.split()}
+
+
+def _disks(response: Response) -> Iterator[str]:
+    fields = (
+        "id path drive use state free_bytes size=total_bytes at_risk=objects_at_risk job_percent "
+        "problem job_problem"
+    )
+    rows = list(map(disk_guides.row_for_people, response["results"]))
+    yield from _list(fields, shared_reports.NO_DISKS)({"results": rows})
+    yield from disk_guides.summary(response)
 
 
 def _status(status: Response) -> Iterator[str]:
@@ -259,11 +269,7 @@ VIEWS: Mapping[str, View] = {
     "alerts": _alerts,
     **_steps("alerts", "mute unmute", _muted),
     "alerts channels": _list("name place format is_enabled same_as sent_at error"),
-    "disks": _list(
-        "id path use state free_bytes size=total_bytes at_risk=objects_at_risk job_percent "
-        "problem job_problem",
-        shared_reports.NO_DISKS,
-    ),
+    "disks": _disks,
     **_steps("disks", "add drain replace", lambda _: ["Started. `rs3gw disks` shows progress."]),
     "disks lost": _list(
         "bucket key version_id size_bytes other_copy=has_other_copy other_region",

@@ -1,6 +1,6 @@
 """Asks the members for their disk space and request rates, and keeps the answers in memory.
 
-They are asked only while somebody reads the overview.
+They are asked only while somebody reads the overview, the disks or the protection.
 """
 
 import hashlib
@@ -12,6 +12,7 @@ from typing import NotRequired, TypedDict
 
 from django.conf import settings
 
+from cluster import selectors as cluster
 from cluster.core.node import Liveness, NodeInfo
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, json_of, start_calls
@@ -154,6 +155,14 @@ def known_disk_ids() -> dict[str, str]:
     disks = {name: answer.figures["disk"] for name, answer in _store.read().items()}
     ids = {name: disk["id"] for name, disk in disks.items() if disk}
     return ids and {**ids, identity.load().node_id: _disk_id()}
+
+
+def current_disk_ids() -> dict[str, str]:
+    """Like `known_disk_ids`, after asking the present members."""
+    peers = cluster.peers()
+    latest_peer_figures(peers)
+    members = {identity.load().node_id, *(peer.node_id for peer in peers)}
+    return {node_id: name for node_id, name in known_disk_ids().items() if node_id in members}
 
 
 def _save(node_id: str, figures: NodeFigures) -> None:

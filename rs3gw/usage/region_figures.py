@@ -111,7 +111,7 @@ def storage_figures() -> StorageFigures:
         free_bytes=free_bytes,
         disk_free_bytes=sum(disk["free_bytes"] for disk in distinct.values()) if disks else None,
         disk_total_bytes=sum(disk["total_bytes"] for disk in distinct.values()) if disks else None,
-        disk_count=sum(plan.working_disks.values()) if plan else len(distinct),
+        disk_count=_count_disks(disks),
         scheme=str(plan.scheme) if plan and plan.scheme else "",
         copy_count=wanted_copies(body_holders.current_plan(), body_holders.replication_factor()),
         growth_bytes_per_day=None if growth is None else round(growth),
@@ -122,6 +122,16 @@ def storage_figures() -> StorageFigures:
         node_count=len(peers) + 1,
         silent_nodes=silent,
     )
+
+
+def _count_disks(figures: Mapping[str, DiskFigures]) -> int:
+    """Count the working disks of these nodes. Disks that several nodes share count once."""
+    working = {
+        node.node_id: sum(size > 0 for size in node.disks)
+        for node in body_holders.current_inputs().nodes
+        if node.disks
+    }
+    return sum({disk["id"]: working.get(name, 1) for name, disk in figures.items()}.values())
 
 
 def _age_seconds(peer: NodeInfo, answer: Answer | None) -> float | None:

@@ -11,10 +11,19 @@ from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import redirect
 
+from cluster import selectors as cluster
 from cluster.services import disk_space
+from replication.bodies import copy_counts
 from replication.models import HealingJob
+from replication.repair.core.disk_advice import DiskStep
 from replication.repair.healing import disk_jobs, disk_reports, lost_objects
 from replication.repair.healing.disk_reports import DiskReport
+from replication.repair.protection import (
+    degraded_objects,
+    disk_guide,
+    goal_status,
+    protection_status,
+)
 from rs3gw.common import identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import parse_count
@@ -28,6 +37,7 @@ from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, data_folder
 from rs3gw.storage.errors import NoSuchDisk
 
 MAY_DRAIN = "replication.change_healingjob"
+UNREADABLE_SHOWN = 5
 STATE_LABELS = {
     DiskState.OK: ("Works", "ok"),
     DiskState.FULL: ("Full", "warn"),
@@ -138,8 +148,14 @@ def disks_page(request: HttpRequest) -> HttpResponse:
     free_bytes, total_bytes = disk_space.measure_data_directory()
     has_files = bool(body_locations.bodies_on(DATA_DIRECTORY_ID, limit=1))
     can_drain = rows and DATA_DIRECTORY_ID not in jobs and has_files
+    guide = disk_guide.current(protection_status.current())
     context = {
-        "title": f"Disks of {identity.load().node_id}",
+        "title": "Disks",
+        "node_id": identity.load().node_id,
+        "guide": guide,
+        "is_coded": goal_status.current_plan().scheme is not None,
+        "steps": [(step, _button_for(step)) for step in guide.steps],
+        "unreadable": degraded_objects.unreadable(copy_counts.tally(), UNREADABLE_SHOWN),
         "rows": rows,
         "add": _button("Add a disk", "add", "new"),
         "data_directory": {
@@ -150,13 +166,25 @@ def disks_page(request: HttpRequest) -> HttpResponse:
             "buttons": [_button("Drain", "drain", DATA_DIRECTORY_ID)] if can_drain else [],
         },
     }
-    return respond(request, "replication/disks.html", context, live=("disks",))
+    return respond(request, "replication/disks.html", context, live=("disk_guide", "disks"))
+
+
+def _button_for(step: DiskStep) -> Button | None:
+    """Only its own node can replace a disk, so the button may lead to the admin of that node."""
+    if step.node_id == identity.load().node_id:
+        return _button("Use the new disk", "replace", step.disk_id)
+    node = cluster.member(step.node_id)
+    if node is None or not node.admin_url.startswith(("http://", "https://")):
+        return None
+    return Button(f"Continue on {step.node_id}", url=f"{node.admin_url}disks/")
 
 
 def _row(disk: DiskReport, job: HealingJob | None) -> DiskRow:
     label, tone = STATE_LABELS[disk.state]
     if disk.use in USE_LABELS and not (disk.use == DiskUse.DRAINING and disk.has_failed):
         label, tone = USE_LABELS[disk.use]
+    elif disk.is_being_read:
+        label, tone = "Being read", "info"
     if disk.use == DiskUse.REPLACED:
         steps = []
     elif disk.has_failed or disk.use == DiskUse.DRAINED:
@@ -218,5 +246,5 @@ def _path_of(disk_id: str) -> str:
 @permission_required("cluster.view_node", raise_exception=True)
 def lost_objects_page(request: HttpRequest) -> HttpResponse:
     found = lost_objects.page(parse_count(request.GET.get("after", "")) or 0)
-    context = {"title": "Objects that were on failed disks", "found": found}
+    context = {"title": "Objects that are lost, or were on failed disks", "found": found}
     return respond(request, "replication/lost_objects.html", context)

@@ -7,9 +7,11 @@ from replication.log.errors import ControlError
 from replication.repair.admin.protection_form import form_for
 from replication.repair.protection import (
     degraded_objects,
+    disk_guide,
     goal_status,
     machine_drawing,
     protection_status,
+    shared_disks,
 )
 from rs3gw.common.web.pages import page, respond
 
@@ -20,7 +22,9 @@ PAGE_ROWS = 50
 @permission_required("cluster.view_node", raise_exception=True)
 def protection_page(request: HttpRequest) -> HttpResponse:
     after = request.GET.get("after", "")
-    context = {"title": "Protection", "protection": protection_status.current(), "after": after}
+    protection = protection_status.current()
+    context = {"title": "Protection", "protection": protection, "after": after}
+    context |= {"guide": disk_guide.current(protection), "shared": shared_disks.warning()}
     wanted, machines = goal_status.current(), machine_drawing.draw(goal_status.current_plan())
     context |= {"wanted": wanted, "machines": machines, "form": form_for(wanted)}
     try:

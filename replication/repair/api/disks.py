@@ -9,9 +9,11 @@ from rest_framework.request import Request
 
 from replication.models import HealingJob
 from replication.repair.api.healing import JobSerializer
+from replication.repair.core.disk_advice import DiskStep
 from replication.repair.healing import disk_jobs, disk_reports, lost_objects
 from replication.repair.healing.disk_reports import DiskReport
 from replication.repair.healing.lost_objects import LostObject, LostObjects
+from replication.repair.protection import disk_guide, protection_status
 from rs3gw.common.rest.api_access import Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.people.core.roles import ADMIN_ONLY
@@ -24,6 +26,26 @@ DiskSerializer = serializer_of(
     has_failed="Whether its copies do not count, or it could not be set up.",
     objects_at_risk="Objects that have one copy fewer because of it; an estimate above 2,000.",
     job="The healing job that refills, drains or fills it.",
+    seconds_left="null unless that job is getting further.",
+    former_path="Where a disk was before it was replaced or removed.",
+    drive="Its `drives` in words; empty if they cannot be seen.",
+    drive_warning="Why SMART expects it to fail.",
+    is_assumed_separate="Whether the node cannot see if it shares hardware with another disk.",
+    is_being_read="Whether the node is still finding out which files it has.",
+)
+serializer_of(
+    DiskStep,
+    disk_id="Empty for a node of release 0.4.0.",
+    drive="Device, model and serial number, as far as they are known.",
+    command="To run on that node after the `instructions`; empty if there is nothing to run.",
+    percent="How many of its files are rebuilt; null if no job reports that.",
+    seconds_left="null unless the rebuild is getting further.",
+    obstacle="What holds the rebuild up.",
+)
+GuideSerializer = serializer_of(
+    disk_guide.DiskGuide,
+    disks_may_fail="How many more disks the least protected file survives; null while that is "
+    "being counted. The disks of the index are not among them.",
 )
 serializer_of(
     LostObject,
@@ -40,6 +62,7 @@ class DiskListSerializer(Serializer):
     """The disks of this node."""
 
     results = DiskSerializer(many=True)
+    guide = GuideSerializer()
 
 
 class DiskJobSerializer(Serializer):
@@ -81,7 +104,8 @@ class DiskViewSet(viewsets.ViewSet):
     @operation("disks_list", answer=DiskListSerializer)
     def list(self, request: Request) -> dict[str, Any]:
         """Return each disk with its state, its space and its job."""
-        return {"results": disk_reports.local_reports()}
+        guide = disk_guide.current(protection_status.current())
+        return {"results": disk_reports.local_reports(), "guide": guide}
 
     @operation("disks_retrieve", answer=DiskSerializer)
     def retrieve(self, request: Request, **path: str) -> DiskReport:

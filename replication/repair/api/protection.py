@@ -6,8 +6,10 @@ from rest_framework import exceptions, serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from replication.repair.api.disks import GuideSerializer
 from replication.repair.protection import (
     degraded_objects,
+    disk_guide,
     goal_changes,
     goal_progress,
     goal_status,
@@ -37,12 +39,14 @@ ProtectionSerializer = serializer_of(
     uncoded_bodies="Large files that are not yet only in the form that the protection asks for.",
     wanted_copies="One more than the disks that may fail.",
     since="Since when the first of them has lacked a copy.",
-    repaired_at="When all copies are expected to be back; null if somebody has to act.",
+    repaired_at="When all copies are expected to be back; null unless a repair is getting further.",
 )
 DegradedObjectSerializer = serializer_of(
     DegradedObject,
     upload_id="Empty unless it is an open upload.",
     copies="The copies that it has, or that its pieces are as good as.",
+    pieces="Its pieces on working disks; 0 if it is kept as copies.",
+    needed_pieces="How many pieces a read needs; 0 if it is kept as copies.",
     nodes="The running nodes that have it.",
     unavailable_nodes="Nodes that had it, and are down or have a new disk.",
 )
@@ -75,6 +79,7 @@ class ProtectionStatusSerializer(ProtectionSerializer):  # type: ignore[valid-ty
     """The protection that is counted, and the one that is wanted."""
 
     wanted = WantedSerializer()
+    guide = GuideSerializer(allow_null=True, help_text="null for those who may not see nodes.")
 
 
 class GoalSerializer(Serializer):
@@ -121,7 +126,9 @@ class ProtectionView(APIView):
     @operation("protection", answer=ProtectionStatusSerializer)
     def get(self, request: Request) -> object:
         """Return the wanted protection, its cost, and how many objects have less."""
-        return {**asdict(protection_status.current()), "wanted": goal_status.current()}
+        found = protection_status.current()
+        guide = disk_guide.current(found) if has_permission(request, "cluster.view_node") else None
+        return {**asdict(found), "wanted": goal_status.current(), "guide": guide}
 
     @operation("protection_set", body=NewGoalSerializer, answer=ChangeSerializer)
     def post(self, request: Request, data: Data) -> object:

@@ -15,6 +15,10 @@ NAMED_MAX = 3
 # Counting and reporting alone take this long.
 SECONDS_MIN = 15.0
 SECONDS_MAX = 3650 * 86_400.0
+_NOT_MOVING = (
+    "No repair has made progress in the last moments. If that lasts, check that each node runs "
+    "`rs3gw worker` and has room on its disks."
+)
 
 
 class RepairState(StrEnum):
@@ -43,6 +47,7 @@ class RepairFacts:
     """What the repair depends on.
 
     Attributes:
+        bytes_per_second: The rate of the repairs that are getting further; 0 if none is.
         down: The members that are down.
         rebuilds_at: When those of them that are still waited for will be given up.
         can_rebuild: Whether the others can hold all copies, and will ever give them up.
@@ -69,32 +74,38 @@ def predict_repair(tally: Tally, facts: RepairFacts) -> Outlook:
     """Return the outlook of the bodies that will be the last to get their copies."""
     if obstacle := _missing_node(tally, facts) or _stopped_repair(facts):
         return obstacle
-    wanted = tally.wanted_copies
-    size_bytes = tally.perhaps_below(wanted).size_bytes + sum(
-        load.size_bytes * (wanted - tally.copies_of(nodes))
-        for nodes, load in tally.below(wanted).items()
-    )
-    seconds = min(SECONDS_MAX, max(SECONDS_MIN, size_bytes / facts.bytes_per_second))
     starts_at = max([facts.now, *facts.rebuilds_at.values()])
-    ends_at, takes = starts_at + timedelta(seconds=seconds), f"about {format_duration(seconds)}"
     if starts_at == facts.now:
-        return Outlook(RepairState.RUNNING, f"The repair takes {takes} more.", ends_at)
+        return _running_repair(tally, facts)
     awaited = frozenset(facts.rebuilds_at)
     state, why = RepairState.WAITING, ""
     if awaited & facts.maintained:
         state, why = RepairState.MAINTENANCE, " (under maintenance)"
     sentence = (
         f"The region waits for {format_nodes(awaited)}{why} until {format_moment(starts_at)}. "
-        f"Then it rebuilds the copies, which takes {takes}."
+        "Then it rebuilds the copies."
     )
-    return Outlook(state, sentence, ends_at)
+    return Outlook(state, sentence)
+
+
+def _running_repair(tally: Tally, facts: RepairFacts) -> Outlook:
+    if not facts.bytes_per_second:
+        return Outlook(RepairState.RUNNING, _NOT_MOVING)
+    wanted = tally.wanted_copies
+    size_bytes = tally.perhaps_below(wanted).size_bytes + sum(
+        load.size_bytes * (wanted - tally.copies_of(nodes))
+        for nodes, load in tally.below(wanted).items()
+    )
+    seconds = min(SECONDS_MAX, max(SECONDS_MIN, size_bytes / facts.bytes_per_second))
+    sentence = f"The repair takes about {format_duration(seconds)} more."
+    return Outlook(RepairState.RUNNING, sentence, facts.now + timedelta(seconds=seconds))
 
 
 def _missing_node(tally: Tally, facts: RepairFacts) -> Outlook | None:
     without_copy = tally.below(1)
     if without_copy and not facts.has_outside_source:
         holders = facts.down & holdings.nodes_in(frozenset[str]().union(*without_copy))
-        cure = f"Start {format_nodes(holders)}" if holders else "Bring back their disk"
+        cure = f"Start {format_nodes(holders)}" if holders else "Bring back any failed disk"
         sentence = (
             f"Objects without a copy cannot be rebuilt. {cure}, or restore them from a backup."
         )

@@ -4,21 +4,27 @@ import logging
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TypedDict
 
 from django.conf import settings
 
 from cluster import selectors as cluster
 from cluster.models import Node
 from cluster.services import disk_space
-from replication.bodies import body_requests
 from replication.models import HealingJob, JobKind, JobState
 from replication.repair.core.copy_time import estimate_seconds_left
+from replication.repair.core.disk_advice import BEING_READ, DiskProblem
 from replication.repair.healing import disk_moves, lost_objects
 from rs3gw.common import identity, json_codec
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.conditions.core import declared
-from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, sharing_file_system, space_of
+from rs3gw.storage.core.disk_states import (
+    WORKING_STATES,
+    Disk,
+    DiskState,
+    DiskUse,
+    sharing_file_system,
+    space_of,
+)
 from rs3gw.storage.disks import body_locations, disk_list
 
 logger = logging.getLogger(__name__)
@@ -30,6 +36,15 @@ NEARLY_FULL_FRACTION = declared.DISK_FULL_PERCENT / 100
 REFILL_CANCELLED = "The repair was cancelled. The next check of all copies restores them."
 SHARED = "shared"
 DATA_DIRECTORY_FULL = "data_directory_full"
+
+
+@dataclass(frozen=True, slots=True)
+class DriveReport:
+    """A drive beneath a disk, as it was when it last worked."""
+
+    device: str
+    model: str
+    serial: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -50,18 +65,12 @@ class DiskReport:
     job_percent: int | None
     seconds_left: float | None
     job_problem: str
-
-
-class DiskProblem(TypedDict):
-    """What the other nodes learn about a disk. `kind` is its state, or another thing to mend."""
-
-    path: str
-    kind: str
-    has_failed: bool
-    problem: str
-    objects_at_risk: int
-    seconds_left: int | None
-    job_problem: str
+    former_path: str
+    drive: str
+    drives: list[DriveReport]
+    drive_warning: str
+    is_assumed_separate: bool
+    is_being_read: bool
 
 
 _parse_problems = partial(json_codec.decode, list[DiskProblem])
@@ -89,20 +98,20 @@ def _report(disk: Disk, disks: Sequence[Disk], job: HealingJob | None) -> DiskRe
         same_file_system_as=[other.path for other in group if other != disk],
         job=job.pk if job else None,
         job_percent=job.percent if job else None,
-        seconds_left=_seconds_left(disk, job) if job else None,
+        seconds_left=_seconds_left(job) if job else None,
         job_problem=_job_problem(disk, job) if job or objects_at_risk else "",
+        former_path="" if disk.path else disk.former_path,
+        drive=disk.describe_drives(),
+        drives=[DriveReport(one.device, one.model, one.serial) for one in disk.drives],
+        drive_warning=disk.drive_warning,
+        is_assumed_separate=disk.is_assumed_separate,
+        is_being_read=is_being_read(disk),
     )
 
 
-def _seconds_left(disk: Disk, job: HealingJob) -> float | None:
-    """Return the time left; None for a job that is paused, only retries, or has no source."""
-    if job.state == JobState.PAUSED or job.phase == disk_moves.RETRYING:
-        return None
-    if not (job.total_bodies or job.total_bytes):
-        # The job for a new disk has yet to choose its bodies.
-        return None
-    has_source = disk.is_readable or job.moved_bodies or body_requests.reachable_peers()
-    if job.kind == JobKind.REFILL and not has_source:
+def _seconds_left(job: HealingJob) -> float | None:
+    """Return the time left; None for a job that stands still, or only retries."""
+    if not job.is_advancing or job.phase == disk_moves.RETRYING:
         return None
     return estimate_seconds_left(
         total=(job.total_bodies, job.total_bytes),
@@ -125,7 +134,12 @@ def _job_problem(disk: Disk, job: HealingJob | None) -> str:
 
 def has_failed(disk: Disk) -> bool:
     """Return whether a disk that should work does not; a drained one may be taken out."""
-    return not disk.is_working and disk.use != DiskUse.DRAINED
+    return not disk.is_working and disk.use != DiskUse.DRAINED and not is_being_read(disk)
+
+
+def is_being_read(disk: Disk) -> bool:
+    """Return whether a disk answers, but the node has yet to find out which files it has."""
+    return disk.has_marker and disk.state in WORKING_STATES and not disk.is_indexed
 
 
 def _objects_at_risk(disk: Disk, job: HealingJob | None) -> int:
@@ -159,26 +173,39 @@ def local_problems() -> list[DiskProblem]:
     disks = disk_list.all_disks()
     problems = list(_warnings(disks)) if disks else []
     if any(map(has_failed, disks)):
-        problems[:0] = [_failure(report) for report in local_reports() if report.has_failed]
+        problems[:0] = map(_failure, filter(needs_attention, local_reports()))
     return problems[:PROBLEMS_MAX]
+
+
+def needs_attention(report: DiskReport) -> bool:
+    """Return whether a disk has failed. Once it is given up, only its missing files matter."""
+    return report.has_failed and (report.use != DiskUse.REPLACED or report.objects_at_risk > 0)
 
 
 def _failure(report: DiskReport) -> DiskProblem:
     left = report.seconds_left
     return DiskProblem(
-        path=report.path or report.id,
+        path=report.path or report.former_path or report.id,
         kind=report.use if report.use == DiskUse.REPLACED else report.state,
         has_failed=True,
         problem=report.problem,
         objects_at_risk=report.objects_at_risk,
-        seconds_left=None if left is None else round(left),
+        seconds_left=None if left is None else max(1, round(left)),
         job_problem=report.job_problem,
+        id=report.id,
+        drive=report.drive,
+        job_percent=report.job_percent,
+        was_never_used=report.use in (DiskUse.NEW, DiskUse.UNUSED),
     )
 
 
 def _warnings(disks: Sequence[Disk]) -> Iterator[DiskProblem]:
     for disk in disks:
-        if disk.is_working and disk.use == DiskUse.IN_USE and disk.state != DiskState.OK:
+        if is_being_read(disk):
+            # Release 0.4.0 would take a new `kind` for a failure.
+            slow = _warning(disk.path, DiskState.SLOW, BEING_READ)
+            yield {**slow, "id": disk.id, "drive": disk.describe_drives(), "is_being_read": True}
+        elif disk.is_working and disk.use == DiskUse.IN_USE and disk.state != DiskState.OK:
             yield _warning(disk.path, disk.state, disk.problem)
     for group in sharing_file_system(disks):
         yield _warning(", ".join(disk.path for disk in group), SHARED)
@@ -201,6 +228,13 @@ def _warning(path: str, kind: str, problem: str = "") -> DiskProblem:
 def problems_by_node() -> dict[str, list[DiskProblem]]:
     """Return the problems of this node's disks now, and those that the others last reported."""
     return {identity.load().node_id: local_problems(), **_reported_problems()}
+
+
+def failure_at(node_id: str, path: str) -> DiskProblem | None:
+    """Return a node's failed disk at a path; one that was given up only if there is no other."""
+    failed = (one for one in problems_by_node().get(node_id, ()) if one["has_failed"])
+    found = (one for one in failed if one["path"] == path)
+    return min(found, key=lambda one: one["kind"] == DiskUse.REPLACED, default=None)
 
 
 def _reported_problems() -> dict[str, list[DiskProblem]]:

@@ -50,6 +50,8 @@ class DegradedObject:
     copies: int
     nodes: list[str]
     unavailable_nodes: list[str]
+    pieces: int = 0
+    needed_pieces: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,6 +133,16 @@ def _first_part(owner: int, selection: Selection) -> tuple[str, int]:
     return min(selected, default=START).sha256, len(rows)
 
 
+def _pieces_in(group: holdings.Group, tally: Tally) -> tuple[int, int]:
+    """Return the live pieces of a body and how many a read needs; zeros if copies keep it best."""
+    forms = (
+        (sum(count for node, count in by_node.items() if node in tally.live), k)
+        for k, by_node in holdings.counts_in(group).items()
+    )
+    pieces, k = max(forms, key=lambda form: form[0] - form[1], default=(0, 1))
+    return (pieces, k) if k > 1 else (0, 0)
+
+
 def _describe(found: Mapping[int, CountedBody], tally: Tally) -> list[DegradedObject]:
     versions = ObjectVersion.objects.filter(pk__in=found)
     uploads = open_uploads().filter(pk__in=[-owner for owner in found if owner < 0])
@@ -142,6 +154,7 @@ def _describe(found: Mapping[int, CountedBody], tally: Tally) -> list[DegradedOb
     def describe(owner: int, body: CountedBody) -> DegradedObject:
         (_, bucket, key, name, size_bytes), group = rows[owner], frozenset(body.nodes.split())
         nodes = holdings.nodes_in(group)
+        pieces, needed_pieces = _pieces_in(group, tally)
         return DegradedObject(
             bucket=bucket,
             key=key,
@@ -151,6 +164,8 @@ def _describe(found: Mapping[int, CountedBody], tally: Tally) -> list[DegradedOb
             copies=tally.copies_of(group),
             nodes=sorted(nodes & tally.live),
             unavailable_nodes=sorted(nodes - tally.live),
+            pieces=pieces,
+            needed_pieces=needed_pieces,
         )
 
     return [describe(owner, body) for owner, body in found.items() if owner in rows]

@@ -1,12 +1,40 @@
 """The nodes and their disks, with an example of how one large object lies on them."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import zip_longest
+from typing import TypedDict
 
 from cluster import selectors as cluster
-from replication.bodies import body_holders
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import EMPTY, Endpoint, call_many, json_of
+from replication.bodies import body_holders, body_requests
 from replication.bodies.core.piece_plans import PiecePlan
+from replication.repair.core.disk_advice import DiskProblem
 from replication.repair.core.goal_costs import large_form
+from replication.repair.healing import disk_reports
+from rs3gw.common.releases import Level
+from rs3gw.storage.core.disk_states import Disk, DiskUse, by_drive, space_of
+from rs3gw.storage.disks import disk_list
+
+
+class NamedDisk(TypedDict):
+    """The folders of a node that count as one disk."""
+
+    size_bytes: int
+    is_working: bool
+    paths: str
+    drive: str
+
+
+#: Answers the `paths`, `drive` and size of each of this node's disks, and whether it works.
+NAMED_DISKS = Endpoint(
+    "GET",
+    "/_cluster/protection/disks",
+    request=EMPTY,
+    answer=json_of(list[NamedDisk]),
+    timeout_seconds=1.0,
+)
 
 
 @dataclass(slots=True)
@@ -15,6 +43,8 @@ class DrawnDisk:
 
     size_bytes: int
     is_working: bool
+    paths: str = ""
+    drive: str = ""
     holds: str = ""
 
 
@@ -29,13 +59,15 @@ class DrawnNode:
 
 def draw(plan: PiecePlan) -> list[DrawnNode]:
     up = {node.node_id for node in (cluster.self_info(), *cluster.routable())}
+    named, problems = _named_by_node(), disk_reports.problems_by_node()
     nodes = [
         DrawnNode(
             node.node_id,
             node.zone,
             node.node_id in up,
             node.node_id in plan.working_disks,
-            [DrawnDisk(abs(size), size >= 0) for size in node.disks or (0,)],
+            (node.disks and named.get(node.node_id))
+            or _from_gossip(node.disks, problems.get(node.node_id, ())),
         )
         for node in body_holders.current_inputs().nodes
     ]
@@ -50,3 +82,44 @@ def draw(plan: PiecePlan) -> list[DrawnNode]:
     for disk, file in zip(in_turns, files, strict=False):
         disk.holds = file
     return nodes
+
+
+def _named_by_node() -> dict[str, list[DrawnDisk]]:
+    peers = [node for node in body_requests.reachable_peers() if node.level >= Level.V0_5_0]
+    answers = {**call_many(peers, NAMED_DISKS, None).answers, cluster.self_info().node_id: _own()}
+    return {
+        node_id: [DrawnDisk(d["size_bytes"], d["is_working"], d["paths"], d["drive"]) for d in own]
+        for node_id, own in answers.items()
+    }
+
+
+def _from_gossip(sizes: Sequence[int], problems: Sequence[DiskProblem]) -> list[DrawnDisk]:
+    """Draw a node that has not named its disks. Gossip has the names of the failed ones only."""
+    working = [DrawnDisk(size, is_working=True) for size in sizes or (0,) if size >= 0]
+    failed_sizes = [-size for size in sizes if size < 0]
+    size_bytes = failed_sizes[0] if len(set(failed_sizes)) == 1 else 0
+    return working + [
+        DrawnDisk(size_bytes, is_working=False, paths=one["path"], drive=one.get("drive", ""))
+        for one in problems
+        if one["has_failed"] and one["kind"] != DiskUse.REPLACED
+    ]
+
+
+@serve(NAMED_DISKS)
+def handle_disks_request(_: Caller, __: None) -> list[NamedDisk]:
+    return _own()
+
+
+def _own() -> list[NamedDisk]:
+    in_use = [disk for disk in disk_list.all_disks() if disk.use == DiskUse.IN_USE]
+    # A new disk takes the place of the one that it replaces, and /mnt/10 follows /mnt/9.
+    return list(map(_name, by_drive(sorted(in_use, key=lambda disk: (len(disk.path), disk.path)))))
+
+
+def _name(group: Sequence[Disk]) -> NamedDisk:
+    return NamedDisk(
+        size_bytes=space_of(group)[1],
+        is_working=not any(map(disk_reports.has_failed, group)),
+        paths=", ".join(disk.path for disk in group),
+        drive=", ".join(dict.fromkeys(one.describe() for disk in group for one in disk.drives)),
+    )

@@ -30,8 +30,6 @@ from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared_exists
 from rs3gw.storage.selectors import total_usage
 
-# Until a repair has measured its own rate.
-ASSUMED_BYTES_PER_SECOND = 50 * 2**20
 _OLDEST = (
     "SELECT column1, (SELECT MIN(since_ms) FROM replication_regionbody "
     "WHERE is_needed AND nodes = column1) FROM {keys} wanted"
@@ -150,7 +148,8 @@ def _not_counted(tally: Tally) -> Protection:
     return Protection(
         headline="The copies of objects are not counted yet",
         detail=f"The list of files of {format_nodes(tally.unknown)} is incomplete. A node makes "
-        "it in the background, once it runs this release as a confirmed member.",
+        "it in the background, as a confirmed member: after an upgrade, after a restore, and when "
+        "a disk has come back.",
         wanted_copies=tally.wanted_copies,
         is_counted=False,
         is_exact=False,
@@ -212,7 +211,6 @@ def _repair_facts(tally: Tally, down_since: dict[str, datetime]) -> RepairFacts:
         # Nobody stands in for it either while its disks are pulled.
         if name in down | with_failed_disks or not room_of(name).rebuild_bytes:
             rebuilds_at[name] = max(one.ends_at, rebuilds_at.get(name, one.ends_at))
-    limit = settings.RS3GW_HEAL_BYTES_PER_SECOND or ASSUMED_BYTES_PER_SECOND
     rate = sum(one["bytes_per_second"] for one in progress.values())
     has_outside = tally.below(1) and outside_copies.may_exist()
     short, lack = tally.below(tally.wanted_copies), ""
@@ -226,7 +224,7 @@ def _repair_facts(tally: Tally, down_since: dict[str, datetime]) -> RepairFacts:
         room = check_room(short, rooms, tally.wanted_copies)
     return RepairFacts(
         now=clock.utcnow(),
-        bytes_per_second=rate or min(limit, ASSUMED_BYTES_PER_SECOND),
+        bytes_per_second=rate,
         down=down,
         rebuilds_at=rebuilds_at,
         maintained=frozenset(plan.maintained),

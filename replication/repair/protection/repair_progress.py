@@ -32,8 +32,7 @@ def _fetching_jobs() -> list[HealingJob]:
     return list(HealingJob.objects.filter(has_fetches, state__in=states))
 
 
-@cached_while_quiet
-def _own_progress() -> Progress:
+def _read_progress() -> Progress:
     jobs = _fetching_jobs()
     running = [job for job in jobs if job.state == JobState.RUNNING]
     return Progress(
@@ -43,6 +42,8 @@ def _own_progress() -> Progress:
     )
 
 
+# A job can come to a standstill without a commit.
+_own_progress = cached_while_quiet(_read_progress, is_lasting=lambda p: not p["bytes_per_second"])
 gossip_section = Expiring(_own_progress, FRESH_SECONDS).get
 
 

@@ -22,20 +22,27 @@ _PREFIXES = {
 }
 
 
-def alert_text(rule: Rule, state: AlertState, cause: str = "") -> str:
+def alert_text(rule: Rule, state: AlertState, cause: str = "", drive: str = "") -> str:
     if cause in PROBLEMS:
         return f"{state.about} {PROBLEMS[cause]}"
-    return rule.measure_spec.describe(node=state.node, about=state.about, value=state.value)
+    text = rule.measure_spec.describe(node=state.node, about=state.about, value=state.value)
+    return f"{text}: {drive}" if drive else text
 
 
 def build_message(
-    rule: Rule, step: Transition, origin: Mapping[str, str], cause: str = "", detail: str = ""
+    rule: Rule,
+    step: Transition,
+    origin: Mapping[str, str],
+    cause: str = "",
+    detail: str = "",
+    *,
+    drive: str = "",
 ) -> dict[str, Any]:
     """Return the message about a transition; `origin` says when and where it was written."""
     state, notification = step.state, step.notification or Notification.FIRES
     return {
         "kind": str(notification),
-        "text": f"{_PREFIXES[notification]}{alert_text(rule, state, cause)}",
+        "text": f"{_PREFIXES[notification]}{alert_text(rule, state, cause, drive)}",
         **origin,
         "alert": {
             "rule": rule.name,

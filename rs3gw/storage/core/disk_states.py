@@ -57,6 +57,7 @@ class Disk:
     Attributes:
         id: Stands in the disk's marker, and stays the same if the disk gets another path.
         path: Where it was last seen; "" once it was replaced.
+        former_path: Where it was before it was replaced.
         problem: Why the state is not `OK`, for operators.
         since_ms: When the state began.
         problem_ms: When it was last seen slow or with errors.
@@ -72,6 +73,7 @@ class Disk:
 
     id: str
     path: str
+    former_path: str = ""
     use: DiskUse = DiskUse.NEW
     state: DiskState = DiskState.MISSING
     problem: str = ""

@@ -92,7 +92,13 @@ def _require_unlisted(disk: Disk) -> None:
 def _without(disks: tuple[Disk, ...], old: Disk) -> list[Disk]:
     """Mark a disk as replaced. It stays in the list until no object lacks a body that it had."""
     gone = old.with_state(DiskState.MISSING, "It was given up.", clock.now_ms())
-    gone = replace(gone, path="", use=DiskUse.REPLACED, is_indexed=True)
+    gone = replace(
+        gone,
+        path="",
+        former_path=old.path or old.former_path,
+        use=DiskUse.REPLACED,
+        is_indexed=True,
+    )
     return [*(disk for disk in disks if disk.id != old.id), *([gone] if old.has_marker else [])]
 
 

@@ -3,6 +3,7 @@
 import errno
 import os
 import threading
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -290,13 +291,18 @@ def test_event_parked_for_missing_body_is_sent_again_when_disk_returns(mounts):
     assert Delivery.objects.get(pk=delivery.pk).state == "retry"
 
 
-def test_report_estimates_repair_at_once_and_says_if_it_is_stopped(mounts):
+def test_report_estimates_repair_only_while_it_moves_and_says_if_it_is_stopped(mounts):
     put_many(30)
     disk = checked(mounts[0])
     disk_list.update_disk(disk.id, state="read_only")
     fields = {"disk": disk.id, "total_bodies": 10, "total_bytes": 10**10}
     job = controls.start_local(JobKind.REFILL, "test", fields=fields)
+    assert disk_reports.local_reports()[0].seconds_left is None
+    body_queue.add_to_job(job.pk, "moved", 1, 10**9)
     assert 60 < disk_reports.local_reports()[0].seconds_left < 600
+    HealingJob.objects.update(advanced_at=clock.utcnow() - timedelta(minutes=5))
+    assert disk_reports.local_reports()[0].seconds_left is None
+    body_queue.add_to_job(job.pk, "moved", 1, 10**9)
     for stop, text in ((controls.pause, "is paused"), (controls.cancel, "was cancelled")):
         stop(job, author="ann")
         report = disk_reports.local_reports()[0]

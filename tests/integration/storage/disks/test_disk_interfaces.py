@@ -74,6 +74,16 @@ def test_failed_disk_is_shown_everywhere(mounts, admin):
     assert f"photos/{affected[0]}" in admin.get("/admin/disks/lost-objects/").text
 
 
+def test_disk_that_is_being_read_is_explained_and_raises_no_alert(mounts, admin):
+    disk_list.update_disk(checked(mounts[0]).id, is_indexed=False)
+    [step] = admin.get("/api/disks/").json()["guide"]["steps"]
+    assert step["title"].startswith(f"Wait until the disk {mounts[0]}") and not step["command"]
+    assert "Being read" in admin.get("/admin/disks/").text
+    assert not any(
+        value for key, value in measuring.measure_all().items() if key[1] == step["path"]
+    )
+
+
 def test_objects_of_a_large_failed_disk_are_listed_in_bounded_steps(mounts, admin, monkeypatch):
     monkeypatch.setattr("replication.repair.healing.lost_objects.SEARCH_ROWS", 1)
     affected = keys_on(mounts[0], put_many(40))

@@ -89,7 +89,7 @@ def test_objects_of_a_dead_node_wait_for_it_and_are_then_rebuilt(region, written
     found = current()
     assert (found.degraded_objects, found.unreadable_objects, found.is_exact) == (3, 0, True)
     assert (found.since, found.repair) == (failed_at, "waiting")
-    assert found.repaired_at > failed_at + wait
+    assert found.repaired_at is None and f"until {failed_at + wait:%Y-%m-%d %H:%M}" in found.detail
     assert sorted((one.key, one.nodes, one.unavailable_nodes) for one in listed()) == [
         (f"k{number}", ["node-1"], ["node-2"]) for number in range(3)
     ]
@@ -129,7 +129,7 @@ def test_node_that_never_saw_both_copies_leaves_room_to_clients(region, put, pla
 def test_each_obstacle_to_the_repair_is_named(region, written):
     ends_at = node_maintenance.start("node-2", 86_400).ends_at
     fail(region, "node-2")
-    assert current().repair == "maintenance" and current().repaired_at > ends_at
+    assert current().repair == "maintenance" and f"{ends_at:%H:%M} UTC" in current().detail
     progress = {"bytes_per_second": 0, "is_paused": False, "problem": "timed out"}
     repair_progress.save_from_gossip("node-3", progress)
     assert "fails on node-3: timed out" in current().detail

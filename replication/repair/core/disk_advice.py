@@ -1,0 +1,138 @@
+"""Tells an operator what is still safe after a disk has failed, and what to do about that disk."""
+
+import shlex
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+from typing import NotRequired, TypedDict
+
+from replication.bodies.core import holdings
+from replication.bodies.core.copy_tally import Tally
+from rs3gw.storage.core.disk_states import DiskState, DiskUse
+
+BEING_READ = "The node reads which files the disk has. They count again when that is done."
+# The files on such a disk do not count, but the node still tries to read them.
+PARTLY_READABLE = (DiskState.READ_ONLY, DiskState.FAILING)
+
+
+class DiskProblem(TypedDict):
+    """What the other nodes learn about a disk. `kind` is its state, or another thing to mend."""
+
+    path: str
+    kind: str
+    has_failed: bool
+    problem: str
+    objects_at_risk: int
+    seconds_left: int | None
+    job_problem: str
+    # Release 0.4.0 does not send these.
+    id: NotRequired[str]
+    drive: NotRequired[str]
+    job_percent: NotRequired[int | None]
+    is_being_read: NotRequired[bool]
+    was_never_used: NotRequired[bool]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DiskStep:
+    """The next step for one disk of the region."""
+
+    node_id: str
+    disk_id: str
+    path: str
+    drive: str
+    title: str
+    reason: str
+    instructions: Sequence[str] = ()
+    command: str = ""
+    percent: int | None
+    seconds_left: int | None
+    obstacle: str
+
+
+def step_for(node_id: str, disk: DiskProblem, *, has_unreadable: bool) -> DiskStep:
+    """Advise on a disk; `has_unreadable` says whether some objects of the region cannot be read."""
+    name = f"{disk['path']} of {node_id}"
+    step = DiskStep(
+        node_id=node_id,
+        disk_id=disk.get("id", ""),
+        path=disk["path"],
+        drive=disk.get("drive", ""),
+        title=f"Replace the disk {name}",
+        reason=disk["problem"],
+        percent=disk.get("job_percent"),
+        seconds_left=disk["seconds_left"],
+        obstacle=disk["job_problem"],
+    )
+    may_be_needed = has_unreadable and disk["objects_at_risk"] > 0
+    if disk.get("is_being_read"):
+        return replace(step, title=f"Wait until the disk {name} has been read", reason=BEING_READ)
+    if disk["kind"] == DiskUse.REPLACED:
+        return _after_replacing(step, name, may_be_needed=may_be_needed)
+    if disk["kind"] == DiskState.REFUSED or disk.get("was_never_used"):
+        return replace(step, title=f"Check what is mounted at {name}")
+    return replace(
+        step,
+        title=f"Try to save the disk {name}" if may_be_needed else step.title,
+        instructions=[
+            _before_pulling(disk, may_be_needed=may_be_needed),
+            _which_drive(step),
+            f"Mount a new disk at {step.path}, and let the node's user write there.",
+            "Tell the node to use the new disk. It then rebuilds what it can.",
+        ],
+        command=f"rs3gw disks replace {shlex.quote(step.path)}",
+    )
+
+
+def _after_replacing(step: DiskStep, name: str, *, may_be_needed: bool) -> DiskStep:
+    title = f"{'Check' if step.obstacle else 'Wait for'} the rebuild of {name}"
+    reason = "The old drive was given up. Pull no other drive until its files are rebuilt."
+    if may_be_needed:
+        reason += (
+            " Keep it: if it works again, mount it at another folder and add it. Otherwise write "
+            "the objects that cannot be rebuilt again, or delete them."
+        )
+    return replace(step, title=title, reason=reason)
+
+
+def _before_pulling(disk: DiskProblem, *, may_be_needed: bool) -> str:
+    if not may_be_needed:
+        return "If the disk is only unplugged or not mounted, mount it again. That is all it needs."
+    if disk["kind"] in PARTLY_READABLE:
+        return "Some objects need this disk. Leave it in until the node has copied what it can."
+    return "Some objects need this disk. Check its cables and mount it again. Do not erase it."
+
+
+def _which_drive(step: DiskStep) -> str:
+    if step.drive:
+        return f"If it is broken, pull {step.drive}."
+    return (
+        "If it is broken, pull its drive. The node has not reported which one that is: look up "
+        f"{step.path} in the mounts of its machine."
+    )
+
+
+def disks_that_may_fail(tally: Tally, sharing: Collection[Collection[str]] = ()) -> int | None:
+    """Return how many more disks the weakest body survives; None while that is being counted.
+
+    Args:
+        sharing: Groups of nodes that use the same disks. Only one node of each group counts.
+    """
+    by_disks = replace(tally, node_copies=0)
+    weakest = min([tally.wanted_copies, *map(by_disks.copies_of, tally.groups)])
+    if not tally.is_counted or by_disks.perhaps_below(weakest).bodies:
+        return None
+    for group in tally.groups if sharing else ():
+        holders = holdings.nodes_in(group) & tally.live
+        doubles = [node for nodes in sharing for node in sorted(holders.intersection(nodes))[1:]]
+        weakest = min(weakest, by_disks.without(doubles).copies_of(group))
+    return max(0, weakest - 1)
+
+
+def margin_text(disks: int | None, *, has_failures: bool) -> str:
+    """Return words such as "one more disk may fail"."""
+    if disks is None:
+        return "the nodes are counting how many more disks may fail"
+    if not disks:
+        return "no further disk may fail" if has_failures else "no disk may fail"
+    more = " more" if has_failures else ""
+    return f"one{more} disk may fail" if disks == 1 else f"{disks}{more} disks may fail"
