@@ -24,18 +24,15 @@ def ended_serial(disks: Sequence[str]) -> int:
     return max(map(int, filter(str.isdecimal, ends)), default=0)
 
 
-def recovery_command(disks: Sequence[str]) -> str:
-    return f"rs3gw setup --recover --disks {shlex.quote(','.join(disks))} --key-file FILE"
-
-
-def why_no_new_node(disks: Sequence[str]) -> str:
+def why_no_new_node(disks: Sequence[str], *, has_key: bool = False) -> str:
     """Return "" unless these disks could bring a node back."""
     found = [disk for disk in disks if files_on(disk, HEADS)]
     if not found:
         return ""
+    flags = "" if has_key else f" --disks {shlex.quote(','.join(disks))} --key-file FILE"
     return (
         f"{found[0]} has the objects of a node, and a backup of its index. If that node's data "
         "directory is only not mounted, mount it. If it is lost, bring the node back:\n"
-        f"  {recovery_command(disks)}\n"
+        f"  rs3gw setup --recover{flags}\n"
         "For a container, see docs/guide/recover-from-disks.md. A new node needs empty disks."
     )

@@ -6,6 +6,7 @@ import os
 import shlex
 import signal
 import sys
+from contextlib import suppress
 from functools import partial
 from importlib import import_module
 from importlib.util import find_spec
@@ -97,8 +98,24 @@ def _open_local_api(command: str, *, is_demo_shell: bool) -> "LocalNode":
     # A command may be the first to run on a copied data directory.
     data_location.detect_copy()
     if not data_location.may_be_in_use():
+        _refuse_outdated_database()
         sys.stderr.write(NOT_RUNNING)
     return LocalApi(command)
+
+
+def _refuse_outdated_database() -> None:
+    """Say why the node does not start, instead of acting on a database that it refuses."""
+    import click
+    from django.db import DatabaseError
+
+    from rs3gw.backup import newer_index
+
+    try:
+        # The command itself reports a database that does not answer.
+        with suppress(DatabaseError):
+            newer_index.refuse_start()
+    except Rs3gwError as error:
+        raise click.ClickException(error.message) from None
 
 
 def _no_node_here(command: str, token: str) -> str:

@@ -53,7 +53,8 @@ def configure(files: NodeFiles, choices: Choices) -> Outcome:
         )
     listed = {**present, **choices.settings}.get("RS3GW_BODY_DIRS", "").split(",")
     disks = choices.disks or list(filter(None, map(str.strip, listed)))
-    if not choices.join_token and (reason := disk_layout.why_no_new_node(disks)):
+    has_key = can_recover_itself(files, has_key_file=False)
+    if not choices.join_token and (reason := disk_layout.why_no_new_node(disks, has_key=has_key)):
         raise SetupError(reason)
     if files.text().startswith(HEADER) and not choices.token:
         # A new region would also bring the first login and key back to the other members.

@@ -1,4 +1,4 @@
-"""A lone node loses its machine and two of four disks, and comes back as the guide says."""
+"""A lone node loses its database, or its machine and two disks, and comes back as the guide says."""
 
 import os
 import subprocess
@@ -19,7 +19,9 @@ pytestmark = pytest.mark.timeout(900)
 SECONDS, CODED = 180, 700_000
 # Five objects, one part, and the object that is deleted.
 CODED_BODIES = 7
-KEEP_KEY, RECOVER, CONFIRM = (script for _, script in commands_in("recover-from-disks.md"))
+KEEP_KEY, RECOVER_HERE, RECOVER, CONFIRM = (
+    script for _, script in commands_in("recover-from-disks.md")
+)
 
 
 class Mounts:
@@ -49,6 +51,9 @@ class Mounts:
     def backups(self):
         heads = self.root.glob("*/*/index/*.rs3gw-region")
         return {h.parents[2].name: datetime.fromisoformat(h.name[:16]).timestamp() for h in heads}
+
+    def files(self):
+        return {path: path.stat().st_mtime_ns for path in self.root.rglob("*")}
 
     def is_coded(self):
         pieces = Counter(path.name[:64] for path in self.root.glob("*/*/pieces/*/*.2.?"))
@@ -85,6 +90,7 @@ def test_two_of_four_disks_and_the_key_bring_every_object_back(mounts):
     dead = sorted(mounts.backups())[:2]
     b, a = sorted(set("1234") - set(dead))
     mounts.run(f"mkdir a b; mount --bind {a} a; mount --bind {b} b; umount -l 1 2 3 4")
+    mounts.run("mount -o remount,bind,ro a")
     new = mounts.machine(first=old)
     refusal = new.shell("! rs3gw setup --disks /mnt/a,/mnt/b --address 10.0.0.5 2>&1")
     assert "setup --recover" in refusal
@@ -100,8 +106,40 @@ def test_two_of_four_disks_and_the_key_bring_every_object_back(mounts):
     assert all_versions(s3) == before
     assert s3.get_object(Bucket="busy", Key="deleted")["Body"].read() == deleted
     assert "cannot be read" not in new.log
+    mounts.run("mount -o remount,bind,rw a")
     mounts.add("cd")
     new.shell(f"{CONFIRM.strip()} --yes\nrs3gw disks add /mnt/c\nrs3gw disks add /mnt/d")
     wait_until(lambda: mounts.is_coded() and len(mounts.backups()) == 3, SECONDS, "the rebuild")
     assert all_versions(s3) == before
     assert sha256(later).hexdigest() in new.shell("rs3gw unknown-files")
+
+
+def test_node_with_a_lost_database_prints_the_command_that_brings_it_back(mounts):
+    mounts.add("1234")
+    node = mounts.machine()
+    node.start_region("--disks /mnt/1,/mnt/2,/mnt/3,/mnt/4")
+    node.wait_until_ready()
+    s3 = node.s3(node.printed_key)
+    fill(s3, sizes=(500, CODED))
+    before = all_versions(s3)
+    node.kill(), node.shell("cp -a data old"), node.restart()
+    node.shell("rs3gw protection set --disks 2 --yes --wait")
+    wait_until(lambda: len(mounts.backups()) == 3, SECONDS, "the first backup")
+    accidents = {
+        "is empty": "rm data/rs3gw.sqlite3*",
+        "is damaged": "rm data/rs3gw.sqlite3*; seq 9999 > data/rs3gw.sqlite3",
+        "is older than the disks": "rm -r data; mv old data",
+    }
+    for problem, accident in accidents.items():
+        node.kill()
+        node.shell(accident)
+        files = mounts.files()
+        for command in ("serve", "status"):
+            said = " ".join(node.shell(f"! rs3gw {command} 2>&1").split())
+            assert problem in said and RECOVER_HERE.strip() in said
+        assert mounts.files() == files
+        node.start(f"{RECOVER_HERE}exec rs3gw serve")
+        node.wait_until_ready()
+        assert all_versions(s3) == before
+    node.shell(f"{CONFIRM.strip()} --yes")
+    assert len(list(node.folder.glob("data/before-recovery-*/rs3gw.sqlite3"))) == 1
