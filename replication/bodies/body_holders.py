@@ -19,6 +19,8 @@ from cluster.core.node import (
     predates_map,
 )
 from cluster.selectors import Snapshot
+from replication.bodies.core import admissions
+from replication.bodies.core.admissions import Admitted
 from replication.bodies.core.body_placement import (
     NodeView,
     Plan,
@@ -28,11 +30,13 @@ from replication.bodies.core.body_placement import (
     violations,
     write_targets,
 )
-from replication.bodies.core.schemes import Goal
+from replication.bodies.core.piece_plans import PiecePlan
+from replication.bodies.core.schemes import BY_FACTOR, Goal
 from replication.bodies.core.stored_map import StoredMap, apply_map, backdate_given_up, resized
 from replication.bodies.core.stored_pieces import apply_goal
 from rs3gw.common import cache, clock
 from rs3gw.common.environment import env
+from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.slots import Slot
 
 # All are registers, read through `cache`.
@@ -59,14 +63,42 @@ class PlanInputs:
     goal: Goal | None = None
     stored_pieces: StoredMap = field(default_factory=StoredMap)
 
+    @property
+    def admitted(self) -> Admitted | None:
+        return self.stored_pieces.admitted
+
+    @property
+    def factor_in_force(self) -> int:
+        return admissions.factor_in_force(self.admitted, self.factor)
+
+    @property
+    def waiting_nodes(self) -> tuple[str, ...]:
+        goal = self.goal or BY_FACTOR
+        return admissions.waiting_nodes(self.admitted, self.nodes, goal, self.factor_in_force)
+
     def plan(self) -> Plan:
-        wait_seconds = settings.RS3GW_REBUILD_AFTER_SECONDS
-        nodes = backdate_given_up(self.nodes, self.stored, clock.now() - wait_seconds - 1)
-        ranked = make_plan(nodes, now=clock.now(), rebuild_after_seconds=wait_seconds)
+        (nodes, ranked), factor = self._ranked(), self.factor_in_force
         if self.goal is None:
-            return apply_map(ranked, self.nodes, self.stored, self.factor)
-        pieces = apply_goal(self.goal, nodes, ranked.given_up, self.stored_pieces, self.factor)
-        return replace(apply_map(ranked, self.nodes, self.stored, pieces.factor), pieces=pieces)
+            plan = apply_map(ranked, nodes, self.stored, factor)
+            return plan if factor == self.factor else replace(plan, held_factor=factor)
+        pieces = apply_goal(self.goal, nodes, ranked.given_up, self.stored_pieces, factor)
+        return replace(apply_map(ranked, nodes, self.stored, pieces.factor), pieces=pieces)
+
+    def piece_plan(self) -> PiecePlan:
+        """Return `plan().pieces`, or without a goal, the copies of the factor in the same terms."""
+        (nodes, ranked), goal = self._ranked(), self.goal or BY_FACTOR
+        return apply_goal(goal, nodes, ranked.given_up, self.stored_pieces, self.factor_in_force)
+
+    def _ranked(self) -> tuple[list[NodeView], Plan]:
+        wait_seconds, waiting = settings.RS3GW_REBUILD_AFTER_SECONDS, self.waiting_nodes
+        nodes = [replace(one, weight=0.0) if one.node_id in waiting else one for one in self.nodes]
+        nodes = backdate_given_up(nodes, self.stored, clock.now() - wait_seconds - 1)
+        return nodes, make_plan(nodes, now=clock.now(), rebuild_after_seconds=wait_seconds)
+
+    def with_best_scheme(self) -> "PlanInputs":
+        """Return these inputs as they are once the region has found room for the best scheme."""
+        scheme = self.piece_plan().best_scheme
+        return replace(self, stored_pieces=replace(self.stored_pieces, scheme=scheme))
 
     def by_size(self) -> "PlanInputs":
         """Return these inputs with a map for the sizes that the nodes have now."""
@@ -88,8 +120,10 @@ def current_plan() -> Plan:
 
 def replication_factor(plan: Plan | None = None) -> int:
     """Return how many members get a whole copy of a body; 0 for all."""
-    pieces = (plan or current_plan()).pieces
-    return pieces.factor if pieces else int(settings.RS3GW_REPLICATION_FACTOR)
+    plan = plan or current_plan()
+    if plan.pieces:
+        return plan.pieces.factor
+    return plan.held_factor or int(settings.RS3GW_REPLICATION_FACTOR)
 
 
 def holder_ids(sha256: str) -> list[str]:
@@ -141,9 +175,16 @@ def current_inputs() -> PlanInputs:
         # A member that joins again with an empty disk keeps its place meanwhile.
         if node.is_counted or (node.node_id in stored.sizes and node.lifecycle != Lifecycle.LEFT)
     )
-    goal = protection_goal()
-    stored_pieces = (stored_piece_map() if goal else None) or StoredMap()
+    goal, stored_pieces = protection_goal(), stored_piece_map() or StoredMap()
+    if stored_pieces.admitted and not all_heed_admissions():
+        stored_pieces = replace(stored_pieces, admitted=None)
     return PlanInputs(nodes, stored, settings.RS3GW_REPLICATION_FACTOR, goal, stored_pieces)
+
+
+@fallback_for(Level.V0_4_0)
+def all_heed_admissions() -> bool:
+    """0.4.0 begins every change at once, and all nodes must want the same files."""
+    return not cluster_selectors.nodes_below(Level.V0_5_0)
 
 
 def _view_of(node: NodeInfo, snapshot: Snapshot, maintained: Collection[str]) -> NodeView:

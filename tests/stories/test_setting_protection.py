@@ -8,11 +8,12 @@ import pytest
 from django.contrib.auth.models import User
 from django.test import Client
 
+from replication.bodies import member_room
 from replication.bodies.core.node_room import Room
 from replication.bodies.core.schemes import Goal
 from replication.models import HealingJob, JobState
 from replication.repair.healing import healing_jobs
-from replication.repair.protection import goal_changes, protection_goal
+from replication.repair.protection import protection_goal
 from rs3gw.config import services as config
 from rs3gw.config.core.document import BadConfiguration
 from rs3gw.people import current_login
@@ -124,7 +125,7 @@ def test_what_the_machine_cannot_give_is_refused(lone, monkeypatch):
     assert "Add 1 node" in refusal("--nodes 1")
     assert "8" in refusal("--disks 9")
     assert "--disks N" in refusal("")
-    monkeypatch.setattr(goal_changes, "room_of", lambda _: Room(1000, 2000))
+    monkeypatch.setattr(member_room, "room_on", lambda _: Room(250, 500))
     assert "Add disks with at least 1.2 MiB" in refusal("--disks 2")
     monkeypatch.setattr(
         erasure_code, "self_test", Mock(side_effect=erasure_code.CodeBroken("Bad."))

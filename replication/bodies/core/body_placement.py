@@ -54,6 +54,7 @@ class Plan:
         maintained: Members under maintenance, which are never given up.
         shard_map: None if the holders are the members that rank highest.
         pieces: None until a person has set the region's protection.
+        held_factor: The replication factor while a higher one waits for room; otherwise 0.
     """
 
     members: tuple[Member, ...]
@@ -62,6 +63,7 @@ class Plan:
     maintained: tuple[str, ...] = ()
     shard_map: ShardMap | None = None
     pieces: PiecePlan | None = None
+    held_factor: int = 0
 
     def key(self) -> str:
         """Return a fingerprint that changes if bodies have to move."""

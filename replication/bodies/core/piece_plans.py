@@ -24,6 +24,7 @@ class PiecePlan:
         machines: The nodes that take bodies, with their failed disks, and also while they are down.
         working_disks: How many disks of each work.
         scheme: None if all bodies are kept as copies.
+        best_scheme: The one for these machines; `scheme` is another until there is room to change.
     """
 
     goal: Goal
@@ -33,6 +34,7 @@ class PiecePlan:
     machines: tuple[Machine, ...]
     working_disks: Mapping[str, int] = field(hash=False)
     scheme: Scheme | None = None
+    best_scheme: Scheme | None = None
     seats: tuple[Member, ...] = ()
     before: ShardMap | None = None
 

@@ -203,7 +203,9 @@ class PieceWork:
     def _can_be_coded(self) -> bool:
         if not self._coded or self._is_lost:
             return False
-        if any(map(self._is_tangled, self._late_coders)) and self._can_complete(self._copies):
+        # While a piece has no node, copies would stay beside the pieces, and fill the disks.
+        is_tangled = "" not in self._coded and any(map(self._is_tangled, self._late_coders))
+        if is_tangled and self._can_complete(self._copies):
             return False
         return not self._has_whole or self._can_complete(self._coded)
 

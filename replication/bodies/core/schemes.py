@@ -32,6 +32,10 @@ class Goal:
         return max(self.disks, nodes), nodes
 
 
+# What a region does until a person sets a goal.
+BY_FACTOR = Goal(copies_only=True)
+
+
 @dataclass(frozen=True, slots=True)
 class Machine:
     """A node that takes bodies, with the bytes of each disk; none if it can keep no pieces."""
@@ -60,6 +64,9 @@ class Scheme:
     def cost(self) -> Fraction:
         """The bytes on disk for each byte of a body."""
         return Fraction(self.pieces, self.k)
+
+    def survives(self, disks: int, nodes: int) -> bool:
+        return self.parity >= max(disks, nodes * self.per_node)
 
 
 def shortfall(disks: int, nodes: int, machines: Sequence[Machine]) -> tuple[int, int]:
@@ -104,8 +111,7 @@ def _codes(disks: int, nodes: int, machines: Sequence[Machine]) -> Iterator[Sche
 
 
 def fits(scheme: Scheme, disks: int, nodes: int, machines: Sequence[Machine]) -> bool:
-    survives = scheme.parity >= max(disks, nodes * scheme.per_node)
-    return survives and capacity_bytes(scheme, nodes, machines) > 0
+    return scheme.survives(disks, nodes) and capacity_bytes(scheme, nodes, machines) > 0
 
 
 def capacity_bytes(scheme: Scheme, nodes: int, machines: Sequence[Machine]) -> int:

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from functools import lru_cache
 
 from cluster.core.placement import SHARDS, Member
+from replication.bodies.core.admissions import Admitted
 from replication.bodies.core.body_placement import NodeView, Plan, Weighing
 from replication.bodies.core.piece_plans import node_of
 from replication.bodies.core.schemes import Scheme
@@ -31,6 +32,8 @@ class StoredMap:
         former: See `ShardMap`.
         scheme: In the map of pieces, whose `takers` are seats.
         disks: In that map, the disks of each member, for one that comes back and names none yet.
+        admitted: In that map, once the region has enough bodies that a change may not fit. From
+            then on, `scheme` too changes only with the map.
     """
 
     version: int = 0
@@ -41,6 +44,7 @@ class StoredMap:
     former: dict[str, str] = field(default_factory=dict, hash=False)
     scheme: Scheme | None = None
     disks: dict[str, tuple[int, ...]] = field(default_factory=dict, hash=False)
+    admitted: Admitted | None = None
 
 
 def outranks(one: StoredMap | None, other: StoredMap | None) -> bool:

@@ -33,7 +33,12 @@ def apply_goal(
         machines=machines,
         working_disks={machine.node_id: len(machine.disks) for machine in working},
     )
-    if goal.copies_only or not (scheme := _scheme(plan, working, stored.scheme)):
+    if goal.copies_only:
+        return plan
+    plan = replace(plan, best_scheme=_scheme(plan, working, stored.scheme))
+    may_stay = stored.scheme is None or stored.scheme.survives(disks, lost_nodes)
+    scheme = stored.scheme if stored.admitted and may_stay else plan.best_scheme
+    if scheme is None:
         return plan
     maintained = {node.node_id: len(node.disks) for node in takers if node.is_under_maintenance}
     weights = stored_map.node_weights(takers, {m.node_id: sum(m.disks) for m in machines})

@@ -47,11 +47,6 @@ class Stored:
                 missing = missing.plus(Load(count * load.bodies, count * load.size_bytes // form.k))
         return missing
 
-    def fullness(self, plan: PiecePlan) -> float:
-        """Return the part that a plan fills of what it can use; unequal disks limit that."""
-        sizes = (self.small_bytes, small_form(plan)), (self.large_bytes, large_form(plan))
-        return sum(size / limit for size, form in sizes if (limit := capacity_bytes(plan, form)))
-
 
 def small_form(plan: PiecePlan) -> Scheme:
     return schemes.copies_scheme(plan.copies - 1, plan.machines)

@@ -1,7 +1,8 @@
 """Stores a new version of the map when the members, their sizes or the factor have changed.
 
 No node waits for that: each derives the same plan from the version before. Storing it makes the
-next change start from where the bodies are.
+next change start from where the bodies are. Only a change of scheme waits for the map, because one
+node has to decide whether it fits.
 """
 
 import logging
@@ -18,6 +19,7 @@ from replication.bodies.core.stored_map import StoredMap
 from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.writes.register_writes import write_register
+from replication.repair.placement import scheme_changes
 from rs3gw.common import cache, clock, process_state
 
 logger = logging.getLogger(__name__)
@@ -45,12 +47,12 @@ def store_if_changed() -> bool:
     if not active or not active[0].is_self or why_not_changeable():
         _smaller_since.clear()
         return False
-    now = body_holders.current_inputs()
+    now = scheme_changes.decide(body_holders.current_inputs())
     plan = now.plan()
-    if plan.pieces:
-        _write(PIECES, now.stored_pieces, stored_pieces.with_plan(now.stored_pieces, plan.pieces))
+    store_piece_map(now)
     factor = body_holders.replication_factor(plan)
-    is_on_all = not factor or sum(node.weight > 0 for node in now.nodes) <= factor
+    storing = sum(node.weight > 0 for node in now.nodes) - len(now.waiting_nodes)
+    is_on_all = not factor or storing <= factor
     if is_on_all and now.stored == StoredMap():
         return False
     # While every member holds everything, the change to sizes moves nothing.
@@ -58,6 +60,15 @@ def store_if_changed() -> bool:
     _store(now, replace(wanted, sizes=wanted.sizes | _lasting_sizes(now)), author="")
     failed = {node.node_id for node in now.nodes if node.failed_since is not None}
     return bool(_smaller_since or failed.difference(plan.given_up))
+
+
+def store_piece_map(decided: PlanInputs, author: str = "") -> None:
+    before, after = stored_piece_map() or StoredMap(), decided.stored_pieces
+    if decided.goal:
+        after = stored_pieces.with_plan(after, decided.piece_plan())
+    # A map that has arrived meanwhile may hold a later decision.
+    if before.version == after.version:
+        _write(PIECES, before, after, author)
 
 
 def _lasting_sizes(now: PlanInputs) -> dict[str, int]:

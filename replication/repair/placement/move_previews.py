@@ -8,7 +8,7 @@ from django.conf import settings
 
 from cluster.core.placement import SHARDS, shard_of
 from replication.bodies import body_holders, copy_counts
-from replication.bodies.body_holders import current_inputs, current_plan
+from replication.bodies.body_holders import PlanInputs, current_inputs, current_plan
 from replication.bodies.census import body_states
 from replication.bodies.core import body_placement as core
 from replication.bodies.core.body_facts import Use
@@ -67,16 +67,20 @@ def plan_with_weight(node_id: str, *, weight: float) -> Plan:
     nodes = list(now.nodes)
     node = nodes.pop(known.index(node_id))
     weighed = replace(node, weight=weight, weighing=Weighing.FIXED)
-    return replace(
-        now, nodes=(*nodes, weighed if weight else replace(node, is_leaving=True))
-    ).plan()
+    nodes.append(weighed if weight else replace(node, is_leaving=True))
+    return replace(now, nodes=tuple(nodes)).with_best_scheme().plan()
 
 
 def plan_without(node_id: str) -> Plan:
     if current_plan().pieces is None:
         return core.without_member(current_plan(), node_id)
+    return inputs_without(node_id).plan()
+
+
+def inputs_without(node_id: str) -> PlanInputs:
     now = current_inputs()
-    return replace(now, nodes=tuple(one for one in now.nodes if one.node_id != node_id)).plan()
+    nodes = tuple(one for one in now.nodes if one.node_id != node_id)
+    return replace(now, nodes=nodes).with_best_scheme()
 
 
 def shares_of(plan: Plan) -> Mapping[str, float]:

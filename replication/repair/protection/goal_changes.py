@@ -7,18 +7,16 @@ from typing import TypedDict, Unpack
 
 from django.conf import settings
 
-from replication.bodies import copy_counts
-from replication.bodies.core.node_room import CLIENT_SHARE
+from replication.bodies import body_holders, copy_counts
+from replication.bodies.body_holders import PlanInputs
 from replication.bodies.core.piece_plans import PiecePlan
 from replication.bodies.core.schemes import Goal
-from replication.bodies.member_room import room_of
 from replication.log.errors import ControlError
 from replication.repair.core import copy_time, goal_words
 from replication.repair.core.goal_costs import Stored
-from replication.repair.placement import map_versions
+from replication.repair.placement import map_versions, plan_room, scheme_changes
 from replication.repair.protection import goal_status, protection_goal
 from replication.repair.protection.goal_status import WantedProtection
-from rs3gw.common.units import format_bytes
 from rs3gw.people import current_login
 from rs3gw.storage.core import erasure_code
 from rs3gw.storage.core.pieces import PARITY_MAX
@@ -69,17 +67,18 @@ def check_numbers(goal: Goal) -> None:
 
 def preview(goal: Goal) -> ProtectionChange:
     check_numbers(goal)
-    now, then, bodies = goal_status.current_plan(), goal_status.plan_for(goal), goal_status.stored()
+    before, after = body_holders.current_inputs(), scheme_changes.for_goal(goal)
+    now, then, bodies = before.piece_plan(), after.piece_plan(), plan_room.stored()
     is_change = goal != protection_goal.current()
     return ProtectionChange(
-        before=goal_status.describe(now, bodies),
-        after=goal_status.describe(then, bodies),
+        before=goal_status.describe(before, bodies),
+        after=goal_status.describe(after, bodies),
         is_change=is_change,
         is_lowering=then.copies < now.copies or then.node_copies < now.node_copies,
         written_bytes=bodies.to_write(then).size_bytes,
         estimated_seconds=_seconds(then, bodies),
         notes=list(_notes(then)),
-        obstacle=_obstacle(then, bodies) if is_change else "",
+        obstacle=_obstacle(after, bodies) if is_change else "",
     )
 
 
@@ -93,7 +92,10 @@ def change(goal: Goal, *, author: str, allow_lowering: bool = False) -> Protecti
     if found.is_lowering:
         current_login.require_own_person("lower the protection")
     if found.is_change:
+        decided = scheme_changes.for_goal(goal)
         protection_goal.store(goal, author=author)
+        if decided.admitted:
+            map_versions.store_piece_map(decided, author)
     return found
 
 
@@ -133,7 +135,8 @@ def _shared_file_systems() -> Iterator[str]:
         yield f"{' and '.join(shared)} are on one file system, so they count as one disk."
 
 
-def _obstacle(plan: PiecePlan, bodies: Stored) -> str:
+def _obstacle(after: PlanInputs, bodies: Stored) -> str:
+    plan = after.piece_plan()
     if reason := map_versions.why_not_changeable():
         return reason
     if missing := goal_words.what_to_add(plan):
@@ -143,22 +146,7 @@ def _obstacle(plan: PiecePlan, bodies: Stored) -> str:
             erasure_code.self_test()
         except erasure_code.CodeBroken as error:
             return f"{error} Protection by copies only works without it."
-    return _lack_of_room(plan, bodies)
-
-
-def _lack_of_room(plan: PiecePlan, bodies: Stored) -> str:
-    more_bytes = bodies.final_bytes(plan) - bodies.used_bytes
-    free_bytes = sum(room_of(name).rebuild_bytes for name in plan.working_disks)
-    if more_bytes > free_bytes:
-        return (
-            f"The objects would take {format_bytes(more_bytes)} more, and there is room for "
-            f"{format_bytes(free_bytes)}. Add disks with at least "
-            f"{format_bytes(more_bytes - free_bytes)}, or delete objects."
-        )
-    if more_bytes > 0 and (fullness := bodies.fullness(plan) / (1 - CLIENT_SHARE)) > 1:
-        return (
-            f"Only {int(100 / fullness)}% of the objects would fit: each needs room on several "
-            "disks, and the smaller disks or nodes would be full. Add a disk to the smallest node, "
-            "or delete objects."
-        )
-    return ""
+    # A full region may always ask for a protection that is no higher and takes no more room.
+    is_higher = plan.node_copies > goal_status.current_plan().node_copies
+    is_larger = bodies.final_bytes(plan) > bodies.used_bytes
+    return plan_room.lack_of_room(after) if is_higher or is_larger else ""

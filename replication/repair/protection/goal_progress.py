@@ -30,6 +30,7 @@ from replication.models import (
     RegionBody,
 )
 from replication.repair.core import goal_words
+from replication.repair.placement import scheme_changes
 from replication.repair.protection import goal_status, protection_goal, repair_progress
 from rs3gw.common import clock, json_codec
 from rs3gw.storage.disks import disk_list
@@ -79,6 +80,7 @@ def current(mark: str = "") -> ProtectionProgress:
         *(f"{name}: {text}" for name, one in sorted(answers.items()) for text in one.obstacles),
     ]
     is_done = not silent and all(one.is_done for one in answers.values())
+    is_done = is_done and not scheme_changes.is_about_to_begin()
     return ProtectionProgress(
         is_done=is_done,
         is_counted=all(one.is_counted for one in answers.values()),

@@ -7,21 +7,20 @@ from typing import Protocol
 from cluster.conf import default_write_mode
 from cluster.core.config import ReplicationMode
 from replication.bodies import body_holders, copy_counts
-from replication.bodies.core import copy_tally, holdings, stored_pieces
+from replication.bodies.body_holders import PlanInputs
+from replication.bodies.core import holdings
 from replication.bodies.core.piece_plans import PiecePlan
-from replication.bodies.core.schemes import Goal
+from replication.bodies.core.schemes import BY_FACTOR, Goal
 from replication.log.core.durability import Layout, promise
 from replication.log.writes import bucket_consistency
 from replication.log.writes.write_modes import current_layout
 from replication.repair.core import goal_costs, goal_words
 from replication.repair.core.goal_costs import Stored
 from replication.repair.core.goal_words import counted
+from replication.repair.placement import plan_room, scheme_changes, scheme_notices
 from replication.repair.protection import protection_goal
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.slots import Slot
-
-# What a region does until a person sets a goal.
-BY_FACTOR = Goal(copies_only=True)
 
 
 class IndexBackup(Protocol):
@@ -52,25 +51,20 @@ class WantedProtection:
     final_bytes: int
     capacity_bytes: int | None
     shortfall: str
+    held_back: str
     not_covered: list[str]
 
 
 def current() -> WantedProtection:
-    return describe(current_plan(), stored())
+    return describe(body_holders.current_inputs(), plan_room.stored())
 
 
 def current_plan() -> PiecePlan:
-    return body_holders.current_plan().pieces or plan_for(BY_FACTOR)
+    return body_holders.current_plan().pieces or body_holders.current_inputs().piece_plan()
 
 
 def plan_for(goal: Goal) -> PiecePlan:
-    now, given_up = body_holders.current_inputs(), body_holders.current_plan().given_up
-    return stored_pieces.apply_goal(goal, now.nodes, given_up, now.stored_pieces, now.factor)
-
-
-def stored() -> Stored:
-    large = copy_counts.large_groups()
-    return Stored(copy_tally.minus(copy_counts.groups(), large), large)
+    return scheme_changes.for_goal(goal).piece_plan()
 
 
 @cached_while_quiet
@@ -81,7 +75,8 @@ def has_pieces_without_goal() -> bool:
     )
 
 
-def describe(plan: PiecePlan, bodies: Stored) -> WantedProtection:
+def describe(inputs: PlanInputs, bodies: Stored) -> WantedProtection:
+    plan = inputs.piece_plan()
     return WantedProtection(
         headline=goal_words.failures(plan),
         detail=goal_words.form(plan),
@@ -97,6 +92,7 @@ def describe(plan: PiecePlan, bodies: Stored) -> WantedProtection:
         final_bytes=bodies.final_bytes(plan),
         capacity_bytes=goal_costs.capacity_bytes(plan, goal_costs.large_form(plan)),
         shortfall=goal_words.what_to_add(plan) if plan.copies > 1 else "",
+        held_back=scheme_notices.held_back(inputs),
         not_covered=list(_not_covered(plan)) if plan.copies > 1 else [],
     )
 

@@ -1,0 +1,141 @@
+"""Measures the room that the region has for a plan, and says what a change of scheme lacks."""
+
+from collections import Counter
+from collections.abc import Collection, Mapping
+from dataclasses import replace
+
+from replication.bodies import body_holders, copy_counts, member_room
+from replication.bodies.body_holders import PlanInputs
+from replication.bodies.core import copy_tally, holdings, piece_room
+from replication.bodies.core.node_room import UNLIMITED, Room
+from replication.bodies.core.piece_plans import PiecePlan
+from replication.bodies.core.schemes import Machine
+from replication.repair.core import change_room, goal_costs, plan_texts
+from replication.repair.core.change_room import Space
+from replication.repair.core.goal_costs import Stored
+from replication.repair.placement import move_previews
+from rs3gw.common import identity
+from rs3gw.common.units import format_bytes
+from rs3gw.storage.core.disk_states import DiskUse
+from rs3gw.storage.disks import body_locations, disk_list
+
+# The room of nodes that are yet to join.
+NewRooms = Mapping[str, Room] | None
+
+
+def stored() -> Stored:
+    large = copy_counts.large_groups()
+    return Stored(copy_tally.minus(copy_counts.groups(), large), large)
+
+
+def lack_of_room(
+    after: PlanInputs, before: PlanInputs | None = None, rooms: NewRooms = None, disk_id: str = ""
+) -> str:
+    """Say why a change does not fit, and what to add; "" if it fits.
+
+    Args:
+        before: What holds without the change. Clients must not lose their last room by it.
+        disk_id: A disk of this node that is to be drained.
+    """
+    plan, bodies, share = after.piece_plan(), stored(), copy_counts.large_share()
+    needed_bytes = stored_bytes = move_previews.total_load().size_bytes
+    if not stored_bytes:
+        return ""
+    if lack := plan_texts.lack(plan, *piece_room.lack(plan, is_coded=bool(share))):
+        return lack
+    if before and bodies.to_write(plan).bodies:
+        needed_bytes = change_room.needed_bytes(stored_bytes, _room_bytes(before, rooms))
+    space = _space(after, rooms, disk_id)
+    if (room_bytes := change_room.room_bytes(plan, space, share)) < needed_bytes:
+        new_bytes = needed_bytes - stored_bytes
+        for_new = f", and {format_bytes(new_bytes)} more for new ones" if new_bytes else ""
+        return (
+            f"That needs room for {format_bytes(stored_bytes)} of objects{for_new}, but the disks "
+            f"would hold only {format_bytes(room_bytes)}. {_what_to_add(space, needed_bytes)}"
+        )
+    if full := ", ".join(change_room.too_full_to_begin(plan, space, bodies)):
+        return (
+            f"An object needs room for its new form beside its old one, and disks of {full} are "
+            "too full for that. Add a disk there, or delete objects."
+        )
+    return ""
+
+
+def _what_to_add(space: Space, needed_bytes: int) -> str:
+    missing = change_room.missing_by_node(space, needed_bytes)
+    parts = [f"at least {format_bytes(size)} to {name}" for name, size in missing.items()]
+    if not parts:
+        return "The smaller disks would be full first. Add a disk, or delete objects."
+    return f"Add disks with {' and '.join(parts)}, or delete objects."
+
+
+def holds_all(inputs: PlanInputs) -> bool:
+    """Return whether all bodies fit in their final form."""
+    return _room_bytes(inputs) >= move_previews.total_load().size_bytes
+
+
+def too_full_to_begin(inputs: PlanInputs) -> list[str]:
+    return change_room.too_full_to_begin(inputs.piece_plan(), _space(inputs), stored())
+
+
+def _room_bytes(inputs: PlanInputs, rooms: NewRooms = None) -> int:
+    plan, share = inputs.piece_plan(), copy_counts.large_share()
+    return change_room.room_bytes(plan, _space(inputs, rooms), share)
+
+
+def _space(inputs: PlanInputs, rooms: NewRooms = None, disk_id: str = "") -> Space:
+    plan = inputs.piece_plan()
+    k, all_rooms = goal_costs.large_form(plan).k, _rooms(plan, rooms)
+
+    def for_files(room: Room) -> int:
+        return room.rebuild_bytes if k == 1 else room.coding_bytes
+
+    free = {name: replace(room, free_bytes=for_files(room)) for name, room in all_rooms.items()}
+    own = [for_files(room) for room in member_room.own_devices().values()]
+    machines = usable(plan, (), disk_id, rooms)
+    return Space(
+        usable=[_without_leftovers(one, k) for one in machines],
+        free=piece_room.with_disks(piece_room.with_rooms(plan, free), identity.load().node_id, own),
+        shares=move_previews.shares_of(inputs.plan()),
+    )
+
+
+def _without_leftovers(machine: Machine, k: int) -> Machine:
+    """A waiting node must have room beside the files that an abandoned change has left on it."""
+    name = machine.node_id
+    if name not in body_holders.current_inputs().waiting_nodes:
+        return machine
+    left_bytes = sum(
+        load.size_bytes * counts.get(name, 0) // other
+        for group, load in copy_counts.large_groups().items()
+        for other, counts in holdings.counts_in(group).items()
+        if other != k
+    )
+    part = max(0.0, 1 - left_bytes / max(1, sum(machine.disks)))
+    return replace(machine, disks=tuple(int(part * size) for size in machine.disks))
+
+
+def _rooms(plan: PiecePlan, new: NewRooms) -> dict[str, Room]:
+    """A node that has announced its disks, but not yet its room, has none so far."""
+    rooms = {}
+    for one in plan.machines:
+        room = (new or {}).get(one.node_id) or member_room.room_of(one.node_id)
+        rooms[one.node_id] = Room(0, sum(one.disks)) if one.disks and room == UNLIMITED else room
+    return rooms
+
+
+def usable(
+    plan: PiecePlan, down: Collection[str], disk_id: str, new: NewRooms = None
+) -> list[Machine]:
+    """Return what each disk has of bodies, plus what a rebuild may add."""
+    groups, reported, rooms = copy_counts.groups(), _rooms(plan, new), {}
+    for name in plan.working_disks.keys() - down:
+        size_bytes = reported[name].rebuild_bytes + copy_tally.bytes_on(groups, name)
+        rooms[name] = Room(size_bytes, size_bytes)
+    in_use = (d for d in disk_list.all_disks() if d.is_working and d.use == DiskUse.IN_USE)
+    staying = (disk for disk in in_use if disk.id != disk_id)
+    own = Counter({disk.device: member_room.room_on(disk).rebuild_bytes for disk in staying})
+    for disk in (one for one in disk_list.all_disks() if one.is_working and one.device in own):
+        own[disk.device] += body_locations.contents_of(disk.id).size_bytes
+    known = () if member_room.own_room() == UNLIMITED else own.values()
+    return piece_room.with_disks(piece_room.with_rooms(plan, rooms), identity.load().node_id, known)

@@ -1,0 +1,139 @@
+"""Decides whether a change of scheme may begin, whatever has caused it.
+
+Each node keeps to the scheme, the nodes and the factor in the stored map of pieces. Here the
+options for the next map are tried, the wanted one first, and the first that fits is taken.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from cluster import selectors as cluster
+from cluster.core.node import Lifecycle
+from replication.bodies import body_holders, copy_counts
+from replication.bodies.body_holders import PlanInputs
+from replication.bodies.core import admissions
+from replication.bodies.core.admissions import Admitted
+from replication.bodies.core.schemes import Goal
+from replication.repair.core import change_room
+from replication.repair.placement import plan_room
+from replication.repair.placement.plan_room import NewRooms
+
+# Any node has room for less, so a new region takes its nodes without waiting for a decision.
+CHECKED_BYTES_MIN = 16 * 2**20
+
+
+def decide(now: PlanInputs) -> PlanInputs:
+    """Return the inputs from which the next map is made."""
+    if now.admitted is None:
+        return _first_decision(now)
+    if not is_change(now, best := wanted(now)):
+        return best
+    return (_is_counted(now) and first_that_fits(now)) or _as_it_is(now)
+
+
+def is_about_to_begin() -> bool:
+    """Return whether a change fits, and only waits for the next map."""
+    now = body_holders.current_inputs()
+    return bool(now.admitted and first_that_fits(now))
+
+
+def for_goal(goal: Goal) -> PlanInputs:
+    """Return the inputs that a person's new goal would get; they may not fit."""
+    now = replace(body_holders.current_inputs(), goal=goal)
+    if now.admitted is None:
+        return now
+    best = wanted(now)
+    # A node that is too full for any piece can first give its copies to the others.
+    detours = _ways_back(best) if plan_room.too_full_to_begin(best) else iter(())
+    if detour := next(detours, None):
+        return detour
+    fitting = (one for one in _options(now) if not plan_room.lack_of_room(one, now))
+    return next(fitting, _as_it_is(now).with_best_scheme())
+
+
+def wanted(now: PlanInputs) -> PlanInputs:
+    """Return the inputs with all nodes, the configured factor, and the best scheme for them."""
+    return _admit(now, (), now.factor).with_best_scheme()
+
+
+def is_change(before: PlanInputs, after: PlanInputs) -> bool:
+    one, other = before.piece_plan(), after.piece_plan()
+    return (one.form, one.scheme, one.factor) != (other.form, other.scheme, other.factor)
+
+
+def first_that_fits(now: PlanInputs, rooms: NewRooms = None) -> PlanInputs | None:
+    """Return the best change that fits; `rooms` has those of nodes that are yet to join."""
+    changes = (one for one in _options(now) if is_change(now, one))
+    return next((one for one in changes if not plan_room.lack_of_room(one, now, rooms)), None)
+
+
+def _options(now: PlanInputs) -> Iterator[PlanInputs]:
+    """Yield ever smaller steps: with the old scheme, without small nodes, at the old factor."""
+    waiting = now.waiting_nodes
+    by_size = [name for name in admissions.storing(now.nodes) if name in waiting]
+    for factor in dict.fromkeys((now.factor, now.factor_in_force)):
+        for count in range(len(by_size), -1, -1):
+            option = _admit(now, by_size[count:], factor)
+            yield option.with_best_scheme()
+            yield option
+
+
+def _as_it_is(now: PlanInputs) -> PlanInputs:
+    return _admit(now, now.waiting_nodes, now.factor_in_force)
+
+
+def _admit(now: PlanInputs, without: Sequence[str], factor: int) -> PlanInputs:
+    """An admitted node stays so for as long as it is a member, even while it stores nothing."""
+    members = {node.node_id for node in cluster.members() if node.lifecycle != Lifecycle.LEFT}
+    members -= {node.node_id for node in now.nodes if not node.weight}
+    names = members.intersection(now.admitted.nodes if now.admitted else ())
+    names = names.union(admissions.storing(now.nodes)).difference(without)
+    admitted = Admitted(tuple(sorted(names)), factor)
+    return replace(now, stored_pieces=replace(now.stored_pieces, admitted=admitted))
+
+
+def _first_decision(now: PlanInputs) -> PlanInputs:
+    """Admit what is in force, unless it is a change that began unchecked and cannot end."""
+    is_small = copy_counts.total().size_bytes < CHECKED_BYTES_MIN
+    if is_small or not body_holders.all_heed_admissions():
+        return now
+    best = wanted(now)
+    if now.stored_pieces.scheme not in (None, best.stored_pieces.scheme):
+        # The upgrade itself calls for this change, as when it finds that two disks share a drive.
+        return decide(_as_it_is(now))
+    if not _is_counted(now):
+        return now
+    if now.goal is None or not plan_room.lack_of_room(best):
+        return best
+    plan = best.piece_plan()
+    has_failed_disk = any(plan.working_disks.get(m.node_id) != len(m.disks) for m in plan.machines)
+    if len(plan.machines) > 1 and (cluster.absent_peers() or has_failed_disk):
+        # What is missing after a failure says nothing about the change.
+        return now
+    return next(_ways_back(best), best)
+
+
+def _ways_back(stuck: PlanInputs) -> Iterator[PlanInputs]:
+    """Yield plans without the smallest nodes, or with a lower factor, that hold all bodies.
+
+    They survive as many disks. They survive fewer nodes only if no person has given that number,
+    and the region has never reached it.
+    """
+    plan, bodies, names = stuck.piece_plan(), plan_room.stored(), admissions.storing(stuck.nodes)
+    fewer_nodes = [(names[count:], stuck.factor) for count in range(len(names) - 1, 0, -1)]
+    lower_factors = [((), factor) for factor in range(plan.node_copies - 1, 0, -1)]
+    for without, factor in (*fewer_nodes, *lower_factors):
+        option = _admit(stuck, without, factor).with_best_scheme()
+        then = option.piece_plan()
+        is_safe = then.copies == plan.copies and (
+            then.node_copies == plan.node_copies
+            or change_room.was_never_reached(plan, then, bodies)
+        )
+        if is_safe and is_change(stuck, option) and plan_room.holds_all(option):
+            yield option
+
+
+def _is_counted(now: PlanInputs) -> bool:
+    """Return whether this node knows the files of all running nodes that have had bodies."""
+    running = {node.node_id for node in cluster.routable()}.difference(now.waiting_nodes)
+    return {cluster.self_info().node_id, *running}.isdisjoint(copy_counts.coverage().incomplete)

@@ -1,0 +1,116 @@
+"""Tells people which change of scheme waits for room, and which one a join would cause."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from cluster.core import disk_labels
+from cluster.core.node import LABEL_DISKS, LABEL_WEIGHT
+from replication.bodies import body_holders, copy_counts
+from replication.bodies.body_holders import PlanInputs
+from replication.bodies.core import admissions
+from replication.bodies.core.body_placement import NodeView, Weighing, parse_weight
+from replication.bodies.core.node_room import UNLIMITED, Room
+from replication.bodies.core.piece_plans import PiecePlan
+from replication.repair.core import goal_costs, plan_texts
+from replication.repair.placement import plan_room, scheme_changes
+from replication.repair.placement.plan_room import NewRooms
+from rs3gw.common.units import format_bytes
+from rs3gw.storage.disks import disk_reserve
+
+
+def held_back(now: PlanInputs | None = None, rooms: NewRooms = None) -> str:
+    """Say what waits, why, what holds meanwhile and what to do; "" if nothing waits for room."""
+    now = now or body_holders.current_inputs()
+    if now.admitted is None or not scheme_changes.is_change(
+        now, best := scheme_changes.wanted(now)
+    ):
+        return ""
+    if not (lack := plan_room.lack_of_room(best, now, rooms)):
+        return ""
+    plan, then, waiting = now.piece_plan(), best.piece_plan(), ", ".join(now.waiting_nodes)
+    sentences = [
+        f"The change to {_aim(plan, then)} waits for room, and then begins by itself.",
+        lack,
+        f"Until then, large objects stay {plan_texts.form(plan)}"
+        + (f", and none go to {waiting}." if waiting else "."),
+    ]
+    if then.node_copies > plan.node_copies:
+        sentences.append(_offer_fewer_nodes(now, rooms))
+    return " ".join(filter(None, sentences))
+
+
+def _aim(plan: PiecePlan, then: PiecePlan) -> str:
+    if plan_texts.failures(plan) != plan_texts.failures(then):
+        return f"{plan_texts.form(then)}, to survive {plan_texts.failures(then)},"
+    if plan_texts.form(plan) != plan_texts.form(then):
+        return plan_texts.form(then)
+    return f"{plan_texts.form(then)} on {', '.join(one.node_id for one in then.machines)}"
+
+
+def _offer_fewer_nodes(now: PlanInputs, rooms: NewRooms) -> str:
+    """Name the command that keeps the present protection on all nodes, if that fits."""
+    plan = now.piece_plan()
+    goal = replace(plan.goal, disks=plan.copies - 1, nodes=plan.node_copies - 1)
+    option = replace(now, goal=goal)
+    if (scheme_changes.first_that_fits(option, rooms) or option).waiting_nodes:
+        return ""
+    flags = f"--nodes {goal.nodes}{' --copies-only' * goal.copies_only}"
+    return f"To use all nodes at the present protection, run: rs3gw protection set {flags}"
+
+
+def for_join(node_id: str, labels: Mapping[str, str]) -> str:
+    """Say what happens to the objects if a node with these labels and empty disks joins."""
+    now = body_holders.current_inputs()
+    if any(node.node_id == node_id for node in now.nodes) or not _has_scheme(now):
+        return ""
+    disks = tuple(map(abs, disk_labels.parse(labels.get(LABEL_DISKS, ""))))
+    node = NodeView(
+        node_id=node_id,
+        weight=parse_weight(labels.get(LABEL_WEIGHT, "")),
+        weighing=Weighing.FIXED if LABEL_WEIGHT in labels else Weighing.BY_SIZE,
+        zone=labels.get("zone", ""),
+        size_bytes=sum(disks),
+        disks=disks,
+    )
+    free_bytes = sum(size - int(disk_reserve.reserve_bytes(size)) for size in disks)
+    rooms = {node_id: Room(free_bytes, sum(disks)) if disks else UNLIMITED}
+    after = _with_node(now, node)
+    if after.admitted:
+        after = scheme_changes.first_that_fits(after, rooms) or after
+    change = _change_and_room(now.piece_plan(), after.piece_plan())
+    text = f"{change} {held_back(after, rooms)}".strip()
+    return text and f"With {node_id} in the region: {text}"
+
+
+def for_any_join() -> str:
+    """Like `for_join`, while the disks of the new node are not known."""
+    now = body_holders.current_inputs()
+    if not _has_scheme(now) or not (names := admissions.storing(now.nodes)):
+        return ""
+    largest = next(node for node in now.nodes if node.node_id == names[0])
+    twin = NodeView(node_id="+", size_bytes=largest.size_bytes, disks=(*map(abs, largest.disks),))
+    then = scheme_changes.wanted(_with_node(now, twin)).piece_plan()
+    change = plan_texts.change(now.piece_plan(), then)
+    return change and (
+        f"With a further node like {largest.node_id}: {change} A change that does not fit is held "
+        "back. The new node prints what follows from its own disks when it asks to join."
+    )
+
+
+def _has_scheme(now: PlanInputs) -> bool:
+    return bool(now.goal or copy_counts.total().bodies)
+
+
+def _with_node(now: PlanInputs, node: NodeView) -> PlanInputs:
+    return replace(now, nodes=(*now.nodes, node))
+
+
+def _change_and_room(plan: PiecePlan, then: PiecePlan) -> str:
+    change = plan_texts.change(plan, then)
+    before, after = (goal_costs.capacity_bytes(p, goal_costs.large_form(p)) for p in (plan, then))
+    if not (change and before and after):
+        return change
+    return (
+        f"{change} The disks then have room for about {format_bytes(after)} of large objects; "
+        f"now it is {format_bytes(before)}."
+    )

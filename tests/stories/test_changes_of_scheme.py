@@ -1,0 +1,184 @@
+"""A change of scheme begins only when it fits. The disks here are small, and files fill them."""
+
+import shutil
+from collections import defaultdict
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from cluster.core.node import LABEL_DISKS
+from replication.bodies import body_holders
+from replication.repair.placement import scheme_changes, scheme_notices
+from rs3gw.storage.disks import disk_probes, disk_reserve
+from tests.simulation.regions.body_life import storage_nodes
+from tests.simulation.regions.body_life.disk_region import own_file_system
+
+MB = 10**6
+LARGE_BYTES, SMALL_BYTES = 600_000, 500_000
+SMALL_DISK = "2-disk-0"
+
+
+@pytest.fixture
+def sizes():
+    """The bytes of each disk, by the name of its folder."""
+    return defaultdict(lambda: 6 * MB)
+
+
+@pytest.fixture
+def filled(region_with_disks, monkeypatch, sizes):
+    """Starts a region with some objects."""
+
+    def disk_usage(path):
+        disk = next((p for p in (Path(path), *Path(path).parents) if "-disk-" in p.name), None)
+        if disk is None:
+            return large_disk(path)
+        used = sum(file.stat().st_size for file in disk.glob("*/[bp]*/??/*"))
+        return SimpleNamespace(total=sizes[disk.name], used=used, free=sizes[disk.name] - used)
+
+    def start(*disks, count=12, size_bytes=LARGE_BYTES, goal=None):
+        region = region_with_disks(*disks)
+        assert shutil.disk_usage is disk_usage
+        for _ in range(count):
+            region.put(size_bytes)
+        if goal:
+            region.protect(**goal)
+        region.wait()
+        settle(region)
+        return region
+
+    large_disk = storage_nodes.disk_usage
+    monkeypatch.setattr(storage_nodes, "disk_usage", disk_usage)
+    monkeypatch.setattr(scheme_changes, "CHECKED_BYTES_MIN", 1)
+    monkeypatch.setattr(disk_reserve, "FULL_BYTES", 1000)
+    return start
+
+
+def settle(region):
+    region.wait_for(lambda: region.nodes[0].api("GET", "protection/progress")["is_done"])
+
+
+def wanted(region):
+    return region.nodes[0].api("GET", "protection")["wanted"]
+
+
+def all_files(region):
+    return {path for key in region.objects for path in region.files(key)}
+
+
+def failed_disks_survived(region):
+    """Return the least of any object, by its files."""
+    return min(max(n - k for k, n in region.form(key).items()) for key in region.objects)
+
+
+@pytest.mark.parametrize(
+    ("goal", "size_bytes"),
+    [({"disks": 2}, LARGE_BYTES), ({"disks": 2, "nodes": 0}, SMALL_BYTES), (None, LARGE_BYTES)],
+)
+def test_small_second_node_changes_nothing_until_it_has_room(filled, sizes, goal, size_bytes):
+    region = filled(5, goal=goal, size_bytes=size_bytes)
+    before = all_files(region)
+    second = region.join(1)
+    region.wait(3)
+    assert all_files(region) == before
+    assert wanted(region)["nodes"] == 0
+    assert f"to {second.name}, or delete objects" in wanted(region)["held_back"]
+    for node in region.nodes:
+        region.put(size_bytes, node=node)
+
+    sizes["2-disk-1"] = 30 * MB
+    region.add_disk(second)
+    region.wait_for(lambda: not wanted(region)["held_back"])
+    settle(region)
+    for key in region.objects:
+        assert any(path.parents[3] in second.disks for path in region.files(key))
+    region.require_readable()
+
+
+def test_command_in_the_notice_uses_the_small_node(filled):
+    region = filled(5, goal={"disks": 2})
+    region.join(1)
+    region.wait_for(lambda: wanted(region)["held_back"].endswith("protection set --nodes 0"))
+    assert "Add disks" in region.nodes[0].api("GET", "protection/preview?nodes=1")["obstacle"]
+    region.nodes[0].api("POST", "protection", {"nodes": 0})
+    region.wait_for_forms(large={4: 6}, small={})
+    assert not wanted(region)["held_back"]
+
+
+def test_join_is_told_its_change_and_must_leave_room_for_clients(filled):
+    with filled(5, goal={"disks": 2}).nodes[0].entered():
+        just_enough, ample = (
+            scheme_notices.for_join("new", {LABEL_DISKS: label})
+            for label in ("1x8.5e+06", "1x3.0e+07")
+        )
+        assert "one failed node" in scheme_notices.for_any_join()
+    assert "stay 2+2 pieces, and none go to new" in just_enough
+    assert "change from 2+2 pieces to 3 copies" in ample
+    assert "waits" not in ample
+
+
+def test_higher_replication_factor_waits_for_room(filled, sizes, settings):
+    settings.RS3GW_REPLICATION_FACTOR = 1
+    region = filled(3, 1)
+    settings.RS3GW_REPLICATION_FACTOR = 2
+    for node in region.nodes:
+        region.start(node)
+    region.wait(3)
+    region.put(LARGE_BYTES)
+    region.wait_for_forms(large={1: 1}, small={})
+    assert "2 copies" in wanted(region)["held_back"]
+    sizes[SMALL_DISK] = 20 * MB
+    region.wait_for_forms(large={1: 2}, small={})
+
+
+@pytest.mark.parametrize("is_upgrade", [False, True])
+def test_disks_that_turn_out_to_be_one_keep_their_code(filled, monkeypatch, is_upgrade):
+    monkeypatch.setattr(body_holders, "all_heed_admissions", lambda: not is_upgrade)
+    region = filled(4, goal={"disks": 2})
+    monkeypatch.setattr(body_holders, "all_heed_admissions", lambda: True)
+    monkeypatch.setattr(
+        disk_probes, "space_at", lambda p: own_file_system(str(p).replace("-disk-3", "-disk-2"))
+    )
+    region.start(region.nodes[0])
+    region.wait(4)
+    assert [region.form(key) for key in region.objects] == [{2: 4}] * len(region.objects)
+    assert "3 copies waits for room" in wanted(region)["held_back"]
+    assert region.nodes[0].api("GET", "protection")["degraded_objects"] == len(region.objects)
+    region.put(LARGE_BYTES)
+
+
+@pytest.mark.parametrize(("goal", "form"), [({}, {2: 4}), ({"nodes": 0}, {4: 6})])
+def test_region_that_an_unchecked_change_has_filled_gets_out(filled, monkeypatch, goal, form):
+    monkeypatch.setattr(body_holders, "all_heed_admissions", lambda: False)
+    region = filled(5, count=14, goal={"disks": 2})
+    region.join(1)
+    region.wait(6)
+    region.protect(disks=2, **goal)
+    region.wait(2)
+    assert region.s3("PUT", "refused", body="x" * 2 * LARGE_BYTES).status == 503
+
+    def is_out():
+        assert failed_disks_survived(region) >= 2
+        return all(region.form(key) == form for key in region.objects)
+
+    monkeypatch.setattr(body_holders, "all_heed_admissions", lambda: True)
+    for node in region.nodes:
+        region.start(node)
+    region.wait_for(is_out, ticks=60)
+    region.wait()
+    region.put(2 * LARGE_BYTES)
+    region.require_readable()
+
+
+def test_full_region_that_has_reached_its_protection_keeps_it(filled, monkeypatch, sizes):
+    monkeypatch.setattr(body_holders, "all_heed_admissions", lambda: False)
+    region = filled(5, 1, count=8, goal={"disks": 2})
+    region.put(LARGE_BYTES)
+    region.wait(2)
+    before = all_files(region)
+    monkeypatch.setattr(body_holders, "all_heed_admissions", lambda: True)
+    for node in region.nodes:
+        region.start(node)
+    region.wait(3)
+    assert wanted(region)["nodes"] == 1
+    assert all_files(region) >= before
