@@ -459,6 +459,13 @@ groups:
         annotations:
           summary: "Buckets in which changes that weaken protection wait for approval: {{ $value }}."
           runbook: docs/alerts.md#rs3gwweakeningheld
+      - alert: Rs3gwDriveMayFail
+        expr: rs3gw_condition_value{id="drive_may_fail"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk {{ $labels.subject }} of {{ $labels.instance }} may fail soon."
+          runbook: docs/alerts.md#rs3gwdrivemayfail
       - alert: Rs3gwUnknownFiles
         expr: rs3gw_condition_value{id="unknown_files"} > 0
         for: 60m

@@ -74,7 +74,11 @@ def unknown_file_findings() -> Iterator[Finding]:
 def _disk_finding(node_id: str, disk: DiskProblem) -> Finding:
     path = disk["path"]
     if disk["kind"] == SHARED:
-        return declared.DISKS_SHARED.finding(detail=f"{path} fail and fill together.", about=path)
+        detail = disk["problem"] or f"{path} fail and fill together."
+        return declared.DISKS_SHARED.finding(detail=detail, about=path)
+    if disk.get("may_fail"):
+        detail = f"Its drive is {disk.get('drive')}. {disk['problem']}"
+        return declared.DRIVE_MAY_FAIL.finding(detail=detail, about=path)
     if disk["kind"] == DATA_DIRECTORY_FULL:
         return declared.DISK_USED.finding(
             f"The data directory of {node_id} is more than {declared.DISK_FULL_PERCENT:.0f} % full",

@@ -29,6 +29,7 @@ class DiskProblem(TypedDict):
     drive: NotRequired[str]
     job_percent: NotRequired[int | None]
     is_being_read: NotRequired[bool]
+    may_fail: NotRequired[bool]
     was_never_used: NotRequired[bool]
 
 

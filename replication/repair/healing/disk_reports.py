@@ -11,6 +11,7 @@ from cluster import selectors as cluster
 from cluster.models import Node
 from cluster.services import disk_space
 from replication.models import HealingJob, JobKind, JobState
+from replication.repair.core import drive_words
 from replication.repair.core.copy_time import estimate_seconds_left
 from replication.repair.core.disk_advice import BEING_READ, DiskProblem
 from replication.repair.healing import disk_moves, lost_objects
@@ -22,6 +23,7 @@ from rs3gw.storage.core.disk_states import (
     Disk,
     DiskState,
     DiskUse,
+    sharing_drive,
     sharing_file_system,
     space_of,
 )
@@ -207,8 +209,11 @@ def _warnings(disks: Sequence[Disk]) -> Iterator[DiskProblem]:
             yield {**slow, "id": disk.id, "drive": disk.describe_drives(), "is_being_read": True}
         elif disk.is_working and disk.use == DiskUse.IN_USE and disk.state != DiskState.OK:
             yield _warning(disk.path, disk.state, disk.problem)
-    for group in sharing_file_system(disks):
-        yield _warning(", ".join(disk.path for disk in group), SHARED)
+        if disk.drive_warning and disk.is_working and disk.use != DiskUse.DRAINED:
+            worn = _warning(disk.path, DiskState.SLOW, disk.drive_warning)
+            yield {**worn, "id": disk.id, "drive": disk.describe_drives(), "may_fail": True}
+    for group in sharing_drive(disks):
+        yield _warning(", ".join(disk.path for disk in group), SHARED, drive_words.why_one(group))
     if disk_space.used_fraction(*disk_space.measure_data_directory()) > NEARLY_FULL_FRACTION:
         yield _warning("", DATA_DIRECTORY_FULL)
 

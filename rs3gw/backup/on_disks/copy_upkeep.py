@@ -15,6 +15,8 @@ from rs3gw.common import clock, node_confirmation
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
 from rs3gw.storage.disks import disk_list, disk_stamps
+from rs3gw.storage.disks.body_folders import disk_folder
+from rs3gw.storage.disks.disk_devices import device_of
 
 logger = logging.getLogger(__name__)
 PAUSE_SECONDS, RETRY_SECONDS = 60.0, 15.0
@@ -73,7 +75,7 @@ def _choose(state: State, count: int) -> list[Disk]:
     by_device: dict[int, Disk] = {}
     for disk in sorted(_working_disks(), key=rank):
         if disk.use != DiskUse.DRAINED:
-            by_device.setdefault(disk.device, disk)
+            by_device.setdefault(device_of(disk_folder(disk)), disk)
     return list(by_device.values())[:count]
 
 

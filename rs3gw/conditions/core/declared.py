@@ -635,11 +635,20 @@ DISK_LIMITED = Condition(
     subject=Subject.DISK,
     alerts=[Alert("Rs3gwDiskLimited", "A disk is full or slow")],
 )
+DRIVE_MAY_FAIL = Condition(
+    id="drive_may_fail",
+    tone="warn",
+    sentence="The disk {about} of {node} may fail soon",
+    advice="Add a new disk, and drain this one while it still works.",
+    title="Drives that may fail soon",
+    subject=Subject.DISK,
+    alerts=[Alert("Rs3gwDriveMayFail", "SMART expects a drive to fail")],
+)
 DISKS_SHARED = Condition(
     id="disks_shared",
     tone="warn",
-    sentence="Disks of {node} are on one file system",
-    advice="Check that each disk is mounted.",
+    sentence="Disks of {node} are on one file system or drive",
+    advice="Check that each disk is mounted, and has a drive of its own.",
     subject=Subject.DISK,
     why_no_alert="It is how the node was set up. A disk that loses its mount later raises "
     "Rs3gwDiskFailed.",
