@@ -4,7 +4,7 @@ from django.urls import path
 
 from cluster.peer.serving import routes
 from replication.bodies import awaited_objects, copy_proofs
-from replication.bodies.census import table_reports
+from replication.bodies.census import deleted_bodies, table_reports
 from replication.bodies.sources import member_disks, piece_places
 from replication.bodies.steps import piece_proofs
 from replication.clocks import peer_clocks
@@ -34,6 +34,7 @@ urlpatterns = [
     *routes(
         awaited_objects.handle_reference_request,
         copy_proofs.handle_proof_request,
+        deleted_bodies.handle_deletion_request,
         member_disks.handle_locate_request,
         piece_places.handle_list_request,
         piece_places.handle_read_request,

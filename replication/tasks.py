@@ -8,6 +8,7 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.services import own_weight
+from replication.bodies.census import deleted_bodies
 from replication.log import bucket_state, notification_hooks
 from replication.log.sending import (
     clock_skew_retries,
@@ -26,6 +27,7 @@ from replication.repair.healing import (
     disk_jobs,
     disk_workers,
     healing_jobs,
+    outdated_files,
     scrub_jobs,
 )
 from replication.repair.placement import map_versions
@@ -191,7 +193,7 @@ def delete_old_tombstones(**_: object) -> NextRun:
 @background_task("replication.tasks.tidy", Every(10 * TRIM_SECONDS, "tidy"))
 def delete_obsolete_rows(**_: object) -> NextRun:
     """Remove obsolete rows of deleted buckets, former nodes and old deliveries."""
-    log_and_tombstone_cleanup.purge_obsolete_rows()
+    run_steps(log_and_tombstone_cleanup.purge_obsolete_rows, deleted_bodies.forget_old)
     return next_run.for_cleanup(
         settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS, settings.RS3GW_EVENT_RETENTION_SECONDS
     )
@@ -228,6 +230,7 @@ def run_disk_jobs(**_: object) -> NextRun:
     try:
         if states:
             _run_disk_round(states)
+            outdated_files.take_turn()
     finally:
         due_at = disk_workers.start_due()
     return AGAIN if states else next_run.at(due_at)

@@ -11,6 +11,7 @@ from django.db.models.signals import post_save
 from prometheus_client.core import Metric
 
 from cluster import conf, transport
+from cluster.core.node import NodeInfo
 from cluster.peer import auth, instance_door, join_requests, plain_requests, relaying
 from cluster.peer.serving import PAIR_PREFIX
 from cluster.selectors import has_other_members
@@ -97,7 +98,7 @@ from replication.regions.sync_status import region_watch, sync_report, version_s
 from replication.regions.tracing import member_trace
 from replication.repair import eviction, index_repair, returned_members, writer_ids
 from replication.repair.anti_entropy import comparison_jobs, missing_events
-from replication.repair.healing import disk_reports, leave_handover, scrub
+from replication.repair.healing import disk_owners, disk_reports, leave_handover, scrub
 from replication.repair.placement import map_versions, node_maintenance, room_checks
 from replication.repair.protection import (
     goal_status,
@@ -153,9 +154,11 @@ from rs3gw.storage import quota_usage
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import (
     backup_holds,
+    disk_probes,
     disk_reserve,
     disk_stamps,
     unused_bodies,
+    used_disks,
     waiting_deletes,
 )
 from rs3gw.storage.models import Bucket
@@ -198,11 +201,14 @@ def _connect_membership() -> None:
     hooks.copy_from.connect(returned_members.copy_from)
     hooks.protection_goal.connect(protection_goal.current)
     hooks.catch_up_from.connect(missing_events.fetch_missing)
-    hooks.review_old_data.connect(returned_members.review_old_data)
+    hooks.review_old_data.connect(_review_old_data)
+    disk_probes.cluster_id.connect(disk_owners.cluster_id)
+    used_disks.why_for_recovery.connect(_why_disk_is_for_recovery)
+    used_disks.owner_named.connect(disk_owners.owner_named)
     hooks.is_old_copy.connect(writer_ids.is_local_data_rolled_back)
     hooks.renew_writer_id.connect(member_changes.renew_writer_id)
     hooks.require_room_to_leave.connect(room_checks.require_room_to_leave)
-    hooks.describe_room_without.connect(lambda name: room_checks.room_after(name).sentence)
+    hooks.describe_removal.connect(_describe_removal)
     hooks.may_shrink.connect(missing_events.is_handed_over)
     hooks.node_state_changed.connect(member_changes.on_state_changed)
     hooks.on_leaving.extend(
@@ -220,6 +226,13 @@ def _connect_membership() -> None:
         ]
     )
     transport.refused_as_removed.connect(removal.handle_removed_response)
+
+
+def _describe_removal(node_id: str) -> dict[str, str]:
+    # Few processes ever remove a node.
+    from replication.regions.outages import node_removal
+
+    return node_removal.describe_removal(node_id)
 
 
 def _connect_gossip() -> None:
@@ -255,6 +268,11 @@ def _connect_gossip() -> None:
     urgent = [sections[name][0] for name in ("regions", "links", member_findings.SECTION)]
     urgent.append(member_changes.urgent_frontiers)
     hooks.urgent_progress.connect(lambda: [produce() for produce in urgent])
+
+
+def _review_old_data(source: NodeInfo) -> None:
+    returned_members.review_old_data(source)
+    disk_owners.take_back()
 
 
 def _connect_peer_secrets() -> None:
@@ -313,6 +331,12 @@ def _connect_backups() -> None:
     backup_bodies.exist.connect(node_backups.has_sources)
     backup_bodies.find.connect(_find_in_backups)
     backup_bodies.read.connect(_read_from_backups)
+
+
+def _why_disk_is_for_recovery(path: str) -> str:
+    from rs3gw.backup import newer_index
+
+    return newer_index.why_not_added(path)
 
 
 def _find_in_backups(names: Sequence[str]) -> set[str]:

@@ -78,10 +78,9 @@ class NodeLeaveView(APIView):
             run = leaving.request_leave(author)
             return Response(LeaveRunSerializer(run).data, status.HTTP_202_ACCEPTED)
         is_forced = form.validated_data["is_forced"]
-        room = hooks.describe_room_without(node_id)
+        notes = hooks.describe_removal(node_id)
         leaving.remove(node_id, is_forced=is_forced, removed_by=author)
         names = [peer.node_id for peer in selectors.routable() if not peer.is_self]
-        notes = {"room": room} if room else {}
         return Response(LeftSerializer({"node_id": node_id, "told": names, **notes}).data)
 
     @operation("cluster_nodes_leave_cancel", answer=LeaveRunSerializer)

@@ -35,8 +35,8 @@ may_shrink: Slot[[Electorate], bool] = Slot()
 # Raises `ClusterConflict` if the other nodes lack room for the bodies of this one.
 require_room_to_leave: Slot[[str], None] = Slot()
 
-# Says whether the copies that are missing without this node will fit; "" if none is missing.
-describe_room_without: Slot[[str], str] = Slot()
+# Says which objects are lost without this node, and whether the missing copies will fit.
+describe_removal: Slot[[str], dict[str, str]] = Slot()
 
 # Called after the commit, by the process that made the change, with the node's id and its new
 # state: a `NodeState` value or "left".

@@ -7,6 +7,7 @@ from replication.models.census import (
     BodyReport,
     BodySweep,
     CopyGroup,
+    DeletedBody,
     MemberTable,
     RegionBody,
 )
@@ -99,6 +100,7 @@ __all__ = [
     "BodyReport",
     "BodySweep",
     "CopyGroup",
+    "DeletedBody",
     "MemberTable",
     "RegionBody",
     "HealingCount",

@@ -64,6 +64,19 @@ class RegionBody(models.Model):
         return self.sha256
 
 
+class DeletedBody(models.Model):
+    """A body that the census has forgotten; see `replication.bodies.census.deleted_bodies`."""
+
+    sha256 = models.CharField(primary_key=True, max_length=64)
+    deleted_ms = models.BigIntegerField(db_index=True)
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return self.sha256
+
+
 class CopyGroup(models.Model):
     """The total of the needed bodies that are on exactly these `nodes`.
 

@@ -76,6 +76,23 @@ def refuse_start() -> None:
     )
 
 
+def why_not_added(path: str) -> str:
+    """Return "" unless a disk of this node's name has a backup that the database does not know."""
+    folder = disk_folder(disk_probes.new_disk(path))
+    expected, state = disk_stamps.expectations(), index_copies.load()
+    ended = folder.run(partial(ended_serial, [path]))
+    for backup in folder.run(partial(_backups_on, path)):
+        counted = state.serial if backup.key_id in state.key_ids and not backup.has_stamp else 0
+        if backup.serial > max(ended, counted, expected[backup.disk_id].highest):
+            return (
+                f"It has a backup of an index {backup.describe()}, which this database does not "
+                f"know. `rs3gw setup --recover` brings that node back with its objects: see "
+                f"{GUIDE}. To add the disk without their names, first move the folder "
+                f"disk-{backup.disk_id}/index on it to a safe place."
+            )
+    return ""
+
+
 def recovery_command() -> str:
     """Return what recovers this node with its own settings and key."""
     file = Path(os.environ.get(env_file.VARIABLE, ""))

@@ -23,7 +23,7 @@ _MODELS = {
         appliedactor delivery dropmark healingcount healingjob indexchange indexsum indexsumstate
         lane linkcanary linksample memberfrontier nodesample replicationeventrecord sitereport
         toldarrival toldlinks upkeepcount accepteddifference comparisoncursor
-        bodychange bodyreport bodysweep copygroup membertable regionbody healingitem
+        bodychange bodyreport bodysweep copygroup deletedbody membertable regionbody healingitem
     """,
     "s3": "changedkey classcheck duekey lifecycleschedule notedbody",
     "usage": "peercursor usageday",

@@ -1,5 +1,6 @@
 """What `rs3gw setup` tells the operator."""
 
+import json
 import os
 import shlex
 from collections.abc import Iterator
@@ -13,6 +14,7 @@ from rs3gw.setup.found_backup import FROM_DISKS, FoundBackup
 from rs3gw.setup.node_files import NodeFiles
 from rs3gw.setup.setup_steps import ADMIN_USER, Outcome
 from rs3gw.setup.wanted_settings import ADVERTISED, NAME, s3_port
+from rs3gw.storage.core.disk_states import MARKER_NAME
 
 HEADLINES = {
     Outcome.NEW_REGION: "{node} is the first node of {region}.",
@@ -46,10 +48,33 @@ def summary(files: NodeFiles, outcome: Outcome) -> Iterator[str]:
         yield f"  S3 key    access key {key} secret {secret}"
     yield f"  settings  {files.settings}"
     yield f"  secrets   {files.secrets}"
+    if outcome is Outcome.JOINED:
+        yield from _used_disk_lines(values.get("RS3GW_BODY_DIRS", ""), values.get(NAME, ""))
     proxies = {"HTTPS_PROXY", "https_proxy"}
     if files.is_service and proxies.isdisjoint(values) and (found := proxies & set(os.environ)):
         yield "This shell has a proxy. If alerts and backups need it, give it to the service:"
         yield f'  rs3gw setup --set HTTPS_PROXY="${min(found)}"'
+
+
+def _used_disk_lines(listed: str, name: str) -> Iterator[str]:
+    owners = {disk: _owner_of(disk) for disk in filter(None, map(str.strip, listed.split(",")))}
+    if own := [disk for disk, owner in owners.items() if owner == name]:
+        yield (
+            f"Once it has copied the index, it takes back {', '.join(own)} with their objects. "
+            "`rs3gw disks` shows that. As the last step, run `rs3gw unknown-files`: it lists the "
+            "files of writes that no other node knows of. Export them, or delete them."
+        )
+    for disk, owner in owners.items():
+        if owner not in ("", name):
+            yield f"{disk} is a disk of {owner}. If that member is dead, run once {name} is active:"
+            yield f"  rs3gw disks add {shlex.quote(disk)}"
+
+
+def _owner_of(disk: str) -> str:
+    try:
+        return str(json.loads(Path(disk, MARKER_NAME).read_bytes())["node_id"])
+    except (OSError, ValueError, LookupError, TypeError):
+        return ""
 
 
 def warnings(choices: Choices) -> Iterator[str]:

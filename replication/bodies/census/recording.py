@@ -12,7 +12,7 @@ from django.conf import settings
 
 from replication.bodies import body_queue
 from replication.bodies.body_queue import NO_JOB
-from replication.bodies.census import body_states, member_tables
+from replication.bodies.census import body_states, deleted_bodies, member_tables
 from replication.bodies.census.body_states import Count, Known, Reported, View
 from replication.bodies.core import body_steps, holdings
 from replication.bodies.core.body_facts import COUNTED_PLACES, Place, Step, Use
@@ -118,6 +118,7 @@ class _Changes:
         self._done: dict[int, Load] = defaultdict(Load)
         self._report: dict[str, holdings.Report] = {}
         self._reports_loss = False
+        self._deleted_ms: dict[str, int] = {}
 
     def count(self, body: Known) -> None:
         if not body.state.was_protected and body_steps.is_protected(body.state, self._region):
@@ -127,6 +128,8 @@ class _Changes:
             return
         if new is None:
             self._rows[_DELETE_COUNT].append((body.sha256,))
+            if old and old.had_object:
+                self._deleted_ms[body.sha256] = self._now_ms if old.is_needed else old.since_ms
         else:
             self._rows[_SAVE_COUNT].append((body.sha256, *new))
         for count, sign in ((old, -1), (new, 1)):
@@ -280,6 +283,7 @@ class _Changes:
     def _write(self) -> None:
         for statement, rows in self._rows.items():
             database.execute_many(statement, rows)
+        deleted_bodies.remember(self._deleted_ms)
         for job, load in self._done.items():
             body_queue.add_to_job(job, "done", load.bodies, load.size_bytes)
         if self._report:

@@ -18,7 +18,7 @@ from replication.models import (
 )
 from replication.repair.core import plan_texts
 from replication.repair.core.room_for_copies import RoomCheck
-from replication.repair.healing import disk_moves, healing_jobs, queue_jobs
+from replication.repair.healing import disk_moves, disk_owners, healing_jobs, queue_jobs
 from replication.repair.healing.disk_moves import open_jobs as open_jobs
 from replication.repair.placement import goal_checks
 from rs3gw.common import clock, process_state
@@ -138,6 +138,7 @@ def disk_round() -> bool:
     _release_cancelled_moves()
     states = disk_states()
     if has_changed := _last_states != [states]:
+        disk_owners.tend()
         # This commit wakes the census, also if it is just ending a round with the old states.
         body_queue.note_changes([EMPTY_SHA256])
         queue_jobs.retry_given_up()

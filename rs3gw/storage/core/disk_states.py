@@ -7,6 +7,7 @@ from enum import StrEnum
 from rs3gw.common.free_space import STORED_CHANGE_FRACTION_MIN
 from rs3gw.storage.core.drives import Drive, with_known_warnings
 
+MARKER_NAME = "rs3gw-disk.json"
 # The free space of a nearly full disk is also stored again when it has changed by this part of it.
 STORED_FREE_FRACTION_MIN = 0.1
 # A disk that was slow or had errors stays in that state this long after the last time.
@@ -68,6 +69,7 @@ class Disk:
         dataset: The number of its ZFS dataset, whose total leaves out what the others use.
         drives: What its file system was on when it last answered; none if that cannot be seen.
         is_indexed: False while the database may not know all of its files.
+        taken_ms: When this index took it over with the files that it had; 0 if it came empty.
         returned_ms: When it last came back, or turned out to be older or newer than the index.
     """
 
@@ -87,6 +89,7 @@ class Disk:
     dataset: int = 0
     drives: tuple[Drive, ...] = ()
     is_indexed: bool = True
+    taken_ms: int = 0
     returned_ms: int = 0
 
     @property
@@ -156,10 +159,17 @@ class Disk:
 
 @dataclass(frozen=True, slots=True)
 class Marker:
-    """The file that says whose disk a folder is."""
+    """The file that says whose disk a folder is.
+
+    Attributes:
+        cluster_id: "" if the node was in no cluster, or ran 0.4.0 or older.
+        former_id: The ID that the disk had on the node from which it was taken.
+    """
 
     node_id: str
     disk_id: str
+    cluster_id: str = ""
+    former_id: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -288,10 +298,15 @@ def why_refused(marker: Marker, paths: Mapping[str, str], node_id: str) -> str:
     if marker.disk_id in paths:
         return f"It is the same disk as {paths[marker.disk_id]}, or a copy of it."
     if marker.node_id != node_id:
-        return f"It belongs to the node {marker.node_id}. Mount the right disk, or erase this one."
+        return (
+            f"It belongs to the node {marker.node_id}, and may have the only copies of objects. "
+            "If that is a dead member of this region, add the disk to take it over with them. "
+            "Otherwise mount the right disk here."
+        )
     return (
         "It was removed from this node, or belongs to an earlier data directory of it. "
-        "Add it to use it again: files that no object needs are then deleted."
+        "A member takes its own disks back when it has joined its region. Otherwise add it to "
+        "use it again: its files are kept."
     )
 
 

@@ -12,8 +12,8 @@ from rs3gw.common.environment.systemd_node import (
     is_beside_services,
     is_within,
 )
-from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, why_refused
-from rs3gw.storage.disks import blind_periods, disk_list, disk_probes
+from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
+from rs3gw.storage.disks import disk_list, disk_probes, used_disks
 from rs3gw.storage.disks.body_folders import disk_folder
 from rs3gw.storage.errors import DiskError, NoSuchDisk
 
@@ -33,7 +33,7 @@ def named(name: str) -> Disk:
 
 
 def add(path: str) -> Disk:
-    """Use a folder as another disk. One that was this node's before comes with its bodies.
+    """Use a folder as another disk. That of this node or of a dead member keeps its files.
 
     Raises:
         DiskError: The folder cannot be used, or a known disk belongs there.
@@ -45,10 +45,16 @@ def add(path: str) -> Disk:
 
 
 def _use_again(disk: Disk) -> Disk:
+    if disk.state == DiskState.REFUSED:
+        # Another used disk is mounted in its place, so the folder is no empty mount point.
+        return _set_up(disk.path, disk)
     if not disk.is_working:
         raise DiskError(
             f"A disk of this node belongs at {disk.path}. Mount it, or replace it if it is lost."
         )
+    if disk.use == DiskUse.IN_USE and disk.taken_ms:
+        # Scripts add the disks of a replaced node, which has taken them back by itself.
+        return disk
     if disk.use != DiskUse.DRAINED:
         raise DiskError(f"{disk.path} is a disk of this node already.")
     disk_list.update_disk(disk.id, use=DiskUse.IN_USE)
@@ -142,8 +148,4 @@ def _claim(path: str, old: Disk | None) -> Disk:
         return new
     if old is not None and found.marker.disk_id == old.id:
         raise DiskError(f"The old disk is still at {path}. Mount the new one there first.")
-    paths = {disk.id: disk.path for disk in disk_list.all_disks() if disk.path}
-    if found.marker.node_id != node_id or found.marker.disk_id in paths:
-        raise DiskError(f"{path} cannot be used. {why_refused(found.marker, paths, node_id)}")
-    blind_periods.record_used_disk(found.marker.disk_id)
-    return replace(new, id=found.marker.disk_id, is_indexed=False)
+    return used_disks.take(path, found.marker)

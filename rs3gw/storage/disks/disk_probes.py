@@ -17,17 +17,20 @@ from django.conf import settings
 
 from rs3gw.common import clock, disk_check, identity, node_confirmation, process_state
 from rs3gw.common.private_file import sync_directory, write_durably
+from rs3gw.common.slots import Slot
+from rs3gw.storage.core.disk_states import MARKER_NAME as MARKER_NAME
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, Marker, Probe, apply_probes
 from rs3gw.storage.disks import disk_list, disk_reserve
 from rs3gw.storage.disks.body_folders import SLOW_SECONDS, disk_folder, state_after_write_error
 from rs3gw.storage.disks.disk_threads import Call, DiskTimeout, threads_of
 from rs3gw.storage.disks.shared_space import space_at
 
-MARKER_NAME = "rs3gw-disk.json"
 MARKER_BYTES_MAX = 4096
 TEST_BYTES = 4096
 # The result of a probe that nobody waited for is used only if the probe is younger than this.
 RESULT_SECONDS_MAX = 10.0
+# The ID of this node's cluster; "" without one.
+cluster_id: Slot[[], str] = Slot()
 # Probes that have not returned, by ID and path. A hanging disk gets no second one.
 _unfinished: dict[tuple[str, str], Call[Probe]] = process_state.resettable({})
 os.register_at_fork(after_in_child=_unfinished.clear)
@@ -73,7 +76,7 @@ def _set_up_listed(disk: Disk, node_id: str) -> None:
     def set_up() -> bool:
         if not Path(disk.path, MARKER_NAME).exists():
             write_marker(disk, node_id)
-        return _read_marker(disk.path) == Marker(node_id, disk.id)
+        return _read_marker(disk.path) == Marker(node_id, disk.id, cluster_id())
 
     try:
         if disk_folder(disk).run(set_up):
@@ -95,7 +98,20 @@ def write_marker(disk: Disk, node_id: str) -> None:
     root = Path(disk_folder(disk).root)
     root.mkdir(mode=0o700, exist_ok=True)
     sync_directory(root.parent)
-    write_durably(Path(disk.path, MARKER_NAME), json.dumps(asdict(Marker(node_id, disk.id))))
+    store_marker(disk.path, Marker(node_id, disk.id, cluster_id()))
+
+
+def store_marker(path: str, marker: Marker) -> None:
+    values = {name: value for name, value in asdict(marker).items() if value}
+    write_durably(Path(path, MARKER_NAME), json.dumps(values))
+
+
+def marker_at(disk: Disk) -> Marker | None:
+    """Return the marker at the path of a disk; None without one, or if the path does not answer."""
+    try:
+        return disk_folder(disk).run(partial(_read_marker, disk.path))
+    except OSError:
+        return None
 
 
 def probe_path(path: str) -> Probe:
@@ -210,6 +226,7 @@ def _parse_marker(file: Path, _version: tuple[int, int, int]) -> Marker | None:
         data = opened.read(MARKER_BYTES_MAX)
     try:
         stored = json.loads(data)
-        return Marker(str(stored["node_id"]), str(stored["disk_id"]))
+        names = str(stored["node_id"]), str(stored["disk_id"])
+        return Marker(*names, str(stored.get("cluster_id", "")), str(stored.get("former_id", "")))
     except (ValueError, TypeError, KeyError):
         return None

@@ -6,7 +6,7 @@ before anything is deleted there.
 
 import itertools
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
 from django.db.models import QuerySet
@@ -88,6 +88,12 @@ def forget_known(store: str, is_known: IsKnown) -> None:
         after = names[-1]
 
 
+def forget(names: Sequence[str]) -> None:
+    """Make ordinary files of a batch in the folders. Call `wake_deletes` after the last batch."""
+    if names:
+        commit.run(UnknownFile.objects.filter(store=FOLDERS, name__in=names).delete)
+
+
 def forget_referenced() -> None:
     for store in (FOLDERS, BODY_STORE):
         forget_known(store, is_referenced)
@@ -99,4 +105,8 @@ def release_all() -> None:
     in_classes = waiting().filter(store__startswith=CLASS_PREFIX)
     short_transactions.update_in_batches(in_classes, is_released=True)
     short_transactions.delete_in_batches(waiting())
+    wake_deletes()
+
+
+def wake_deletes() -> None:
     waiting_deletes.wake(body_locations.working_ids(), 0.0, waiting_deletes.UNKNOWN_SECONDS)

@@ -1,0 +1,114 @@
+"""Takes over disks that come with files: this node's own from before, or those of a dead member.
+
+The disk of another node gets a new ID. If that node comes back, it does not recognise the disk, so
+two indexes never delete from one folder.
+"""
+
+from dataclasses import replace
+from enum import Enum, auto
+from functools import partial
+from itertools import product
+from pathlib import Path
+
+from rs3gw.common import clock, identity
+from rs3gw.common.private_file import sync_directory
+from rs3gw.common.slots import Slot
+from rs3gw.storage.core import pieces
+from rs3gw.storage.core.disk_states import Disk, DiskUse, Marker, why_refused
+from rs3gw.storage.disks import blind_periods, body_references, disk_list, disk_probes, disk_stamps
+from rs3gw.storage.disks.body_folders import DIRECTORIES, PREFIXES, disk_folder
+from rs3gw.storage.errors import DiskError
+
+# If the index knows none of so many files, their disk is taken for that of another region.
+SAMPLE_FILES = 5000
+
+
+class Owner(Enum):
+    """What this node knows of the other node that a marker names."""
+
+    RUNNING = auto()
+    DEAD = auto()
+    UNKNOWN = auto()
+
+
+owner_named: Slot[[str], Owner] = Slot()
+# Says why the disk at a path is for a recovery, and not to be added; "" if it is not.
+why_for_recovery: Slot[[str], str] = Slot()
+
+
+def take(path: str, marker: Marker) -> Disk:
+    """Return the disk that a folder with a marker becomes. All of its files stay.
+
+    Raises:
+        DiskError: This node may not take the disk, or cannot write to it.
+    """
+    try:
+        if reason := _why_not_taken(path, marker):
+            raise DiskError(f"{path} cannot be used. {reason}")
+        disk = _make_own(path, marker)
+    except OSError as error:
+        raise DiskError(f"{path} cannot be used: {disk_probes.why_not_written(error)}") from None
+    blind_periods.record_used_disk(disk.id)
+    disk_stamps.accept(disk)
+    return replace(disk, use=DiskUse.IN_USE, is_indexed=False, taken_ms=clock.now_ms())
+
+
+def _why_not_taken(path: str, marker: Marker) -> str:
+    own_id, name = identity.load().node_id, marker.node_id
+    paths = {disk.id: disk.path for disk in disk_list.all_disks() if disk.path}
+    if marker.disk_id in paths:
+        return why_refused(marker, paths, own_id)
+    if name == own_id:
+        return "" if disk_stamps.has_other_members() else why_for_recovery(path)
+    owner = owner_named(name)
+    if owner is Owner.UNKNOWN or not is_from_this_region(path, marker):
+        return (
+            f"It belongs to the node {name} of another region or installation, as far as this "
+            "node can tell. It may have the only copies of objects, and was left as it is. Give "
+            "it back to that node, or mount another disk here."
+        )
+    if owner is Owner.RUNNING:
+        return (
+            f"It belongs to the node {name}, which has not failed. Put it back there. If {name} "
+            "has just died, try again when `rs3gw nodes` shows it as failed."
+        )
+    return ""
+
+
+def is_from_this_region(path: str, marker: Marker) -> bool:
+    """Nodes of two regions may have the same name. Raises `OSError` if the disk cannot be read."""
+    if marker.cluster_id:
+        return marker.cluster_id == disk_probes.cluster_id()
+    # Up to 0.4.0 a marker named no cluster, so only the files can tell.
+    folder, unknown_count = disk_folder(Disk(id=marker.disk_id, path=path)), 0
+    for prefix, directory in product(PREFIXES, DIRECTORIES):
+        names = list(filter(pieces.is_file_name, folder.list_names(f"{directory}/{prefix}")))
+        if names and not body_references.with_prefix(prefix).isdisjoint(map(pieces.hash_of, names)):
+            return True
+        unknown_count += len(names)
+        if unknown_count >= SAMPLE_FILES:
+            break
+    return not unknown_count
+
+
+def _make_own(path: str, marker: Marker) -> Disk:
+    own_id = identity.load().node_id
+    is_own = marker.node_id == own_id
+    disk = Disk(id=marker.disk_id, path=path) if is_own else disk_probes.new_disk(path)
+    run = disk_folder(disk).run
+    # A crash may have come between the two steps below.
+    run(partial(_rename_folder, path, marker))
+    if not is_own:
+        renamed = Marker(own_id, disk.id, disk_probes.cluster_id(), former_id=marker.disk_id)
+        run(partial(disk_probes.store_marker, path, renamed))
+        run(partial(_rename_folder, path, renamed))
+    return disk
+
+
+def _rename_folder(path: str, marker: Marker) -> None:
+    """Give the folder of a disk the ID that its marker has, if it still has the former one."""
+    if marker.former_id.isalnum() and marker.disk_id.isalnum():
+        former = Path(disk_folder(Disk(id=marker.former_id, path=path)).root)
+        if former.is_dir():
+            former.rename(disk_folder(Disk(id=marker.disk_id, path=path)).root)
+            sync_directory(Path(path))
