@@ -110,7 +110,9 @@ def test_dry_run_uses_the_real_sizes_and_nothing_changes_without_yes(lone):
 
     run("protection set --disks 2 --copies-only --yes")
     assert "kept as 3 copies" in run("protection")[1]
-    run("protection set --nodes 0 --yes")
+    assert "coding on" not in run("protection set --nodes 0 --copies-only")[1]
+    assert "turns erasure coding on" in run("protection set --nodes 0")[1]
+    assert "add --copies-only" in run("protection set --nodes 0 --yes")[1]
     assert protection_goal.current() == Goal(disks=2, nodes=0)
     assert "disk-key" in run("protection")[1]
 

@@ -65,11 +65,15 @@ def set_protection(*, dry_run: bool, wait: bool, yes: bool, **given: int | None)
     if change["obstacle"]:
         raise RemoteError(change["obstacle"])
     invocation.tell(protection_reports.change(change))
+    turns_coding_on = change["before"]["copies_only"] and not change["after"]["copies_only"]
+    if turns_coding_on:
+        invocation.tell(["This turns erasure coding on. To keep whole copies, add --copies-only."])
     outcome = "Nothing was changed."
     if change["is_change"] and not dry_run:
         is_lowering = change["is_lowering"]
         if not yes:
-            invocation.ask(f"{'Lower' if is_lowering else 'Change'} the protection at {api.url}?")
+            what = "the protection and turn coding on" if turns_coding_on else "the protection"
+            invocation.ask(f"{'Lower' if is_lowering else 'Change'} {what} at {api.url}?")
         change = api.send("POST", "/api/protection", body={**asked, "allow_lowering": is_lowering})
         outcome = "It is set. Objects change in the background; `rs3gw protection` counts them."
     if wait:
