@@ -37,4 +37,6 @@ def among(
     ours = {name for name in names if backup_lines.may_expire(name, own, schedule.ended_lines)}
     sound = ours.difference(damaged)
     made_here = {name for name in sound if backup_lines.line_of(name) == own}
-    return sorted(expired(made_here) | (expired(sound) - made_here) | (expired(ours) - sound))
+    found = expired(made_here) | (expired(sound) - made_here) | (expired(ours) - sound)
+    kept_through = backup_states.kept_through(schedule, report)
+    return sorted(name for name in found if backup_lines.time_of(name) > kept_through)

@@ -43,7 +43,9 @@ class NodeRun(Run):
                 destination.discard_unfinished(self._interrupted_file)
         if self.report.problem and self.report.last:
             # The last attempt may have found the destination full.
-            self._delete_expired(destination, self.report.last.file)
+            with suppress(BackupError):
+                self._note_lines(self._series.of_all_lines(destination.sizes()))
+                self._delete_expired(destination, self.report.last.file)
         self._prepare(destination)
         earlier = self._series.of_all_lines(destination.sizes())
         if self._note_lines(earlier) and earlier:

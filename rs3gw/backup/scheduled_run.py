@@ -39,7 +39,7 @@ class Run(threading.Thread, ABC):
         super().__init__(name="backup", daemon=True)
         self.schedule, self.must_stop = schedule, threading.Event()
         self._limit = RateLimiter(lambda: self.schedule.limit_bytes_per_second)
-        self._done_bytes = 0
+        self._before, self._done_bytes = before, 0
         self._report_key = key_of(schedule, identity.load().node_id)
         self._publishing = threading.Lock()
         self._report = replace(
@@ -103,9 +103,23 @@ class Run(threading.Thread, ABC):
             folder_mounts.require_usual_disk(self.schedule)
 
     def _note_lines(self, names: list[str]) -> bool:
-        """Note who else has backups there; return whether this instance has none yet."""
+        """Note who else has backups there; return whether this instance has none yet.
+
+        Call this before deleting any backup.
+        """
+        self._note_unknown(names)
         self._update(last_of_lines=other_instances.last_of_lines(names))
         return other_instances.own_line() not in map(backup_lines.line_of, names)
+
+    def _note_unknown(self, names: list[str]) -> None:
+        # Members make the region's backups in turn, and bring an old database up to date.
+        if self.schedule.is_regional and len(node_backups.node_ids()) > 1:
+            return
+        line, now = other_instances.own_line(), clock.now()
+        if name := backup_states.newest_unknown(self.schedule, self._before, names, line, now):
+            logger.warning("the backup %s is newer than this node's database, and stays", name)
+            self._update(unknown_file=name, unknown_found_at=now)
+            self.publish()
 
     def _update(self, **fields: Any) -> None:
         self._report = replace(self._report, **fields)
@@ -138,6 +152,13 @@ class Run(threading.Thread, ABC):
         self._end(BackupState.DONE, problem)
 
     def _lasting_lines(self) -> Iterator[str]:
+        if backup_states.kept_through(self.schedule, self.report):
+            yield (
+                f"{self.report.unknown_file} was newer than this node's database, and may have "
+                "objects that the node lacks. It and all earlier backups stay, until you run "
+                f"`rs3gw backup schedule --name {node_backups.name_of(self.schedule.id)} --keep "
+                f"{self.schedule.keep}` on a node."
+            )
         own, ended = other_instances.own_line(), self.schedule.ended_lines
         if not all(backup_lines.may_expire(n, own, ended) for n in self.report.last_of_lines):
             name = node_backups.name_of(self.schedule.id)

@@ -23,6 +23,9 @@ def back_up(**_: object) -> NextRun:
     """Make and check the scheduled backups of this node, and delete expired ones."""
     schedules, now = SCHEDULES.read_all().values(), clock.now()
     holders = [one.id for one in schedules if one.contents is Contents.INDEX]
+    if others := backup_holds.holders() - {*holders, restored_versions.HOLDER}:
+        # An empty or old database has never heard of their schedules, so nobody has ended those.
+        holders += others - {one.value.id for one in SCHEDULES.history() if one.value}
     if is_restored := restored_versions.path().exists():
         from rs3gw.backup import earlier_bytes
 

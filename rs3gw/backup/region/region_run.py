@@ -82,6 +82,7 @@ class RegionRun(Run):
             with suppress(BackupError):
                 if not self.schedule.is_s3:
                     folder_mounts.require_usual_disk(self.schedule)
+                self._note_lines(list(map(str, care.store.heads(of_any_key=True))))
                 care.check(reads_packs=False)
                 care.make_room()
             self._prepare(destination)

@@ -4,6 +4,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
+from rs3gw.backup_status.core.backup_lines import line_of, time_of
 from rs3gw.backup_status.core.backup_plans import Plan, Schedule
 from rs3gw.backup_status.core.retention import DOUBT_SECONDS, Losses, Promise
 
@@ -67,6 +68,8 @@ class Report:
         last_of_lines: The newest backup of each instance at the destination.
         mended: What the last backup has found damaged at the destination, and has mended.
         holds_bodies: While the region's backup runs, no member may delete a body.
+        unknown_file: The newest backup that this instance made, but its database did not know.
+        unknown_found_at: When that was noticed.
     """
 
     since: float
@@ -90,6 +93,8 @@ class Report:
     last_of_lines: tuple[str, ...] = ()
     mended: str = ""
     holds_bodies: bool = True
+    unknown_file: str = ""
+    unknown_found_at: float = 0.0
 
     @property
     def is_running(self) -> bool:
@@ -112,6 +117,30 @@ def promises(schedule: Schedule, order: Order | None) -> tuple[Promise, ...]:
     if order is None or order.by_login_at <= schedule.released_at:
         return schedule.promises
     return *schedule.promises, schedule.promise(order.by_login_at)
+
+
+def newest_unknown(
+    plan: Plan, before: Report, names: Collection[str], line: str, now: float
+) -> str:
+    """Return the newest backup of a line if it is later than all that a report knows; else ""."""
+    known = [*before.last_of_lines, *([before.last.file] if before.last else [])]
+    times = [time_of(name) for name in known if line_of(name) == line]
+    if before.is_running:
+        # An interrupted attempt may have finished its backup without a report.
+        times.append(before.started_at + plan.interval_seconds / 2)
+    own = (name for name in names if line_of(name) == line and name != before.file)
+    later = [name for name in own if max(times, default=now) < time_of(name) <= now]
+    return max(later, key=time_of, default="")
+
+
+def kept_through(schedule: Schedule, report: Report | None) -> float:
+    """Return up to when all backups stay because the database was older than they; 0 if none do.
+
+    They may have the only copies of objects, and a lost change of the schedule may have kept them.
+    """
+    if report is None or report.unknown_found_at <= schedule.released_at:
+        return 0.0
+    return time_of(report.unknown_file)
 
 
 def begun_at(plan: Plan, before: Report, now: float) -> Report:

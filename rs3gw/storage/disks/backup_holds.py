@@ -34,9 +34,13 @@ def hold(holder: str, packed_names: bytes) -> None:
     _wake_deletes()
 
 
-def release_except(holders: Collection[str]) -> None:
+def holders() -> set[str]:
+    return {path.stem for path in _files()}
+
+
+def release_except(kept: Collection[str]) -> None:
     for path in _files():
-        if path.stem not in holders:
+        if path.stem not in kept:
             path.unlink(missing_ok=True)
             _wake_deletes()
 
