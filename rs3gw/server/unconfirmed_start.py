@@ -13,6 +13,7 @@ from rs3gw.backup import confirming, unknown_report
 from rs3gw.common import data_location, identity, node_confirmation
 from rs3gw.common.environment import rehearsal_mark
 from rs3gw.common.node_confirmation import Cause
+from rs3gw.storage import unseen_writes
 
 logger = logging.getLogger(__name__)
 
@@ -29,6 +30,7 @@ def detect_restore_or_copy() -> None:
             # A release before 1901a5e7 has restored it, and it has not run since.
             node_confirmation.mark_unconfirmed()
     data_location.record()
+    unseen_writes.record_start()
     unknown_report.record_start()
 
 

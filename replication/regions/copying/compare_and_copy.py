@@ -48,6 +48,7 @@ from replication.regions.core.copy_comparison import (
 )
 from replication.repair import absent_changes
 from rs3gw.common import clock
+from rs3gw.storage import unseen_writes
 from rs3gw.storage.models import ObjectState, ObjectVersion
 
 PAGE_ROWS = 500
@@ -266,9 +267,13 @@ def _compare_page(
     known = {(entry.key, entry.version_id) for entry in page.entries}
     items = [original.item for original in expected]
     retained = local_versions.retained_frontiers(written) if answer.others else written
+    times = answer.written_hlc.items()
+    unseen = {item for item, at_hlc in times if unseen_writes.includes(item.actor, at_hlc)}
     differences = [
         difference
-        for difference in find_differences(items, answer, known=known, written=retained)
+        for difference in find_differences(
+            items, answer, known=known, written=retained, unseen=unseen
+        )
         if difference.cause != Cause.DELETED_HERE
         or any(copy_removal.replicates_delete(selection, item) for item in difference.only_there)
     ]

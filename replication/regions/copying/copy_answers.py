@@ -106,6 +106,7 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
         "until": page.until,
         "lacking": [index for index, item in enumerate(items) if item in lacking],
         "others": [item_to_json(item) for item in others],
+        "others_hlc": [their_writes[item].as_written().hlc for item in others],
         "retained": list(retained.items()),
         "shown": [index for index, item in enumerate(items) if item in shown],
         "knows_bucket": bool(

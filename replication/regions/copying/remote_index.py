@@ -179,10 +179,12 @@ def _compare_items(
     sender: PeerSender, question: Mapping[str, object], items: Sequence[Item]
 ) -> ComparisonResponse:
     reply = call(sender.client, COPIES, {**question, "items": list(map(item_to_json, items))})
+    others = tuple(map(item_from_json, reply["others"]))
     return ComparisonResponse(
         until=str(reply["until"]),
         lacking=frozenset(items[int(index)] for index in reply["lacking"]),
-        others=tuple(map(item_from_json, reply["others"])),
+        others=others,
+        written_hlc=dict(zip(others, map(int, reply.get("others_hlc", ())), strict=False)),
         shown=frozenset(items[int(index)] for index in reply["shown"]),
         retained_until_ms={str(key): int(ms) for key, ms in reply.get("retained", ())},
     )

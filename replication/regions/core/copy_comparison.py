@@ -80,6 +80,7 @@ class ComparisonResponse:
         until: Last key that the answer covers; "" for the end of the range.
         lacking: The named items that the copy lacks.
         others: The asking region's other writes in the copy.
+        written_hlc: When those were written. Release 0.4.0 does not say.
         shown: The named items that are the current versions of their keys there.
         retained_until_ms: By key, when the first retention ends that keeps a write out of `others`.
         unnamed: How many objects were read there besides the named ones.
@@ -88,6 +89,7 @@ class ComparisonResponse:
     until: str = ""
     lacking: frozenset[Item] = frozenset()
     others: tuple[Item, ...] = ()
+    written_hlc: Mapping[Item, int] = field(default_factory=dict)
     shown: frozenset[Item] = frozenset()
     retained_until_ms: Mapping[str, int] = field(default_factory=dict)
     unnamed: int = 0
@@ -149,6 +151,7 @@ def find_differences(
     *,
     known: Collection[tuple[str, str]],
     written: Mapping[int, int],
+    unseen: Collection[Item] = (),
 ) -> list[Difference]:
     """Return how a copy differs, by key.
 
@@ -156,6 +159,7 @@ def find_differences(
         named: The items that were sent for comparison.
         known: Key and version id of all local entries in the range, selected by a rule or not.
         written: The last applied change of each writer of this region.
+        unseen: Writes that the index never had, although `written` covers their numbers.
     """
     lacking: dict[str, list[Item]] = {}
     for item in sorted(answer.lacking & set(named)):
@@ -163,7 +167,7 @@ def find_differences(
     deleted: dict[str, list[Item]] = {}
     for item in answer.others:
         is_live = item.kind not in {"tombstone", ATTRIBUTE}
-        was_here = item.seq <= written.get(item.actor, 0)
+        was_here = item.seq <= written.get(item.actor, 0) and item not in unseen
         if is_live and was_here and (item.key, item.version_id) not in known:
             deleted.setdefault(item.key, []).append(item)
     old_keys = {item.key for item in answer.others if item.kind != ATTRIBUTE}

@@ -17,7 +17,7 @@ from replication.regions.sending import region_routes
 from replication.regions.standby import held_changes, outgoing_settings
 from rs3gw.common import clock, hlc
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import selectors
+from rs3gw.storage import selectors, unseen_writes
 from rs3gw.storage.models import Bucket, BucketState
 
 
@@ -29,11 +29,12 @@ class Deletions(TypedDict):
 
 
 class Copy(TypedDict):
-    """A bucket of the mirror, with the dot of its creation."""
+    """A bucket of the mirror, with the dot and the time of its creation."""
 
     owner: str
     actor: int
     seq: int
+    hlc: NotRequired[int]
 
 
 class Copies(TypedDict):
@@ -93,10 +94,15 @@ def _find_deleted(mirror: Mirror, copies: dict[str, Copy]) -> Deletions:
         if last := rows.order_by("delete_hlc").last():
             if _is_reported(mirror, last):
                 deleted[name], seen[name] = last.delete_hlc or 0, last.delete_context
-        elif _takes_writes(mirror) and 0 < copy["seq"] <= written.get(copy["actor"], 0):
+        elif _takes_writes(mirror) and _was_known(copy, written):
             # It was created here, and its row has been cleaned up.
             deleted[name] = now_hlc
     return Deletions(deleted_hlc=deleted, seen=seen)
+
+
+def _was_known(copy: Copy, written: dict[int, int]) -> bool:
+    is_covered = 0 < copy["seq"] <= written.get(copy["actor"], 0)
+    return is_covered and not unseen_writes.includes(copy["actor"], copy.get("hlc", 0))
 
 
 def _newest_accepted_hlc(mirror: Mirror) -> int:
@@ -126,6 +132,9 @@ def handle_deletions(caller: Caller, request: Deletions) -> Copies:
             alive = [one for one in bucket_state.generations(bucket) if one.delete_hlc is None]
             first = min(alive, key=lambda one: one.create_hlc, default=bucket)
             copies[bucket.name] = Copy(
-                owner=bucket.owner, actor=first.create_actor, seq=first.create_seq
+                owner=bucket.owner,
+                actor=first.create_actor,
+                seq=first.create_seq,
+                hlc=first.create_hlc,
             )
     return Copies(copies=copies)

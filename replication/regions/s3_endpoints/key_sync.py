@@ -57,7 +57,7 @@ from replication.regions.s3_endpoints.resumable_uploads import RemoteObject
 from replication.regions.transforms.core.event_rewriting import bucket_mapping, destination_key
 from rs3gw.common import clock, hlc
 from rs3gw.common.s3_client.error_responses import is_absent
-from rs3gw.storage import key_heads, selectors
+from rs3gw.storage import key_heads, selectors, unseen_writes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import causal_context
 from rs3gw.storage.core.upload_check import describe_mismatch
@@ -355,6 +355,8 @@ def _is_version_applied(bucket: Bucket, key: str, identity: SourceIdentity) -> b
     siblings = key_heads.read_heads(bucket.pk, key)
     if causal_context(siblings).covers(actor, seq):
         return True
+    if unseen_writes.includes(actor, identity.hlc):
+        return any(one.stamp.hlc >= identity.hlc for one in siblings)
     if ClockShard.objects.filter(actor=actor, seq__gte=seq).exists():
         return True
     return AppliedActor.objects.filter(actor=actor, frontier__gte=seq).exists()

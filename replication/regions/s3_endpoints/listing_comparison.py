@@ -160,11 +160,17 @@ def compare(copy: Copy, span: KeyRange, originals: Sequence[Original]) -> Compar
         for key in listing.objects
         if key not in keys and (not end or key <= end) and not SIDECAR_KEY.fullmatch(key)
     ]
+    written_hlc = {}
     for key, head in _head_all(copy, unnamed).items():
-        if item := item_if_written_here(copy.incarnation, key, head.mark.identity):
-            others.append(item)
+        there = head.mark.identity
+        if there and (item := item_if_written_here(copy.incarnation, key, there)):
+            written_hlc[item] = there.hlc
     return ComparisonResponse(
-        until=until, lacking=frozenset(lacking), others=tuple(others), unnamed=len(unnamed)
+        until=until,
+        lacking=frozenset(lacking),
+        others=(*others, *written_hlc),
+        written_hlc=written_hlc,
+        unnamed=len(unnamed),
     )
 
 

@@ -22,8 +22,9 @@ from replication.regions.delete_guard import held_deletes
 from replication.regions.rules import rule_writes
 from replication.regions.s3_endpoints import endpoint_connection, listing_comparison
 from replication.regions.sync_status import canaries
+from rs3gw.server import unconfirmed_start
 from rs3gw.storage.core.attribute_merging import TAGGING
-from rs3gw.storage.models import ObjectVersion
+from rs3gw.storage.models import ClockShard, ObjectVersion
 from tests.command_lines import call_rs3gw
 from tests.integration.replication.verify_jobs import verify, work
 
@@ -141,6 +142,24 @@ def test_repair_deletes_replica_after_tombstone_expired(copied):
     assert copied.waiting() == []
     assert texts(copied) == {key: text for key, text in ALL.items() if key != "b"}
     assert verify().is_equal
+
+
+def test_old_database_neither_deletes_nor_replaces_later_copies(copied):
+    old_rows = {model: list(model.objects.all()) for model in (ObjectVersion, ClockShard)}
+    copied.put("a", b"later a"), copied.put("later", b"later")
+    ReplicationEventRecord.objects.all().delete()
+    assert verify(repairs=True).repaired == 2
+    for model, rows in old_rows.items():
+        model.objects.all().delete(), model.objects.bulk_create(rows)
+    ClockShard.objects.update(position=1000)
+    ReplicationEventRecord.objects.all().delete()
+    unconfirmed_start.detect_restore_or_copy()
+    for _ in range(10):
+        copied.put("b", b"new b")
+    delete_without_tombstone("c")
+
+    verify(repairs=True), copied.send()
+    assert texts(copied) == {"a": "later a", "b": "new b", "d": "text d", "later": "later"}
 
 
 def test_archive_retaining_deleted_objects_verifies_as_equal(copied):
