@@ -1,9 +1,9 @@
-"""Findings about maintenance, the room for missing copies, and a better placement."""
+"""Findings about maintenance, the room for missing copies or a new scheme, and a better placement."""
 
 from collections.abc import Iterator
 
 from cluster import selectors as cluster
-from replication.repair.placement import map_status, node_maintenance, room_checks
+from replication.repair.placement import map_status, node_maintenance, room_checks, scheme_notices
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.buttons import OPEN_NODES, Button
 from rs3gw.conditions.core import declared
@@ -11,6 +11,10 @@ from rs3gw.conditions.core.condition import Finding
 
 
 def placement_findings() -> Iterator[Finding]:
+    if held_back := scheme_notices.held_back():
+        yield declared.SCHEME_LACKS_ROOM.finding(
+            detail=held_back, advice="", buttons=[Button("Show the protection", "admin:protection")]
+        )
     if not cluster.peers():
         return
     for one in node_maintenance.current().values():

@@ -19,6 +19,7 @@ def status(found: Report) -> Iterator[str]:
     yield from _space(wanted)
     if wanted["shortfall"]:
         yield wanted["shortfall"]
+    yield from _held_back(wanted)
     yield from _not_covered(wanted)
     if not wanted["is_set"]:
         yield "This follows RS3GW_REPLICATION_FACTOR. `rs3gw protection set` changes it."
@@ -30,6 +31,7 @@ def change(found: Report) -> Iterator[str]:
     yield f"Now:      {_summary(found['before'])}"
     if not found["is_change"]:
         yield "That is set already."
+        yield from _held_back(found["before"])
         return
     yield f"Then:     {_summary(found['after'])}"
     yield from _space(found["after"])
@@ -63,6 +65,11 @@ def _space(wanted: Report) -> Iterator[str]:
         yield f"          {format_bytes(wanted['small_bytes'])} of them are too small to be coded."
     if capacity_bytes := wanted["capacity_bytes"]:
         yield f"          The disks hold about {format_bytes(capacity_bytes)} of large objects."
+
+
+def _held_back(wanted: Report) -> Iterator[str]:
+    if text := wanted.get("held_back"):
+        yield f"Waiting:  {text}"
 
 
 def _not_covered(wanted: Report) -> Iterator[str]:

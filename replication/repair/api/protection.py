@@ -63,6 +63,7 @@ WantedSerializer = serializer_of(
     final_bytes="What they take in their final form.",
     capacity_bytes="The large objects that the empty disks would hold; null if unknown.",
     shortfall="The disks or nodes to add; empty if there are enough.",
+    held_back="The change that waits for room, and what to do; empty if none waits.",
 )
 ChangeSerializer = serializer_of(
     goal_changes.ProtectionChange, obstacle="Why it is refused; empty if it is not."

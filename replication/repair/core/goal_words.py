@@ -59,5 +59,5 @@ def remarks(plan: PiecePlan) -> Iterator[str]:
             f"No pieces go to {', '.join(diskless)}: a node that stores its objects at an S3 "
             "endpoint keeps only whole copies, and counts as one disk."
         )
-    if plan.scheme is None:
+    if plan.scheme is None and plan.best_scheme is None:
         yield "No code saves space on these disks. Coding begins by itself when there are enough."

@@ -14,7 +14,7 @@ from replication.bodies.core.schemes import Goal
 from replication.log.errors import ControlError
 from replication.repair.core import copy_time, goal_words
 from replication.repair.core.goal_costs import Stored
-from replication.repair.placement import map_versions, plan_room, scheme_changes
+from replication.repair.placement import map_versions, plan_room, scheme_changes, scheme_notices
 from replication.repair.protection import goal_status, protection_goal
 from replication.repair.protection.goal_status import WantedProtection
 from rs3gw.people import current_login
@@ -77,7 +77,7 @@ def preview(goal: Goal) -> ProtectionChange:
         is_lowering=then.copies < now.copies or then.node_copies < now.node_copies,
         written_bytes=bodies.to_write(then).size_bytes,
         estimated_seconds=_seconds(then, bodies),
-        notes=list(_notes(then)),
+        notes=list(filter(None, [scheme_notices.held_back(after), *_notes(then)])),
         obstacle=_obstacle(after, bodies) if is_change else "",
     )
 

@@ -96,6 +96,14 @@ REBUILD_LACKS_ROOM = Condition(
     is_of_region=True,
     alerts=[Alert("Rs3gwRebuildLacksRoom", "Missing copies do not fit")],
 )
+SCHEME_LACKS_ROOM = Condition(
+    id="scheme_lacks_room",
+    tone="warn",
+    sentence="A change of the protection waits for room",
+    advice="`rs3gw protection` says what holds meanwhile, and what to add or set.",
+    is_of_region=True,
+    alerts=[Alert("Rs3gwSchemeLacksRoom", "A change of the protection does not fit")],
+)
 NODE_UNREACHABLE = Condition(
     id="node_unreachable",
     tone="warn",
