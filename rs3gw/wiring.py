@@ -18,6 +18,7 @@ from cluster.selectors import has_other_members
 from cluster.services import (
     disk_space,
     hooks,
+    join_notices,
     join_tokens,
     reachability,
     removal,
@@ -99,7 +100,7 @@ from replication.regions.tracing import member_trace
 from replication.repair import eviction, index_repair, returned_members, writer_ids
 from replication.repair.anti_entropy import comparison_jobs, missing_events
 from replication.repair.healing import disk_owners, disk_reports, leave_handover, scrub
-from replication.repair.placement import map_versions, node_maintenance, room_checks
+from replication.repair.placement import map_versions, node_maintenance, room_checks, scheme_notices
 from replication.repair.protection import (
     goal_status,
     protection_goal,
@@ -157,6 +158,7 @@ from rs3gw.storage.disks import (
     disk_probes,
     disk_reserve,
     disk_stamps,
+    unopened_disks,
     unused_bodies,
     used_disks,
     waiting_deletes,
@@ -207,6 +209,9 @@ def _connect_membership() -> None:
     used_disks.owner_named.connect(disk_owners.owner_named)
     hooks.is_old_copy.connect(writer_ids.is_local_data_rolled_back)
     hooks.renew_writer_id.connect(member_changes.renew_writer_id)
+    join_notices.disk_sizes.connect(unopened_disks.sizes)
+    join_notices.for_node.connect(scheme_notices.for_join)
+    join_notices.for_any_node.connect(scheme_notices.for_any_join)
     hooks.require_room_to_leave.connect(room_checks.require_room_to_leave)
     hooks.describe_removal.connect(_describe_removal)
     hooks.may_shrink.connect(missing_events.is_handed_over)

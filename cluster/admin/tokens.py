@@ -11,7 +11,7 @@ from django.urls import reverse
 from django.utils.safestring import SafeString
 
 from cluster.models import JoinToken
-from cluster.services import join_tokens
+from cluster.services import join_notices, join_tokens
 from cluster.services.errors import ClusterConflict
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, secret_page
 
@@ -96,8 +96,9 @@ class JoinTokenAdmin(ServiceModelAdmin):
             "intro": (
                 "Install rs3gw on the new machine, and run the command there as root. "
                 f"{'' if obj.is_preapproved else 'Then approve the node under Nodes. '}"
-                f"The token works once, until {obj.expires_at:%Y-%m-%d %H:%M} UTC."
-            ),
+                f"The token works once, until {obj.expires_at:%Y-%m-%d %H:%M} UTC. "
+                f"{join_notices.for_any_node()}"
+            ).strip(),
             "values": [
                 ("Command", f"rs3gw setup --systemd {text}"),
                 ("Or in a folder, without a service", f"rs3gw setup {text} && rs3gw serve"),

@@ -8,7 +8,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from cluster.models import JoinToken
-from cluster.services import join_tokens
+from cluster.services import join_notices, join_tokens
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, operation
 
@@ -67,9 +67,10 @@ class MadeJoinTokenSerializer(JoinTokenSerializer):
 
     token = serializers.CharField(help_text="The token. It cannot be read again.")
     command = serializers.CharField(help_text="What to run on the new node.")
+    notice = serializers.CharField(help_text="What a further node changes; may be empty.")
 
     class Meta(JoinTokenSerializer.Meta):
-        fields = [*JoinTokenSerializer.Meta.fields, "token", "command"]
+        fields = [*JoinTokenSerializer.Meta.fields, "token", "command", "notice"]
 
 
 class JoinTokensView(APIView):
@@ -97,6 +98,7 @@ class JoinTokensView(APIView):
             **JoinTokenSerializer(row).data,
             "token": text,
             "command": join_tokens.join_command(text),
+            "notice": join_notices.for_any_node(),
         }
         return Response(answer, status.HTTP_201_CREATED, headers={"Cache-Control": "no-store"})
 

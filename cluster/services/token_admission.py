@@ -22,7 +22,7 @@ from cluster.core.token_states import (
     is_token_id,
 )
 from cluster.models import JoinToken as Row
-from cluster.services import join_tokens, member_table, secret_handover, token_votes
+from cluster.services import join_notices, join_tokens, member_table, secret_handover, token_votes
 from cluster.services.errors import NodeIdTaken, RetryLater, TokenRefused
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
@@ -68,11 +68,12 @@ def handle_join_request(token_id: str, sender: str, data: object) -> dict[str, o
     candidate, public_key = _parse_candidate(sender, data)
     _require_usable_token(token, candidate)
     _require_free_name(candidate)
+    notice = join_notices.for_request(sender, data)
     if token.state == TokenState.OPEN:
         token = _assign_token(token, candidate)
     if token.state == TokenState.WAITING:
-        return {"state": token.state.value, "created_by": token.created_by}
-    return _grant_response(token, candidate, public_key)
+        return {"state": token.state.value, "created_by": token.created_by, **notice}
+    return {**_grant_response(token, candidate, public_key), **notice}
 
 
 def _parse_candidate(sender: str, data: object) -> tuple[Candidate, str]:

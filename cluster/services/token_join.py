@@ -19,7 +19,7 @@ from cluster.errors import BrokenAnswer
 from cluster.models import Node
 from cluster.rpc import call
 from cluster.rpc.membership_endpoints import INTRODUCE
-from cluster.services import join_tokens, secret_handover
+from cluster.services import join_notices, join_tokens, secret_handover
 from cluster.services.errors import ClusterConflict, TokenRefused
 from cluster.transport import PeerClient, PeerError, PeerRefused
 from rs3gw.common import clock, identity
@@ -140,12 +140,16 @@ def _wait_for_approval(
 ) -> dict[str, object]:
     """Poll until the node is admitted; return that response."""
     answered_at, reported = clock.monotonic(), ""
+    labels = join_notices.own_labels()
     while True:
-        answer, problem = _try_seeds(ticket, seeds)
+        answer, problem = _try_seeds(ticket, seeds, labels)
+        if notice := answer.get("notice"):
+            report(str(notice))
         if "sealed" in answer:
             return answer
         if answer:
-            answered_at = clock.monotonic()
+            # The member need not work out the same notice every second.
+            answered_at, labels = clock.monotonic(), {}
         text = WAITING_MESSAGE if answer else problem.text
         if text != reported:
             reported = text
@@ -156,13 +160,15 @@ def _wait_for_approval(
 
 
 def _try_seeds(
-    ticket: _JoinCredentials, seeds: Sequence[str]
+    ticket: _JoinCredentials, seeds: Sequence[str], labels: Mapping[str, str]
 ) -> tuple[dict[str, object], _SeedFailure]:
     """Try the seeds in turn; return the first response, or else the most transient failure."""
     problems = []
     for seed in seeds:
         try:
-            return _send_join_request(ticket, seed), _SeedFailure(UNREACHABLE_SECONDS_MAX, "")
+            return _send_join_request(ticket, seed, labels), _SeedFailure(
+                UNREACHABLE_SECONDS_MAX, ""
+            )
         except PeerRefused as error:
             message = _message_of(error)
             if error.status == HTTPStatus.CONFLICT:
@@ -177,12 +183,15 @@ def _try_seeds(
     return {}, max(problems, key=lambda problem: problem.patience_seconds)
 
 
-def _send_join_request(ticket: _JoinCredentials, seed: str) -> dict[str, object]:
+def _send_join_request(
+    ticket: _JoinCredentials, seed: str, labels: Mapping[str, str]
+) -> dict[str, object]:
     body = {
         "public_key": secret_handover.public_key_of(ticket.private_key),
         "address": settings.RS3GW_CLUSTER_ADVERTISE_ADDR,
         "version": settings.RS3GW_VERSION,
         "region": settings.RS3GW_REGION,
+        "labels": labels,
     }
     client = PeerClient(seed, scope=f"join:{ticket.token_id}", secret=ticket.token_key)
     with contextlib.suppress(BrokenAnswer):

@@ -35,7 +35,7 @@ from replication.regions.outages import node_removal
 from replication.regions.outages.core.removal_effects import Step
 from replication.repair.core import plan_texts
 from replication.repair.healing import audits
-from replication.repair.placement import move_previews, node_maintenance
+from replication.repair.placement import move_previews, node_maintenance, scheme_notices
 from rs3gw.common import clock
 from rs3gw.common.environment import systemd_node
 from rs3gw.common.units import format_bytes, format_duration
@@ -153,6 +153,8 @@ def nodes_page(request: HttpRequest) -> HttpResponse:
         "durability": durability,
         "promises": [*durability.other_modes, durability],
         "newcomers": join_tokens.waiting_tokens(),
+        # The template calls it, and only while a node waits.
+        "join_notice": scheme_notices.for_any_join,
         "warnings": list(filter(None, warnings)),
         "is_alone": not conf.is_enabled(),
         "more": MORE_PAGES,

@@ -39,6 +39,8 @@ def create_join_token(expires: str, *, approved: bool) -> None:
     ]
     if not approved:
         lines.append(f"Then approve the node here: rs3gw join-token approve {made['token_id']}")
+    if notice := made.get("notice"):
+        lines.append(notice)
     invocation.show(made, lambda _: lines)
 
 
