@@ -305,6 +305,13 @@ groups:
         annotations:
           summary: "The nodes lack room to rebuild all copies."
           runbook: docs/alerts.md#rs3gwrebuildlacksroom
+      - alert: Rs3gwSchemeLacksRoom
+        expr: max without (instance) (rs3gw_condition_value{id="scheme_lacks_room"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A change of the protection waits for room."
+          runbook: docs/alerts.md#rs3gwschemelacksroom
       - alert: Rs3gwNodeUnreachable
         expr: rs3gw_condition_value{id="node_unreachable"} > 0
         for: 1m

@@ -1,4 +1,4 @@
-"""Findings about maintenance, the room for missing copies or a new scheme, and a better placement."""
+"""Findings about maintenance, room for missing copies or a new scheme, and a better placement."""
 
 from collections.abc import Iterator
 

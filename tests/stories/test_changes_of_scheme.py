@@ -8,11 +8,13 @@ from types import SimpleNamespace
 import pytest
 
 from cluster.core.node import LABEL_DISKS
+from cluster.services import token_admission
 from replication.bodies import body_holders
-from replication.repair.placement import scheme_changes, scheme_notices
+from replication.repair.placement import scheme_changes
 from rs3gw.storage.disks import disk_probes, disk_reserve
 from tests.simulation.regions.body_life import storage_nodes
 from tests.simulation.regions.body_life.disk_region import own_file_system
+from tests.simulation.regions.sites import US
 
 MB = 10**6
 LARGE_BYTES, SMALL_BYTES = 600_000, 500_000
@@ -99,6 +101,8 @@ def test_command_in_the_notice_uses_the_small_node(filled):
     region = filled(5, goal={"disks": 2})
     region.join(1)
     region.wait_for(lambda: wanted(region)["held_back"].endswith("protection set --nodes 0"))
+    findings = region.nodes[0].api("GET", "overview")["findings"]
+    assert "scheme_lacks_room" in [one["id"] for one in findings]
     assert "Add disks" in region.nodes[0].api("GET", "protection/preview?nodes=1")["obstacle"]
     region.nodes[0].api("POST", "protection", {"nodes": 0})
     region.wait_for_forms(large={4: 6}, small={})
@@ -106,12 +110,17 @@ def test_command_in_the_notice_uses_the_small_node(filled):
 
 
 def test_join_is_told_its_change_and_must_leave_room_for_clients(filled):
-    with filled(5, goal={"disks": 2}).nodes[0].entered():
-        just_enough, ample = (
-            scheme_notices.for_join("new", {LABEL_DISKS: label})
-            for label in ("1x8.5e+06", "1x3.0e+07")
-        )
-        assert "one failed node" in scheme_notices.for_any_join()
+    [member] = filled(5, goal={"disks": 2}).nodes
+    token = member.api("POST", "cluster/join-tokens", {})
+    assert "one failed node" in token["notice"]
+
+    def notice_for(disks):
+        request = {"public_key": "a" * 64, "address": "127.0.0.1:9", "version": "", "region": US}
+        request["labels"] = {LABEL_DISKS: disks}
+        with member.entered():
+            return token_admission.handle_join_request(token["token_id"], "new", request)["notice"]
+
+    just_enough, ample = notice_for("1x8.5e+06"), notice_for("1x3.0e+07")
     assert "stay 2+2 pieces, and none go to new" in just_enough
     assert "change from 2+2 pieces to 3 copies" in ample
     assert "waits" not in ample

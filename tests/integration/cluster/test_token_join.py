@@ -9,6 +9,8 @@ from django.core.management import CommandError, call_command
 from django.db import connection
 
 from cluster import conf, transport
+from cluster.core import disk_labels
+from cluster.core.node import LABEL_DISKS
 from cluster.core.token_states import BadToken
 from cluster.models import Node
 from cluster.services import join_tokens, joining, secret_handover, token_join
@@ -94,6 +96,18 @@ def test_node_waits_for_approval_and_stores_grant(member, settings, tmp_path):
     assert "fingerprint" in said[0]
     assert [line for line in said if "Waiting for approval" in line] == [token_join.WAITING_MESSAGE]
     assert said[-1] == "Joined us-east-1, approved by ann on node-2."
+
+
+def test_node_names_its_disks_and_prints_what_they_change_before_approval(
+    member, settings, tmp_path
+):
+    settings.RS3GW_BODY_DIRS = [str(tmp_path / "one"), str(tmp_path / "same-drive")]
+    member.answers = [WAITING | {"notice": "The change waits for room."}, grant_response]
+
+    join_with_token(said := [])
+
+    assert len(disk_labels.parse(member.asked[0][1]["labels"][LABEL_DISKS])) == 1
+    assert said[1:3] == ["The change waits for room.", token_join.WAITING_MESSAGE]
 
 
 def test_node_adopts_replication_settings_of_region(member, tmp_path, monkeypatch):
