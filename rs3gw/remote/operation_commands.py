@@ -10,6 +10,7 @@ from urllib.parse import quote
 
 import click
 
+from rs3gw.common import terminal
 from rs3gw.common.json_text import read_json
 from rs3gw.common.text_files import BOM
 from rs3gw.remote import (
@@ -30,6 +31,7 @@ CHECKS: Mapping[str, Callable[[Any], bool]] = {
     "sync": lambda response: all(link["is_in_sync"] for link in response["links"]),
     "regions test": lambda test: test["verdict"] != "failed",
 }
+_NEW_DISK_COMMANDS = frozenset({"disks add", "disks replace"})
 _CHECK = flag("--check", "Exit with status 1 unless all is well.")
 _WARNINGS: dict[str, terminal_views.View] = {
     "rules": terminal_views.rule_warnings,
@@ -46,7 +48,11 @@ def params_of(operation: Operation) -> list[click.Parameter]:
         *(click.Argument([field], required=False) for field in operation.optional.split()),
         *(described(click.Option, name, metavar="VALUE") for name in operation.options()),
         *(described(Switch, name, metavar="[yes|no]") for name in operation.switches.split()),
-        *([YES] if "force" in operation.switches else []),
+        *(
+            [YES]
+            if "force" in operation.switches or operation.command in _NEW_DISK_COMMANDS
+            else []
+        ),
         *([_CHECK] if operation.command in CHECKS else []),
         *(described(click.Option, name, type=click.File("rb")) for name in operation.files.split()),
     ]
@@ -60,7 +66,11 @@ def run(operation: Operation, /, **params: Any) -> None:
     if given.get("force") == NO_VALUE and not is_confirmed and sys.stdin.isatty():
         invocation.ask("Writes may be lost. Force it?")
     # Files are read first: on a node, root then becomes the node's user.
-    response = _send(operation, _request_fields(operation, given))
+    fields = _request_fields(operation, given)
+    if operation.command in _NEW_DISK_COMMANDS:
+        response = _send_new_disk(operation, fields, is_confirmed=is_confirmed)
+    else:
+        response = _send(operation, fields)
     invocation.show(response, _piped_view(operation), terminal_views.of(operation))
     if operation.command in _WARNINGS and invocation.reader() is not invocation.Reader.PERSON:
         # Programs read the columns of this table, so its warnings go elsewhere.
@@ -70,6 +80,25 @@ def run(operation: Operation, /, **params: Any) -> None:
     is_checked |= operation.command in CHECKS and invocation.command_name() != operation.command
     if is_checked and not CHECKS[operation.command](response):
         ctx.exit(1)
+
+
+def _send_new_disk(operation: Operation, fields: dict[str, Any], *, is_confirmed: bool) -> Any:
+    """Ask before the node uses a folder at which no disk seems to be mounted."""
+    is_person = sys.stdin.isatty() and invocation.reader() is invocation.Reader.PERSON
+    # A node at another address may be of a release that refuses the field.
+    strict = {"allow_shared": False} if is_person and invocation.is_local() else {}
+    try:
+        return _send(operation, fields | strict)
+    except RemoteError as error:
+        if error.code != "DiskNotMounted":
+            raise
+        if not is_confirmed:
+            reason = error.message.rpartition("\n")[0]
+            if not sys.stdin.isatty():
+                raise RemoteError(f"{reason} Add --yes to use the folder all the same.") from None
+            click.echo(terminal.wrap(reason), err=True)
+            invocation.ask("Use this folder all the same?")
+    return _send(operation, fields | {"allow_shared": True})
 
 
 def _send(operation: Operation, fields: dict[str, Any]) -> Any:

@@ -34,7 +34,7 @@ from rs3gw.people.core.roles import ADMIN_ONLY
 from rs3gw.storage.core.disk_states import DiskState, DiskUse
 from rs3gw.storage.disks import body_locations, disk_changes
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, data_folder
-from rs3gw.storage.errors import NoSuchDisk
+from rs3gw.storage.errors import DiskNotMounted, NoSuchDisk
 
 MAY_DRAIN = "replication.change_healingjob"
 UNREADABLE_SHOWN = 5
@@ -71,7 +71,16 @@ class PathForm(LimitForm):
     path = forms.CharField(
         label="Folder", max_length=200, help_text="Where the new disk is mounted, such as /mnt/d."
     )
-    field_order = ["path"]
+    # The box appears only with the question that it answers.
+    allow_shared = forms.BooleanField(
+        label="Use this folder all the same", required=False, widget=forms.HiddenInput
+    )
+    field_order = ["path", "allow_shared"]
+
+    def clean_allow_shared(self) -> bool:
+        if self.cleaned_data["allow_shared"]:
+            self.fields["allow_shared"].widget = forms.CheckboxInput()
+        return bool(self.cleaned_data["allow_shared"])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -219,6 +228,8 @@ def disk_step_page(request: HttpRequest, disk_id: str, name: str) -> HttpRespons
             step.run(disk_id, **form.cleaned_data, author=request.user.get_username())
         except Rs3gwError as error:
             form.add_error(None, error.message)
+            if isinstance(error, DiskNotMounted):
+                form.fields["allow_shared"].widget = forms.CheckboxInput()
         else:
             messages.success(request, step.success.format(path))
             return redirect("admin:disks")

@@ -1,5 +1,7 @@
 """REST API of this node's disks."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from drf_spectacular.utils import OpenApiParameter, extend_schema, extend_schema_view
@@ -18,6 +20,7 @@ from rs3gw.common.rest.api_access import Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.people.core.roles import ADMIN_ONLY
 from rs3gw.storage.disks import disk_changes
+from rs3gw.storage.errors import DiskNotMounted
 
 DiskSerializer = serializer_of(
     DiskReport,
@@ -76,13 +79,23 @@ class DiskJobSerializer(Serializer):
     )
 
 
-class NewDiskSerializer(DiskJobSerializer):
+class NewFolderSerializer(DiskJobSerializer):
+    """Whether the folder must be a mounted disk."""
+
+    allow_shared = serializers.BooleanField(
+        required=False,
+        allow_null=True,
+        help_text="Use the folder even if it is on the system's or another disk's file system.",
+    )
+
+
+class NewDiskSerializer(NewFolderSerializer):
     """A disk to add."""
 
     path = serializers.CharField(max_length=200, help_text="An existing folder, such as /mnt/d.")
 
 
-class ReplacementSerializer(DiskJobSerializer):
+class ReplacementSerializer(NewFolderSerializer):
     """The disk that replaces another."""
 
     path = serializers.CharField(
@@ -92,6 +105,16 @@ class ReplacementSerializer(DiskJobSerializer):
 
 class LostQuerySerializer(Serializer):
     after = serializers.IntegerField(min_value=0, max_value=2**62, default=0)
+
+
+@contextmanager
+def _naming_confirmation() -> Iterator[None]:
+    """The hint has a line of its own, because the command asks its question in place of it."""
+    try:
+        yield
+    except DiskNotMounted as error:
+        hint = "To use the folder all the same, set allow_shared."
+        raise DiskNotMounted(f"{error.message}\n{hint}") from None
 
 
 @extend_schema_view(retrieve=_ID, destroy=_ID, drain=_ID, replace=_ID)
@@ -116,7 +139,8 @@ class DiskViewSet(viewsets.ViewSet):
     @operation("disks_create", body=NewDiskSerializer, answer=JobSerializer, status=201)
     def create(self, request: Request, data: Data) -> HealingJob:
         """Add a disk, and start to move its share of the objects to it."""
-        return disk_jobs.add(**data, author=request.user.get_username())
+        with _naming_confirmation():
+            return disk_jobs.add(**data, author=request.user.get_username())
 
     @operation("disks_destroy", status=204)
     def destroy(self, request: Request, **path: str) -> None:
@@ -133,7 +157,8 @@ class DiskViewSet(viewsets.ViewSet):
     @action(detail=True, methods=["post"])
     def replace(self, request: Request, data: Data, **path: str) -> Any:
         """Give up a failed or drained disk, and use the empty folder as the new one."""
-        return disk_jobs.replace(path["id"], **data, author=request.user.get_username())
+        with _naming_confirmation():
+            return disk_jobs.replace(path["id"], **data, author=request.user.get_username())
 
     @operation("disks_lost_objects", query=LostQuerySerializer, answer=LostObjectsSerializer)
     @action(detail=False, url_path="lost-objects")

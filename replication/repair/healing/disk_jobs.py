@@ -37,17 +37,30 @@ _has_cancelled_moves = prepared_exists(_CANCELLED_MOVES)
 _last_states: list[object] = process_state.resettable([])
 
 
-def add(path: str, *, limit_bytes_per_second: int = 0, author: str = "") -> HealingJob:
+def add(
+    path: str,
+    *,
+    allow_shared: bool | None = None,
+    limit_bytes_per_second: int = 0,
+    author: str = "",
+) -> HealingJob:
     """Add a disk, and start to move its share of the bodies to it."""
-    return _start_spreading(disk_changes.add(path), limit_bytes_per_second, author)
+    return _start_spreading(
+        disk_changes.add(path, allow_shared=allow_shared), limit_bytes_per_second, author
+    )
 
 
 def replace(
-    name: str, path: str = "", *, limit_bytes_per_second: int = 0, author: str = ""
+    name: str,
+    path: str = "",
+    *,
+    allow_shared: bool | None = None,
+    limit_bytes_per_second: int = 0,
+    author: str = "",
 ) -> HealingJob:
     """Use a new disk in place of one that has failed or was drained, and start to fill it."""
     old = disk_changes.named(name)
-    new = disk_changes.replace_disk(old, path)
+    new = disk_changes.replace_disk(old, path, allow_shared=allow_shared)
     disk_moves.start_refills()
     if limit_bytes_per_second:
         open_jobs().filter(disk=old.id).update(limit_bytes_per_second=limit_bytes_per_second)

@@ -10,7 +10,6 @@ from replication.bodies.body_holders import PlanInputs
 from replication.bodies.core import piece_room
 from replication.bodies.core.node_room import UNLIMITED
 from replication.bodies.core.piece_plans import PiecePlan
-from replication.bodies.core.schemes import shortfall
 from replication.repair.core import plan_texts
 from replication.repair.core.room_for_copies import RoomCheck
 from replication.repair.placement import move_previews, plan_room
@@ -62,9 +61,7 @@ def _unless_down(found: RoomCheck, plan: PiecePlan) -> RoomCheck:
 def check(plan: PiecePlan, down: Collection[str] = (), *, disk_id: str = "") -> RoomCheck:
     """Check a plan without some nodes, or a disk of this one. Its bytes are those of objects."""
     total_bytes, share = move_previews.total_load().size_bytes, copy_counts.large_share()
-    # Machines that are too few for any scheme keep the last one, but need not be enough for that.
-    are_too_few = any(shortfall(plan.copies - 1, plan.node_copies - 1, plan.machines))
-    is_coded = bool(total_bytes and share) and not are_too_few
+    is_coded = bool(total_bytes and share)
     if lack := plan_texts.lack(plan, *piece_room.lack(plan, down, is_coded=is_coded)):
         return RoomCheck(total_bytes, 0, False, lack)
     if not total_bytes:

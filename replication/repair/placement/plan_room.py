@@ -16,7 +16,7 @@ from replication.repair.core.goal_costs import Stored
 from replication.repair.placement import move_previews
 from rs3gw.common import identity
 from rs3gw.common.units import format_bytes
-from rs3gw.storage.core.disk_states import DiskUse
+from rs3gw.storage.core.disk_states import DiskUse, by_drive, sum_by_file_system
 from rs3gw.storage.disks import body_locations, disk_list
 
 # The room of nodes that are yet to join.
@@ -133,9 +133,10 @@ def usable(
         size_bytes = reported[name].rebuild_bytes + copy_tally.bytes_on(groups, name)
         rooms[name] = Room(size_bytes, size_bytes)
     in_use = (d for d in disk_list.all_disks() if d.is_working and d.use == DiskUse.IN_USE)
-    staying = (disk for disk in in_use if disk.id != disk_id)
+    staying = [disk for disk in in_use if disk.id != disk_id]
     own = Counter({disk.device: member_room.room_on(disk).rebuild_bytes for disk in staying})
     for disk in (one for one in disk_list.all_disks() if one.is_working and one.device in own):
         own[disk.device] += body_locations.contents_of(disk.id).size_bytes
-    known = () if member_room.own_room() == UNLIMITED else own.values()
+    drives = [sum_by_file_system(one, lambda disk: own[disk.device]) for one in by_drive(staying)]
+    known = () if member_room.own_room() == UNLIMITED else drives
     return piece_room.with_disks(piece_room.with_rooms(plan, rooms), identity.load().node_id, known)

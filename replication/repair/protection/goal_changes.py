@@ -1,6 +1,5 @@
 """Previews and makes a change of the protection. All interfaces go through here."""
 
-from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TypedDict, Unpack
@@ -12,7 +11,7 @@ from replication.bodies.body_holders import PlanInputs
 from replication.bodies.core.piece_plans import PiecePlan
 from replication.bodies.core.schemes import Goal
 from replication.log.errors import ControlError
-from replication.repair.core import copy_time, goal_words
+from replication.repair.core import copy_time, drive_words, goal_words
 from replication.repair.core.goal_costs import Stored
 from replication.repair.placement import map_versions, plan_room, scheme_changes, scheme_notices
 from replication.repair.protection import goal_status, protection_goal
@@ -121,18 +120,9 @@ def _seconds(plan: PiecePlan, bodies: Stored) -> float:
 
 def _notes(plan: PiecePlan) -> Iterator[str]:
     yield from goal_words.remarks(plan)
-    yield from _shared_file_systems()
+    yield from drive_words.shared(disk_list.all_disks())
     if uncounted := copy_counts.coverage().incomplete:
         yield f"The sizes may be too low: the files of {', '.join(uncounted)} are not counted yet."
-
-
-def _shared_file_systems() -> Iterator[str]:
-    paths = defaultdict(list)
-    for disk in disk_list.all_disks():
-        if disk.is_working:
-            paths[disk.device].append(str(disk.path))
-    for shared in (sorted(some) for some in paths.values() if len(some) > 1):
-        yield f"{' and '.join(shared)} are on one file system, so they count as one disk."
 
 
 def _obstacle(after: PlanInputs, bodies: Stored) -> str:
@@ -140,7 +130,7 @@ def _obstacle(after: PlanInputs, bodies: Stored) -> str:
     if reason := map_versions.why_not_changeable():
         return reason
     if missing := goal_words.what_to_add(plan):
-        return " ".join([missing, *_shared_file_systems()])
+        return " ".join([missing, *drive_words.shared(disk_list.all_disks())])
     if not plan.goal.copies_only:
         try:
             erasure_code.self_test()

@@ -14,13 +14,14 @@ from replication.bodies.core.schemes import BY_FACTOR, Goal
 from replication.log.core.durability import Layout, promise
 from replication.log.writes import bucket_consistency
 from replication.log.writes.write_modes import current_layout
-from replication.repair.core import goal_costs, goal_words
+from replication.repair.core import drive_words, goal_costs, goal_words
 from replication.repair.core.goal_costs import Stored
 from replication.repair.core.goal_words import counted
 from replication.repair.placement import plan_room, scheme_changes, scheme_notices
 from replication.repair.protection import protection_goal
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.slots import Slot
+from rs3gw.storage.disks import disk_devices, disk_list
 
 
 class IndexBackup(Protocol):
@@ -93,7 +94,7 @@ def describe(inputs: PlanInputs, bodies: Stored) -> WantedProtection:
         capacity_bytes=goal_costs.capacity_bytes(plan, goal_costs.large_form(plan)),
         shortfall=goal_words.what_to_add(plan) if plan.copies > 1 else "",
         held_back=scheme_notices.held_back(inputs),
-        not_covered=list(_not_covered(plan)) if plan.copies > 1 else [],
+        not_covered=[*_not_covered(plan), *_drives_not_covered()] if plan.copies > 1 else [],
     )
 
 
@@ -119,6 +120,11 @@ def _not_covered(plan: PiecePlan) -> Iterator[str]:
             f"The index, with the smallest objects: it is on one disk of each of the {now.members} "
             "nodes, and is lost if all of those fail."
         )
+
+
+def _drives_not_covered() -> Iterator[str]:
+    disks = disk_list.all_disks()
+    yield from drive_words.not_covered(disks, disk_devices.beside_data_directory())
 
 
 def _not_covered_alone(plan: PiecePlan) -> Iterator[str]:

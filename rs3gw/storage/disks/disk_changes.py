@@ -13,7 +13,7 @@ from rs3gw.common.environment.systemd_node import (
     is_within,
 )
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
-from rs3gw.storage.disks import disk_list, disk_probes, used_disks
+from rs3gw.storage.disks import disk_list, disk_probes, mount_checks, used_disks
 from rs3gw.storage.disks.body_folders import disk_folder
 from rs3gw.storage.errors import DiskError, NoSuchDisk
 
@@ -32,7 +32,7 @@ def named(name: str) -> Disk:
     raise NoSuchDisk(f"This node has no disk {name}. `rs3gw disks` lists them.")
 
 
-def add(path: str) -> Disk:
+def add(path: str, *, allow_shared: bool | None = None) -> Disk:
     """Use a folder as another disk. That of this node or of a dead member keeps its files.
 
     Raises:
@@ -41,7 +41,7 @@ def add(path: str) -> Disk:
     for known in disk_list.all_disks():
         if known.path == str(Path(path)) and known.has_marker:
             return _use_again(known)
-    return _set_up(path, None)
+    return _set_up(path, None, allow_shared=allow_shared)
 
 
 def _use_again(disk: Disk) -> Disk:
@@ -61,7 +61,7 @@ def _use_again(disk: Disk) -> Disk:
     return named(disk.id)
 
 
-def replace_disk(old: Disk, path: str = "") -> Disk:
+def replace_disk(old: Disk, path: str = "", *, allow_shared: bool | None = None) -> Disk:
     """Give up a disk, and use the folder at its path, or at `path`, as a new one.
 
     Raises:
@@ -75,7 +75,7 @@ def replace_disk(old: Disk, path: str = "") -> Disk:
         raise DiskError("This disk was replaced or removed already. Add the new one by its path.")
     if str(Path(path)) != old.path:
         _require_unlisted(old)
-    return _set_up(path, old)
+    return _set_up(path, old, allow_shared=allow_shared)
 
 
 def remove(disk: Disk) -> None:
@@ -108,7 +108,7 @@ def _without(disks: tuple[Disk, ...], old: Disk) -> list[Disk]:
     return [*(disk for disk in disks if disk.id != old.id), *([gone] if old.has_marker else [])]
 
 
-def _set_up(path: str, old: Disk | None) -> Disk:
+def _set_up(path: str, old: Disk | None, *, allow_shared: bool | None) -> Disk:
     if not Path(path).is_absolute() or "\0" in path or ".." in Path(path).parts:
         raise DiskError("Give the absolute path of the disk's folder, such as /mnt/d.")
     if len(disk_list.all_disks()) >= DISKS_MAX:
@@ -122,6 +122,7 @@ def _set_up(path: str, old: Disk | None) -> Disk:
     others = [d for d in disk_list.all_disks() if d.has_marker and (not old or d.id != old.id)]
     if any(disk.path == path for disk in others):
         raise DiskError(f"Another disk of this node belongs at {path}.")
+    mount_checks.require_mounted(path, old, allow_shared=allow_shared)
     new = _claim(path, old)
 
     def insert(disks: tuple[Disk, ...]) -> list[Disk]:

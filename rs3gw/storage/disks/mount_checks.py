@@ -50,7 +50,8 @@ def require_mounted(path: str, old: Disk | None, *, allow_shared: bool | None) -
 def _was_there(old: Disk, found: Probe) -> bool:
     """After a reboot, another file system may have the number of a dead one, but not its size."""
     has_same_size = math.isclose(old.total_bytes, found.total_bytes, rel_tol=SAME_SIZE_TOLERANCE)
-    return _is_same(old, found) and has_same_size
+    # A ZFS dataset is known by its name, and its size changes as others fill the pool.
+    return old.has_marker and _is_same(old, found) and (has_same_size or bool(old.dataset))
 
 
 def _is_same(one: Disk | Space, found: Probe) -> bool:

@@ -7,7 +7,7 @@ import pytest
 from replication.log.writes import bucket_writes, object_writes
 from replication.repair.healing import disk_jobs
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.disks import blobs, disk_list, disk_probes
+from rs3gw.storage.disks import blobs, disk_list, disk_probes, mount_checks
 from tests.browser.axe import violations_in_both_schemes
 from tests.browser.page_checks import overflow, shoot
 from tests.integration.storage.disks.disk_helpers import work_once
@@ -55,7 +55,8 @@ def test_pages_fit_phone_width_and_pass_accessibility_checks(disks, open_page):
         assert not violations_in_both_schemes(wide), path
 
 
-def test_form_says_why_folder_cannot_be_added(node, open_page, tmp_path):
+def test_form_says_why_folder_cannot_be_added(node, open_page, tmp_path, monkeypatch):
+    monkeypatch.setattr(mount_checks, "space_at", lambda _: disk_probes.space_at(tmp_path))
     page = open_page("/admin/disks/")
     shoot(page, "disks-empty")
     page.get_by_role("link", name="Add a disk").click()
@@ -64,5 +65,13 @@ def test_form_says_why_folder_cannot_be_added(node, open_page, tmp_path):
     page.get_by_text("Its folder does not exist.").wait_for()
     shoot(page, "disks-error")
     (tmp_path / "d").mkdir()
+    page.get_by_role("button", name="Add", exact=True).click()
+    page.get_by_label("Use this folder all the same").check()
+    shoot(page, "disks-not-mounted")
+    assert not violations_in_both_schemes(page)
+    page.set_viewport_size({"width": 390, "height": 844})
+    page.emulate_media(color_scheme="dark")
+    shoot(page, "disks-not-mounted-narrow")
+    assert overflow(page) <= 0
     page.get_by_role("button", name="Add", exact=True).click()
     page.get_by_text("Added the disk.").wait_for()
