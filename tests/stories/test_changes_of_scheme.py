@@ -10,7 +10,13 @@ import pytest
 from cluster.core.node import LABEL_DISKS
 from cluster.services import token_admission
 from replication.bodies import body_holders
+from replication.bodies.core.schemes import Goal
+from replication.bodies.steps import coding
+from replication.bodies.steps.coding import UNDROPPED_ROOM_SHARE
+from replication.models import ItemKind
+from replication.repair.healing import disk_workers, healing_jobs
 from replication.repair.placement import scheme_changes
+from replication.repair.protection import goal_changes
 from rs3gw.storage.disks import disk_probes, disk_reserve
 from tests.simulation.regions.body_life import storage_nodes
 from tests.simulation.regions.body_life.disk_region import own_file_system
@@ -53,6 +59,8 @@ def filled(region_with_disks, monkeypatch, sizes):
     monkeypatch.setattr(storage_nodes, "disk_usage", disk_usage)
     monkeypatch.setattr(scheme_changes, "CHECKED_BYTES_MIN", 1)
     monkeypatch.setattr(disk_reserve, "FULL_BYTES", 1000)
+    # In this one thread, coding would wait for drops that cannot run meanwhile.
+    monkeypatch.setattr(coding, "UNDROPPED_ROOM_SHARE", 1000)
     return start
 
 
@@ -100,7 +108,7 @@ def test_small_second_node_changes_nothing_until_it_has_room(filled, sizes, goal
 def test_command_in_the_notice_uses_the_small_node(filled):
     region = filled(5, goal={"disks": 2})
     region.join(1)
-    region.wait_for(lambda: wanted(region)["held_back"].endswith("protection set --nodes 0"))
+    region.wait_for(lambda: "`rs3gw protection set --nodes 0`" in wanted(region)["held_back"])
     findings = region.nodes[0].api("GET", "overview")["findings"]
     assert "scheme_lacks_room" in [one["id"] for one in findings]
     assert "Add disks" in region.nodes[0].api("GET", "protection/preview?nodes=1")["obstacle"]
@@ -124,6 +132,19 @@ def test_join_is_told_its_change_and_must_leave_room_for_clients(filled):
     assert "stay 2+2 pieces, and none go to new" in just_enough
     assert "change from 2+2 pieces to 3 copies" in ample
     assert "waits" not in ample
+
+
+def test_coding_leaves_room_to_clients_while_old_files_wait_to_be_dropped(filled, monkeypatch):
+    region = filled(4, count=16)
+    monkeypatch.setattr(coding, "UNDROPPED_ROOM_SHARE", UNDROPPED_ROOM_SHARE)
+    with region.nodes[0].entered():
+        goal_changes.change(Goal(disks=1), author="")
+        for _ in range(8):
+            healing_jobs.count_round()
+            disk_workers.work_on("", ItemKind.FETCH)
+            # That is the time for one batch.
+            disk_workers.work_on(coding.WORKER, ItemKind.FETCH, storage_nodes.COMMIT_SECONDS)
+    assert 0 < sum(2 in region.form(key) for key in region.objects) <= 5
 
 
 def test_higher_replication_factor_waits_for_room(filled, sizes, settings):

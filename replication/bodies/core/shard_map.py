@@ -61,7 +61,7 @@ class ShardMap:
         return {}
 
 
-@lru_cache(maxsize=2)
+@lru_cache(maxsize=8)
 def ranked_map(members: tuple[Member, ...], slot_count: int) -> ShardMap:
     """Return the placement by rendezvous hashing as a start for `adapt`; it is not balanced."""
     rows = (holders(f"{shard:03x}", members, slot_count) for shard in range(SHARDS))

@@ -1,11 +1,13 @@
 """The worker for those fetches whose files this node has to make itself."""
 
+from bisect import bisect
 from collections.abc import Callable, Collection, Sequence
 from datetime import timedelta
 from functools import partial
+from itertools import accumulate
 
 from cluster.rpc import peer_threads
-from replication.bodies import body_queue, indexed_sizes
+from replication.bodies import body_queue, indexed_sizes, member_room
 from replication.bodies.census import body_states
 from replication.bodies.core import body_steps
 from replication.bodies.core.body_facts import BodyState, RegionState
@@ -21,6 +23,8 @@ from rs3gw.storage.core.pieces import WHOLE
 WORKER = "coding"
 OVERDUE_SECONDS = 30.0
 UNDROPPED_BODIES_MAX, UNDROPPED_BYTES_MAX = 4000, 4 * 2**30
+# Of the free room. New files take up to three times their bodies, and clients need the rest.
+UNDROPPED_ROOM_SHARE = 0.125
 DROP_WAIT_SECONDS = 1.0
 
 
@@ -56,11 +60,16 @@ def _waits_for_drops(job: int, works: Collection[PieceWork]) -> bool:
     sizes = drops.values_list("size_bytes", flat=True)[:UNDROPPED_BODIES_MAX]
     if not job or not works or not all(work.spare for work in works):
         return False
-    return len(sizes) == UNDROPPED_BODIES_MAX or sum(sizes) > UNDROPPED_BYTES_MAX
+    return len(sizes) == UNDROPPED_BODIES_MAX or sum(sizes) > _undropped_bytes_max()
+
+
+def _undropped_bytes_max() -> float:
+    return min(UNDROPPED_BYTES_MAX, UNDROPPED_ROOM_SHARE * member_room.own_room().free_bytes)
 
 
 def run(items: Sequence[HealingItem], finish: Callable[[Sequence[HealingItem]], None]) -> None:
-    batch = Batch(first_to_prove(items), gives_way=False)
+    fitting = bisect(list(accumulate(item.size_bytes for item in items)), _undropped_bytes_max())
+    batch = Batch(first_to_prove(items[: max(1, fitting)]), gives_way=False)
     with body_locks(batch.items) as ours:
         view = body_states.current_view()
         states = body_states.still_wanted(ours, view)

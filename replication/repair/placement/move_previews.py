@@ -90,14 +90,14 @@ def shares_of(plan: Plan) -> Mapping[str, float]:
     return _shares_of_copies(plan, body_holders.replication_factor(plan))
 
 
-@lru_cache(maxsize=4)
+@lru_cache(maxsize=16)
 def _shares_of_pieces(plan: Plan, large_share: float) -> Mapping[str, float]:
     total = Load(SHARDS, 2**40)
     loads = piece_loads.load_by_member(_spread_evenly(total), plan, large_share)
     return {name: load.size_bytes / total.size_bytes for name, load in loads.items()}
 
 
-@lru_cache(maxsize=4)
+@lru_cache(maxsize=16)
 def _shares_of_copies(plan: Plan, factor: int) -> Mapping[str, float]:
     loads = core.load_by_member(dict.fromkeys(range(SHARDS), Load(1, 0)), plan, factor)
     return {name: load.bodies / SHARDS for name, load in loads.items()}

@@ -55,7 +55,7 @@ def _offer_fewer_nodes(now: PlanInputs, rooms: NewRooms) -> str:
     if (scheme_changes.first_that_fits(option, rooms) or option).waiting_nodes:
         return ""
     flags = f"--nodes {goal.nodes}{' --copies-only' * goal.copies_only}"
-    return f"To use all nodes at the present protection, run: rs3gw protection set {flags}"
+    return f"To use all nodes at the present protection, run `rs3gw protection set {flags}`."
 
 
 def for_join(node_id: str, labels: Mapping[str, str]) -> str:
