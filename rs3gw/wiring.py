@@ -201,7 +201,6 @@ def _connect_membership() -> None:
     body_holders.protection_goal.connect(protection_goal.current)
     body_holders.under_maintenance.connect(node_maintenance.current)
     hooks.copy_from.connect(returned_members.copy_from)
-    hooks.protection_goal.connect(protection_goal.current)
     hooks.catch_up_from.connect(missing_events.fetch_missing)
     hooks.review_old_data.connect(_review_old_data)
     disk_probes.cluster_id.connect(disk_owners.cluster_id)

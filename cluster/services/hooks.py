@@ -48,9 +48,6 @@ meet_removed_node: Slot[[Removal], None] = Slot()
 # Returns the progress that peers must hear of at the next tick when it changes.
 urgent_progress: Slot[[], object] = Slot()
 
-# Returns None until a person sets the region's protection. From then on, bodies may be pieces.
-protection_goal: Slot[[], object] = Slot()
-
 # Programs may add to the following two, as `cluster/README.md` shows.
 
 # Hand over what only this node has, and report progress at least once a second.
