@@ -74,7 +74,10 @@ def check_step(node_id: str, step: Step) -> None:
 
 def predict_step(node_id: str, step: Step) -> StepPrediction:
     """Predict a step's effects on a node and its region; raises the errors of `check_step`."""
-    check_step(node_id, step)
+    node = cluster_selectors.member(node_id)
+    # A silent node may count as failed by the time a person has answered the question.
+    if not (step is Step.REMOVE and node and node.liveness == Liveness.SUSPECT):
+        check_step(node_id, step)
     is_departure = step in (Step.LEAVE, Step.REMOVE)
     facts = _facts_without_node(node_id, step) if is_departure else Facts(node_id=node_id)
     if step is Step.REBUILD:

@@ -109,6 +109,10 @@ def _missing_node(tally: Tally, facts: RepairFacts) -> Outlook | None:
         sentence = (
             f"Objects without a copy cannot be rebuilt. {cure}, or restore them from a backup."
         )
+        if holders:
+            sentence += (
+                " If a machine is dead, add its disks to another node: they keep their files."
+            )
         return Outlook(RepairState.NO_SOURCE, sentence)
     if facts.down and not facts.can_rebuild:
         names = format_nodes(facts.down)

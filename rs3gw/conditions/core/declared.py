@@ -672,7 +672,8 @@ UNKNOWN_FILES = Condition(
     id="unknown_files",
     tone="warn",
     sentence="{node} keeps files that its index does not know",
-    advice="They may be the only copies of lost objects, and stay until you delete them.",
+    advice="They may be the only copies of lost objects. If you miss an object, look for it with "
+    "`rs3gw unknown-files export DIR`. If not, delete them: they stay until you do.",
     alerts=[
         Alert("Rs3gwUnknownFiles", "A node keeps unknown files", Severity.INFO, for_seconds=_HOUR)
     ],

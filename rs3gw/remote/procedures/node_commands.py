@@ -14,6 +14,7 @@ from rs3gw.remote.client import RemoteError
 from rs3gw.remote.declaring import YES, flag, option, procedure
 from rs3gw.remote.for_people import cell
 from rs3gw.remote.invocation import Reader
+from rs3gw.remote.printing import format_cell
 
 # A leave that no worker has begun by then is carried out by a command on the node.
 WORKER_SECONDS = 10.0
@@ -56,7 +57,9 @@ def leave(*, no_wait: bool, cancel: bool) -> None:
     node_id = api.send("GET", "/api/cluster/status")["node_id"]
     path = f"/api/cluster/nodes/{quote(node_id, safe='')}/leave"
     if not cancel and invocation.reader() is Reader.PERSON:
-        invocation.tell(_effect_lines(node_id, "leave"), is_warning=True)
+        # If the step is not possible, its own request says why.
+        with suppress(RemoteError):
+            invocation.tell(_effect_lines(node_id, "leave"), is_warning=True)
     run = api.send("DELETE" if cancel else "POST", path, body={})
     if cancel:
         outcome = "stays in its region"
@@ -75,14 +78,13 @@ def leave(*, no_wait: bool, cancel: bool) -> None:
 
 
 def _effect_lines(node_id: str, step: str) -> Iterator[str]:
-    # If the step is not possible, its own request says why.
-    with suppress(RemoteError):
-        path = f"/api/cluster/nodes/{quote(node_id, safe='')}/effects"
-        found = invocation.api().send("GET", path, query={"step": step})
-        if step == "remove":
-            yield from (one["text"] for one in found["effects"] if one["tone"] in ("bad", "warn"))
-        if (room := found.get("room")) and room["sentence"] and room["fits"]:
-            yield room["sentence"]
+    path = f"/api/cluster/nodes/{quote(node_id, safe='')}/effects"
+    found = invocation.api().send("GET", path, query={"step": step})
+    if step == "remove":
+        harmful = (one["text"] for one in found["effects"] if one["tone"] in ("bad", "warn"))
+        yield from map(format_cell, harmful)
+    if (room := found.get("room")) and room["sentence"] and room["fits"]:
+        yield room["sentence"]
 
 
 def _wait_for_leave(path: str) -> Any:
@@ -116,7 +118,8 @@ def remove_node(name: str, *, force: bool, yes: bool) -> None:
         invocation.tell(_effect_lines(name, "remove"), is_warning=True)
         invocation.ask(f"Writes that only {name} has will be lost. Remove it?")
     removed = api.send("POST", f"{path}/leave", body={"is_forced": force})
-    invocation.tell(filter(None, [removed.get("loss")]), is_warning=True)
+    if yes and "loss" in removed:
+        invocation.tell([format_cell(removed["loss"])], is_warning=True)
     invocation.show(removed, lambda _: filter(None, [f"{name} is removed.", removed.get("room")]))
 
 

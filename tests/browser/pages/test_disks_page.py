@@ -15,7 +15,7 @@ from tests.integration.storage.disks.disk_helpers import work_once
 PROBLEMS = {
     "missing": "Its folder has no marker, so the disk is probably not mounted.",
     "hanging": "It has not answered for 20 s.",
-    "refused": "It belongs to the node node-7. Mount the right disk, or erase this one.",
+    "refused": "It belongs to the node node-7, and may have the only copies of objects.",
     "failing": "Several files cannot be read: Input/output error.",
     "read_only": "A write failed: Read-only file system.",
     "slow": "A request took more than 2 s.",

@@ -28,7 +28,8 @@ from rs3gw.console.machine_findings import machine_findings
 from rs3gw.storage import selectors
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import disk_changes, disk_list, disk_probes, unknown_files
-from rs3gw.storage.models import RowFollower
+from rs3gw.storage.errors import DiskError
+from rs3gw.storage.models import DiskStamp, RowFollower
 from tests.integration.backup import schedules
 from tests.integration.backup.schedules import SMALL, collect, delete, flip, packs, put_some
 from tests.integration.storage.disks.disk_helpers import entry, read_all
@@ -99,6 +100,17 @@ def test_recovery_has_deleted_objects_and_keeps_newer_files(disks, settings):
     assert read_all(objects) == objects
     assert {one.name[:64] for one in unknown_files.waiting()} == {later}
     assert list(disks[0].parent.glob(f"*/*/blobs/*/{later}"))
+
+
+def test_disk_with_a_backup_that_the_database_does_not_know_is_not_added(disks):
+    put_some(small=SMALL)
+    known, unknown = (disk_changes.named(str(path)) for path in back_up()[:2])
+    disk_list.forget(known.id), disk_list.forget(unknown.id)
+    DiskStamp.objects.filter(disk=unknown.id).delete()
+
+    assert disk_changes.add(known.path).is_working
+    with pytest.raises(DiskError, match="setup --recover"):
+        disk_changes.add(unknown.path)
 
 
 def test_deleted_file_goes_once_no_backup_has_its_object(disks, tmp_path):

@@ -25,7 +25,7 @@ from rs3gw.common import clock
 from rs3gw.console.assessment import own_findings
 from rs3gw.storage import usage
 from rs3gw.storage.disks import blobs, body_locations, disk_probes, location_fill
-from tests.command_lines import call_rs3gw
+from tests.command_lines import CommandFailed, call_rs3gw
 from tests.integration import healing_rounds
 from tests.integration.replication.repair.healing.region import lose
 from tests.integration.s3.in_process import client_of_views
@@ -244,6 +244,8 @@ def test_removal_names_the_objects_that_only_that_node_has(region, written):
     count(region)
     texts = [one.text for one in node_removal.predict_step("node-2", Step.REMOVE).effects]
     assert texts[0].startswith("1 object is lost in this region without node-2: ")
+    with pytest.raises(CommandFailed, match=r"(?s)1 object is lost.*disks add.*Add --yes"):
+        call_rs3gw("nodes", "remove", "node-2")
 
 
 @pytest.mark.parametrize("limit", [1, 2, 200])

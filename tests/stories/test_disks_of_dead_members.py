@@ -1,0 +1,180 @@
+"""Healthy disks are enough: a member takes those of a dead one, or its own with a new index."""
+
+import json
+
+import pytest
+
+from cluster import selectors as cluster
+from replication.models import DeletedBody
+from rs3gw.common import clock
+from rs3gw.storage.core.disk_states import MARKER_NAME
+from rs3gw.storage.disks import disk_list, unknown_files
+from tests.simulation.regions.body_life.coded_regions import (
+    LARGE,
+    SMALL,
+    coded,
+    pass_grace_periods,
+    wait_until_coded,
+)
+from tests.simulation.regions.body_life.disk_region import SMALL_BYTES
+from tests.simulation.regions.body_life.storage_nodes import StorageNode, hash_of
+
+
+@pytest.fixture
+def pair(region_with_disks):
+    """Two nodes whose large object needs the disks of both."""
+    region = region_with_disks(2, 2)
+    region.protect(disks=1, nodes=0)
+    region.wait()
+    region.put_some(1)
+    wait_until_coded(region)
+    return region
+
+
+def on(node, function):
+    with node.entered():
+        return function()
+
+
+def kill(region, *nodes):
+    for node in nodes:
+        region.stop(node)
+    region.wait_for(lambda: on(region.up[0], cluster.health).failed_nodes == len(nodes))
+
+
+def add(node, disk):
+    return node.rest("POST", "disks/", {"path": str(disk)})
+
+
+def change_marker(disk, **changes):
+    values = json.loads((disk / MARKER_NAME).read_text()) | changes
+    (disk / MARKER_NAME).write_text(json.dumps({k: v for k, v in values.items() if v}))
+
+
+def contents(disk):
+    return {path: path.read_bytes() for path in disk.rglob("*") if path.is_file()}
+
+
+def disk_states(node):
+    return [disk.state for disk in on(node, disk_list.all_disks)]
+
+
+def unknown_hashes(node):
+    return on(node, lambda: {row.name[:64] for row in unknown_files.waiting()})
+
+
+def start_with_new_index(region, old):
+    directory = old.directory.with_name(f"{old.directory.name}-new")
+    node = StorageNode(old.region, old.number, old.secret, directory, region.up[:1])
+    node.disks, node.settings["RS3GW_BODY_DIRS"] = old.disks, old.settings["RS3GW_BODY_DIRS"]
+    region.nodes[old.number - 1] = region.connect(node)
+    node.start()
+    node.create_admin()
+    return node
+
+
+def test_removal_names_its_loss_and_disks_of_an_older_release_undo_it(pair):
+    one, two = pair.nodes
+    kill(pair, two)
+    path = f"cluster/nodes/{two.name}"
+    found = one.api("GET", f"{path}/effects?step=remove")
+    lost = [key for key in pair.objects if pair.s3("GET", key).status != 200]
+    assert found["lost_objects"] == len(lost) > 0
+    assert all(f"docs/{key}" in found["effects"][0]["text"] for key in lost)
+    assert "ok" not in {effect["tone"] for effect in found["effects"]}
+    answer = one.api("POST", f"{path}/leave", {"is_forced": True})
+    assert "rs3gw disks add" in answer["loss"] and "room" not in answer
+    pass_grace_periods(pair)
+
+    for disk in two.disks:
+        change_marker(disk, cluster_id="")
+        assert add(one, disk).status_code < 300
+    one.disks += two.disks
+    pair.wait_for_forms(large={3: 4}, small={1: 2})
+    pair.require_readable()
+
+
+def test_failed_member_that_returns_leaves_its_former_disks_alone(pair):
+    one, two = pair.nodes
+    kill(pair, two)
+    assert all(add(one, disk).status_code < 300 for disk in two.disks)
+    pair.wait(3)
+    pair.require_readable()
+
+    pair.start(two)
+    pass_grace_periods(pair)
+    assert disk_states(two) == ["refused"] * 2
+    assert "has not failed" in add(two, two.disks[0]).text
+    pair.require_readable()
+
+
+def test_disks_of_running_members_and_of_strangers_stay_as_they_are(pair):
+    one, two = pair.nodes
+    disk = two.disks[0]
+
+    def refusal():
+        before, answer = contents(disk), add(one, disk)
+        assert answer.status_code >= 400 and contents(disk) == before
+        return answer.text
+
+    assert "has not failed" in refusal()
+    kill(pair, two)
+    change_marker(disk, cluster_id="another")
+    assert "another region" in refusal()
+    change_marker(disk, cluster_id="")
+    for file in list(disk.glob("disk-*/*/??/*")):
+        file.rename(file.with_name(f"{file.name[:56]}00000000{file.name[64:]}"))
+    assert "another region" in refusal()
+
+    change_marker(two.disks[1], cluster_id="another")
+    before, new = list(map(contents, two.disks)), start_with_new_index(pair, two)
+    pair.wait_for(lambda: on(new, cluster.has_vote))
+    assert disk_states(new) == ["refused"] * 2 and list(map(contents, two.disks)) == before
+
+
+def test_takeover_that_a_crash_has_interrupted_can_be_repeated(pair):
+    one, two = pair.nodes
+    kill(pair, two)
+    for number, disk in enumerate(two.disks):
+        former_id = json.loads((disk / MARKER_NAME).read_text())["disk_id"]
+        change_marker(disk, node_id=one.name, disk_id=f"{number:08}", former_id=former_id)
+        assert add(one, disk).status_code < 300
+    pair.wait(3)
+    pair.require_readable()
+
+
+def test_two_of_three_members_take_their_disks_back(region_with_disks):
+    region = coded(region_with_disks(2, 2, 2))
+    lost, files = region.nodes[1:], region.files(LARGE)
+    kill(region, *lost)
+    new = [start_with_new_index(region, old) for old in lost]
+    region.wait_for(lambda: all(disk_states(node) == ["ok"] * 2 for node in new))
+    region.wait(4)
+    region.require_readable()
+    assert region.files(LARGE) == files
+    assert add(new[0], new[0].disks[0]).status_code < 300
+
+
+def test_files_of_deleted_objects_go_and_that_of_an_unheard_write_stays(region_with_disks):
+    region = coded(region_with_disks(2, 2, 2))
+    old, unheard = region.nodes[2], b"x" * SMALL_BYTES
+    trace = next(old.disks[0].glob("disk-*")) / "blobs" / hash_of(unheard)[:2] / hash_of(unheard)
+    trace.parent.mkdir(parents=True, exist_ok=True)
+    trace.write_bytes(unheard)
+    old.files()
+    kill(region, old)
+    for key in (LARGE, SMALL):
+        assert region.s3("DELETE", key).status == 204
+    pass_grace_periods(region)
+    assert not region.files(LARGE)
+
+    new = start_with_new_index(region, old)
+    assert region.files(LARGE)
+    region.wait_for(lambda: unknown_hashes(new) == {trace.name})
+    pass_grace_periods(region)
+    assert region.files(LARGE) == region.files(SMALL) == []
+    assert unknown_hashes(new) == {trace.name} and trace.name in new.files()
+
+    assert on(region.nodes[0], DeletedBody.objects.exists)
+    clock.sleep(15 * 86_400)
+    region.wait_for(lambda: not on(region.nodes[0], DeletedBody.objects.exists))
