@@ -97,7 +97,7 @@ def _protection_metrics(found: Protection) -> Iterator[Metric]:
     )
     yield _gauge(
         "rs3gw_protection_repaired_timestamp_seconds",
-        "When all copies are expected to be back; absent if none is missing, or somebody must act.",
+        "When all copies are expected to be back; absent unless a repair is getting further.",
         found.repaired_at,
     )
 

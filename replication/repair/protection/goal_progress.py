@@ -15,7 +15,7 @@ from django.db.models import Count, Max, QuerySet, Sum
 from cluster import selectors as cluster
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import JSON_OBJECT, Endpoint, call_many
-from replication.bodies import body_holders, body_requests, member_room
+from replication.bodies import body_holders, body_queue, body_requests, member_room
 from replication.bodies.census import member_tables, sweeps
 from replication.bodies.core.body_placement import Load
 from replication.bodies.core.schemes import Goal
@@ -30,9 +30,11 @@ from replication.models import (
     RegionBody,
 )
 from replication.repair.core import goal_words
+from replication.repair.healing import disk_reports
 from replication.repair.placement import scheme_changes
 from replication.repair.protection import goal_status, protection_goal, repair_progress
 from rs3gw.common import clock, json_codec
+from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import disk_list
 
 COUNTED_ROWS_MAX = 10_000
@@ -164,8 +166,10 @@ def _left_in_jobs() -> Load:
 
 
 def _own_obstacles() -> Iterator[str]:
-    for disk in disk_list.all_disks():
-        if not disk.is_working:
+    if body_queue.lost_items().exists():
+        yield "some objects cannot be rebuilt. `rs3gw disks lost` names them."
+    for disk in (one for one in disk_list.all_disks() if one.use != DiskUse.REPLACED):
+        if disk_reports.has_failed(disk):
             yield f"the disk {disk.path} does not work. Replace or remove it; see `rs3gw disks`."
         elif not member_room.room_on(disk).rebuild_bytes:
             yield f"the disk {disk.path} is full. Add a disk, or delete objects."

@@ -18,7 +18,7 @@ from replication.repair.core import drive_words, goal_costs, goal_words
 from replication.repair.core.goal_costs import Stored
 from replication.repair.core.goal_words import counted
 from replication.repair.placement import plan_room, scheme_changes, scheme_notices
-from replication.repair.protection import protection_goal
+from replication.repair.protection import protection_goal, shared_disks
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.slots import Slot
 from rs3gw.storage.disks import disk_devices, disk_list
@@ -91,7 +91,9 @@ def describe(inputs: PlanInputs, bodies: Stored) -> WantedProtection:
         large_bytes=bodies.large_bytes,
         used_bytes=bodies.used_bytes,
         final_bytes=bodies.final_bytes(plan),
-        capacity_bytes=goal_costs.capacity_bytes(plan, goal_costs.large_form(plan)),
+        capacity_bytes=goal_costs.capacity_bytes(
+            shared_disks.with_fair_shares(plan), goal_costs.large_form(plan)
+        ),
         shortfall=goal_words.what_to_add(plan) if plan.copies > 1 else "",
         held_back=scheme_notices.held_back(inputs),
         not_covered=[*_not_covered(plan), *_drives_not_covered()] if plan.copies > 1 else [],
