@@ -128,7 +128,7 @@ def test_what_the_machine_cannot_give_is_refused(lone, monkeypatch):
     assert "8" in refusal("--disks 9")
     assert "--disks N" in refusal("")
     monkeypatch.setattr(member_room, "room_on", lambda _: Room(250, 500))
-    assert "Add disks with at least 1.2 MiB" in refusal("--disks 2")
+    assert "Add disks with at least 1.4 MiB" in refusal("--disks 2")
     monkeypatch.setattr(
         erasure_code, "self_test", Mock(side_effect=erasure_code.CodeBroken("Bad."))
     )

@@ -7,7 +7,7 @@ from dataclasses import replace
 from replication.bodies import body_holders, copy_counts, member_room
 from replication.bodies.body_holders import PlanInputs
 from replication.bodies.core import copy_tally, holdings, piece_room
-from replication.bodies.core.node_room import UNLIMITED, Room
+from replication.bodies.core.node_room import CLIENT_SHARE, UNLIMITED, Room
 from replication.bodies.core.piece_plans import PiecePlan
 from replication.bodies.core.schemes import Machine
 from replication.repair.core import change_room, goal_costs, plan_texts
@@ -18,7 +18,10 @@ from rs3gw.common import identity
 from rs3gw.common.units import format_bytes
 from rs3gw.storage.core.disk_states import DiskUse, by_drive, sum_by_file_system
 from rs3gw.storage.disks import body_locations, disk_list
+from rs3gw.storage.disks.disk_reserve import RESERVE_FRACTION
 
+# What a new disk gives at least.
+USABLE_SHARE = 1 - CLIENT_SHARE - RESERVE_FRACTION
 # The room of nodes that are yet to join.
 NewRooms = Mapping[str, Room] | None
 
@@ -63,7 +66,10 @@ def lack_of_room(
 
 def _what_to_add(space: Space, needed_bytes: int) -> str:
     missing = change_room.missing_by_node(space, needed_bytes)
-    parts = [f"at least {format_bytes(size)} to {name}" for name, size in missing.items()]
+    parts = [
+        f"at least {format_bytes(int(size / USABLE_SHARE))} to {name}"
+        for name, size in missing.items()
+    ]
     if not parts:
         return "The smaller disks would be full first. Add a disk, or delete objects."
     return f"Add disks with {' and '.join(parts)}, or delete objects."
