@@ -12,7 +12,9 @@ def row_for_people(disk: Report) -> Report:
     return {
         **disk,
         "path": disk["path"] or disk.get("former_path"),
-        "drive": ", ".join(filter(None, [disk.get("drive"), is_assumed and "assumed separate"])),
+        "drive": ", ".join(
+            filter(None, [disk.get("drive"), "assumed separate" if is_assumed else ""])
+        ),
         "state": "being read" if disk.get("is_being_read") else disk["state"],
         "problem": disk["problem"] or disk.get("drive_warning"),
         # The step for a failed disk says what holds its job up.

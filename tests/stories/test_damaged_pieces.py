@@ -8,14 +8,9 @@ from pathlib import Path
 import pytest
 
 from replication.bodies.steps import piece_making
+from tests.simulation.regions.body_life.piece_damage import flip, put_coded
 
 FORMAT_PAGE = Path(__file__).parents[2] / "docs/internals/piece-format.md"
-
-
-def flip(path, position):
-    data = bytearray(path.read_bytes())
-    data[position] ^= 1
-    path.write_bytes(data)
 
 
 DAMAGE = {
@@ -32,13 +27,6 @@ def region(region_with_disks, request):
     region.protect(disks=2)
     region.wait()
     return region
-
-
-def put_coded(region, count=1):
-    keys = [region.put() for _ in range(count)]
-    region.wait_for_forms(large={2: 4}, small={})
-    region.wait()
-    return keys
 
 
 def contents(region):

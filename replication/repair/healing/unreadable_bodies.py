@@ -15,8 +15,8 @@ from replication.bodies import (
     indexed_sizes,
     table_answers,
 )
+from replication.bodies.group_bodies import Selection
 from replication.models import HealingItem, ItemKind
-from replication.repair.protection.group_bodies import Selection
 from rs3gw.common import clock, traffic_tables
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared

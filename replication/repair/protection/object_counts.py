@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from replication.bodies.body_queue import batches
 from replication.bodies.core.copy_tally import Groups, Tally, total_of
-from replication.repair.protection.group_bodies import Selection
+from replication.bodies.group_bodies import Selection
 from rs3gw.common import database
 from rs3gw.common.commit_detection import cached_while_quiet
 
