@@ -123,6 +123,8 @@ class Disk:
     @property
     def drive_warning(self) -> str:
         """Why SMART expects one of its drives to fail; "" if it does not."""
+        if len(self.drives) == 1:
+            return self.drives[0].warning
         return " ".join(f"{one.device}: {one.warning}" for one in self.drives if one.warning)
 
     def describe_drives(self) -> str:

@@ -47,7 +47,7 @@ def add(path: str, *, allow_shared: bool | None = None) -> Disk:
 def _use_again(disk: Disk) -> Disk:
     if disk.state == DiskState.REFUSED:
         # Another used disk is mounted in its place, so the folder is no empty mount point.
-        return _set_up(disk.path, disk)
+        return _set_up(disk.path, disk, allow_shared=False)
     if not disk.is_working:
         raise DiskError(
             f"A disk of this node belongs at {disk.path}. Mount it, or replace it if it is lost."

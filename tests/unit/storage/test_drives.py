@@ -179,7 +179,7 @@ def test_healthy_drive_takes_the_name_of_a_dead_one_at_a_reboot():
     disks = probed(disks, other, device=dead.device, drives=(renamed,))
     assert disk_states.separate_sizes(disks) == [-100, 100]
     assert disks[0].describe_drives() == "formerly /dev/sda (serial A)"
-    assert disks[1].drive_warning == "/dev/sda: Worn."
+    assert disks[1].drive_warning == "Worn."
 
 
 @pytest.mark.parametrize(("count", "copies"), [(3, 0), (4, 1), (6, 1)])

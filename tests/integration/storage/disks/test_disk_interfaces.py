@@ -1,12 +1,9 @@
 """REST, the admin, the command, the overview and the metrics agree about disks."""
 
-import io
 import json
 import re
 
 import pytest
-from django.contrib.auth import get_user_model
-from django.test import Client
 
 from cluster import conf
 from cluster import selectors as cluster
@@ -15,11 +12,9 @@ from replication.models import HealingJob
 from replication.repair.healing import disk_reports
 from rs3gw.alerts import measuring
 from rs3gw.monitoring.prometheus_metrics import render_metrics
-from rs3gw.people import services as people
-from rs3gw.people.core.roles import Role
 from rs3gw.storage.disks import disk_list
-from tests.command_lines import call_rs3gw
 from tests.integration.replication.repair.healing.region import create_row
+from tests.integration.storage.disks.disk_clients import command, logged_in
 from tests.integration.storage.disks.disk_helpers import (
     checked,
     keys_on,
@@ -31,23 +26,9 @@ from tests.integration.storage.disks.disk_helpers import (
 from tests.servers import free_port
 
 
-def logged_in(role):
-    person = get_user_model().objects.create_user(role, is_staff=True)
-    people.set_role(person, Role(role))
-    client = Client(headers={"Authorization": f"Token {people.make_token(person)[1]}"})
-    client.force_login(person)
-    return client
-
-
 @pytest.fixture
 def admin(mounts):
     return logged_in("admin")
-
-
-def command(*words):
-    out = io.StringIO()
-    call_rs3gw("disks", *words, stdout=out)
-    return out.getvalue()
 
 
 def test_failed_disk_is_shown_everywhere(mounts, admin):

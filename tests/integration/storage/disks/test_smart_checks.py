@@ -10,8 +10,8 @@ from rs3gw.storage import tasks
 from rs3gw.storage.core.drives import Drive
 from rs3gw.storage.core.smart_reports import warning_in
 from rs3gw.storage.disks import block_devices, disk_list, disk_probes, disk_threads, smart_checks
+from tests.integration.storage.disks.disk_clients import logged_in
 from tests.integration.storage.disks.disk_helpers import unmount
-from tests.integration.storage.disks.test_disk_interfaces import logged_in
 from tests.simulation.regions.body_life.disk_region import own_file_system
 
 DRIVE = Drive(key="x", device="/dev/stand-in", model="DISK", serial="Z1")

@@ -8,8 +8,8 @@ import pytest
 from rs3gw.storage.disks import disk_list, disk_probes, mount_checks
 from rs3gw.storage.disks.shared_space import Space
 from tests.command_lines import CommandFailed
+from tests.integration.storage.disks.disk_clients import command, logged_in
 from tests.integration.storage.disks.disk_helpers import checked, unmount
-from tests.integration.storage.disks.test_disk_interfaces import command, logged_in
 
 
 @pytest.fixture
