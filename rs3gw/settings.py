@@ -48,7 +48,8 @@ from rs3gw.version import VERSION as RS3GW_VERSION  # noqa: F401  (others read i
 
 # --- file of settings -------------------------------------------------------------------------
 #: A file with more settings, one `NAME=value` per line.
-env_file.load(envstr("RS3GW_ENV_FILE"))
+RS3GW_ENV_FILE = envstr("RS3GW_ENV_FILE")
+env_file.load(RS3GW_ENV_FILE)
 BASE_DIR = HOME
 _PORT = r"([0-5]?\d{1,4}|6[0-4]\d{3}|65[0-4]\d\d|655[0-2]\d|6553[0-5])"
 _HOST_PORT = r"(\[[0-9a-fA-F:.]+\]|[^\s:/,]+):" + _PORT

@@ -170,7 +170,10 @@ def _with_new_bodies_apart(found: Tally, down: Nodes) -> Tally:
         may_grow = (
             holdings.nodes_in(nodes) <= found.live if found.node_copies else nodes < found.live
         )
-        if not nodes or (may_grow and not down):
+        # After a recovery, the census has just met every body. But a write makes a whole copy.
+        has_whole_copy = 1 in holdings.counts_in(nodes)
+        awaits_first_copy = not nodes and len(found.live | found.unknown | down) > 1
+        if awaits_first_copy or (has_whole_copy and may_grow and not down):
             text = " ".join(sorted(nodes))
             asked = text, text, text, under_way_after_ms(found, nodes), UNDER_WAY_ROWS_MAX
             row = [int(value or 0) for value in database.fetch_all(_GROUP_AND_NEW, asked)[0]]

@@ -4,7 +4,6 @@ A node that went on with that database would replace them. So it does not start,
 unconfirmed; then its confirmation warns.
 """
 
-import os
 import shlex
 from collections.abc import Iterator
 from contextlib import suppress
@@ -95,14 +94,16 @@ def why_not_added(path: str) -> str:
 
 def recovery_command() -> str:
     """Return what recovers this node with its own settings and key."""
-    file = Path(os.environ.get(env_file.VARIABLE, ""))
+    file = Path(settings.RS3GW_ENV_FILE).absolute()
     if file == systemd_node.SETTINGS:
-        return "sudo rs3gw setup --recover"
+        return "rs3gw setup --recover --systemd"
     if file.name == folder_node.SETTINGS and file.with_name(folder_node.SECRETS).exists():
         is_here = file.parent.resolve() == Path.cwd()
         return "rs3gw setup --recover" + f" --dir {shlex.quote(str(file.parent))}" * (not is_here)
-    folder = shlex.quote(str(settings.RS3GW_DATA_DIR))
-    return f"RS3GW_DATA_DIR={folder} rs3gw backup restore --from-disks"
+    name, path = "RS3GW_DATA_DIR", settings.RS3GW_DATA_DIR
+    if settings.RS3GW_ENV_FILE:
+        name, path = env_file.VARIABLE, file
+    return f"{name}={shlex.quote(str(path))} rs3gw backup restore --from-disks"
 
 
 def find() -> list[Backup]:

@@ -1,4 +1,4 @@
-"""A lone node loses its database, or its machine and two disks, and comes back as the guide says."""
+"""A lone node loses its database, or its machine and two disks, and comes back by the guide."""
 
 import os
 import subprocess
@@ -89,8 +89,7 @@ def test_two_of_four_disks_and_the_key_bring_every_object_back(mounts):
 
     dead = sorted(mounts.backups())[:2]
     b, a = sorted(set("1234") - set(dead))
-    mounts.run(f"mkdir a b; mount --bind {a} a; mount --bind {b} b; umount -l 1 2 3 4")
-    mounts.run("mount -o remount,bind,ro a")
+    mounts.run(f"mkdir a b; mount -o bind,ro {a} a; mount --bind {b} b; umount -l 1 2 3 4")
     new = mounts.machine(first=old)
     refusal = new.shell("! rs3gw setup --disks /mnt/a,/mnt/b --address 10.0.0.5 2>&1")
     assert "setup --recover" in refusal
@@ -106,8 +105,7 @@ def test_two_of_four_disks_and_the_key_bring_every_object_back(mounts):
     assert all_versions(s3) == before
     assert s3.get_object(Bucket="busy", Key="deleted")["Body"].read() == deleted
     assert "cannot be read" not in new.log
-    mounts.run("mount -o remount,bind,rw a")
-    mounts.add("cd")
+    mounts.run("mount -o remount,bind,rw a"), mounts.add("cd")
     new.shell(f"{CONFIRM.strip()} --yes\nrs3gw disks add /mnt/c\nrs3gw disks add /mnt/d")
     wait_until(lambda: mounts.is_coded() and len(mounts.backups()) == 3, SECONDS, "the rebuild")
     assert all_versions(s3) == before
