@@ -59,7 +59,7 @@ def _is_same(one: Disk | Space, found: Probe) -> bool:
 
 
 def _system_owner(found: Probe) -> str:
-    places = {"the operating system": "/", "the data directory": settings.RS3GW_DATA_DIR}
+    places = {"the operating system": Path("/"), "the data directory": settings.RS3GW_DATA_DIR}
     return next((name for name, path in places.items() if _is_same(space_at(path), found)), "")
 
 
