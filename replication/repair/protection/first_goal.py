@@ -26,7 +26,7 @@ def awaited() -> Goal | None:
     if not (disks or nodes) or protection_goal.current():
         return None
     copies_only = settings.RS3GW_INIT_PROTECTION_COPIES_ONLY
-    return Goal(disks=disks or nodes, nodes=nodes, copies_only=copies_only)
+    return Goal(disks=disks or nodes or 0, nodes=nodes, copies_only=copies_only)
 
 
 def why_it_waits(goal: Goal) -> str:
