@@ -204,8 +204,9 @@ def _copy_job_fields(job: CopyJob) -> dict[str, Any]:
 
 def _healing_job_fields(job: HealingJob) -> dict[str, Any]:
     title = job.get_kind_display()
-    if job.disk and (disk := disk_list.find(job.disk)) and disk.path:
-        title += f": {disk.path}"
+    disk = disk_list.find(job.disk) if job.disk else None
+    if disk and (path := disk.path or disk.former_path):
+        title += f": {path}"
     fields = _common_job_fields(job)
     if budget := scrub_budget.describe(job):
         title, fields["seconds_left"] = f"{title}. {budget}", None

@@ -2,6 +2,7 @@
 
 import pytest
 
+from replication.models import HealingJob, JobKind
 from replication.repair.healing import disk_reports, disk_workers
 from replication.repair.protection import goal_status, machine_drawing
 from rs3gw.alerts import selectors as alerts
@@ -37,6 +38,11 @@ def boxes(node):
     return [(disk.paths, disk.is_working) for one in drawn for disk in one.disks]
 
 
+def refill_seconds(node):
+    with node.entered():
+        return HealingJob.objects.get(kind=JobKind.REFILL).worked_seconds
+
+
 def disk_alerts(node):
     with node.entered():
         firing = alerts.firing_alerts()
@@ -48,15 +54,19 @@ def test_dead_disk_has_one_alert_and_no_time_until_its_rebuild_moves(coded, monk
     [node], dead = region.nodes, region.disks[1]
     assert guide(node)["headline"] == "Every object is readable; 2 disks may fail"
     region.pull(dead)
-    region.wait_for(lambda: disk_alerts(node))
+    region.wait_for(lambda: disk_alerts(node) and guide(node)["steps"][0]["obstacle"])
     [alert], [step] = disk_alerts(node), guide(node)["steps"]
     assert drive_at(dead).serial in alert[1]
     assert guide(node)["headline"] == "Every object is readable; one more disk may fail"
+    worked_seconds = refill_seconds(node)
+    region.wait(2)
+    assert refill_seconds(node) == worked_seconds
 
     with monkeypatch.context() as stopped:
         stopped.setattr(disk_workers, "work_on", lambda *_: None)
         dead.mkdir()
         node.api("POST", f"disks/{step['disk_id']}/replace/", {})
+        assert "more working disk" not in str(guide(node))
         region.wait(5)
         assert disk_alerts(node) == [alert]
         [step] = guide(node)["steps"]

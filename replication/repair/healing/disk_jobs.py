@@ -2,6 +2,7 @@
 
 import dataclasses
 
+from cluster import selectors as cluster
 from cluster.services import own_weight
 from replication.bodies import body_queue
 from replication.bodies.body_holders import current_plan
@@ -68,6 +69,9 @@ def replace(
 
 
 def _start_spreading(disk: Disk, limit_bytes_per_second: int, author: str) -> HealingJob:
+    # The next page must not ask for the disk that has just come.
+    open_jobs().filter(kind=JobKind.REFILL).update(phase=0, last_error="")
+    cluster.invalidate_cache()
     fields = {"disk": disk.id, "limit_bytes_per_second": limit_bytes_per_second}
     return controls.start_local(
         JobKind.SPREAD, f"{disk.path} was added", author=author, fields=fields

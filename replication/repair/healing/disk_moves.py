@@ -73,7 +73,7 @@ def start_refills() -> None:
             "total_bodies": contents.bodies,
             "total_bytes": contents.size_bytes,
         }
-        reason = f"the disk {disk.path or disk.id} has failed"[:255]
+        reason = f"the disk {disk.path or disk.former_path or disk.id} has failed"[:255]
         # `disk_jobs.replace` does not hold the lock.
         with suppress(ControlError):
             commit.run(partial(controls.start_local, JobKind.REFILL, reason, fields=fields))
@@ -113,7 +113,7 @@ def lack_of_room(folder: Folder) -> str:
 def update_jobs(view: View) -> None:
     for job in _open_jobs():
         if job.state == JobState.RUNNING:
-            queue_jobs.record_time(job)
+            queue_jobs.record_time(job, has_waited=job.phase == RETRYING)
             if job.kind == JobKind.SPREAD:
                 _update_spread(job, view)
             else:

@@ -113,10 +113,12 @@ def has_work(job: HealingJob) -> bool:
     )
 
 
-def record_time(job: HealingJob) -> None:
+def record_time(job: HealingJob, *, has_waited: bool = False) -> None:
+    """Add the last round to a job's time. Days of waiting for a disk must not lower its rate."""
     now = clock.utcnow()
     seconds = (now - (job.worked_at or job.started_at)).total_seconds()
-    worked = F("worked_seconds") + (seconds if 0 < seconds < ROUND_SECONDS_MAX else 0.0)
+    is_work = 0 < seconds < ROUND_SECONDS_MAX and not has_waited
+    worked = F("worked_seconds") + (seconds if is_work else 0.0)
     rows = HealingJob.objects.filter(pk=job.pk)
     commit.run(partial(rows.update, worked_at=now, worked_seconds=worked))
 

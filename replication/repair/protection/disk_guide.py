@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from replication.bodies import copy_counts
 from replication.repair.core import disk_advice
 from replication.repair.core.disk_advice import DiskStep
-from replication.repair.core.repair_outlook import RepairState
 from replication.repair.healing import disk_reports
 from replication.repair.protection import goal_status, shared_disks
 from replication.repair.protection.protection_status import Protection
@@ -30,8 +29,8 @@ class DiskGuide:
 
 def current(protection: Protection) -> DiskGuide:
     found, margin = steps(protection), _disks_that_may_fail()
-    # Each step has its own progress.
-    is_in_steps = found and protection.repair is RepairState.RUNNING
+    # Each step has its own time left.
+    is_in_steps = found and protection.repaired_at
     sentences = (
         "" if is_in_steps else protection.detail,
         "The latest writes are not counted yet." if protection.new_bodies else "",

@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 from replication.bodies.core.schemes import Goal
 from replication.log.writes import bucket_writes
 from replication.repair.healing import healing_jobs
+from replication.repair.placement import map_versions
 from replication.repair.protection import goal_progress, protection_goal
 from rs3gw.storage.disks import disk_probes
 from tests.browser.axe import violations_in_both_schemes
@@ -19,6 +20,7 @@ from tests.servers import wait_until
 
 def work():
     disk_probes.check_all()
+    map_versions.store_if_changed()
     healing_jobs.count_round()
     disk_helpers.work_once()
     healing_jobs.count_round()
