@@ -11,7 +11,7 @@ from rs3gw.backup import expired_backups, scheduling
 from rs3gw.backup.core.backup_format import BackupError, DamagedBackup, DamagedFile
 from rs3gw.backup.core.region_format import Head, HeadName, newest_first
 from rs3gw.backup.destinations import Destination, using_reserve
-from rs3gw.backup.packs import expiry, pack_locks, shrinking
+from rs3gw.backup.packs import backup_shrinking, expiry, pack_locks
 from rs3gw.backup.packs.inventory import Inventory
 from rs3gw.backup.packs.mending import Mending
 from rs3gw.backup.packs.pack_catalog import FileState, open_catalog
@@ -135,7 +135,7 @@ class Care:
         """Compact the backup that was just made; return the size of its packs."""
         try:
             with using_reserve(self._destination), self.writing() as packs:
-                shrinking.shrink(packs, name, head)
+                backup_shrinking.shrink(packs, name, head)
                 return packs.catalog.uses.amounts().pack_bytes
         finally:
             # A step that did not fit has left its copies.
