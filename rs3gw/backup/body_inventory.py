@@ -20,10 +20,11 @@ from rs3gw.storage.disks import (
     blind_periods,
     body_locations,
     body_references,
+    disk_list,
     unknown_files,
     unused_bodies,
 )
-from rs3gw.storage.disks.body_folders import Folder, data_folder, working_folders
+from rs3gw.storage.disks.body_folders import Folder, data_folder, disk_folder, working_folders
 from rs3gw.storage.disks.unknown_files import FOLDERS
 from rs3gw.storage.models import InlineBody, KeptBody, ObjectVersion, PartReference, UploadPart
 
@@ -98,10 +99,15 @@ def forget_garbage(written_at: Mapping[str, float]) -> None:
 
 def recover_from_trash() -> None:
     """Bring back the files of objects that were deleted after the backup."""
-    for folder in working_folders():
+    disks = (disk for disk in disk_list.all_disks() if disk.can_be_listed)
+    for folder in (data_folder(), *map(disk_folder, disks)):
         with suppress(OSError):
             for name in filter(body_references.is_referenced, folder.list_names("trash")):
-                body_locations.restore_from_trash(folder, name)
+                if folder.is_working:
+                    body_locations.restore_from_trash(folder, name)
+                elif status := folder.stat(folder.trash_name(name)):
+                    # On a read-only disk, the file is read where it is.
+                    body_locations.record_found(folder.id, [(name, status.st_size)])
 
 
 def entries_without_files() -> Iterator[Entry]:
