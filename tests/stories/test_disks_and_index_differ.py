@@ -180,3 +180,11 @@ def test_only_a_disk_that_has_changed_is_written(region_with_disks):
     before = {disk: contents([disk]) for disk in region.disks}
     region.put(100), region.put(), region.wait(3)
     assert sum(contents([disk]) != before[disk] for disk in region.disks) == 1
+
+
+def test_rebuild_does_not_wait_for_the_files_of_deleted_objects(region_with_disks, settings):
+    settings.RS3GW_BLOB_GRACE_SECONDS = 3600
+    region = protected(region_with_disks(5))
+    dead = region.files("object-0")[0].parents[3]
+    region.s3("DELETE", "object-0"), region.pull(dead), region.wait(6)
+    assert region.nodes[0].api("GET", "protection/progress")["is_done"]

@@ -48,7 +48,8 @@ class PieceWork:
         if body.requested is Step.CHECK and self._requested_piece:
             return Step.CHECK
         if body.use is Use.UNUSED:
-            return Step.DELETE if self._here else Step.FORGET if self.failed else Step.KEEP
+            # A delete may wait for hours, and the rebuild of a disk must not wait with it.
+            return Step.FORGET if self.failed else Step.DELETE if self._here else Step.KEEP
         if own.is_leaving:
             return Step.SEND if body.requested is Step.SEND and self._must_send() else Step.WATCH
         is_pulled = any(one.place is Place.FAILED_DISK for one in self.files.values())
