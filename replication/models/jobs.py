@@ -207,11 +207,21 @@ class HealingJob(Job):
         return JobOutcome.DAMAGE_FOUND if is_damaged else super().final_outcome()
 
     @property
+    def percent(self) -> int:
+        if not (self.disk and self.total_bytes):
+            return super().percent
+        # A disk's many small files are done long before its large ones.
+        return percent_done(self.done_bytes, self.total_bytes, is_over=self.state == JobState.DONE)
+
+    @property
     def is_advancing(self) -> bool:
         """Whether the job has got further lately. Only then does it have a rate and a time left."""
         # A scrub does not use the queue, and each of its rounds reads something.
         moment = self.worked_at if self.kind == JobKind.SCRUB else self.advanced_at
         if self.state != JobState.RUNNING or moment is None:
+            return False
+        if self.disk and self.last_error:
+            # It has done what it can, and says what it waits for.
             return False
         limit = self.limit_bytes_per_second or settings.RS3GW_HEAL_BYTES_PER_SECOND
         rate = min(limit or SLOW_BYTES_PER_SECOND, SLOW_BYTES_PER_SECOND)

@@ -20,10 +20,10 @@ from django.views.decorators.http import require_POST
 from cluster.models import LeaveRun
 from cluster.services import leaving
 from replication.jobs import controls
-from replication.models import OPEN_STATES, Comparison, CopyJob, CopyKind, HealingJob
+from replication.models import OPEN_STATES, Comparison, CopyJob, CopyKind, HealingJob, JobKind
 from replication.models.jobs import STATE_TONES, JobOutcome
 from replication.regions.importing import import_jobs
-from replication.repair.healing import scrub_budget
+from replication.repair.healing import disk_reports, scrub_budget
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.common.units import format_bytes, format_duration, format_rate
@@ -88,6 +88,7 @@ class JobSummary:
     unit: str = "bytes"
     rate_per_second: float = 0.0
     seconds_left: float | None = None
+    is_of_failed_disk: bool = False
     started_by: str = ""
     started_at: datetime | None = None
     ended_at: datetime | None = None
@@ -208,6 +209,8 @@ def _healing_job_fields(job: HealingJob) -> dict[str, Any]:
     if disk and (path := disk.path or disk.former_path):
         title += f": {path}"
     fields = _common_job_fields(job)
+    if job.disk:
+        fields["seconds_left"] = disk_reports.seconds_left(job)
     if budget := scrub_budget.describe(job):
         title, fields["seconds_left"] = f"{title}. {budget}", None
     return fields | {
@@ -216,6 +219,7 @@ def _healing_job_fields(job: HealingJob) -> dict[str, Any]:
         "total": job.total_bytes,
         "rate_per_second": job.rate_bytes_per_second,
         "failures": job.damaged_bodies,
+        "is_of_failed_disk": job.kind == JobKind.REFILL,
     }
 
 

@@ -62,7 +62,8 @@ def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> lis
             job.title, advice=job.problem, buttons=[OPEN_WORK], about=job.title
         )
         for job in jobs
-        if job.problem
+        # The finding about a failed disk says what holds its job up.
+        if job.problem and not job.is_of_failed_disk
     ]
     return [
         *clock_findings(),

@@ -107,7 +107,7 @@ def test_dead_disk_is_reported_until_it_is_replaced(coded):
     found = node.api("GET", "protection")
     assert (found["degraded_objects"], found["repair"]) == (2, "needs_disk")
     assert f"Add a disk to {node.name}" in found["detail"]
-    assert "one more working disk" in findings(node)["job_stuck"]
+    assert "one more working disk" in findings(node)["disk_failed"]
     assert on(node, room_left.free_bytes) == pytest.approx(DISK_BYTES / 2, rel=0.02)
     first = node.api("GET", "protection/objects?limit=1")
     [second] = node.api("GET", f"protection/objects?after={first['next_after']}")["results"]

@@ -58,6 +58,7 @@ def test_dead_disk_has_one_alert_and_no_time_until_its_rebuild_moves(coded, monk
     [alert], [step] = disk_alerts(node), guide(node)["steps"]
     assert drive_at(dead).serial in alert[1]
     assert guide(node)["headline"] == "Every object is readable; one more disk may fail"
+    assert "job_stuck" not in str(node.api("GET", "overview"))
     worked_seconds = refill_seconds(node)
     region.wait(2)
     assert refill_seconds(node) == worked_seconds

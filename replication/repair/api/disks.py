@@ -41,7 +41,7 @@ serializer_of(
     disk_id="Empty for a node of release 0.4.0.",
     drive="Device, model and serial number, as far as they are known.",
     command="To run on that node after the `instructions`; empty if there is nothing to run.",
-    percent="How many of its files are rebuilt; null if no job reports that.",
+    percent="How much of its data is rebuilt; null if no job reports that.",
     seconds_left="null unless the rebuild is getting further.",
     obstacle="What holds the rebuild up.",
 )

@@ -100,7 +100,7 @@ def _report(disk: Disk, disks: Sequence[Disk], job: HealingJob | None) -> DiskRe
         same_file_system_as=[other.path for other in group if other != disk],
         job=job.pk if job else None,
         job_percent=job.percent if job else None,
-        seconds_left=_seconds_left(job) if job else None,
+        seconds_left=seconds_left(job) if job else None,
         job_problem=_job_problem(disk, job) if job or objects_at_risk else "",
         former_path="" if disk.path else disk.former_path,
         drive=disk.describe_drives(),
@@ -111,7 +111,7 @@ def _report(disk: Disk, disks: Sequence[Disk], job: HealingJob | None) -> DiskRe
     )
 
 
-def _seconds_left(job: HealingJob) -> float | None:
+def seconds_left(job: HealingJob) -> float | None:
     """Return the time left; None for a job that stands still, or only retries."""
     if not job.is_advancing or job.phase == disk_moves.RETRYING:
         return None

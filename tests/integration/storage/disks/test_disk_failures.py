@@ -303,6 +303,8 @@ def test_report_estimates_repair_only_while_it_moves_and_says_if_it_is_stopped(m
     HealingJob.objects.update(advanced_at=clock.utcnow() - timedelta(minutes=5))
     assert disk_reports.local_reports()[0].seconds_left is None
     body_queue.add_to_job(job.pk, "moved", 1, 10**9)
+    HealingJob.objects.update(done_bodies=1, worked_seconds=1, last_error="Add a disk.")
+    assert HealingJob.objects.get(pk=job.pk).seconds_left is None
     for stop, text in ((controls.pause, "is paused"), (controls.cancel, "was cancelled")):
         stop(job, author="ann")
         report = disk_reports.local_reports()[0]
