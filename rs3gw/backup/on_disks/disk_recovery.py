@@ -38,7 +38,7 @@ class Recovery:
     def __init__(
         self, disks: Sequence[str], *keys: BackupKey, preferred: Collection[str] = ()
     ) -> None:
-        self._disks, self._disk_ids = disks, set(map(_id_of, disks))
+        self._disks, self._paths_by_id = disks, {_id_of(path): path for path in disks}
         self.backups = _open_all(disks, keys, preferred)
 
     def describe(self) -> dict[str, Any]:
@@ -56,7 +56,8 @@ class Recovery:
 
     def _missing_disks(self) -> Iterator[str]:
         paths = self.backups[0].head.manifest["disk_paths"]
-        if missing := sorted(paths[one] for one in paths.keys() - self._disk_ids):
+        replaced = {path for one, path in self._paths_by_id.items() if one and one not in paths}
+        if missing := sorted({paths[one] for one in paths.keys() - self._paths_by_id} - replaced):
             yield f"Of its {len(paths)} disks, those that were at {', '.join(missing)} are missing."
 
     def restore(self, *, is_replacing: bool, allows_damage: bool) -> services.Summary:
