@@ -130,6 +130,7 @@ def test_join_is_told_its_change_and_must_leave_room_for_clients(filled):
 
     just_enough, ample = notice_for("1x8.5e+06"), notice_for("1x3.0e+07")
     assert "stay 2+2 pieces, and none go to new" in just_enough
+    assert "set --nodes 1" in just_enough
     assert "change from 2+2 pieces to 3 copies" in ample
     assert "waits" not in ample
 

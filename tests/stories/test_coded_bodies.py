@@ -4,6 +4,7 @@ from itertools import combinations
 
 import pytest
 
+from replication.repair.placement import scheme_changes
 from rs3gw.common import clock
 from rs3gw.storage.disks import disk_probes
 from tests.simulation.regions.body_life.disk_region import own_file_system
@@ -17,6 +18,11 @@ LAYOUTS = {
     "3 nodes": ((2, 2, 2), {4: 6}),
 }
 each_layout = pytest.mark.parametrize(("disks", "form"), LAYOUTS.values(), ids=LAYOUTS)
+
+
+@pytest.fixture(autouse=True)
+def _check_room_as_in_a_large_region(monkeypatch):
+    monkeypatch.setattr(scheme_changes, "CHECKED_BYTES_MIN", 1)
 
 
 @pytest.fixture

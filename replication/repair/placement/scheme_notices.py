@@ -36,6 +36,8 @@ def held_back(now: PlanInputs | None = None, rooms: NewRooms = None) -> str:
     ]
     if then.node_copies > plan.node_copies:
         sentences.append(_offer_fewer_nodes(now, rooms))
+        if not plan_room.lack_of_room(best, rooms=rooms):
+            sentences.append(f"To begin with less room for new objects, run {_command_for(then)}.")
     return " ".join(filter(None, sentences))
 
 
@@ -54,8 +56,12 @@ def _offer_fewer_nodes(now: PlanInputs, rooms: NewRooms) -> str:
     option = replace(now, goal=goal)
     if (scheme_changes.first_that_fits(option, rooms) or option).waiting_nodes:
         return ""
-    flags = f"--nodes {goal.nodes}{' --copies-only' * goal.copies_only}"
-    return f"To use all nodes at the present protection, run `rs3gw protection set {flags}`."
+    return f"To use all nodes at the present protection, run {_command_for(plan)}."
+
+
+def _command_for(plan: PiecePlan) -> str:
+    flags = f"--nodes {plan.node_copies - 1}{' --copies-only' * plan.goal.copies_only}"
+    return f"`rs3gw protection set {flags}`"
 
 
 def for_join(node_id: str, labels: Mapping[str, str]) -> str:
