@@ -100,6 +100,8 @@ def test_failed_member_that_returns_leaves_its_former_disks_alone(pair):
     assert all(add(one, disk).status_code < 300 for disk in two.disks)
     pair.wait(3)
     pair.require_readable()
+    assert one.api("GET", f"cluster/nodes/{two.name}/effects?step=remove")["lost_objects"] == 0
+    assert one.api("GET", "protection")["unreadable_objects"] == 0
 
     pair.start(two)
     pass_grace_periods(pair)

@@ -150,7 +150,7 @@ class _Changes:
         is_inline = (state.is_small or state.place is Place.DATABASE) and not state.pieces
         if (is_inline and state.nodes <= {self._region.own}) or not (is_needed or body.held):
             return None
-        (nodes, files), since_ms = holdings.to_row(body.held), self._now_ms
+        (nodes, files), since_ms = holdings.to_row(body.held, self._region.up), self._now_ms
         if old and old.is_needed == is_needed:
             wanted = body_steps.wanted_copies(state, self._region)
             was_short = not old.is_settled if state.pieces else len(old.nodes.split()) < wanted

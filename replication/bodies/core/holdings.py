@@ -68,10 +68,25 @@ def are_plain(held: Holdings) -> bool:
     return all(holding == ONE_COPY for holding in held.values())
 
 
-def to_row(held: Holdings) -> tuple[str, str]:
+def to_row(held: Holdings, up: Collection[str] = ()) -> tuple[str, str]:
     """Return the `nodes` and `holdings` of the census."""
     text = " ".join(f"{node}={_format(holding)}" for node, holding in sorted(held.items()))
-    return " ".join(sorted(group_of(held))), "" if are_plain(held) else text
+    group = group_of(_without_absent_twins(held, up))
+    return " ".join(sorted(group)), "" if are_plain(held) else text
+
+
+def _without_absent_twins(held: Holdings, up: Collection[str]) -> Holdings:
+    """A piece counts for one member only, so it must count for one that is up.
+
+    The table of a dead member still has the pieces on the disks that another has taken over.
+    """
+    if all(node in up for node in held):
+        return held
+    present = {p for node in held if node in up for p in pieces_in(held[node]) if p.k > 1}
+    return {
+        node: own if node in up else tuple(disk for disk in own if not present.issuperset(disk))
+        for node, own in held.items()
+    }
 
 
 def from_row(nodes: str, text: str) -> dict[str, Holding]:
