@@ -30,6 +30,7 @@ class DiskProblem(TypedDict):
     job_percent: NotRequired[int | None]
     is_being_read: NotRequired[bool]
     may_fail: NotRequired[bool]
+    also_on_drive: NotRequired[list[str]]
     was_never_used: NotRequired[bool]
 
 
@@ -72,13 +73,13 @@ def step_for(node_id: str, disk: DiskProblem, *, has_unreadable: bool) -> DiskSt
     if disk["kind"] == DiskState.REFUSED or disk.get("was_never_used"):
         return replace(step, title=f"Check what is mounted at {name}")
     if not disk["objects_at_risk"]:
-        step = replace(step, reason=f"{step.reason} No object needs its files any more.")
+        step = replace(step, reason=f"{step.reason} No object lacks a copy because of it.")
     return replace(
         step,
         title=f"Try to save the disk {name}" if may_be_needed else step.title,
         instructions=[
             _before_pulling(disk, may_be_needed=may_be_needed),
-            _which_drive(step),
+            _which_drive(step, disk.get("also_on_drive", ())),
             f"Mount a new disk at {step.path}, and let the node's user write there.",
             "Tell the node to use the new disk. It then rebuilds what it can.",
         ],
@@ -105,7 +106,9 @@ def _before_pulling(disk: DiskProblem, *, may_be_needed: bool) -> str:
     return "Some objects need this disk. Check its cables and mount it again. Do not erase it."
 
 
-def _which_drive(step: DiskStep) -> str:
+def _which_drive(step: DiskStep, also_on_drive: Sequence[str]) -> str:
+    if also_on_drive:
+        return f"Do not pull {step.drive} while it also holds {', '.join(also_on_drive)}."
     if step.drive:
         return f"If it is broken, pull {step.drive}."
     return (

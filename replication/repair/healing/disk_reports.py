@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 
@@ -28,6 +29,7 @@ from rs3gw.storage.core.disk_states import (
     space_of,
 )
 from rs3gw.storage.disks import body_locations, disk_list
+from rs3gw.storage.disks.shared_space import space_at
 
 logger = logging.getLogger(__name__)
 SECTION = "disk-problems"
@@ -197,8 +199,19 @@ def _failure(report: DiskReport) -> DiskProblem:
         id=report.id,
         drive=report.drive,
         job_percent=report.job_percent,
+        also_on_drive=_also_on_drive(report.id),
         was_never_used=report.use in (DiskUse.NEW, DiskUse.UNUSED),
     )
+
+
+def _also_on_drive(disk_id: str) -> list[str]:
+    """Return the folders that still work, and would be pulled out together with a failed disk."""
+    disks = disk_list.all_disks()
+    keys = {drive.key for disk in disks if disk.id == disk_id for drive in disk.drives}
+    others = {d.path: d.drives for d in disks if d.is_working and d.use != DiskUse.DRAINED}
+    with suppress(OSError):
+        others["the data directory"] = space_at(settings.RS3GW_DATA_DIR).drives
+    return [name for name, drives in others.items() if any(one.key in keys for one in drives)]
 
 
 def _warnings(disks: Sequence[Disk]) -> Iterator[DiskProblem]:

@@ -12,6 +12,7 @@ from replication.models import HealingJob
 from replication.repair.healing import disk_reports
 from rs3gw.alerts import measuring
 from rs3gw.monitoring.prometheus_metrics import render_metrics
+from rs3gw.storage.core.drives import Drive
 from rs3gw.storage.disks import disk_list
 from tests.integration.replication.repair.healing.region import create_row
 from tests.integration.storage.disks.disk_clients import command, logged_in
@@ -53,6 +54,14 @@ def test_failed_disk_is_shown_everywhere(mounts, admin):
     assert [one["key"] for one in lost] == affected
     assert [line.split()[-1] for line in command("lost").splitlines()[1:]] == affected
     assert f"photos/{affected[0]}" in admin.get("/admin/disks/lost-objects/").text
+
+
+def test_drive_that_also_holds_a_working_disk_is_not_to_be_pulled(mounts, admin):
+    unmount(mounts[0])
+    for disk in [checked(mount) for mount in mounts[:2]]:
+        disk_list.update_disk(disk.id, drives=(Drive(key="one", device="/dev/sdb"),))
+    [step] = admin.get("/api/disks/").json()["guide"]["steps"]
+    assert f"Do not pull /dev/sdb while it also holds {mounts[1]}." in step["instructions"]
 
 
 def test_disk_that_is_being_read_is_explained_and_raises_no_alert(mounts, admin):
