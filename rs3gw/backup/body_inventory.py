@@ -10,7 +10,6 @@ from django.db.models import Exists, OuterRef
 
 from cluster import selectors as cluster
 from replication.bodies import body_reads, body_search
-from replication.bodies.sources import piece_places
 from rs3gw.backup.core.backup_format import Writer
 from rs3gw.common import database
 from rs3gw.storage import commit, rows
@@ -125,8 +124,10 @@ def can_read_alone(sha256: str) -> bool:
     """Return whether this node's tables have a body, or enough pieces on readable disks."""
     if body_reads.has_body(sha256):
         return True
-    found = piece_places.in_folders(body_locations.search_pieces(sha256))
-    return sha256 in body_search.readable_from(one.piece.file_name(sha256) for one in found)
+    files = body_locations.search_pieces(sha256).items()
+    folders = {piece.file_name(sha256): body_locations.folder_of(disk) for piece, disk in files}
+    names = (name for name, folder in folders.items() if folder and folder.is_readable)
+    return sha256 in body_search.readable_from(names)
 
 
 def pages_of_entries() -> Iterator[list[Entry]]:
