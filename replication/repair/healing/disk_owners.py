@@ -65,7 +65,7 @@ def _is_own(path: str, marker: Marker) -> bool:
 
 
 def _update_markers() -> None:
-    """Name the cluster in markers of older releases, and after its secret was changed."""
+    """Name the cluster in markers stored up to 0.4.0, and after its secret was changed."""
     for disk in disk_list.all_disks():
         marker = disk_probes.marker_at(disk) if disk.is_working else None
         if marker and marker.disk_id == disk.id and marker.cluster_id != cluster_id():
