@@ -29,10 +29,12 @@ def why_no_new_node(disks: Sequence[str], *, has_key: bool = False) -> str:
     found = [disk for disk in disks if files_on(disk, HEADS)]
     if not found:
         return ""
-    flags = "" if has_key else f" --disks {shlex.quote(','.join(disks))} --key-file FILE"
+    command = "rs3gw setup --recover"
+    if not has_key:
+        command += f" --disks {shlex.quote(','.join(disks))} --key-file FILE"
     return (
         f"{found[0]} has the objects of a node, and a backup of its index. If that node's data "
         "directory is only not mounted, mount it. If it is lost, bring the node back:\n"
-        f"  rs3gw setup --recover{flags}\n"
+        f"  {command}\n"
         "For a container, see docs/guide/recover-from-disks.md. A new node needs empty disks."
     )

@@ -13,7 +13,7 @@ def sizes() -> list[int]:
     """Return the bytes of each drive that will keep bodies; raises `OSError`."""
     if settings.RS3GW_BODY_STORE == "s3":
         return []
-    folders = settings.RS3GW_BODY_DIRS or [settings.RS3GW_DATA_DIR]
+    folders = settings.RS3GW_BODY_DIRS or [str(settings.RS3GW_DATA_DIR)]
     return separate_sizes([_measure(Path(folder)) for folder in folders])
 
 

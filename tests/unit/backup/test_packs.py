@@ -323,7 +323,7 @@ def test_head_opens_only_under_its_own_name_and_format():
     files[str(later)] = files[str(name)]
     with pytest.raises(DamagedFile):
         store.read_head(later)
-    files[str(name)] = files[str(name)].replace(b"backup 1", b"backup 3")
+    files[str(name)] = files[str(name)].replace(b"backup 2", b"backup 3")
     with pytest.raises(BackupError, match="newer release"):
         store.read_head(name)
 
