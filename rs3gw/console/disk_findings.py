@@ -97,7 +97,8 @@ def _disk_finding(node_id: str, disk: DiskProblem) -> Finding:
 def _describe_failure(headline: str, disk: DiskProblem) -> tuple[str, str, str]:
     count = disk["objects_at_risk"]
     if not count:
-        return "warn", headline, f"{disk['problem']} No object lacks a copy because of it."
+        # That proves no safety: a recovered index does not know what a missing disk had.
+        return "warn", headline, disk["problem"]
     if (elsewhere := other_regions_text()) and _was_only_copy(disk):
         objects = "1 object is" if count == 1 else f"{count:,} objects are"
         detail = f"{disk['problem']} {elsewhere} {_repair_text(disk)}"

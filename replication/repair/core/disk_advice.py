@@ -72,8 +72,6 @@ def step_for(node_id: str, disk: DiskProblem, *, has_unreadable: bool) -> DiskSt
         return _after_replacing(step, name, may_be_needed=may_be_needed)
     if disk["kind"] == DiskState.REFUSED or disk.get("was_never_used"):
         return replace(step, title=f"Check what is mounted at {name}")
-    if not disk["objects_at_risk"]:
-        step = replace(step, reason=f"{step.reason} No object lacks a copy because of it.")
     return replace(
         step,
         title=f"Try to save the disk {name}" if may_be_needed else step.title,
