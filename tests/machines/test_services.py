@@ -180,3 +180,29 @@ class TestOneNode:
         machine, _ = upgraded
         assert not machine.run("find /var/lib/rs3gw -ignore_readdir_race ! -user rs3gw")
         assert not machine.run("find /etc/rs3gw -perm /007")
+
+
+def test_service_without_its_database_logs_the_way_back(new_server):
+    machine = new_server("lone", "10.0.0.10")
+    for path in ("/mnt/a", "/mnt/b"):
+        machine.run(f"mkdir -p {path}; mount -t tmpfs -o size=1g none {path}")
+    key = key_in(
+        machine.run(f"rs3gw setup --address {machine.address} --disks /mnt/a,/mnt/b --systemd")
+    )
+    machine.run(f"{s3_curl(*key)} -X PUT http://{machine.address}:9000/photos")
+    upload(machine, key, "saved")
+    machine.run("rs3gw protection set --disks 1 --yes --wait")
+    machine.wait_for("ls /mnt/a/*/index/*.rs3gw-region /mnt/b/*/index/*.rs3gw-region")
+    last_advice = (
+        "journalctl -u rs3gw-web -S $(cat /root/lost-at) | grep -o 'rs3gw setup --recover.*'"
+    )
+    for lost in ("rs3gw.sqlite3*", "*"):
+        machine.run(f"""
+            systemctl stop rs3gw-web rs3gw-worker; rm -r /var/lib/rs3gw/{lost}
+            date +@%s > /root/lost-at
+            systemctl start rs3gw-web rs3gw-worker
+        """)
+        machine.wait_for(last_advice)
+        machine.run(machine.run(last_advice).splitlines()[-1])
+        machine.run("rs3gw confirm --yes")
+        assert has_object(machine, key, "saved")
