@@ -131,11 +131,11 @@ def test_older_backup_warns_and_leaves_the_newer_index_until_it_is_confirmed(reg
     restore(node := coded_regions.replace_by_one_node(region), backup)
     coded_regions.pass_grace_periods(region)
     with node.entered():
-        assert "setup --recover" in confirming.status().summary[0]
+        assert "restore --from-disks" in confirming.status().summary[0]
         key = BackupKey(index_copies.key(), is_passphrase=False)
     with (node := coded_regions.replace_by_one_node(region)).entered():
         Recovery(list(map(str, node.disks)), key).restore(is_replacing=False, allows_damage=False)
-        assert "--recover" not in str(confirming.status().summary)
+        assert "newer index" not in str(confirming.status().summary)
     node.start()
     region.require_readable()
 
