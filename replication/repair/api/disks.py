@@ -4,7 +4,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from drf_spectacular.utils import OpenApiParameter, extend_schema, extend_schema_view
+from drf_spectacular.utils import (
+    OpenApiParameter,
+    extend_schema,
+    extend_schema_serializer,
+    extend_schema_view,
+)
 from rest_framework import serializers, viewsets
 from rest_framework.decorators import action
 from rest_framework.request import Request
@@ -61,6 +66,7 @@ LostObjectsSerializer = serializer_of(
 _ID = extend_schema(parameters=[OpenApiParameter("id", str, OpenApiParameter.PATH)])
 
 
+@extend_schema_serializer(many=False)
 class DiskListSerializer(Serializer):
     """The disks of this node."""
 
