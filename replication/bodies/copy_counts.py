@@ -68,6 +68,11 @@ def groups() -> dict[frozenset[str], Load]:
     return {frozenset(nodes.split()): Load(bodies, size) for nodes, bodies, size in _groups()}
 
 
+def has_pieces() -> bool:
+    """Return whether any needed body has coded pieces."""
+    return any(k > 1 for group in groups() for k in holdings.counts_in(group))
+
+
 def large_groups() -> dict[frozenset[str], Load]:
     """Like `groups`, for the bodies that are large enough to be coded."""
     return {frozenset(nodes.split()): Load(n, size) for nodes, n, size in _large_groups() if n > 0}

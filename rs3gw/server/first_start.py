@@ -13,7 +13,6 @@ from cluster import conf as cluster_conf
 from cluster.models import Node
 from cluster.services import joining
 from replication.bodies import copy_counts
-from replication.bodies.core import holdings
 from replication.log.receiving import copy_on_join
 from replication.log.sending import lanes
 from replication.repair.protection import protection_goal
@@ -276,14 +275,10 @@ def check(*, has_tables: bool = False) -> None:
     disk_probes.check_all()
     unconfirmed_start.prepare()
     _check_body_endpoint()
-    if (goal := protection_goal.current()) and (not goal.copies_only or _has_pieces()):
+    if (goal := protection_goal.current()) and (not goal.copies_only or copy_counts.has_pieces()):
         erasure_code.self_test()
     abandoned_files.delete_at_start()
     unused_bodies.create_lock_file()
-
-
-def _has_pieces() -> bool:
-    return any(k > 1 for group in copy_counts.groups() for k in holdings.counts_in(group))
 
 
 def _check_body_endpoint() -> None:

@@ -8,7 +8,6 @@ from cluster.conf import default_write_mode
 from cluster.core.config import ReplicationMode
 from replication.bodies import body_holders, copy_counts
 from replication.bodies.body_holders import PlanInputs
-from replication.bodies.core import holdings
 from replication.bodies.core.piece_plans import PiecePlan
 from replication.bodies.core.schemes import BY_FACTOR, Goal
 from replication.log.core.durability import Layout, promise
@@ -71,9 +70,7 @@ def plan_for(goal: Goal) -> PiecePlan:
 @cached_while_quiet
 def has_pieces_without_goal() -> bool:
     """That happens when an index from before the goal is restored beside the disks."""
-    return protection_goal.current() is None and any(
-        k > 1 for group in copy_counts.groups() for k in holdings.counts_in(group)
-    )
+    return protection_goal.current() is None and copy_counts.has_pieces()
 
 
 def describe(inputs: PlanInputs, bodies: Stored) -> WantedProtection:
