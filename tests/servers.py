@@ -115,7 +115,7 @@ class _Server:
         shutil.rmtree(self.directory, ignore_errors=True)
 
 
-def _postgres_program(name):
+def postgres_program(name):
     return program(name, *sorted(Path("/usr/lib/postgresql").glob("*/bin"), reverse=True))
 
 
@@ -134,7 +134,7 @@ class PostgresServer(_Server):
         if os.geteuid() == 0:
             shutil.chown(self.directory, "postgres", "postgres")
         data = self.directory / "data"
-        initdb = [_postgres_program("initdb"), "-D", str(data), "-U", "rs3gw", "-A", "trust"]
+        initdb = [postgres_program("initdb"), "-D", str(data), "-U", "rs3gw", "-A", "trust"]
         subprocess.run(
             [*_as_postgres(), *initdb, "--no-sync", "-E", "UTF8", "--locale=C.UTF-8"],
             check=True,
@@ -151,9 +151,9 @@ class PostgresServer(_Server):
             "max_connections": 60,
         }
         words = [word for name, value in options.items() for word in ("-c", f"{name}={value}")]
-        self._launch([*_as_postgres(), _postgres_program("postgres"), "-D", str(data), *words])
+        self._launch([*_as_postgres(), postgres_program("postgres"), "-D", str(data), *words])
         # It listens before it takes connections.
-        ask = [_postgres_program("pg_isready"), "-q", "-h", "127.0.0.1", "-p", str(self.port)]
+        ask = [postgres_program("pg_isready"), "-q", "-h", "127.0.0.1", "-p", str(self.port)]
         wait_until(lambda: not subprocess.call(ask), seconds=START_SECONDS, what="PostgreSQL")
 
     @property

@@ -1,0 +1,1 @@
+"""One test that lives the whole product: docs/internals/lives.md."""

@@ -1,0 +1,1 @@
+"""Each file has the steps, episodes, advice and laws of one feature."""

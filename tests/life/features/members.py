@@ -1,0 +1,209 @@
+"""Nodes join, leave, are replaced and removed, as in the guide's page on nodes."""
+
+from tests.life.feature_kit import advice, early_step, episode, only_if, step
+from tests.life.model import Place
+from tests.life.story import disk_sizes
+from tests.life.world.computers import Computer
+
+NODES_MAX = 5
+
+
+def has_several(installation):
+    return len(installation.nodes()) > 1
+
+
+def new_computer(life, site, disks):
+    site.last_number += 1
+    site.nodes.append(Computer(life, site, site.last_number, disks))
+    return site.nodes[-1]
+
+
+def start_region(life, site, disks):
+    node = new_computer(life, site, disks)
+    words = "--region", site.region, "--name", node.name, "--write-mode", life.installation.mode
+    assert node.set_up(*words), f"start: {node.output}"
+    site.password = (node.system.path / "rs3gw-secrets/admin_password").read_text().strip()
+    assert life.wait_until(lambda: serve(node)), f"start: {node.output}"
+
+
+def serve(node):
+    """Start a node, and give it clients once it is ready."""
+    node.serves = bool(node.start() and node.health("ready") and node.get("cluster/status"))
+    return node.serves
+
+
+def join(node):
+    """Get a new or emptied machine further; return whether it serves."""
+    if not (node.system.path / "rs3gw.env").exists():
+        token = node.site.admin.post("cluster/join-tokens", is_preapproved=True).get("token")
+        if not (token and node.set_up(token, "--name", node.node_id)):
+            return False
+    return serve(node)
+
+
+def discard(life, node):
+    """Switch a machine off for good."""
+    stop_caring_for(life, node)
+    node.site.nodes.remove(node)
+
+
+def stop_caring_for(life, node):
+    node.serves = False
+    node.power_off()
+    for subject in (node, node.system, node.database, *node.disks):
+        life.procedures.pop(subject, None)
+        life.accidents.pop(subject, lambda: None)()
+    node.power_off()
+
+
+def is_steady(life, site):
+    """The guide says to change one node at a time."""
+    return all(node.serves and node not in life.procedures for node in site.nodes) and (
+        site not in life.procedures
+    )
+
+
+def begin(life, subject, finish):
+    life.procedures[subject] = finish
+    if finish():
+        life.procedures.pop(subject, None)
+
+
+@step
+def add_node(life, site, disks):
+    only_if(len(site.nodes) < NODES_MAX and is_steady(life, site))
+    # A write may need the new node, and a second one ends the backup of the index on the disks.
+    if life.installation.mode != "async":
+        life.disturb()
+    node = new_computer(life, site, disk_sizes(disks))
+    site.writes_are_safe = False
+    begin(life, node, lambda: join(node))
+
+
+@step
+def leave(life, node):
+    only_if(node.site.nodes[1:] and node.answers and is_steady(life, node.site))
+    life.end_promise(node.site)
+    path = f"cluster/nodes/{node.node_id}/leave"
+    only_if(not node.post(path).is_refusal)
+    node.serves = False
+
+    def has_left():
+        reply = only_if(node.start() and node.answers) and node.get(path)
+        state = "cancelled" if reply.status == 404 else reply.get("state")
+        if state == "done":
+            discard(life, node)
+        return state == "done" or (state in ("failed", "cancelled") and serve(node))
+
+    life.procedures[node] = has_left
+
+
+@step
+def cancel_leave(life, node):
+    only_if(node.answers and node.rest("DELETE", f"cluster/nodes/{node.node_id}/leave"))
+
+
+@step
+def replace_system_disk(life, node):
+    only_if(node.site.nodes[1:] and is_steady(life, node.site))
+    life.lose_store(node.site, is_node=True)
+    stop_caring_for(life, node)
+    node.lose_system()
+    life.procedures[node] = lambda: join(node)
+
+
+@step
+def lose_node(life, node, disks_go="nowhere"):
+    site = node.site
+    only_if(site.nodes[1:] and is_steady(life, site))
+    life.lose_store(site, is_node=True)
+    discard(life, node)
+    heir, moved = site.nodes[0], []
+    for bay in node.disks if disks_go == "elsewhere" else ():
+        bay.unmount()
+        moved.append(heir.add_bay(bay.drive))
+
+    def remove():
+        moved[:] = [bay for bay in moved if not heir.post("disks/", path=str(bay.path))]
+        path, is_forced = f"cluster/nodes/{node.node_id}/leave", len(site.nodes) == 1
+        if moved or (is_forced and life.accidents):
+            return False
+        reply = site.admin.post(path, is_forced=is_forced)
+        return reply or reply.status == 404
+
+    life.procedures[site] = remove
+
+
+@step
+def go_on(life):
+    """The operator takes the next step of each open procedure, whatever else is wrong."""
+    for subject, finish in list(only_if(life.procedures).items()):
+        begin(life, subject, finish)
+
+
+@step
+def maintain(life, node):
+    path = f"cluster/nodes/{node.node_id}/maintenance"
+    only_if(node.site.admin.post(path, lasts_seconds=8 * 3600, reason="a new fan"))
+
+
+@advice("node_maintenance")
+def end_maintenance(life, node):
+    for member in node.site.nodes:
+        node.rest("DELETE", f"cluster/nodes/{member.node_id}/maintenance")
+
+
+@early_step
+def replace_cluster_secret(life, site):
+    # A node with older data would need the new secret by hand.
+    only_if(not site.has_lost_a_store and life.is_calm)
+    only_if(site.admin.post("cluster/secret"))
+    forget_snapshots(site)
+
+
+def forget_snapshots(site):
+    for node in site.nodes:
+        node.system.snapshot = node.database.snapshot = None
+
+
+@advice("quarantined")
+def decide_quarantine(life, node):
+    """The operator knows which objects the clients want."""
+    for row in node.rows("quarantine/"):
+        if row["outcome"] == "open":
+            place = Place(row["bucket"], row["key"], row["version_id"].removeprefix("null"))
+            sizes = [one.size_bytes for one in life.model.possible(place) if one]
+            decision = "accept" if row["size_bytes"] in sizes else "discard"
+            node.post(f"quarantine/{row['id']}/{decision}/")
+
+
+@episode(weight=3)
+def a_node_joins(lot):
+    return [f"add_node {lot.site()} {lot.disks(lot.one(0, 1, 2))}", lot.pause(), "go_on"]
+
+
+@episode(has_several, weight=3)
+def a_node_leaves(lot):
+    node = lot.node()
+    return [f"leave {node}", lot.one(f"cancel_leave {node}", lot.pause(), lot.pause())]
+
+
+@episode(has_several, weight=3)
+def a_node_is_replaced(lot):
+    return [f"replace_system_disk {lot.node()}", lot.pause(), "go_on"]
+
+
+@episode(has_several, weight=3)
+def a_node_is_lost(lot):
+    return [f"lose_node {lot.node()} {lot.one('nowhere', 'elsewhere')}", "wait 5", "go_on"]
+
+
+@episode(has_several)
+def a_node_is_maintained(lot):
+    node = lot.node()
+    return [f"maintain {node}", f"shut_down {node}", "pass_hours 1"]
+
+
+@episode(has_several)
+def the_secret_is_replaced(lot):
+    return [f"replace_cluster_secret {lot.site()}", lot.pause()]

@@ -1,0 +1,110 @@
+"""Writes, reads, copies and deletes, and buckets that are made again."""
+
+from tests.life import s3_users
+from tests.life.feature_kit import client_episode, episode, only_if, step, until_rest
+from tests.life.features import busy_clients, multipart
+from tests.life.model import Place
+from tests.life.s3_users import ACCOUNTS, SIZES, Buckets, ask, balanced, is_promised, new_body
+
+AGAIN = Place("again", "")
+
+
+def some_place(lot):
+    return f"{lot.number(5)} {lot.one(*Buckets().owners)} {lot.one(*'abcd')}"
+
+
+@step
+def put(life, via, bucket, key, size):
+    node = balanced(life, via)
+    reply = s3_users.put_object(life, node, Place(bucket, key), new_body(life, bucket, size))
+    assert reply or not is_promised(life, node), f"refused: {node} answers a write with {reply}"
+
+
+@step
+def get(life, via, bucket, key):
+    node, place = balanced(life, via), Place(bucket, key)
+    found = s3_users.read_object(life, node, place)
+    if is_promised(life, node):
+        s3_users.require_possible(life, node, place, found)
+
+
+@step
+def get_range(life, via, bucket, key, start):
+    place, headers = Place(bucket, key), {"range": f"bytes={start}-{2 * start}"}
+    reply = only_if(ask(life, balanced(life, via), "GET", place, headers=headers))
+    parts = [one.data[start : 2 * start + 1] for one in life.model.ever_written(place) if one]
+    assert reply.body in parts, f"wrong bytes: {place} from byte {start}"
+
+
+@step
+def delete(life, via, bucket, key):
+    s3_users.delete_object(life, balanced(life, via), Place(bucket, key))
+
+
+@step
+def copy(life, via, bucket, key, to_bucket, to_key):
+    node, source, place = balanced(life, via), Place(bucket, key), Place(to_bucket, to_key)
+    head = only_if(ask(life, node, "HEAD", source))
+    size_bytes = int(head.headers["content-length"])
+    body = next(
+        one for one in life.model.ever_written(source) if one and len(one.data) == size_bytes
+    )
+    headers = {"x-amz-copy-source": f"/{bucket}/{key}"}
+    headers["x-amz-copy-source-if-match"] = head.headers["etag"]
+    s3_users.record(life, node, place, body, lambda: ask(life, node, "PUT", place, headers=headers))
+
+
+@client_episode(weight=8)
+def writing(lot):
+    place = some_place(lot)
+    return [f"put {place} {lot.one(*SIZES, 'large', 'same')}", f"get {lot.number(5)}{place[1:]}"]
+
+
+@client_episode(weight=2)
+def reading(lot):
+    return [f"get {some_place(lot)}", f"get_range {some_place(lot)} {lot.one(7, 30_000, 290_000)}"]
+
+
+@client_episode(weight=3)
+def deleting(lot):
+    return [f"delete {some_place(lot)}"]
+
+
+@client_episode(weight=2)
+def copying(lot):
+    source, target = lot.one(("plain", "versions"), ("versions", "plain"), ("sealed", "sealed"))
+    return [f"copy {lot.number(5)} {source} {lot.one(*'abc')} {target} d"]
+
+
+@step
+def remake_bucket(life, via, account):
+    """It gets another owner only while all nodes can hear of that."""
+    busy_clients.stop_all(life)
+    node = balanced(life, via)
+    multipart.abort_all(life, node, AGAIN.bucket)
+    for place in s3_users.places_in(life, node, AGAIN.bucket):
+        s3_users.delete_object(life, node, place)
+    only_if(ask(life, node, "DELETE", AGAIN))
+    if life.is_calm:
+        life.state(Buckets).owners[AGAIN.bucket] = account
+    if not ask(life, balanced(life, via + 1), "PUT", AGAIN):
+        life.disturb()
+
+
+@episode(weight=3)
+def a_bucket_is_made_again(lot):
+    return [f"remake_bucket {lot.number(5)} {lot.one(*ACCOUNTS)}", "put 1 again c same"]
+
+
+@until_rest
+def the_bucket_has_an_owner(life):
+    """After a restore, it may be the former one."""
+    node = life.main.admin
+    if ask(life, node, "HEAD", AGAIN):
+        return
+    if owners := [one for one in ACCOUNTS if node.s3(one, "HEAD", "/again")]:
+        [life.state(Buckets).owners[AGAIN.bucket]] = owners
+    else:
+        # A fail-over may have ended meanwhile.
+        replies = [str(ask(life, site.admin, "PUT", AGAIN)) for site in life.sites]
+        yield f"no bucket: {replies}"

@@ -1,0 +1,85 @@
+"""No status is better than the truth: if it says that two disks may fail, two are taken."""
+
+import random
+import time
+
+from tests.life import s3_users
+from tests.life.feature_kit import at_rest, episode, only_if, step, until_rest
+from tests.life.features import busy_clients, disks, outages
+
+# Every node has heard of a failure by then.
+NEWS_SECONDS = 50
+
+
+@step
+def protect(life, site, disk_count, form):
+    life.end_promise(site)
+    order = {"disks": disk_count, "copies_only": form == "copies", "allow_lowering": True}
+    only_if(site.admin.post("protection", **order))
+
+
+@step
+def test_claim(life, site):
+    """Take as many disks as may fail, and read what was stored at the last rest."""
+    only_if(site is life.main and not life.procedures and site.serving == site.nodes)
+    bays = [bay for node in site.nodes for bay in node.disks]
+    only_if(life.accidents.keys() <= set(bays))
+    busy_clients.stop_all(life)
+    if not life.is_calm:
+        time.sleep(NEWS_SECONDS)
+    rng = random.Random(life.step_count)
+    guide = (node := rng.choice(site.nodes)).get("protection")["guide"]
+    only_if(guide["disks_may_fail"] is not None and not guide["unreadable_objects"])
+    working = [bay for bay in bays if bay not in life.accidents]
+    taken = rng.sample(working, min(len(working), guide["disks_may_fail"]))
+    # The other site must not help.
+    outages.cut_off(life, site)
+    for bay in taken:
+        disks.befall(life, bay, "away", [])
+    for place in filter(life.model.is_settled, life.model.places):
+
+        def is_readable(place=place):
+            return s3_users.read_object(life, node, place) in life.model.possible(place)
+
+        assert life.wait_until(is_readable, NEWS_SECONDS), (
+            f"too good: {node} said '{guide['headline']}', and cannot read {place} without "
+            f"{[str(bay.path) for bay in taken]}"
+        )
+    for subject in (*taken, "line"):
+        life.accidents.pop(subject)()
+
+
+@until_rest
+def all_work_ends(life):
+    for node in life.nodes:
+        status = node.get("protection")
+        # The first accidents are to meet objects that are still being coded.
+        for kind in ("degraded", "new", *["uncoded"] * bool(life.model.period)):
+            if (count := status.get(f"{kind}_bodies", None)) != 0:
+                yield f"unprotected: {node} has {count} {kind} bodies"
+        for job in node.rows("cluster/healing/jobs/"):
+            if job["state"] in ("queued", "running") and "regular" not in job["reason"]:
+                yield f"busy: {node} has {job}"
+
+
+@at_rest
+def note_promises(life):
+    for site in life.sites:
+        status, is_alone = site.admin.get("protection"), len(site.nodes) == 1
+        durability = site.admin.get("cluster/status")["durability"]
+        site.spare_disks, site.has_lost_a_store = status["guide"]["disks_may_fail"] or 0, False
+        wanted = status["wanted"]
+        site.spare_nodes = 0 if is_alone or wanted["held_back"] else wanted["nodes"]
+        site.writes_are_safe = is_alone or durability["nodes_without_data_loss"] > 0
+        life.note(f"{site} may lose {site.spare_disks} disks or {site.spare_nodes} nodes")
+
+
+@episode(disks.has_disks, weight=3)
+def the_protection_changes(lot):
+    form = lot.one("pieces", "pieces", "copies")
+    return [f"protect {lot.site()} {lot.one(0, 1, 2, 2)} {form}", lot.pause(), "test_claim east"]
+
+
+@episode(disks.has_disks, weight=2)
+def a_claim_is_tested(_):
+    return ["test_claim east"]

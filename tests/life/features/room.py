@@ -1,0 +1,82 @@
+"""Clients fill the disks, and the room of deleted objects comes back."""
+
+from tests.life.feature_kit import early_step, episode, only_if, step
+from tests.life.features import multipart, resting
+from tests.life.features.resting import DAY, HOUR
+from tests.life.model import Place
+from tests.life.s3_users import Buckets, balanced, delete_object, new_body, places_in, put_object
+from tests.life.world.drive_bays import MIB
+
+FILLER_BYTES, FILL_BYTES_MAX = 2 * MIB, 130 * MIB
+# A standby keeps deleted objects for 14 days, and a conflict its losing write for 30.
+PAUSES_SECONDS = (
+    2 * HOUR,
+    31 * DAY,
+    *[2 * HOUR] * 6,
+    *[2 * DAY, 2 * HOUR] * 4,
+    31 * DAY,
+    *[HOUR] * 30,
+)
+
+
+@early_step
+def fill(life, percent):
+    """Write so much of the room that the overview shows."""
+    only_if(life.is_calm and not life.procedures and not life.state(Fillers))
+    free_bytes = min(site.admin.get("overview")["storage"]["free_bytes"] for site in life.sites)
+    only_if(free_bytes * percent / 100 < FILL_BYTES_MAX)
+    for site in life.sites:
+        life.end_promise(site)
+    for number in range(free_bytes * percent // 100 // FILLER_BYTES):
+        life.state(Fillers).append(place := Place("plain", f"filler/{number}"))
+        put_object(life, balanced(life, number), place, new_body(life, "plain", FILLER_BYTES))
+        if number % 4 == 3:
+            life.wait()
+
+
+class Fillers(list):
+    pass
+
+
+@step
+def delete_fillers(life):
+    for place in only_if(life.state(Fillers)):
+        delete_object(life, life.main.admin, place)
+
+
+@episode(lambda one: one.protection and one.link == "none" and len(one.nodes()) < 3, weight=3)
+def a_well_filled_site_grows(lot):
+    growth = lot.one("add_node east 32", f"add_node east {lot.disks(2)}", "add_disk east-1 32")
+    return ["fill 60", growth, "recover", "put 1 plain a huge", "delete_fillers"]
+
+
+@step
+def delete_everything(life):
+    if not life.is_calm or life.procedures:
+        resting.recover(life)
+    life.run_hooks("end")
+    node = life.main.admin
+    for bucket in life.state(Buckets).owners:
+        multipart.abort_all(life, node, bucket)
+        for place in places_in(life, node, bucket):
+            reply = delete_object(life, node, place)
+            assert reply, f"undeletable: {place}: {reply}"
+    life.disturb()
+    life.wait()
+    resting.insist(life, lambda: _room_still_taken(life), PAUSES_SECONDS)
+    resting.recover(life)
+
+
+def body_files(bay):
+    return [one for one in bay.drive.files() if len(one.name) >= 64 and "index" not in str(one)]
+
+
+def _room_still_taken(life):
+    findings = resting.follow_advice(life)
+    # A rule leaves its copies of versions.
+    for node in life.nodes if life.installation.link == "mirror" else life.main.nodes:
+        for bay in (node.system, *node.disks):
+            if files := body_files(bay):
+                name = bay.path / files[0].relative_to(bay.drive.root)
+                return f"room: {len(files)} files stay, such as {name}; {findings[:2]}"
+    return ""

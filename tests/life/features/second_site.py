@@ -1,0 +1,241 @@
+"""A standby, or rules that copy to another region: fail-overs, pauses, and a lost site."""
+
+from tests.life import s3_users
+from tests.life.feature_kit import (
+    advice,
+    at_rest,
+    early_step,
+    episode,
+    must,
+    only_if,
+    step,
+    until_rest,
+)
+from tests.life.features import busy_clients, members, multipart
+from tests.life.model import Place
+from tests.life.s3_users import Buckets, ask, listing
+
+RULED_BUCKETS = ("plain", "versions")
+
+
+def has_mirror(installation):
+    return installation.link == "mirror"
+
+
+def has_link(installation):
+    return installation.link != "none"
+
+
+def connect(life):
+    if has_mirror(life.installation):
+        must(_invite(life.main, life.other(life.main)))
+    elif has_link(life.installation):
+        east, west = life.sites
+        must(west.admin.post("regions/pair", token=east.admin.post("regions/invite")["token"]))
+        for site in life.sites:
+            path = f"regions/{life.other(site).region}/"
+            must(site.admin.rest("PATCH", path, has_same_accounts=True))
+            must(site.admin.rest("PUT", f"{path}shares", shares=["users"]))
+        life.wait(2)
+        for bucket in RULED_BUCKETS:
+            rule = {"bucket": bucket, "region": west.region, "version_deletes": True}
+            must(east.admin.post("rules/", name=bucket, delete_markers=True, **rule))
+
+
+def _invite(host, guest):
+    invitation = host.admin.post("mirrors/invite")
+    return invitation and guest.admin.post("mirrors/join", token=invitation["token"])
+
+
+def _copied_buckets(life):
+    link = life.installation.link
+    return {"mirror": life.state(Buckets).owners, "rules": RULED_BUCKETS, "none": ()}[link]
+
+
+def _rule_of(life, bucket):
+    return f"{bucket}@{life.other(life.main).region}" if has_mirror(life.installation) else bucket
+
+
+@step
+def fail_over(life, how):
+    standby = life.other(life.main)
+    only_if(has_mirror(life.installation) and not life.procedures.keys() & set(life.sites))
+    life.disturb()
+    multipart.forget_all(life)
+    only_if(standby.admin.post("failover/promote", region=standby.region, force=how == "forced"))
+    if how == "forced":
+        life.main = standby
+
+
+@step
+def cancel_failover(life):
+    only_if(life.other(life.main).admin.post("failover/cancel"))
+
+
+@step
+def put_at_standby(life, bucket, key):
+    """It takes the write only if it has not heard of a fail-over."""
+    only_if(has_mirror(life.installation))
+    body, node = s3_users.new_body(life, bucket, "small"), life.other(life.main).admin
+    reply = s3_users.put_object(life, node, Place(bucket, key), body)
+    assert not (reply and life.is_calm), "two mains: the standby takes a write"
+
+
+@step
+def pause(life, what):
+    site, region = life.main, life.other(life.main).region
+    paths = {"all": "replication/{}", "region": f"regions/{region}/{{}}"}
+    path = paths.get(what) or f"rules/{_rule_of(life, what)}/{{}}/"
+    life.procedures[path] = lambda: (r := site.admin.post(path.format("resume"))) or r.is_refusal
+    site.admin.post(path.format("pause"))
+
+
+@step
+def compare_sites(life):
+    only_if(life.main.admin.post("failover/compare"))
+
+
+@early_step
+def drill(life):
+    only_if(life.is_calm and not life.procedures and life.main.admin.post("drills"))
+    life.wait(3)
+
+
+@advice("drill_failed")
+def drill_again(life, node):
+    only_if(not life.procedures and life.main.admin.post("drills"))
+    life.wait(3)
+
+
+def lose_site(life, site):
+    """Return the sizes of its first node's disks."""
+    busy_clients.stop_all(life)
+    life.disturb()
+    life.model.doubt(since=life.model.period)
+    multipart.forget_all(life)
+    sizes = [bay.drive.size_mib for bay in site.nodes[0].disks]
+    for node in list(site.nodes):
+        members.discard(life, node)
+    for one in life.sites:
+        one.spare_disks, one.spare_nodes, one.has_lost_a_store = 0, 0, True
+    return sizes
+
+
+@step
+def rebuild_site(life, site):
+    survivor = life.other(site)
+    only_if(has_mirror(life.installation) and members.is_steady(life, survivor))
+    only_if(not any(one.has_lost_a_store for one in life.sites))
+    members.start_region(life, site, lose_site(life, site))
+    life.main = survivor
+
+    def take_over_and_invite():
+        if _main_region(life, survivor) != survivor.region:
+            only_if(survivor.admin.post("failover/promote", region=survivor.region, force=True))
+        return _invite(survivor, site)
+
+    members.begin(life, site, take_over_and_invite)
+
+
+def _main_region(life, site):
+    return site.admin.get(f"mirrors/{life.other(site).region}").get("main_region", "")
+
+
+@advice("held_deletes", "bucket_removal_held", "weakening_held")
+def agree_to_what_is_held(life, node):
+    for wave in node.rows("held-deletes/?state=held"):
+        node.post(f"held-deletes/{wave['name']}/release/")
+    for change in node.rows("held-changes/"):
+        if change["state"] == "waiting":
+            node.post(f"held-changes/{change['id']}/approve/")
+
+
+@advice("open_conflicts", "set_aside_writes")
+def dismiss_conflicts(life, node):
+    for conflict in node.rows("conflicts/"):
+        node.post(f"conflicts/{conflict['identity']}/dismiss/")
+
+
+@advice("parked")
+def retry_parked(life, node):
+    for one in node.get("failures").get("failures"):
+        node.post(
+            "failures/retry", **{name: one[name] for name in ("cause", "kind", "destination")}
+        )
+
+
+def _reasons_against_sync(nodes):
+    for node in nodes:
+        links = [one for one in node.get("cluster/sync").get("links") if one["kind"] == "region"]
+        if not (links and links[0]["is_in_sync"]):
+            yield f"never in sync: {node} says {links and links[0]['reasons']}"
+
+
+@step
+def test_sync_claim(life):
+    """Nothing that the other site lacks is called copied."""
+    only_if(all(site.serving == site.nodes and not site.has_lost_a_store for site in life.sites))
+    busy_clients.stop_all(life)
+    node, other = life.main.admin, life.other(life.main)
+    rows = {row for row in listing(life, node, "versions") or () if row.size}
+    is_in_sync = not any(_reasons_against_sync(life.main.nodes))
+    heads = {row.place: ask(life, node, "HEAD", row.place).headers for row in sorted(rows)}
+    there = {row.place for one in other.nodes for row in only_if(listing(life, one, "versions"))}
+    for place in sorted(heads.keys() - there):
+        is_claimed = is_in_sync or heads[place].get("x-amz-replication-status") == "COMPLETED"
+        is_deleted = None in life.model.possible(place)
+        assert is_deleted or not is_claimed, f"too good: {node} says that {other} has {place}"
+
+
+@until_rest
+def the_sites_agree(life):
+    if has_mirror(life.installation):
+        plans = [site.admin.get("failover").get("mirror") or {} for site in life.sites]
+        mains = [one for one in life.sites if all(p.get("main_site") == one.region for p in plans)]
+        if not mains or any(plan["status"].startswith("Moving") for plan in plans):
+            yield f"fail-over: the sites say {plans}"
+        if mains != [life.main]:
+            multipart.forget_all(life)
+        [life.main] = mains
+        yield from _reasons_against_sync([life.other(life.main).admin])
+    for bucket in _copied_buckets(life):
+        east, west = (listing(life, site.admin, bucket) or set() for site in life.sites)
+        if east != west:
+            yield f"unequal sites: only east has {east - west}, only west {west - east}"
+    if has_link(life.installation):
+        yield from _reasons_against_sync([life.main.admin])
+
+
+@at_rest
+def the_other_site_reads_every_object(life):
+    for place in filter(life.model.is_settled, life.model.places):
+        if place.bucket in _copied_buckets(life):
+            node = life.other(life.main).nodes[-1]
+            s3_users.require_possible(life, node, place, s3_users.read_object(life, node, place))
+
+
+@episode(has_mirror, weight=5)
+def a_planned_failover(lot):
+    return ["fail_over planned", lot.one(lot.pause(), "cancel_failover"), "put_at_standby plain a"]
+
+
+@episode(has_mirror, weight=5)
+def a_forced_failover(lot):
+    cause = lot.one("cut_off east", "lose_power east", "wait 1")
+    return [cause, "fail_over forced", f"put_at_standby {lot.one(*Buckets().owners)} a"]
+
+
+@episode(has_mirror, weight=5)
+def a_site_is_lost(lot):
+    return [f"rebuild_site {lot.site()}", lot.pause()]
+
+
+@episode(has_link, weight=4)
+def copying_is_held_up(lot):
+    cause = lot.one("pause all", "pause region", "pause versions", "cut_off east")
+    return [cause, "put 1 versions d small", lot.pause(), "test_sync_claim"]
+
+
+@episode(has_mirror, weight=2)
+def the_standby_is_tried(_):
+    return ["drill", "put_at_standby plain a", "compare_sites"]

@@ -1,0 +1,175 @@
+"""A machine with its drives, on which an operator types the commands of the guide."""
+
+import os
+import signal
+import subprocess
+import time
+from contextlib import contextmanager, nullcontext, suppress
+
+from tests.life.world import http_calls
+from tests.life.world.drive_bays import Bay, Drive
+from tests.life.world.hardware import HOST_VARIABLE, Hardware
+from tests.life.world.namespaces import HOME
+from tests.life.world.own_postgresql import Postgresql
+
+COMMAND_SECONDS, START_SECONDS, SYSTEM_MIB = 180, 180, 160
+
+
+class Computer:
+    """`serves` is whether a balancer sends clients to it."""
+
+    def __init__(self, life, site, number, disk_sizes):
+        self._life, self.site, self.number = life, site, number
+        self.name, self.host = f"{site.name}-{number}", f"{site.subnet}.{number}"
+        self.node_id, self.home = self.name, HOME / self.name
+        self.hardware, self.log = Hardware.of(self.host), life.folder / f"{self.name}.log"
+        # The settings and the data directory.
+        self.system = self.database = Bay(self.home / "system", Drive(SYSTEM_MIB))
+        if life.installation.database != "inside":
+            self.database = Bay(self.home / "database", Drive(SYSTEM_MIB))
+        self._postgresql = life.installation.database == "postgresql" and Postgresql(self)
+        self.disks, self._disk_count = [], 0
+        for size_mib in disk_sizes:
+            self.add_bay(Drive(size_mib))
+        self.process, self.serves, self.is_frozen = None, False, False
+
+    def __repr__(self):
+        return self.name
+
+    def add_bay(self, drive):
+        self._disk_count += 1
+        self.disks.append(Bay(self.home / f"disk-{self._disk_count}", drive))
+        return self.disks[-1]
+
+    def lose_system(self):
+        self.power_off()
+        for bay in dict.fromkeys([self.system, self.database]):
+            bay.replace_drive()
+
+    # Commands
+
+    def _launch(self, words):
+        if self._postgresql:
+            self._postgresql.start()
+        environment = {n: v for n, v in os.environ.items() if not n.startswith("RS3GW_")}
+        with self.log.open("a") as log:
+            print(f"$ rs3gw {' '.join(words)}", file=log, flush=True)
+            self._output_start = log.tell()
+            return subprocess.Popen(
+                [*self._life.world.program, *words],
+                env=environment | {HOST_VARIABLE: self.host},
+                cwd=self.system.path,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
+
+    @property
+    def output(self):
+        """What was printed since the last command began."""
+        return self.log.read_bytes()[self._output_start :].decode(errors="replace")
+
+    def command(self, *words):
+        """Return whether it has succeeded in time."""
+        process = self._launch(list(map(str, words)))
+        try:
+            process.wait(COMMAND_SECONDS)
+        except subprocess.TimeoutExpired:
+            os.killpg(process.pid, signal.SIGKILL)
+        self._life.note(f"{self} $ rs3gw {words[0]}: status {process.wait()}")
+        return process.returncode == 0
+
+    def set_up(self, *words):
+        settings = self._life.world.settings | self._life.settings
+        if self._postgresql:
+            settings["RS3GW_DATABASE_URL"] = self._postgresql.url
+        elif self.database is not self.system:
+            settings["RS3GW_DATABASE_URL"] = f"sqlite://{self.database.path}/index.sqlite3"
+        flags = [f"--set={name}={value}" for name, value in settings.items()]
+        flags += [f"--disks={bay.path}" for bay in self.disks]
+        return self.command("setup", *words, f"--address={self.host}", *flags)
+
+    # Power
+
+    @property
+    def is_running(self):
+        return self.process is not None and self.process.poll() is None
+
+    def start(self):
+        """Return whether the node runs. It may refuse to."""
+        if self.is_running:
+            return True
+        self.power_off()
+        # Without its settings, a service fails. A plain `serve` would make a new node.
+        if not (self.system.path / "rs3gw.env").exists():
+            return False
+        self.hardware.boots += 1
+        self.process = self._launch(["serve", "--init", "--worker"])
+        deadline = time.monotonic() + START_SECONDS
+        while self.is_running and not self.health("live"):
+            assert time.monotonic() < deadline, f"start: {self} neither serves nor gives up"
+            time.sleep(0.2)
+        return self.is_running
+
+    def signal(self, number):
+        self.is_frozen = number == signal.SIGSTOP
+        if self.process:
+            with suppress(ProcessLookupError):
+                os.killpg(self.process.pid, number)
+
+    def stop(self):
+        if self.is_running and not self.is_frozen:
+            self.process.terminate()
+            self.process.wait(COMMAND_SECONDS)
+        self.power_off()
+
+    def power_off(self):
+        self.signal(signal.SIGKILL)
+        if self.process:
+            self.process.wait(COMMAND_SECONDS)
+        if self._postgresql:
+            self._postgresql.kill()
+
+    @contextmanager
+    def held_still(self):
+        """Nothing is written meanwhile, as during the snapshot of a volume."""
+        was_frozen = self.is_frozen
+        self.signal(signal.SIGSTOP)
+        with self._postgresql.held_still() if self._postgresql else nullcontext():
+            time.sleep(0.05)
+            yield
+        if not was_frozen:
+            self.signal(signal.SIGCONT)
+
+    # Requests
+
+    @property
+    def answers(self):
+        return self.is_running and not self.is_frozen
+
+    def health(self, check):
+        return http_calls.send(self.host, "GET", f"/healthz/{check}")
+
+    def s3(self, key, method, path, query=(), body=b"", headers=()):
+        reply = http_calls.send_s3(self, key, method, path, dict(query), body, dict(headers))
+        self._life.note(f"{self} {method} {path} {dict(query) or ''}: {reply}")
+        return reply
+
+    def rest(self, method, path, value=None, /, *, login="", **fields):
+        login = login or f"admin:{self.site.password}"
+        reply = http_calls.send_rest(self, login, method, path, value or fields)
+        if method != "GET" or not reply:
+            self._life.note(f"{self} {method} /api/{path} {fields or ''}: {reply}")
+        if method != "GET" and reply:
+            self._life.reached.add(f"{method} /api/{path.partition('?')[0]}")
+        return reply
+
+    def get(self, path):
+        return self.rest("GET", path)
+
+    def post(self, path, /, **fields):
+        return self.rest("POST", path, **fields)
+
+    def rows(self, path):
+        return self.get(path).get("results")
