@@ -23,7 +23,7 @@ MEMORY, MEMORY_BYTES_MIN = "/dev/shm", 6 * 2**30
 WORKERS_MAX = 8
 WITH_REAL_NODES = [
     Path(__file__).resolve().with_name(name)
-    for name in ("browser", "chaos", "clients", "machines", "probe")
+    for name in ("browser", "chaos", "clients", "life", "machines", "probe")
 ]
 
 

@@ -70,7 +70,7 @@ def _runner(arguments):
 
         if arguments.put_back not in FAULTS:
             sys.exit(f"--put-back takes one of: {', '.join(FAULTS)}")
-        FAULTS[arguments.put_back]()
+        FAULTS[arguments.put_back].put_back()
     cores = 1 if arguments.on else len(os.sched_getaffinity(0))
     return Runner(world, arguments.folder, arguments.jobs or cores)
 

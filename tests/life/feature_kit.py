@@ -82,6 +82,8 @@ def _hook(moment):
 at_start = _hook("start")
 # Asserts a law that holds during accidents too.
 after_each_step = _hook("step")
+# Takes back what a person has ordered for a while. It is repeated until the rest.
+after_accidents = _hook("resume")
 # Yields what keeps the product from being at rest. It must end by itself, or by advice.
 until_rest = _hook("unrest")
 # Asserts a law of the product at rest.

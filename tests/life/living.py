@@ -60,6 +60,11 @@ class Life:
     def nodes(self):
         return [node for site in self.sites for node in site.nodes]
 
+    @property
+    def mirrored_nodes(self):
+        """The nodes that are to have all buckets."""
+        return self.nodes if self.installation.link == "mirror" else self.main.nodes
+
     def other(self, site):
         return only_if([one for one in self.sites if one is not site])[0]
 
@@ -106,11 +111,22 @@ class Life:
 
     def lose_store(self, site, *, is_node):
         """Take a loss for good, if the site has promised to survive it."""
+        if not is_node and not site.spare_disks and self.installation.link == "mirror":
+            self.rely_on_copies()
+            return
         only_if(site.spare_nodes if is_node else site.spare_disks)
         self.disturb()
         self.model.doubt(since=self.model.period, spares_safe=not site.has_lost_a_store)
         site.spare_disks, site.spare_nodes = 0 if is_node else site.spare_disks - 1, 0
         site.has_lost_a_store = True
+
+    def rely_on_copies(self):
+        """Take a loss that only the other site or a backup can make good."""
+        only_if(not any(site.has_lost_a_store for site in self.sites))
+        self.disturb()
+        self.model.doubt(since=self.model.period)
+        for site in self.sites:
+            site.spare_disks, site.spare_nodes, site.has_lost_a_store = 0, 0, True
 
     def end_promise(self, site):
         """The operator lowers the protection, which nobody does just after a loss."""

@@ -98,6 +98,9 @@ class Model:
     def ever_written(self, place):
         return list(dict.fromkeys(one.body for one in self._writes[place._replace(version="")]))
 
+    def has_had_body(self, place):
+        return any(one.body for one in self._writes[place])
+
     def _standing(self, place):
         writes = self._writes[place]
         return [

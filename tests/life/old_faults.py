@@ -1,13 +1,19 @@
 """Faults that the product has had. `--put-back NAME` shows whether lives find one."""
 
+from collections.abc import Callable
 from dataclasses import replace
+from typing import NamedTuple
 
+from replication.regions.agreed import mirror_terms
+from replication.regions.gate import deleted_buckets
+from replication.regions.mirrors import missed_deletions
 from replication.repair.placement import plan_room
 from replication.repair.protection import protection_goal
 from rs3gw.backup import newer_index
 from rs3gw.backup_status import index_copies, other_instances
 from rs3gw.backup_status.core import retention
 from rs3gw.common import clock
+from rs3gw.common.vector_clock import VectorClock
 from rs3gw.kms import version_checks
 from rs3gw.storage.core.disk_states import Disk
 from rs3gw.storage.core.generations import Age, Expected
@@ -15,8 +21,15 @@ from rs3gw.storage.core.generations import Age, Expected
 FAULTS = {}
 
 
-def fault(put_back):
-    FAULTS[put_back.__name__] = put_back
+class Fault(NamedTuple):
+    """`law` is the one that it breaks in its story in `found`."""
+
+    put_back: Callable
+    law: str
+
+
+def breaks(law):
+    return lambda put_back: FAULTS.setdefault(put_back.__name__, Fault(put_back, law))
 
 
 def _start_despite(state):
@@ -29,7 +42,7 @@ def _overlook(age):
     Expected.age_of = lambda *given: Age.SAME if age_of(*given) is age else age_of(*given)
 
 
-@fault
+@breaks("unfinished")
 def empty_database_erases_the_index():
     _start_despite(newer_index.Database.EMPTY)
     _overlook(Age.NEWER)
@@ -37,13 +50,13 @@ def empty_database_erases_the_index():
     index_copies.is_ended = lambda: protection_goal.current() is None or is_ended()
 
 
-@fault
+@breaks("lost")
 def old_database_replaces_the_index():
     _start_despite(newer_index.Database.OWN)
     _overlook(Age.NEWER)
 
 
-@fault
+@breaks("too good")
 def returning_disk_is_believed():
     _overlook(Age.OLDER)
     with_state = Disk.with_state
@@ -52,17 +65,17 @@ def returning_disk_is_believed():
     )
 
 
-@fault
+@breaks("unprotected")
 def scheme_changes_without_room():
     plan_room.lack_of_room = lambda *_, **__: ""
 
 
-@fault
+@breaks("taken")
 def spare_expires_the_backups_of_production():
     other_instances.own_line = str
 
 
-@fault
+@breaks("released")
 def monthly_backups_expire_by_the_clock():
     expired = retention.expired
 
@@ -75,6 +88,17 @@ def monthly_backups_expire_by_the_clock():
     retention.expired = expired_by_age
 
 
-@fault
+@breaks("unreadable")
 def key_of_protected_versions_is_erased():
     version_checks.first_refusal = lambda *_, **__: ""
+
+
+@breaks("unequal buckets")
+def old_main_site_keeps_its_last_settings():
+    mirror_terms.was_main_at = lambda *_: False
+
+
+@breaks("stale")
+def restored_site_brings_a_deleted_bucket_back():
+    deleted_buckets.deleted_for_good = lambda *_: VectorClock()
+    missed_deletions.send = lambda _: None

@@ -1,29 +1,14 @@
 """Runs stories side by side, each in processes and namespaces of its own."""
 
-import json
 import os
 import shutil
 import signal
 import traceback
-from dataclasses import asdict, dataclass, field
 from itertools import cycle, islice
 
 from tests.life.living import Life
+from tests.life.outcomes import Outcome
 from tests.life.world import namespaces
-
-
-@dataclass
-class Outcome:
-    """`failure` begins with the name of the broken law, and a colon."""
-
-    failure: str = ""
-    lines_taken: int = 0
-    step_count: int = 0
-    reached: list[str] = field(default_factory=list)
-
-    @property
-    def law(self):
-        return self.failure.partition(":")[0]
 
 
 class Runner:
@@ -44,13 +29,7 @@ class Runner:
                 return
             name, story, core = running.pop(os.wait()[0])
             cores.append(core)
-            yield name, story, self._outcome(name)
-
-    def _outcome(self, name):
-        file = self.folder / name / "outcome.json"
-        if not file.exists():
-            return Outcome("no end: it took too long, or the simulation has failed")
-        return Outcome(**json.loads(file.read_text()))
+            yield name, story, Outcome.load(self.folder / name)
 
     def _start(self, name, story, core):
         folder = self.folder / name
@@ -85,7 +64,7 @@ class Runner:
             life.note(outcome.failure)
             _keep_evidence(life)
         outcome.step_count, outcome.reached = life.step_count, sorted(life.reached)
-        (folder / "outcome.json").write_text(json.dumps(asdict(outcome)))
+        outcome.save(folder)
 
 
 def _keep_evidence(life):

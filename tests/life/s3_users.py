@@ -119,7 +119,8 @@ def read_object(life, node, place):
     """Return the body, None for no object, or else the reply. The bytes are never wrong."""
     reply = ask(life, node, "GET", place)
     if not reply:
-        return None if reply.status == 404 else reply
+        # The version of a delete marker gets 405.
+        return None if reply.status in (404, 405) else reply
     written = [one for one in life.model.ever_written(place) if one and one.data == reply.body]
     assert written, f"wrong bytes: {node} answers {place} with {reply}, which nobody wrote there"
     own = [one for one in written if one.account == owner_of(life, place.bucket)]

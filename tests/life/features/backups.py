@@ -23,7 +23,7 @@ from tests.life.world.drive_bays import Bay, Drive
 from tests.life.world.namespaces import HOME
 
 BACKUPS = option("backups")
-FOLDER, KEY_FILE, YEAR_SECONDS = HOME / "backups", HOME / "backup.key", 365 * 86_400
+FOLDER, KEY_FILE = HOME / "backups", HOME / "backup.key"
 # A backup leaves its destination a GiB.
 SIZE_MIB = 2048
 
@@ -35,6 +35,7 @@ class Destination:
     bay: Bay = field(default_factory=lambda: Bay(FOLDER, Drive(SIZE_MIB)))
     period: int | None = None
     contents: dict = field(default_factory=dict)
+    name: str = ""
     spares: int = 0
 
 
@@ -52,8 +53,8 @@ def schedule(life):
     if has_backups(life.installation):
         life.state(Destination)
         KEY_FILE.write_text("the first backup key of this life")
-        # With this interval, only the steps make backups, and each reads all packs back.
-        plan = {"interval_seconds": YEAR_SECONDS, "keep": 2, "keep_months": 3}
+        # With this budget, each daily backup reads all packs back.
+        plan = {"monthly_read_back_bytes": 2**40, "keep": 2, "keep_months": 3}
         order = plan | {"destination": str(FOLDER), "key": KEY_FILE.read_text()}
         must(_admin(life).post("backups/schedule", **order))
 
@@ -74,7 +75,7 @@ def back_up(life):
     destination.period = None
     made = only_if(_make_backup(life, _admin(life)))
     if made[0]["health"] == "whole" and not life.sites[0].has_lost_a_store:
-        destination.period = model.period
+        destination.period, destination.name = model.period, made[0]["name"]
         settled = filter(model.is_settled, model.places)
         destination.contents = {place: model.possible(place) for place in settled}
 
@@ -147,6 +148,7 @@ def _restore(node, *flags):
 def _restorable(life):
     destination = life.state(Destination)
     only_if(destination.period is not None and destination.bay not in life.accidents)
+    only_if(max(_heads(), default="") == destination.name)
     return destination
 
 
@@ -186,10 +188,14 @@ def _heads():
 def rehearse_without_the_flag(life):
     """The spare is confirmed, and makes backups beside those of production."""
     only_if(life.is_calm)
+    busy_clients.stop_all(life)
     with _spare_machine(life) as spare:
-        life.state(Destination).period, before = None, _heads()
         must(spare.post("confirmation", force=True))
-        for _ in range(2):
+        _make_backup(life, _admin(life))
+        life.state(Destination).period, before = None, _heads()
+        outages.lose_power(life, life.sites[0])
+        for _ in range(3):
+            life.world.skip(86_400)
             _make_backup(life, spare)
         assert before <= _heads(), f"taken: another instance has deleted {before - _heads()}"
 
@@ -224,7 +230,7 @@ def restore_object(life):
 @step
 def restore_site(life):
     site, destination = life.sites[0], _restorable(life)
-    only_if(life.installation.link != "rules" and not any(s.has_lost_a_store for s in life.sites))
+    only_if(life.installation.link != "rules")
     only_if(all(members.is_steady(life, one) for one in life.sites))
     node = members.new_computer(life, site, second_site.lose_site(life, site))
     if not second_site.has_mirror(life.installation):

@@ -131,8 +131,6 @@ def drain_disk(life, node, number):
         row = _row(node, bay)
         if row and row["use"] != "drained":
             return row["use"] == "in_use"
-        if row:
-            node.rest("DELETE", f"disks/{row['id']}/")
         bay.unmount()
         node.disks.remove(bay)
         return True

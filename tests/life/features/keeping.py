@@ -55,6 +55,7 @@ def delete_version(life, via, number):
     node = balanced(life, via)
     rows = only_if(sorted(s3_users.listing(life, node, "versions") or (), key=str))
     row = rows[number % len(rows)]
+    only_if(row.size is None or life.model.has_had_body(row.place))
     if s3_users.delete_object(life, node, row.place, headers={}) and row.size:
         assert not life.installation.has(LOCKS), f"unlocked: {node} has deleted {row.place}"
         has_history = life.installation.has(HISTORY) and not life.model.has_doubts

@@ -1,6 +1,9 @@
 """Nodes join, leave, are replaced and removed, as in the guide's page on nodes."""
 
+from functools import partial
+
 from tests.life.feature_kit import advice, early_step, episode, only_if, step
+from tests.life.features import room
 from tests.life.model import Place
 from tests.life.story import disk_sizes
 from tests.life.world.computers import Computer
@@ -83,7 +86,7 @@ def add_node(life, site, disks):
 @step
 def leave(life, node):
     only_if(node.site.nodes[1:] and node.answers and is_steady(life, node.site))
-    life.end_promise(node.site)
+    node.site.spare_disks = node.site.spare_nodes = 0
     path = f"cluster/nodes/{node.node_id}/leave"
     only_if(not node.post(path).is_refusal)
     node.serves = False
@@ -110,6 +113,20 @@ def replace_system_disk(life, node):
     stop_caring_for(life, node)
     node.lose_system()
     life.procedures[node] = lambda: join(node)
+
+
+@early_step
+def lose_most_system_disks(life, site):
+    """All nodes but one lose their data directories, and keep their disks for objects."""
+    only_if(life.is_calm and not life.procedures and site.nodes[2:])
+    only_if(all(node.disks and not room.body_files(node.system) for node in site.nodes))
+    life.lose_store(site, is_node=True)
+    life.model.doubt(since=life.model.period)
+    for node in site.nodes[1:]:
+        stop_caring_for(life, node)
+        node.lose_system()
+        life.procedures[node] = partial(join, node)
+    life.wait(5)
 
 
 @step
@@ -191,6 +208,11 @@ def a_node_leaves(lot):
 @episode(has_several, weight=3)
 def a_node_is_replaced(lot):
     return [f"replace_system_disk {lot.node()}", lot.pause(), "go_on"]
+
+
+@episode(lambda one: len(one.nodes()) > 2, weight=2)
+def no_majority_is_left(_):
+    return ["lose_most_system_disks east", "go_on"]
 
 
 @episode(has_several, weight=3)

@@ -3,12 +3,14 @@
 import re
 from contextlib import suppress
 from dataclasses import dataclass
+from hashlib import md5
 
 from tests.life import s3_users
 from tests.life.feature_kit import NotNow, at_rest, client_episode, episode, only_if, step
 from tests.life.model import Place, Write
 from tests.life.s3_users import Body, ask, balanced, is_promised
 
+PART = "<Part><PartNumber>{}</PartNumber><ETag>{}</ETag></Part>"
 PART_BYTES = 5 * 2**20
 
 
@@ -45,7 +47,7 @@ def begin_upload(life, via, bucket, key, size):
         node, query = balanced(life, via + number), begun.query | {"partNumber": str(number)}
         reply = ask(life, node, "PUT", place, query, body=body.data[start : start + PART_BYTES])
         etag = _answered(life, node, reply).headers["etag"]
-        begun.parts += f"<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>"
+        begun.parts += PART.format(number, etag)
     life.state(Uploads)[place] = begun
 
 
@@ -68,6 +70,22 @@ def upload(life, via, bucket, key, size):
     complete_upload(life, via + 2, bucket, key)
 
 
+@step
+def copy_as_part(life, via, key):
+    """Begin an upload to `versions/d` whose only part is an object of `plain`."""
+    node, place = balanced(life, via), Place("versions", "d")
+    body = only_if(s3_users.read_object(life, node, Place("plain", key)))
+    witness = life.model.witness()
+    reply = ask(life, node, "POST", place, {"uploads": ""}, headers=s3_users.tags_of(body))
+    query = {"uploadId": _answered(life, node, reply).text_of("UploadId")}
+    source = {"x-amz-copy-source": f"/plain/{key}"}
+    reply = only_if(ask(life, node, "PUT", place, query | {"partNumber": "1"}, headers=source))
+    # Behind an accident, the source may have changed meanwhile.
+    etag = md5(body.data).hexdigest()
+    only_if(etag in reply.text_of("ETag"))
+    life.state(Uploads)[place] = Upload(query, body, witness, PART.format(1, etag))
+
+
 def forget_all(life):
     """Uploads stay at their site, and are in no backup."""
     life.state(Uploads).clear()
@@ -85,6 +103,12 @@ def abort_all(life, node, bucket):
 def uploading(lot):
     name, bucket = lot.one("upload", "begin_upload"), lot.one("plain", "versions", "sealed")
     return [f"{name} {lot.number(5)} {bucket} {lot.one(*'cd')} {lot.one('small', 'large')}"]
+
+
+@client_episode()
+def copying_a_part(lot):
+    key = lot.one(*"bc")
+    return [f"copy_as_part {lot.number(5)} {key}", f"delete {lot.number(5)} plain {key}"]
 
 
 @episode()

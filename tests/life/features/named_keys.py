@@ -32,7 +32,6 @@ def encrypt_by_default(life):
 @step
 def rotate_key(life):
     only_if(life.main.admin.post("encryption-keys/bob/main/rotate/"))
-    life.main.admin.post("jobs/", kind="rewrap", bucket="sealed")
 
 
 @step
@@ -40,7 +39,6 @@ def disable_key(life):
     life.disturb()
     node = life.main.admin
     only_if(node.post("encryption-keys/bob/main/disable/"))
-    life.procedures["key"] = lambda: True
     assert not node.s3("bob", "GET", "/sealed/c"), f"let in: {node} reads with a disabled key"
 
 

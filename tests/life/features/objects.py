@@ -1,12 +1,11 @@
-"""Writes, reads, copies and deletes, and buckets that are made again."""
+"""Writes, reads, copies and deletes."""
+
+from dataclasses import replace
 
 from tests.life import s3_users
-from tests.life.feature_kit import client_episode, episode, only_if, step, until_rest
-from tests.life.features import busy_clients, multipart
+from tests.life.feature_kit import client_episode, only_if, step
 from tests.life.model import Place
-from tests.life.s3_users import ACCOUNTS, SIZES, Buckets, ask, balanced, is_promised, new_body
-
-AGAIN = Place("again", "")
+from tests.life.s3_users import SIZES, Buckets, ask, balanced, is_promised, new_body
 
 
 def some_place(lot):
@@ -42,6 +41,17 @@ def delete(life, via, bucket, key):
 
 
 @step
+def delete_in_batch(life, via, bucket, key):
+    node, document = balanced(life, via), f"<Delete><Object><Key>{key}</Key></Object></Delete>"
+
+    def send():
+        reply = ask(life, node, "POST", Place(bucket, ""), {"delete": ""}, body=document.encode())
+        return replace(reply, status=500) if reply and b"<Error>" in reply.body else reply
+
+    s3_users.record(life, node, Place(bucket, key), None, send)
+
+
+@step
 def copy(life, via, bucket, key, to_bucket, to_key):
     node, source, place = balanced(life, via), Place(bucket, key), Place(to_bucket, to_key)
     head = only_if(ask(life, node, "HEAD", source))
@@ -67,44 +77,10 @@ def reading(lot):
 
 @client_episode(weight=3)
 def deleting(lot):
-    return [f"delete {some_place(lot)}"]
+    return [f"{lot.one('delete', 'delete', 'delete_in_batch')} {some_place(lot)}"]
 
 
 @client_episode(weight=2)
 def copying(lot):
     source, target = lot.one(("plain", "versions"), ("versions", "plain"), ("sealed", "sealed"))
     return [f"copy {lot.number(5)} {source} {lot.one(*'abc')} {target} d"]
-
-
-@step
-def remake_bucket(life, via, account):
-    """It gets another owner only while all nodes can hear of that."""
-    busy_clients.stop_all(life)
-    node = balanced(life, via)
-    multipart.abort_all(life, node, AGAIN.bucket)
-    for place in s3_users.places_in(life, node, AGAIN.bucket):
-        s3_users.delete_object(life, node, place)
-    only_if(ask(life, node, "DELETE", AGAIN))
-    if life.is_calm:
-        life.state(Buckets).owners[AGAIN.bucket] = account
-    if not ask(life, balanced(life, via + 1), "PUT", AGAIN):
-        life.disturb()
-
-
-@episode(weight=3)
-def a_bucket_is_made_again(lot):
-    return [f"remake_bucket {lot.number(5)} {lot.one(*ACCOUNTS)}", "put 1 again c same"]
-
-
-@until_rest
-def the_bucket_has_an_owner(life):
-    """After a restore, it may be the former one."""
-    node = life.main.admin
-    if ask(life, node, "HEAD", AGAIN):
-        return
-    if owners := [one for one in ACCOUNTS if node.s3(one, "HEAD", "/again")]:
-        [life.state(Buckets).owners[AGAIN.bucket]] = owners
-    else:
-        # A fail-over may have ended meanwhile.
-        replies = [str(ask(life, site.admin, "PUT", AGAIN)) for site in life.sites]
-        yield f"no bucket: {replies}"

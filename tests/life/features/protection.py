@@ -2,10 +2,11 @@
 
 import random
 import time
+from functools import partial
 
 from tests.life import s3_users
-from tests.life.feature_kit import at_rest, episode, only_if, step, until_rest
-from tests.life.features import busy_clients, disks, outages
+from tests.life.feature_kit import at_rest, early_step, episode, only_if, step, until_rest
+from tests.life.features import busy_clients, disks, members, outages
 
 # Every node has heard of a failure by then.
 NEWS_SECONDS = 50
@@ -36,17 +37,32 @@ def test_claim(life, site):
     outages.cut_off(life, site)
     for bay in taken:
         disks.befall(life, bay, "away", [])
-    for place in filter(life.model.is_settled, life.model.places):
-
-        def is_readable(place=place):
-            return s3_users.read_object(life, node, place) in life.model.possible(place)
-
-        assert life.wait_until(is_readable, NEWS_SECONDS), (
-            f"too good: {node} said '{guide['headline']}', and cannot read {place} without "
-            f"{[str(bay.path) for bay in taken]}"
-        )
+    _require_readable(life, node, f"without {taken}, but it said: {guide['headline']}")
     for subject in (*taken, "line"):
         life.accidents.pop(subject)()
+
+
+@early_step
+def test_node_claim(life, seed):
+    """Switch off as many nodes as may fail."""
+    site = life.main
+    only_if(life.is_calm and not life.procedures and site.spare_nodes)
+    busy_clients.stop_all(life)
+    reader, *others = random.Random(seed).sample(site.nodes, len(site.nodes))
+    outages.cut_off(life, site)
+    for node in (taken := others[: site.spare_nodes]):
+        node.power_off()
+    _require_readable(life, reader, f"without {taken}")
+    outages.mend_line(life)
+
+
+def _require_readable(life, node, circumstances):
+    def is_readable(place):
+        return s3_users.read_object(life, node, place) in life.model.possible(place)
+
+    for place in filter(life.model.is_settled, life.model.places):
+        was_read = life.wait_until(partial(is_readable, place), NEWS_SECONDS)
+        assert was_read, f"too good: {node} cannot read {place} {circumstances}"
 
 
 @until_rest
@@ -83,3 +99,8 @@ def the_protection_changes(lot):
 @episode(disks.has_disks, weight=2)
 def a_claim_is_tested(_):
     return ["test_claim east"]
+
+
+@episode(members.has_several, weight=2)
+def a_claim_about_nodes_is_tested(lot):
+    return [f"test_node_claim {lot.number()}"]

@@ -6,7 +6,7 @@ from operator import attrgetter
 
 from tests.life import s3_users
 from tests.life.feature_kit import ADVICE, HOOKS, NotNow, advice, episode, step
-from tests.life.features import busy_clients, watching
+from tests.life.features import buckets, busy_clients, watching
 from tests.life.s3_users import Buckets, listing, read_object, require_possible
 from tests.life.world.http_calls import Reply
 
@@ -79,6 +79,22 @@ def insist(life, find_problem, pauses_seconds=PAUSES_SECONDS):
     raise AssertionError(problem)
 
 
+def await_quiet(life):
+    """Without clients, nothing is written to the disks for objects."""
+
+    def files():
+        drives = [bay.drive for node in life.nodes for bay in node.disks]
+        return {(path, status.st_mtime_ns) for one in drives for path, status in one.statuses()}
+
+    def changes():
+        before = files()
+        life.wait(3)
+        return f"restless: {min(changed)[0]} changes" if (changed := files() ^ before) else ""
+
+    busy_clients.stop_all(life)
+    insist(life, changes, (0,) * 20)
+
+
 def _problem(life, look):
     """The overview costs most, so it comes last, and earlier only now and then."""
     problem = next(_unrest(life), "")
@@ -87,6 +103,8 @@ def _problem(life, look):
 
 
 def _unrest(life):
+    with suppress(NotNow):
+        life.run_hooks("resume")
     for subject, finish in list(life.procedures.items()):
         with suppress(NotNow):
             if finish():
@@ -99,6 +117,7 @@ def _unrest(life):
         yield from hook(life)
     for site in life.sites:
         yield from _differences(life, site.nodes)
+    yield from buckets.unequal_settings(life)
 
 
 def follow_advice(life):
@@ -127,10 +146,9 @@ def _differences(life, nodes):
 
 def _adopt_unanswered_versions(life, node):
     """Learn the versions whose IDs no client was told."""
-    known = set(life.model.places)
     for bucket in life.state(Buckets).owners:
         for row in sorted(listing(life, node, bucket) or (), key=str):
-            if row.size is not None and row.place not in known:
+            if row.size is not None and not life.model.has_had_body(row.place):
                 life.model.reopen(row.place)
 
 

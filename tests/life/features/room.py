@@ -1,7 +1,7 @@
 """Clients fill the disks, and the room of deleted objects comes back."""
 
 from tests.life.feature_kit import early_step, episode, only_if, step
-from tests.life.features import multipart, resting
+from tests.life.features import busy_clients, multipart, resting
 from tests.life.features.resting import DAY, HOUR
 from tests.life.model import Place
 from tests.life.s3_users import Buckets, balanced, delete_object, new_body, places_in, put_object
@@ -9,14 +9,7 @@ from tests.life.world.drive_bays import MIB
 
 FILLER_BYTES, FILL_BYTES_MAX = 2 * MIB, 130 * MIB
 # A standby keeps deleted objects for 14 days, and a conflict its losing write for 30.
-PAUSES_SECONDS = (
-    2 * HOUR,
-    31 * DAY,
-    *[2 * HOUR] * 6,
-    *[2 * DAY, 2 * HOUR] * 4,
-    31 * DAY,
-    *[HOUR] * 30,
-)
+PAUSES_SECONDS = (2 * HOUR, 31 * DAY, *[2 * HOUR, 0, 0] * 4) * 2
 
 
 @early_step
@@ -32,6 +25,16 @@ def fill(life, percent):
         put_object(life, balanced(life, number), place, new_body(life, "plain", FILLER_BYTES))
         if number % 4 == 3:
             life.wait()
+
+
+@step
+def write_until_refused(life):
+    """No episode draws it: a lone node accepts more than it has room to protect."""
+    life.disturb()
+    for number in range(FILL_BYTES_MAX // FILLER_BYTES):
+        life.state(Fillers).append(place := Place("plain", f"filler/{number}"))
+        if not put_object(life, life.main.admin, place, new_body(life, "plain", FILLER_BYTES)):
+            return
 
 
 class Fillers(list):
@@ -54,10 +57,12 @@ def a_well_filled_site_grows(lot):
 def delete_everything(life):
     if not life.is_calm or life.procedures:
         resting.recover(life)
+    busy_clients.stop_all(life)
     life.run_hooks("end")
     node = life.main.admin
     for bucket in life.state(Buckets).owners:
-        multipart.abort_all(life, node, bucket)
+        for site in life.sites:
+            multipart.abort_all(life, site.admin, bucket)
         for place in places_in(life, node, bucket):
             reply = delete_object(life, node, place)
             assert reply, f"undeletable: {place}: {reply}"
@@ -65,6 +70,7 @@ def delete_everything(life):
     life.wait()
     resting.insist(life, lambda: _room_still_taken(life), PAUSES_SECONDS)
     resting.recover(life)
+    resting.await_quiet(life)
 
 
 def body_files(bay):
@@ -73,8 +79,7 @@ def body_files(bay):
 
 def _room_still_taken(life):
     findings = resting.follow_advice(life)
-    # A rule leaves its copies of versions.
-    for node in life.nodes if life.installation.link == "mirror" else life.main.nodes:
+    for node in life.nodes:
         for bay in (node.system, *node.disks):
             if files := body_files(bay):
                 name = bay.path / files[0].relative_to(bay.drive.root)

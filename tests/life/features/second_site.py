@@ -3,6 +3,7 @@
 from tests.life import s3_users
 from tests.life.feature_kit import (
     advice,
+    after_accidents,
     at_rest,
     early_step,
     episode,
@@ -86,8 +87,18 @@ def pause(life, what):
     site, region = life.main, life.other(life.main).region
     paths = {"all": "replication/{}", "region": f"regions/{region}/{{}}"}
     path = paths.get(what) or f"rules/{_rule_of(life, what)}/{{}}/"
-    life.procedures[path] = lambda: (r := site.admin.post(path.format("resume"))) or r.is_refusal
+    life.state(Pauses).append((site, path))
     site.admin.post(path.format("pause"))
+
+
+class Pauses(list):
+    """None is forgotten: a restore may bring it back."""
+
+
+@after_accidents
+def resume(life):
+    for site, path in reversed(life.state(Pauses)):
+        site.admin.post(path.format("resume"))
 
 
 @step
@@ -97,7 +108,12 @@ def compare_sites(life):
 
 @early_step
 def drill(life):
-    only_if(life.is_calm and not life.procedures and life.main.admin.post("drills"))
+    only_if(
+        life.is_calm
+        and not life.procedures
+        and not life.state(Pauses)
+        and life.main.admin.post("drills")
+    )
     life.wait(3)
 
 
@@ -107,17 +123,31 @@ def drill_again(life, node):
     life.wait(3)
 
 
+@early_step
+def undo_deletes(life):
+    """The standby brings back what clients have deleted."""
+    only_if(life.is_calm and has_mirror(life.installation) and not life.state(Pauses))
+    place, main, standby = Place("plain", "b"), life.main.admin, life.other(life.main).admin
+    body = only_if(life.model.is_settled(place) and s3_users.read_object(life, main, place))
+    busy_clients.stop_all(life)
+    must(s3_users.delete_object(life, main, place))
+    only_if(life.wait_until(lambda: s3_users.read_object(life, standby, place) is None))
+    for other in [one for one in life.model.places if one.bucket == place.bucket]:
+        life.model.reopen(other)
+    for wave in standby.rows(f"held-deletes/?bucket={place.bucket}"):
+        standby.post(f"held-deletes/{wave['name']}/reject/")
+    is_back = life.wait_until(lambda: s3_users.read_object(life, main, place))
+    assert is_back, f"unrestorable: {place} with {body} from the standby"
+
+
 def lose_site(life, site):
     """Return the sizes of its first node's disks."""
     busy_clients.stop_all(life)
-    life.disturb()
-    life.model.doubt(since=life.model.period)
+    life.rely_on_copies()
     multipart.forget_all(life)
     sizes = [bay.drive.size_mib for bay in site.nodes[0].disks]
     for node in list(site.nodes):
         members.discard(life, node)
-    for one in life.sites:
-        one.spare_disks, one.spare_nodes, one.has_lost_a_store = 0, 0, True
     return sizes
 
 
@@ -125,7 +155,6 @@ def lose_site(life, site):
 def rebuild_site(life, site):
     survivor = life.other(site)
     only_if(has_mirror(life.installation) and members.is_steady(life, survivor))
-    only_if(not any(one.has_lost_a_store for one in life.sites))
     members.start_region(life, site, lose_site(life, site))
     life.main = survivor
 
@@ -239,3 +268,8 @@ def copying_is_held_up(lot):
 @episode(has_mirror, weight=2)
 def the_standby_is_tried(_):
     return ["drill", "put_at_standby plain a", "compare_sites"]
+
+
+@episode(has_mirror, weight=2)
+def deletes_are_undone(_):
+    return ["undo_deletes"]

@@ -2,8 +2,10 @@
 
 import os
 import shutil
+import stat
 from contextlib import suppress
 from itertools import count
+from pathlib import Path
 
 from tests.life.world.namespaces import BIND, HOME, READ_ONLY, REMOUNT, mount, unmount
 
@@ -18,12 +20,16 @@ class Drive:
         mount("none", self.root, "tmpfs", options=f"size={size_mib}m,mode=700")
         self._filler = None
 
-    @property
-    def used_bytes(self):
-        return shutil.disk_usage(self.root).used
-
     def files(self):
-        return sorted(path for path in self.root.rglob("*") if path.is_file())
+        return [path for path, _ in self.statuses()]
+
+    def statuses(self):
+        """Yield each file with its status, while a node may change them."""
+        for folder, _, names in sorted(os.walk(self.root)):
+            for path in (Path(folder, name) for name in sorted(names)):
+                with suppress(FileNotFoundError):
+                    if stat.S_ISREG((status := path.stat()).st_mode):
+                        yield path, status
 
     def fill(self):
         """Let something that the node cannot see take all free space."""
@@ -74,6 +80,9 @@ class Bay:
         self.path, self.drive, self.snapshot, self._is_mounted = path, drive, None, False
         path.mkdir(parents=True, exist_ok=True)
         self.mount()
+
+    def __repr__(self):
+        return str(self.path.relative_to(HOME))
 
     def mount(self, other=None, *, is_read_only=False):
         self.unmount()

@@ -1,0 +1,1 @@
+"""Lives on real processes."""
