@@ -14,7 +14,8 @@ BENCH_OUTPUT := $(if $(BEFORE),--before $(BEFORE),--write-docs)
 LINT_ENV := env RS3GW_SECRET_KEY=for-static-checks-only-0123456789abcdef RS3GW_DATABASE_URL=sqlite:///$(CURDIR)/.mypy_cache/lint.sqlite3
 
 # The tiers of tests. The first is `testpaths` in pyproject.toml; tests/slow_suites.py lists the slow suites.
-IN_PROCESS := $(addprefix tests/,simulation stories mutants project fuzz integration property/cluster property/replication) \
+IN_PROCESS := $(addprefix tests/,simulation mutants project fuzz integration property/cluster property/replication) \
+	$(addprefix tests/stories/test_,day_costs_its_changes.py many_buckets.py trickle.py team_life.py) \
 	--ignore-glob="tests/integration/s3/test_*.py"
 CI_SUITES := $(addprefix tests/,probe/one_node probe/shared_cluster probe/two_sites browser/short clients/from_pypi clients/from_elsewhere)
 # CI repeats these on PostgreSQL.
@@ -52,9 +53,11 @@ fmt: setup ## format the code
 
 ##@ Static checks, and more tests
 
-test-all: test-tools ## everything, in hours; needs root and micromamba
-	$(MAKE) --keep-going test lint in-process integration-postgres lowest audit-offline ci-suites foreign crash chaos \
-		SUITES="$$($(BIN)/python -m tests.slow_suites --all)"
+test-all: test-tools ## everything, in hours; goes on where it stopped; needs root and micromamba
+	@$(BIN)/python -m tests.all_parts $(CI_SUITES)
+
+life: setup $(if $(ON),apt) ## live the whole product for MINUTES=10; SEED=7 replays, ON=sqlite or postgresql uses real processes, WORDS=--help
+	$(BIN)/python -m tests.life $(SEED) $(if $(MINUTES),--minutes $(MINUTES)) $(if $(ON),--on $(ON)) $(WORDS)
 
 lint: style ## format, style, types, layers, migrations
 	$(LINT_ENV) $(BIN)/mypy rs3gw cluster replication
@@ -75,8 +78,11 @@ audit-offline: setup
 
 ##@ One kind of test
 
-in-process: test-tools ## all that `make test` leaves out and that needs no cluster, with all seeds
+in-process: test-tools ## what CI adds to `make test` in one process, with all seeds
 	ALL_SEEDS=1 $(NEWEST_PYTEST) $(IN_PROCESS)
+
+tours: test-tools ## the fixed lives, and the check of what they reach
+	$(NEWEST_PYTEST) tests/life/tours
 
 # Two runs of pytest that end together would both clean up its usual folder, so each suite gets its own.
 suites: test-tools $(if $(filter tests/machines,$(SUITES)),debian) ## suites with real nodes, one by one: SUITES="tests/probe/tls tests/browser/pages"
@@ -111,6 +117,9 @@ coverage: setup apt programs ## write a coverage report to .coverage-html
 
 ##@ Longer tests, not in CI
 
+stories: test-tools ## scripted stories that look inside nodes
+	$(NEWEST_PYTEST) tests/stories
+
 foreign: setup apt .venv-foreign/.installed ## replication to other S3 servers: moto, SeaweedFS
 	@echo "moto takes any credentials and checksums, so tests of wrong ones are left out"
 	FOREIGN_SERVER=moto $(PYTEST) $(S3_ENDPOINT_TESTS) -k "not wrong_credentials and not wrong_bytes"
@@ -131,10 +140,10 @@ crash: setup apt ## kill a node under load and in each operation, then check its
 	$(BIN)/python -m tests.crash.run --kills 50 --database postgres $(if $(SEED),--seed $(SEED))
 
 chaos: setup apt ## test nodes with failing networks, disks and clocks, as root; WORDS="-k killed" runs a part
-	$(BIN)/python -m tests.chaos.lab.able && $(PYTEST) tests/chaos $(WORDS) || test $$? -eq 77
+	$(BIN)/python -m tests.chaos.lab.able && $(PYTEST) $(or $(FILES),tests/chaos) $(WORDS) || test $$? -eq 77
 
-soak: setup apt ## run load for MINUTES=20 with one fault a minute (or FAULTS=none), as root; SEED=n repeats
-	$(BIN)/python -m tests.chaos.lab.able && $(BIN)/python -m tests.chaos.soak $(or $(MINUTES),20) --faults $(or $(FAULTS),mixed) $(if $(SEED),--seed $(SEED)) $(WORDS) || test $$? -eq 77
+soak: setup apt ## check that MINUTES=20 of load mark no node as failed, as root; SEED=n repeats
+	$(BIN)/python -m tests.chaos.lab.able && $(BIN)/python -m tests.chaos.calm $(or $(MINUTES),20) $(if $(SEED),--seed $(SEED)) $(WORDS) || test $$? -eq 77
 
 ##@ Write pages and pictures of docs/
 
@@ -204,7 +213,7 @@ release: setup programs ## wheel, chart, archives for machines without a network
 	bash docker/release.sh
 
 clean: ## remove environments, caches and build output
-	rm -rf $(VENV) .venv-3.14 .venv-lowest .machines dist .venv-foreign .venv-schema $(CLIENTS) .clients .programs .programs-bench $(DEMO) .mypy_cache .ruff_cache .import_linter_cache .hypothesis .coverage .coverage-html
+	rm -rf $(VENV) .venv-3.14 .venv-lowest .machines dist .venv-foreign .venv-schema $(CLIENTS) .clients .programs .programs-bench $(DEMO) .mypy_cache .ruff_cache .import_linter_cache .hypothesis .lives .test-all.json .coverage .coverage-html
 
 # Lists the targets of the groups whose titles match.
 list = awk -F ':.*\#\# ' '/^\#\#@ / { shown = /$(1)/; if (shown) printf "%s%s\n", groups++ ? "\n" : "", substr($$0, 5) } \

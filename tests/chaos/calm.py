@@ -4,14 +4,18 @@ Everything is timed as the product's defaults say. Each node keeps a history of 
 the others; that is what is counted.
 """
 
+import argparse
 import os
+import random
 import statistics
+import sys
 
 from tests.chaos import checkers
 from tests.chaos.experiment import Experiment
 from tests.chaos.history import OK
+from tests.chaos.paths import PAGE
 from tests.chaos.region import ChaosCluster, Plan
-from tests.chaos.report import percentile
+from tests.chaos.report import percentile, write_table
 from tests.chaos.usage import query, sample, usage_table
 
 MINUTE_SECONDS = 60.0
@@ -101,3 +105,24 @@ class Calm:
                 usage_table(self.samples, range(self.plan.nodes)),
             ]
         )
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("minutes", type=int)
+    parser.add_argument("--seed", type=int, default=random.randrange(10_000))
+    parser.add_argument("--nodes", type=int, default=3)
+    parser.add_argument("--mode", default="quorum", choices=["async", "quorum"])
+    parser.add_argument("--write-docs", action="store_true")
+    options = parser.parse_args()
+    run = Calm(options.minutes, options.seed, options.nodes, options.mode, print)
+    experiment, broken = run.run()
+    text = run.summary(experiment, broken)
+    sys.stdout.write(f"{text}\n")
+    if options.write_docs:
+        write_table(PAGE, "calm", text.partition("\n\n")[0])
+    sys.exit(bool(broken))
+
+
+if __name__ == "__main__":
+    main()

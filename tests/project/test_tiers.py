@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from tests import programs
+from tests import all_parts, programs
 from tests.slow_suites import GUARDED, changed_suites, suite_of_day
 from tests.source_files import ROOT, name_of
 
@@ -18,7 +18,8 @@ def paths_in(*variables):
 
 def test_every_test_file_lies_in_the_folder_of_a_tier(pytestconfig):
     in_ci = [*pytestconfig.getini("testpaths"), *paths_in("IN_PROCESS", "CI_SUITES")]
-    folders = tuple(f"{folder}/" for folder in (*in_ci, *GUARDED, "tests/chaos"))
+    with_own_targets = ("tests/chaos", "tests/life/tours", "tests/stories")
+    folders = tuple(f"{one}/" for one in (*in_ci, *GUARDED, *all_parts.LIVES, *with_own_targets))
     files = map(name_of, (ROOT / "tests").rglob("test_*.py"))
     assert [file for file in files if not file.startswith(folders)] == []
 
@@ -36,6 +37,18 @@ def test_suite_with_the_most_changed_lines_comes_first():
 
 def test_each_slow_suite_gets_its_turn():
     assert {suite_of_day(20_000 + day) for day in range(len(GUARDED))} == set(GUARDED)
+
+
+def test_run_of_all_parts_goes_on_where_it_stopped(tmp_path, capsys):
+    ran, mended, record = tmp_path / "ran", tmp_path / "mended", tmp_path / "record.json"
+    scripts = f"echo a >>{ran}", f"echo b >>{ran}; test -e {mended}", f"echo c >>{ran}"
+    commands = [["sh", "-c", script] for script in scripts]
+    assert len(all_parts.run(commands, record, "before")) == 1
+    mended.touch()
+    assert all_parts.run(commands, record, "after") == []
+    assert "2 of them ran before the last change" in capsys.readouterr().out
+    all_parts.run(commands, record, "after")
+    assert ran.read_text().split() == [*"abc", "b", *"abc"]
 
 
 def test_first_tier_cannot_use_a_program_that_this_machine_happens_to_have(monkeypatch):

@@ -8,7 +8,7 @@ from replication.repair.placement import scheme_changes
 from rs3gw.common import clock
 from rs3gw.storage.disks import disk_probes
 from tests.simulation.regions.body_life.disk_region import own_file_system
-from tests.simulation.regions.body_life.region_life import lifecycle_of
+from tests.simulation.regions.body_life.storage_nodes import lifecycle_of
 
 THREE_COPIES = {1: 3}
 LAYOUTS = {

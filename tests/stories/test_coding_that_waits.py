@@ -6,7 +6,7 @@ import pytest
 
 from rs3gw.common import clock
 from tests.simulation.regions.body_life import storage_nodes
-from tests.simulation.regions.body_life.region_life import REBUILD_AFTER_SECONDS
+from tests.simulation.regions.body_life.storage_nodes import REBUILD_AFTER_SECONDS
 
 
 def test_node_makes_copies_while_another_has_one_full_disk(region_with_disks):

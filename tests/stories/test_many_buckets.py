@@ -3,9 +3,9 @@
 from collections import Counter
 
 from rs3gw.common import clock
-from tests.simulation.regions.mirror_life.readings import OWNERS, as_owner
+from tests.simulation.regions.mirror_life.readings import OWNERS, as_owner, read
 from tests.simulation.regions.mirror_life.scheduled_nodes import TICK_SECONDS
-from tests.simulation.regions.sites import EU, US, key_of
+from tests.simulation.regions.sites import EU, key_of
 
 UNUSED = [f"unused-{number}" for number in range(3)]
 
@@ -38,6 +38,6 @@ def test_writes_to_one_bucket_read_no_row_of_the_others(new_life):
         trickle(life, 70)
 
         assert reads == {}
-        assert life.reading(EU).items == life.reading(US).items
+        assert read(life.at("standby")).items == read(life.at("main")).items
         copied = life.at("main").api("GET", f"mirrors/{EU}")["buckets"]["copied"]
         assert copied["count"] == len(["docs", "logs", *UNUSED])

@@ -12,8 +12,9 @@ def test_mirror_keeps_the_objects_and_buckets_that_the_main_site_has_forgotten(n
         main, standby = life.at("main"), life.at("standby")
         life.wait(3)
         main.database.backup(snapshot)
+        as_owner(main, "PUT", "builds")
         for bucket in ("logs", "builds"):
-            life.take("put", "main", bucket, "forgotten")
+            as_owner(main, "PUT", bucket, "forgotten", body="text")
         life.wait(3)
         snapshot.backup(main.database)
         main.memory = None
@@ -23,7 +24,7 @@ def test_mirror_keeps_the_objects_and_buckets_that_the_main_site_has_forgotten(n
 
         for _ in range(3):
             clock.sleep(86_400)
-            life.compare("main")
+            main.rest("POST", "failover/compare")
             for _ in range(3):
                 clock.sleep(10), main.tick(), standby.tick()
         found = [as_owner(standby, "GET", name, "forgotten").status for name in ("logs", "builds")]

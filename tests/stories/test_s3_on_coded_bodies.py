@@ -22,8 +22,7 @@ from tests.simulation.regions.body_life.coded_regions import (
     pass_grace_periods,
     wait_until_coded,
 )
-from tests.simulation.regions.body_life.region_life import lifecycle_of
-from tests.simulation.regions.body_life.storage_nodes import StorageNode, hash_of
+from tests.simulation.regions.body_life.storage_nodes import StorageNode, hash_of, lifecycle_of
 from tests.simulation.regions.sites import EU, SECRET, etag_of, key_of
 
 TEXT = "".join(map(str, range(130_000)))

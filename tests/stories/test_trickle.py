@@ -6,7 +6,7 @@ from django.db import connection
 from django.db.models.sql.compiler import SQLCompiler
 
 from rs3gw.common import clock
-from tests.simulation.regions.mirror_life.readings import as_owner
+from tests.simulation.regions.mirror_life.readings import as_owner, read
 from tests.simulation.regions.mirror_life.scheduled_nodes import TICK_SECONDS
 from tests.simulation.regions.sites import EU, US
 
@@ -43,6 +43,6 @@ def test_a_trickle_of_writes_needs_few_queries_and_most_are_prepared(new_life, m
         with connection.execute_wrapper(count_query):
             trickle_for_a_minute(life)
 
-        assert life.reading(EU).items == life.reading(US).items
+        assert read(life.at("standby")).items == read(life.at("main")).items
     assert counts["all"] <= QUERIES_MAX, counts
     assert counts["unprepared"] <= UNPREPARED_MAX, counts

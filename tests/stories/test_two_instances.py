@@ -7,9 +7,15 @@ from cluster.models import Node
 from cluster.services import removal
 from replication.models import ReplicationRegion
 from replication.regions.connections import pairing
-from tests.simulation.regions.mirror_life import claims, readings
+from tests.simulation.regions.mirror_life import readings
 from tests.simulation.regions.mirror_life.readings import as_owner
-from tests.simulation.regions.mirror_life.second_copies import Copies, is_alarmed, keys, put
+from tests.simulation.regions.mirror_life.second_copies import (
+    Copies,
+    is_alarmed,
+    is_in_sync,
+    keys,
+    put,
+)
 from tests.simulation.regions.sites import EU, US
 
 
@@ -29,7 +35,7 @@ def choose(node, region, state):
 def settle(sites, one, other):
     sites.until(lambda: readings.read(one) == readings.read(other))
     sites.until(lambda: not is_alarmed(one) and not is_alarmed(other))
-    sites.until(lambda: not any(claims.reasons_against_sync([node]) for node in (one, other)))
+    sites.until(lambda: is_in_sync(one) and is_in_sync(other))
 
 
 def replace_and_revive(sites):

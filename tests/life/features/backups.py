@@ -15,7 +15,7 @@ from tests.life.feature_kit import (
     option,
     step,
 )
-from tests.life.features import disks, members, outages, second_site
+from tests.life.features import busy_clients, disks, members, outages, second_site
 from tests.life.living import Site
 from tests.life.model import Place
 from tests.life.world.computers import Computer

@@ -75,7 +75,10 @@ def unequal_settings(life):
 @episode(weight=4)
 def a_bucket_is_made_again(lot):
     remake = f"remake_bucket {lot.number(5)} {lot.one(*ACCOUNTS)}"
-    return [lot.one(remake, remake, f"delete_bucket {lot.number(5)}"), "put 2 again c same"]
+    return [
+        lot.one(remake, remake, f"delete_bucket {lot.number(5)}"),
+        f"{lot.one('put', 'upload')} 2 again c same",
+    ]
 
 
 @client_episode()

@@ -21,12 +21,15 @@ def befall(life, bay, mishap, others):
         bay.drive.free() if mishap == "full" else bay.mount()
 
     only_if(bay not in life.procedures and (others or mishap != "foreign"))
+    only_if(bay.snapshot or mishap != "old")
     life.disturb(bay, end)
     match mishap:
         case "away":
             bay.unmount()
         case "empty":
             bay.mount(Drive(bay.drive.size_mib))
+        case "old":
+            bay.mount(bay.snapshot.snapshot())
         case "full":
             bay.drive.fill()
         case "read_only":

@@ -27,6 +27,9 @@ def store_is(life, node, store, mishap):
     if mishap == "full":
         disks.befall(life, bay, mishap, others)
         return
+    if mishap == "old":
+        # Members would go on with it, and the later one would then be the outdated one.
+        only_if(len(node.site.nodes) == 1 and _has_fitting_snapshot(life, node, bay))
     life.disturb()
     node.power_off()
     disks.befall(life, bay, mishap, others)
@@ -54,6 +57,10 @@ def snapshot_store(life, node, store):
 
 class Layouts(dict):
     """The machines and disks at the time of each snapshot. Its settings name those."""
+
+
+def _has_fitting_snapshot(life, node, bay):
+    return bay.snapshot and life.state(Layouts)[bay] == _layout(life, node)
 
 
 def _layout(life, node):
@@ -94,7 +101,7 @@ def _serve_and_confirm(node):
 @early_step
 def roll_back(life, node, store):
     bay = getattr(node, store)
-    only_if(bay.snapshot and life.state(Layouts)[bay] == _layout(life, node))
+    only_if(_has_fitting_snapshot(life, node, bay))
     _lose_index(life, node)
     bay.drive.roll_back_to(bay.snapshot)
     node.start()
@@ -148,6 +155,13 @@ def an_index_is_rolled_back(lot):
     store = f"{lot.node()} {lot.one('database', 'system')}"
     changes = ["put 1 plain d large", "delete 1 sealed c"]
     return [f"snapshot_store {store}", *changes, "recover", f"roll_back {store}", "wait 3", "go_on"]
+
+
+@episode(lambda one: len(one.nodes()) == 1, weight=3)
+def an_old_index_is_used_for_a_while(lot):
+    store, days = f"east-1 {lot.one('database', 'system')}", ["pass_hours 200", "pass_hours 2"] * 2
+    changes = ["put 1 plain d large", "put 1 sealed a same"]
+    return [f"snapshot_store {store}", *changes, "wait 1", f"store_is {store} old", *days]
 
 
 @episode(_keeps_index_elsewhere, weight=3)

@@ -7,6 +7,7 @@ from hashlib import md5
 
 from tests.life import s3_users
 from tests.life.feature_kit import NotNow, at_rest, client_episode, episode, only_if, step
+from tests.life.features import busy_clients
 from tests.life.model import Place, Write
 from tests.life.s3_users import Body, ask, balanced, is_promised
 
@@ -28,7 +29,10 @@ class Uploads(dict):
     pass
 
 
-def _answered(life, node, reply):
+def _answered(life, node, reply, witness=None):
+    """After NoSuchUpload, a client gives up. During an accident, it must be told to retry."""
+    is_denied = reply.text_of("Code") == "NoSuchUpload" and witness and not witness.is_in_doubt
+    assert not is_denied, f"upload: {node} denies an upload that was acknowledged"
     assert reply or not is_promised(life, node), f"upload: {node} answers {reply}"
     return only_if(reply)
 
@@ -46,7 +50,7 @@ def begin_upload(life, via, bucket, key, size):
     for number, start in enumerate(range(0, body.size_bytes, PART_BYTES), 1):
         node, query = balanced(life, via + number), begun.query | {"partNumber": str(number)}
         reply = ask(life, node, "PUT", place, query, body=body.data[start : start + PART_BYTES])
-        etag = _answered(life, node, reply).headers["etag"]
+        etag = _answered(life, node, reply, witness).headers["etag"]
         begun.parts += PART.format(number, etag)
     life.state(Uploads)[place] = begun
 
@@ -61,7 +65,7 @@ def complete_upload(life, via, bucket, key):
         return ask(life, node, "POST", place, begun.query, body=document)
 
     only_if(not begun.witness.is_in_doubt)
-    _answered(life, node, s3_users.record(life, node, place, begun.body, send))
+    _answered(life, node, s3_users.record(life, node, place, begun.body, send), begun.witness)
 
 
 @step
@@ -88,6 +92,7 @@ def copy_as_part(life, via, key):
 
 def forget_all(life):
     """Uploads stay at their site, and are in no backup."""
+    busy_clients.stop_all(life)
     life.state(Uploads).clear()
 
 

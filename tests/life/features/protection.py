@@ -5,8 +5,8 @@ import time
 from functools import partial
 
 from tests.life import s3_users
-from tests.life.feature_kit import at_rest, early_step, episode, only_if, step, until_rest
-from tests.life.features import busy_clients, disks, members, outages
+from tests.life.feature_kit import advice, at_rest, early_step, episode, only_if, step, until_rest
+from tests.life.features import busy_clients, disks, members, outages, resting
 
 # Every node has heard of a failure by then.
 NEWS_SECONDS = 50
@@ -54,6 +54,32 @@ def test_node_claim(life, seed):
         node.power_off()
     _require_readable(life, reader, f"without {taken}")
     outages.mend_line(life)
+
+
+@early_step
+def await_rebuild(life, node):
+    """A node stays down. If the others can protect everything without it, they do, and show it."""
+    site = node.site
+    only_if(life.is_calm and not life.procedures and site.spare_nodes and site.nodes[2:])
+    only_if(not site.admin.get("protection")["wanted"]["is_set"])
+    outages.lose_power(life, node)
+    life.wait(5)
+    resting.pass_hours(life, 1)
+
+    def lacking():
+        if (status := site.admin.get("protection"))["degraded_bodies"] != 0:
+            return f"not rebuilt: {status['headline']}. {status['detail']}"
+        silent = [one for one in site.serving if not one.rows("cluster/healing/jobs/?kind=rebuild")]
+        return f"no job: {silent} show no rebuild" if silent else ""
+
+    resting.insist(life, lacking)
+
+
+@advice("placement_broken")
+def add_the_missing_disk(life, node):
+    only_if(not life.procedures and node is min(node.site.nodes, key=lambda one: len(one.disks)))
+    if node.get("protection").get("wanted", {}).get("shortfall"):
+        disks.add_disk(life, node, 128)
 
 
 def _require_readable(life, node, circumstances):
@@ -104,3 +130,8 @@ def a_claim_is_tested(_):
 @episode(members.has_several, weight=2)
 def a_claim_about_nodes_is_tested(lot):
     return [f"test_node_claim {lot.number()}"]
+
+
+@episode(lambda one: len(one.nodes()) > 2 and not one.protection, weight=6)
+def a_node_stays_down(lot):
+    return [f"await_rebuild {lot.node('east')}"]

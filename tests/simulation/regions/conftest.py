@@ -1,6 +1,4 @@
 """Regions in this process."""
 
-from tests.fixtures.backup_lives import *  # noqa: F403
-from tests.fixtures.body_lives import *  # noqa: F403
 from tests.fixtures.mirror_lives import *  # noqa: F403
 from tests.fixtures.region_worlds import *  # noqa: F403

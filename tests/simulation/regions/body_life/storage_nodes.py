@@ -1,6 +1,5 @@
 """Nodes whose files can be inspected, whose disks fill up, and that crash before any commit."""
 
-import contextlib
 import hashlib
 import math
 import os
@@ -9,13 +8,14 @@ from types import SimpleNamespace
 
 from django.db import connection
 
-from replication.repair.healing import disk_workers, healing_jobs
+from cluster import selectors as cluster_selectors
 from rs3gw.common import clock
 from rs3gw.storage.disks import disk_probes
 from rs3gw.storage.disks.disk_reserve import RESERVE_BYTES
 from tests.simulation.regions.mirror_life.scheduled_nodes import Node
 from tests.simulation.regions.mirror_life.simulated_machine import START
 
+REBUILD_AFTER_SECONDS = 600
 COMMIT_SECONDS = 0.001
 DISK_BYTES = 100 * 2**30
 # A `tight` disk takes the writes of clients, but no rebuild.
@@ -56,19 +56,16 @@ class StorageNode(Node):
         files = self.files().items()
         return {name for name, path in files if hash_of(path.read_bytes()) == name}
 
-    def heal_until_crash(self, commits):
-        self.commits_left = commits
-        with self.entered(), contextlib.suppress(Crash):
-            healing_jobs.count_round()
-            disk_workers.work_on_all()
-            healing_jobs.heal_round()
-        self.commits_left = math.inf
-
     def restart(self):
         self.memory = self._worker_memory = None
         for lost in (self.messages, self._due_at, self._idle):
             lost.clear()
         self.start()
+
+
+def lifecycle_of(node):
+    with node.entered():
+        return cluster_selectors.self_info().lifecycle
 
 
 def hash_of(data):

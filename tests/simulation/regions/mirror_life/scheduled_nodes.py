@@ -3,7 +3,6 @@
 import contextlib
 import io
 import json
-import math
 from collections import deque
 from functools import partial
 from itertools import count
@@ -169,13 +168,11 @@ def _switch(node, database, values):
 
 
 class Line(Network):
-    """`sites` has the nodes by host. The line between the regions breaks after `requests_left`."""
+    """`sites` has the nodes by host."""
 
-    requests_left = math.inf
+    links_regions = True
 
     def connect(self, address, **_):
-        if not address.startswith(SUBNETS[settings.RS3GW_REGION]):
-            if not self.requests_left:
-                raise ConnectionRefusedError("The line is cut.")
-            self.requests_left -= 1
+        if not self.links_regions and not address.startswith(SUBNETS[settings.RS3GW_REGION]):
+            raise ConnectionRefusedError("The line is cut.")
         return super().connect(address)

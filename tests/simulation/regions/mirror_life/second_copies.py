@@ -1,4 +1,4 @@
-"""Lets further copies of the sites of a `Life` run. Its ledger knows nothing of them."""
+"""Lets further copies of `MirroredSites` run."""
 
 import secrets
 from itertools import count
@@ -17,6 +17,11 @@ def put(node, key, bucket="logs"):
 
 def keys(node):
     return {item.key for item in readings.read(node).items}
+
+
+def is_in_sync(node):
+    links = node.api("GET", "cluster/sync")["links"]
+    return any(one["kind"] == "region" and one["is_in_sync"] for one in links)
 
 
 def is_alarmed(node):

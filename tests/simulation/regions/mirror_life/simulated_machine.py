@@ -25,7 +25,7 @@ class Machine:
     """Time passes only by `sleep`."""
 
     def __init__(self, monkeypatch):
-        self.seconds = self.wrong_by_seconds = 0.0
+        self.seconds = 0.0
         self._draws = Counter()
         self._thread_began_at = None
         self._replace_clocks(monkeypatch)
@@ -39,7 +39,7 @@ class Machine:
         def utcnow(_=UTC):
             return datetime.fromtimestamp(clock.now(), UTC)
 
-        monkeypatch.setattr(clock, "now", lambda: START + self.seconds + self.wrong_by_seconds)
+        monkeypatch.setattr(clock, "now", lambda: START + self.seconds)
         monkeypatch.setattr(clock, "now_ms", lambda: int(1000 * clock.now()))
         monkeypatch.setattr(clock, "utcnow", utcnow)
         monkeypatch.setattr(clock, "monotonic", lambda: 10_000 + self.seconds)
