@@ -191,11 +191,13 @@ class Exchange:
             response = app(self._environ(base), self._start)
             self._keeps_alive = self._keeps_alive and not server.is_closing
             self._send_response(response)
-        except ClientGoneError:
-            self._keeps_alive = False
-        except Exception:
-            logger.exception("the application failed")
-            self._send_internal_error()
+        except Exception as error:
+            # Django raises an error of its own when a body is cut off.
+            if isinstance(error, ClientGoneError) or isinstance(error.__cause__, ClientGoneError):
+                self._keeps_alive = False
+            else:
+                logger.exception("the application failed")
+                self._send_internal_error()
         finally:
             try:
                 if hasattr(response, "close"):

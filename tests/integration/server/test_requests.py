@@ -1,6 +1,9 @@
 """How requests reach the WSGI application, over real sockets."""
 
+import socket
+
 import pytest
+from django.core.handlers.wsgi import WSGIRequest
 
 from rs3gw.server.http_limits import BodyCutOffError
 from rs3gw.server.wsgi_exchange import UNDERSCORED
@@ -120,6 +123,15 @@ def test_truncated_body_raises_error(servers, request_bytes):
     error = app.body()
     assert isinstance(error, BodyCutOffError)
     assert isinstance(error, ConnectionError)
+
+
+def test_body_that_is_cut_off_under_django_logs_no_failure(servers, caplog):
+    listener = servers.start(lambda environ, _: WSGIRequest(environ).read())
+    with Client(listener.port) as client:
+        client.send(b"PUT /a HTTP/1.1\r\nHost: a\r\nContent-Length: 10\r\n\r\nabc")
+        client.socket.shutdown(socket.SHUT_WR)
+        assert client.is_closed()
+    assert "failed" not in caplog.text
 
 
 def test_malformed_body_raises_error(servers):
