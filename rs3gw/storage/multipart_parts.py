@@ -83,18 +83,16 @@ class PartRecord:
 
 def create_upload(*, bucket: Bucket, new: NewUpload) -> MultipartUpload:
     upload_id = ids.new_upload_id(identity.load().node_id)
-    upload = _new_row(bucket, new, upload_id, initiated_at=clock.utcnow())
-    commit.run(upload.save)
-    return upload
+    return commit.run(partial(_insert_row, bucket, new, upload_id, clock.utcnow()))
 
 
-def _new_row(
+def _insert_row(
     bucket: Bucket, new: NewUpload, upload_id: str, initiated_at: datetime
 ) -> MultipartUpload:
     headers = {**new.headers.to_json(), "content_type": new.headers.content_type}
     if new.conditions:
         headers["conditions"] = dict(new.conditions)
-    return MultipartUpload(
+    return MultipartUpload.objects.create(
         upload_id=upload_id,
         bucket=bucket,
         key=new.key,
@@ -127,15 +125,12 @@ def adopt_upload(
     *, bucket: Bucket, new: NewUpload, upload_id: str, initiated_at: datetime
 ) -> MultipartUpload:
     """Record an upload that another node has started; raise `NoSuchUpload` if it has ended."""
-    upload = _new_row(bucket, new, upload_id, initiated_at)
 
     def change() -> MultipartUpload:
         known = MultipartUpload.objects.filter(upload_id=upload_id).first()
         if find_ended_upload(upload_id) or (known and known.ended_with is not None):
             raise NoSuchUpload
-        if known is None:
-            upload.save()
-        return known or upload
+        return known or _insert_row(bucket, new, upload_id, initiated_at)
 
     try:
         return commit.run(change)

@@ -87,7 +87,7 @@ def find_upload(bucket: Bucket, key: str, upload_id: str) -> MultipartUpload:
 
     Raises:
         NoSuchUpload: Nobody knows it, it has ended, or it has another key.
-        NodesMissing: The node where it began does not answer, and no other node knows it.
+        NodesUnreachable: This node cannot tell yet.
     """
     upload = upload_records.find_open(upload_id) or _fetch_upload_row(upload_id)
     if upload.bucket_id != bucket.pk or upload.key != key:
@@ -102,21 +102,34 @@ def _fetch_upload_row(upload_id: str) -> MultipartUpload:
     others = cluster_selectors.registered_peers()
     if not home or not others:
         raise NoSuchUpload
-    is_home_down = False
+    at_home = [node for node in others if node.node_id == home]
+    silent = set[str]()
     # Ask the node where it began first, and the others if that one does not answer.
-    for nodes in ([n for n in others if n.node_id == home], others):
+    for nodes in (at_home, others):
         for node, answer in zip(nodes, _fetch_descriptions(nodes, upload_id), strict=True):
-            if answer and "ended" in answer:
+            if answer is None:
+                silent.add(node.node_id)
+            elif "ended" in answer:
                 raise NoSuchUpload
-            if answer and "upload" in answer:
-                return upload_records.save_upload(answer["upload"])
-            is_home_down |= answer is None and node.node_id == home
-    if is_home_down:
+            elif "upload" in answer:
+                return _adopt(answer["upload"])
+    # A node that is cut off may not have heard of a new member.
+    is_stranger = not at_home and home != identity.load().node_id
+    if home in silent or (silent and is_stranger):
         raise NodesUnreachable(
             f"The upload was started on the node {home}, which does not answer now. Retry when "
             "that node is back."
         )
     raise NoSuchUpload
+
+
+def _adopt(record: Json) -> MultipartUpload:
+    if selectors.find_exact_incarnation(record["incarnation"]) is None:
+        raise NodesUnreachable(
+            "The bucket of this upload was just made again, and this node has not heard of that "
+            "yet. Retry in a moment."
+        )
+    return upload_records.save_upload(record)
 
 
 def gather_parts(upload_id: str, *, after: int = 0, limit: int = PART_NUMBER_MAX) -> MergedUpload:

@@ -9,6 +9,7 @@ from itertools import permutations
 from types import SimpleNamespace
 
 import pytest
+from django.db import transaction
 
 from cluster import selectors as cluster_selectors
 from cluster.models import Node
@@ -26,9 +27,9 @@ from replication.log.writes import (
     upload_records,
     upload_sharing,
 )
-from rs3gw.common import clock, hlc
+from rs3gw.common import clock, hlc, ids
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import multipart_parts, rows, selectors
+from rs3gw.storage import commit, multipart_parts, rows, selectors
 from rs3gw.storage.core.objects import ObjectHeaders, PartInfo
 from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import InvalidPart, NodesUnreachable, NoSuchUpload
@@ -287,3 +288,33 @@ def test_member_that_is_too_old_gets_the_records_after_its_upgrade(members, uplo
     assert members.next_round() == [("second", [1])]
     change_member("third", **current)
     assert members.next_round() == [("third", [1])]
+
+
+def test_upload_to_a_bucket_that_is_not_known_yet_is_to_be_retried(members, upload, monkeypatch):
+    description = upload_records.describe_upload(upload.upload_id)
+    description["upload"]["incarnation"] = str(uuid.uuid4())
+    members_answer(monkeypatch, lambda *_: json.dumps(description).encode())
+    with pytest.raises(NodesUnreachable, match="made again"):
+        multipart_uploads.find_upload(upload.bucket, "k", ids.new_upload_id("second"))
+
+
+@pytest.mark.parametrize(("silent", "error"), [((), NoSuchUpload), (["third"], NodesUnreachable)])
+def test_upload_of_an_unknown_node_is_denied_only_if_all_answer(members, bucket, silent, error):
+    members.silent = silent
+    with pytest.raises(error):
+        multipart_uploads.find_upload(bucket, "k", ids.new_upload_id("fourth"))
+
+
+def test_repeated_commit_of_a_new_upload_overwrites_no_other(bucket, monkeypatch):
+    def run_twice(change):
+        with transaction.atomic():
+            change()
+            transaction.set_rollback(True)
+        monkeypatch.setattr(commit, "run", run)
+        multipart_parts.create_upload(bucket=bucket, new=replace(NEW, key="of another process"))
+        return run(change)
+
+    run = commit.run
+    monkeypatch.setattr(commit, "run", run_twice)
+    multipart_parts.create_upload(bucket=bucket, new=NEW)
+    assert {one.key for one in MultipartUpload.objects.all()} == {"k", "of another process"}
