@@ -12,7 +12,7 @@ from django.core.signals import setting_changed
 from django.db import DatabaseError, connection
 from django.dispatch import receiver
 
-from cluster import conf, signing_keys
+from cluster import conf, last_members, signing_keys
 from cluster.core import region_wide_settings, tls_policy
 from cluster.core.membership import MemberRecord, Membership, NodeAttributes, Status
 from cluster.core.node import (
@@ -511,6 +511,8 @@ def seed_nodes(rows: Iterable[Node]) -> dict[str, str]:
     seeds: Sequence[str] = conf.cluster_config().other_seeds()
     # Nodes that left come first, so that a node which took over its address replaces it.
     left_first = sorted(rows, key=lambda row: row.state != Lifecycle.LEFT)
+    if all(row.is_self and not row.is_member for row in left_first):
+        seeds = seeds or last_members.addresses()
     by_address = {row.address: row.node_id for row in left_first}
     node_ids = {seed: by_address.get(seed, "") for seed in seeds}
     missing = [seed for seed, node_id in node_ids.items() if not node_id]

@@ -81,7 +81,7 @@ def _fresh_node(request):
     process_state.reset()
     for name in (node_confirmation.FILE_NAME, data_location.FILE_NAME, "disks.json"):
         (DATA_DIR / name).unlink(missing_ok=True)
-    for name in ("rehearsal.json", "blind-periods.json", "clock-gaps.json"):
+    for name in ("rehearsal.json", "blind-periods.json", "clock-gaps.json", "last-members"):
         (DATA_DIR / name).unlink(missing_ok=True)
     for name in ("blobs", "trash", "incoming", "s3-unneeded", "s3-deleting"):
         shutil.rmtree(DATA_DIR / name, ignore_errors=True)

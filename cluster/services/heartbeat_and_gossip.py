@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from django.conf import settings
 from django.db import transaction
 
-from cluster import conf, selectors
+from cluster import conf, last_members, selectors
 from cluster.core.gossip import GossipReply, build_follow_up, build_request, choose_peers
 from cluster.core.node import NOT_ACTIVE_YET, Lifecycle, NodeInfo
 from cluster.core.voting_sets import Electorate, is_change_acknowledged
@@ -61,6 +61,8 @@ def heartbeat_tick(now: float) -> None:
     memory, before = worker_memory(), selectors.read_fresh_snapshot()
     memory.begin_tick(now, before.rows)
     peers = before.peers
+    if before.own.is_member:
+        last_members.remember(peer.address for peer in peers)
     if not peers or before.own.lifecycle == Lifecycle.LEFT:
         _finish_membership_change(before, {}, [])
         return

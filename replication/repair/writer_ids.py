@@ -16,7 +16,7 @@ from replication.log.member_endpoints import FRONTIER, FrontierQuery
 from replication.log.sending.event_transport import parse_frontiers
 from replication.log.status import selectors
 from replication.repair.eviction import close_gap
-from rs3gw.common import identity, ids
+from rs3gw.common import identity, ids, shared_state
 from rs3gw.common.identity import Identity
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import clock_shards, commit
@@ -68,12 +68,30 @@ def renew_writer_id() -> int:
     The new identity is written beside the old one before the database changes, and replaces it
     afterwards. The next start completes what a crash in between has left.
     """
-    node = Identity(node_id=identity.load().node_id, actor=ids.new_actor())
-    identity.propose(node)
-    commit.run(lambda: switch_writer_id(node.actor))
-    identity.adopt_proposed()
+    outdated = identity.load()
+    with shared_state.locked(identity.path().with_suffix(".lock")):
+        identity.load.cache_clear()
+        # Several messages of peers may call for it at once.
+        if identity.load() != outdated:
+            return identity.load().actor
+        node = Identity(node_id=outdated.node_id, actor=ids.new_actor())
+        identity.record_former_actor(outdated.actor)
+        identity.propose(node)
+        commit.run(lambda: switch_writer_id(node.actor))
+        identity.adopt_proposed()
     logger.warning("%s uses the writer id %s from now on", node.node_id, node.actor)
     return node.actor
+
+
+def adopt_former_database() -> None:
+    """Go on with a database from before the last new writer id, and join as with a new disk.
+
+    A member gets that id even if it starts only once while its database is not mounted.
+    """
+    stored = ClockShard.objects.filter(shard=0).values_list("actor", flat=True).first()
+    if stored != identity.load().actor and stored in identity.former_actors():
+        logger.warning("this node has run with another database since it last used this one")
+        renew_writer_id()
 
 
 def switch_writer_id(actor: int) -> None:

@@ -2,7 +2,7 @@
 
 The file and the database must agree on the writer id (`actor`). If they do not, a disk was copied
 or a database restored, and writing under the old id would make peers ignore new changes as old
-ones; so the start is refused.
+ones; so the start is refused, unless the database has a former id of this data directory.
 """
 
 import json
@@ -18,6 +18,7 @@ from rs3gw.common.private_file import sync_directory, write_durably
 
 FILE_NAME = "identity.json"
 NEXT_SUFFIX = ".next"
+FORMER_FILE_NAME = "former-writers"
 
 
 class IdentityError(Rs3gwError):
@@ -103,6 +104,19 @@ def adopt_proposed() -> None:
     path().with_suffix(NEXT_SUFFIX).replace(path())
     sync_directory(path().parent)
     load.cache_clear()
+
+
+def former_actors() -> list[int]:
+    """Return the writer ids that this data directory has replaced."""
+    try:
+        return list(map(int, path().with_name(FORMER_FILE_NAME).read_text("ascii").split()))
+    except (OSError, ValueError):
+        return []
+
+
+def record_former_actor(actor: int) -> None:
+    lines = (f"{one}\n" for one in (*former_actors(), actor))
+    write_durably(path().with_name(FORMER_FILE_NAME), "".join(lines))
 
 
 def ensure() -> Identity:

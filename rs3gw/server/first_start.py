@@ -10,11 +10,13 @@ from django.contrib.auth import get_user_model
 from django.contrib.auth.hashers import make_password
 
 from cluster import conf as cluster_conf
+from cluster import last_members
 from cluster.models import Node
 from cluster.services import joining
 from replication.bodies import copy_counts
 from replication.log.receiving import copy_on_join
 from replication.log.sending import lanes
+from replication.repair import writer_ids
 from replication.repair.protection import protection_goal
 from rs3gw.backup import disk_layout, newer_index
 from rs3gw.common import identity
@@ -91,6 +93,7 @@ def prepare() -> FirstStart:
     settings.RS3GW_DATA_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
     migrating.ensure_tables()
     node = identity.ensure()
+    writer_ids.adopt_former_database()
     clock_shards.init_clock()
     unconfirmed_start.detect_restore_or_copy()
     admin_user, admin_password = _ensure_admin()
@@ -163,8 +166,7 @@ def _ensure_admin() -> tuple[str, str]:
     name, password = settings.RS3GW_INIT_ADMIN_USER, settings.RS3GW_INIT_ADMIN_PASSWORD
     users = get_user_model().objects
     generated = ""
-    # A node that has joined by token gets the admin users of its region.
-    has_people = users.exists() or join_grant.exists(settings.RS3GW_DATA_DIR)
+    has_people = users.exists() or _has_a_region()
     if not name and settings.RS3GW_HAS_OWN_KEY and not has_people:
         name, password = ADMIN_USER, (generated := secrets.token_urlsafe(12))
     if not name or not password:
@@ -186,6 +188,12 @@ def _ensure_admin() -> tuple[str, str]:
     # Hashing takes a while, and the worker may have received this user from the region meanwhile.
     _, is_new = users.get_or_create(username=name, defaults=fields)
     return (str(name), generated) if is_new else ("", "")
+
+
+def _has_a_region() -> bool:
+    """Return whether this node gets its people from members that it has met before."""
+    has_met_members = cluster_conf.is_enabled() and bool(last_members.addresses())
+    return has_met_members or join_grant.exists(settings.RS3GW_DATA_DIR)
 
 
 def _has_access_key(wanted: str) -> bool:
@@ -227,7 +235,8 @@ def _region_keys_message() -> str:
     """
     config = cluster_conf.cluster_config()
     seeds = config.other_seeds()
-    if not cluster_conf.is_enabled() or not (seeds or Node.objects.exclude(is_self=True).exists()):
+    has_others = seeds or last_members.addresses() or Node.objects.exclude(is_self=True).exists()
+    if not cluster_conf.is_enabled() or not has_others:
         return ""
     region = settings.RS3GW_REGION
     known = dict(AccessKey.objects.values_list("access_key_id", "is_enabled"))
@@ -271,6 +280,7 @@ def check(*, has_tables: bool = False) -> None:
     keyring.check()
     for problem in secret_key_change.check(["default"]):
         logger.warning("%s %s", problem.msg, problem.hint)
+    writer_ids.adopt_former_database()
     clock_shards.init_clock()
     disk_probes.check_all()
     unconfirmed_start.prepare()

@@ -34,7 +34,8 @@ def init_clock() -> None:
     if stored != actor:
         raise identity.IdentityError(
             f"{identity.path()} names writer {actor}, the database names {stored}: this database "
-            "and this data directory do not belong together"
+            "and this data directory do not belong together. Put the right one back, or replace "
+            "the node: see docs/guide/disasters.md"
         )
 
 

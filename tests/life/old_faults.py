@@ -4,6 +4,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import NamedTuple
 
+from cluster import last_members
 from replication.regions.agreed import mirror_terms
 from replication.regions.gate import deleted_buckets
 from replication.regions.mirrors import missed_deletions
@@ -102,3 +103,8 @@ def old_main_site_keeps_its_last_settings():
 def restored_site_brings_a_deleted_bucket_back():
     deleted_buckets.deleted_for_good = lambda *_: VectorClock()
     missed_deletions.send = lambda _: None
+
+
+@breaks("unfinished")
+def first_node_forgets_its_region():
+    last_members.addresses = list

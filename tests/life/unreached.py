@@ -47,7 +47,7 @@ REASONS = {
     ],
     "It gives up writes on purpose, or chooses among them. The model cannot tell which.": _rest(
         """cluster/healing/damaged/* conflicts/*/keep/ conflicts/*/undo/ conflicts/settle/
-        buckets/*/conflict-resolution/ deliveries/* failures/skip evictions/ instances/choose
+        buckets/*/conflict-resolution/ deliveries/* failures/skip evictions/
         held-changes/*/reject/ failover/hand-over failover/release"""
     ),
     "A life keeps the link, the write mode and the features that it was installed with.": [

@@ -4,7 +4,7 @@ import logging
 
 from django.conf import settings
 
-from cluster import conf
+from cluster import conf, last_members
 from cluster import selectors as cluster
 from replication.bodies import copy_counts
 from replication.bodies.core.schemes import Goal
@@ -64,7 +64,9 @@ def own_disk_count() -> int:
 
 
 def _awaits_other_nodes() -> bool:
-    has_seeds = conf.is_enabled() and bool(conf.cluster_config().other_seeds())
+    has_seeds = conf.is_enabled() and bool(
+        conf.cluster_config().other_seeds() or last_members.addresses()
+    )
     return cluster.is_copying() or (has_seeds and not cluster.registered_peers())
 
 

@@ -50,6 +50,26 @@ def discard(life, node):
     node.site.nodes.remove(node)
 
 
+class Lost(list):
+    """The machines that were given up while they were down."""
+
+
+@early_step
+def lost_machines_return(life):
+    """They get their power back, and no clients."""
+    only_if(life.is_calm and not life.procedures)
+    machines = only_if(life.state(Lost))
+
+    def switch_off():
+        while machines:
+            machines.pop().power_off()
+
+    life.disturb(Lost, switch_off)
+    for machine in machines:
+        machine.start()
+    life.wait(3)
+
+
 def stop_caring_for(life, node):
     node.serves = False
     node.power_off()
@@ -135,6 +155,7 @@ def lose_node(life, node, disks_go="nowhere"):
     only_if(site.nodes[1:] and is_steady(life, site))
     life.lose_store(site, is_node=True)
     discard(life, node)
+    life.state(Lost).append(node)
     heir, moved = site.nodes[0], []
     for bay in node.disks if disks_go == "elsewhere" else ():
         bay.unmount()
@@ -194,6 +215,10 @@ def decide_quarantine(life, node):
             node.post(f"quarantine/{row['id']}/{decision}/")
 
 
+def perhaps_a_return(lot):
+    return lot.one([], [], ["recover", "lost_machines_return"])
+
+
 @episode(weight=3)
 def a_node_joins(lot):
     return [f"add_node {lot.site()} {lot.disks(lot.one(0, 1, 2))}", lot.pause(), "go_on"]
@@ -217,7 +242,8 @@ def no_majority_is_left(_):
 
 @episode(has_several, weight=3)
 def a_node_is_lost(lot):
-    return [f"lose_node {lot.node()} {lot.one('nowhere', 'elsewhere')}", "wait 5", "go_on"]
+    loss = f"lose_node {lot.node()} {lot.one('nowhere', 'elsewhere')}"
+    return [loss, "wait 5", "go_on", *perhaps_a_return(lot)]
 
 
 @episode(has_several)

@@ -167,6 +167,9 @@ def delete_lost_objects(life, node):
     """Only those that an accident may have taken. Any other one keeps the product red."""
     if life.procedures:
         return
+    # A standby may have had the last copy of a deleted object.
+    for wave in node.rows("held-deletes/?state=kept") if life.model.has_doubts else ():
+        node.post(f"held-deletes/{wave['name']}/release/")
     for bucket in life.state(Buckets).owners:
         for row in sorted(listing(life, node, bucket) or (), key=str):
             places = row.place, row.place._replace(version="")

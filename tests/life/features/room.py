@@ -47,9 +47,11 @@ def delete_fillers(life):
         delete_object(life, life.main.admin, place)
 
 
-@episode(lambda one: one.protection and one.link == "none" and len(one.nodes()) < 3, weight=3)
+@episode(lambda one: one.protection and one.link == "none" and len(one.nodes()) < 3, weight=8)
 def a_well_filled_site_grows(lot):
-    growth = lot.one("add_node east 32", f"add_node east {lot.disks(2)}", "add_disk east-1 32")
+    growth = lot.one(
+        *["add_node east 32"] * 3, f"add_node east {lot.disks(2)}", "add_disk east-1 32"
+    )
     return ["fill 60", growth, "recover", "put 1 plain a huge", "delete_fillers"]
 
 

@@ -148,6 +148,7 @@ def lose_site(life, site):
     sizes = [bay.drive.size_mib for bay in site.nodes[0].disks]
     for node in list(site.nodes):
         members.discard(life, node)
+        life.state(members.Lost).append(node)
     return sizes
 
 
@@ -183,6 +184,13 @@ def agree_to_what_is_held(life, node):
 def dismiss_conflicts(life, node):
     for conflict in node.rows("conflicts/"):
         node.post(f"conflicts/{conflict['identity']}/dismiss/")
+
+
+@advice("region_runs_twice")
+def choose_the_running_instance(life, node):
+    for one in node.get("instances").get("instances"):
+        if one["state"] in ("own", "followed"):
+            node.post("instances/choose", region=one["region"], instance=one["instance"])
 
 
 @advice("parked")
@@ -256,7 +264,7 @@ def a_forced_failover(lot):
 
 @episode(has_mirror, weight=5)
 def a_site_is_lost(lot):
-    return [f"rebuild_site {lot.site()}", lot.pause()]
+    return [f"rebuild_site {lot.site()}", lot.pause(), *members.perhaps_a_return(lot)]
 
 
 @episode(has_link, weight=4)

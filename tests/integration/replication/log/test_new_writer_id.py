@@ -1,11 +1,14 @@
 """A new writer id: numbers begin again, the log goes on, and nothing that was written is lost."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from threading import Barrier
 from types import SimpleNamespace
 from urllib.parse import urlencode
 
 import pytest
-from django.db import transaction
+from django.db import connection, transaction
 
 from cluster import selectors as cluster_selectors
 from cluster import transport
@@ -52,6 +55,30 @@ def test_new_writer_id_restarts_sequence_and_continues_log(node):
     assert identity.load().actor == actor != node.actor
     assert _dots() == [(node.actor, 1, 1), (node.actor, 2, 2), (actor, 1, 3)]
     assert selectors.frontiers() == {node.actor: 2, actor: 1}
+
+
+def test_renewals_at_once_leave_one_id_in_file_and_database(node):
+    barrier = Barrier(4)
+
+    def renew(_):
+        barrier.wait()
+        with closing(connection):
+            return writer_ids.renew_writer_id()
+
+    with ThreadPoolExecutor(4) as threads:
+        actors = set(threads.map(renew, range(4)))
+    assert ClockShard.objects.get().actor == identity.load().actor in actors
+
+
+def test_database_from_before_a_renewal_gets_a_third_id_and_a_foreign_one_is_refused(node):
+    second = writer_ids.renew_writer_id()
+    ClockShard.objects.update(actor=node.actor)
+    writer_ids.adopt_former_database()
+    assert ClockShard.objects.get().actor == identity.load().actor not in (node.actor, second)
+    ClockShard.objects.update(actor=512)
+    writer_ids.adopt_former_database()
+    with pytest.raises(IdentityError):
+        clock_shards.init_clock()
 
 
 def test_data_loss_is_detected_when_peer_has_more_of_this_nodes_writes(node):
