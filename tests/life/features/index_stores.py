@@ -89,11 +89,19 @@ def _lose_index(life, node):
 def _start_or_do_as_told(node):
     if not node.start() and "setup --recover" in node.output:
         node.command("setup", "--recover")
+    elif "or replace the node" in " ".join(node.output.split()) and node.site.nodes[1:]:
+        node.lose_system()
+    elif "cluster-secret take" in node.output:
+        (member := node.site.admin).command("cluster-secret", "export")
+        secrets = only_if(re.search(r"^[{\[].*", member.output, re.MULTILINE))[0]
+        node.command("cluster-secret", "take", typed=secrets)
+    if node.site.nodes[1:]:
+        return members.join(node)
     return _serve_and_confirm(node)
 
 
 def _serve_and_confirm(node):
-    if node.start() and not node.site.nodes[1:]:
+    if node.start():
         confirm(None, node)
     return members.serve(node)
 

@@ -193,10 +193,7 @@ def end_maintenance(life, node):
 
 @early_step
 def replace_cluster_secret(life, site):
-    # A node with older data would need the new secret by hand.
-    only_if(not site.has_lost_a_store and life.is_calm)
     only_if(site.admin.post("cluster/secret"))
-    forget_snapshots(site)
 
 
 def forget_snapshots(site):

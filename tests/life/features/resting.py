@@ -13,7 +13,7 @@ from tests.life.world.http_calls import Reply
 HOUR, DAY = 3600, 86_400
 # The time between looks grows, so that retries and hourly work have their turn.
 PAUSES_SECONDS = (
-    (0,) * 8
+    (0,) * 16
     + (60, 0, 0, 0, 300, 0, 0, 0)
     + (HOUR, 0, 0, 0, 0, 0, 0, 0) * 3
     + (DAY, 0, 0, 0, 0, 0, 0, 0)

@@ -48,18 +48,19 @@ class Computer:
 
     # Commands
 
-    def _launch(self, words):
+    def _launch(self, words, typed=""):
         if self._postgresql:
             self._postgresql.start()
         environment = {n: v for n, v in os.environ.items() if not n.startswith("RS3GW_")}
-        with self.log.open("a") as log:
+        (keyboard := self.home / "typed").write_text(typed)
+        with self.log.open("a") as log, keyboard.open() as stdin:
             print(f"$ rs3gw {' '.join(words)}", file=log, flush=True)
             self._output_start = log.tell()
             return subprocess.Popen(
                 [*self._life.world.program, *words],
                 env=environment | {HOST_VARIABLE: self.host},
                 cwd=self.system.path,
-                stdin=subprocess.DEVNULL,
+                stdin=stdin,
                 stdout=log,
                 stderr=log,
                 start_new_session=True,
@@ -70,9 +71,9 @@ class Computer:
         """What was printed since the last command began."""
         return self.log.read_bytes()[self._output_start :].decode(errors="replace")
 
-    def command(self, *words):
+    def command(self, *words, typed=""):
         """Return whether it has succeeded in time."""
-        process = self._launch(list(map(str, words)))
+        process = self._launch(list(map(str, words)), typed)
         try:
             process.wait(COMMAND_SECONDS)
         except subprocess.TimeoutExpired:
