@@ -1,6 +1,7 @@
 """Lives the product: new seeds for some minutes, or the seeds and stories that are named."""
 
 import argparse
+import inspect
 import os
 import random
 import re
@@ -32,13 +33,25 @@ def _arguments():
     return arguments
 
 
+def _read_story(file):
+    from tests.life.feature_kit import STEPS
+    from tests.life.story import Story
+
+    try:
+        story = Story.parse(file.read_text("utf-8-sig"))
+        for name, *words in map(str.split, story.lines):
+            inspect.signature(STEPS[name]).bind(None, *words)
+    except (KeyError, TypeError, ValueError) as error:
+        sys.exit(f"{file} is no story ({error!r}). See docs/internals/lives.md.")
+    return story
+
+
 def _stories(arguments, first_new_seed):
     from tests.life.drawing import story_of
-    from tests.life.story import Story
 
     for word in arguments.lives or map(str, count(first_new_seed)):
         if (file := Path(word)).is_file():
-            yield file.stem, Story.parse(file.read_text())
+            yield file.stem, _read_story(file)
         else:
             first, _, last = word.partition("-")
             for seed in range(int(first), int(last or first) + 1):
@@ -80,17 +93,19 @@ def _say(text):
 
 
 def _shrink(runner, name, story, outcome):
-    from tests.life.shrinking import shrink
+    from tests.life.shrinking import Shrinking
 
     def run(shorter):
         [(_, _, found)] = runner.run_all([(f"{name}-trial", shorter)])
         return found
 
     file = runner.folder / f"{name}-short.txt"
-    for shorter, found in shrink(story, outcome, run):
+
+    def report(shorter, found):
         file.write_text(f"# {found.failure.splitlines()[0]}\n{shorter}")
         _say(f"{len(shorter.lines)} steps are left in {file}")
-    _say(file.read_text())
+
+    _say(Shrinking(story, outcome, run, report).shortest())
 
 
 def main():

@@ -1,5 +1,6 @@
 """A life: its sites, its model, and the accidents that have not ended yet."""
 
+import random
 import re
 import time
 from dataclasses import dataclass, field
@@ -54,6 +55,7 @@ class Life:
         # What ends each accident; then what finishes each procedure, until it returns True.
         self.accidents, self.procedures = {}, {}
         self.reached, self.step_count, self._states = set(), 0, {}
+        self.rng = random.Random(installation.chance)
         self._diary = (folder / "diary.txt").open("w", buffering=1)
 
     @property

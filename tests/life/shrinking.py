@@ -2,39 +2,60 @@
 
 from dataclasses import replace
 
+from tests.life.feature_kit import STEPS
 
-def shrink(story, outcome, run):
-    """Yield ever shorter stories with their outcomes. `run` returns the outcome of a story."""
-    law = outcome.law
-    story = replace(story, lines=story.lines[: outcome.lines_taken])
-    yield story, outcome
-    size, tried = max(1, len(story.lines) // 2), {story}
-    while size:
-        for shorter in (*_without_lines(story, size), *_with_less_installed(story, size)):
-            if shorter not in tried:
-                tried.add(shorter)
-                if (found := run(shorter)).law == law:
-                    story = replace(shorter, lines=shorter.lines[: found.lines_taken])
-                    yield story, found
-                    break
-        else:
-            size //= 2
+PLAINER = (
+    {"link": "none", "west": "none"},
+    {"features": ""},
+    {"mode": "async", "database": "inside"},
+    {"protection": 0},
+)
 
 
-def _without_lines(story, size):
-    """The last line stays: it has shown the failure."""
-    *lines, last = story.lines or [""]
-    for start in range(0, len(lines), size):
-        yield replace(story, lines=(*lines[:start], *lines[start + size :], last))
+class Shrinking:
+    """`run` returns the outcome of a story, and `report` gets each shorter one with its outcome."""
+
+    def __init__(self, story, outcome, run, report):
+        self._law, self._run, self._report = outcome.law, run, report
+        self._keep(story, outcome)
+
+    def shortest(self):
+        """Each trial is a whole life, so the largest gains come first, and nothing comes twice."""
+        for change in PLAINER:
+            self._try_installed(**change)
+        while fewer := self._story.installation.east.rpartition(",")[0]:
+            if not self._try_installed(east=fewer):
+                break
+        for feature in dict.fromkeys(map(_feature_of, self._story.lines)):
+            lines = enumerate(self._story.lines)
+            self._try_without({number for number, line in lines if _feature_of(line) == feature})
+        for size in (16, 4, 1):
+            for start in reversed(range(0, len(self._story.lines), size)):
+                self._try_without(range(start, start + size))
+        for name in self._story.installation.features.split(","):
+            left = self._story.installation.features.split(",")
+            self._try_installed(features=",".join(one for one in left if one != name))
+        return self._story
+
+    def _try_installed(self, **change):
+        return self._try(installation=replace(self._story.installation, **change))
+
+    def _try_without(self, numbers):
+        """The last line stays: it has shown the failure."""
+        *lines, last = self._story.lines
+        self._try(lines=(*(line for n, line in enumerate(lines) if n not in numbers), last))
+
+    def _try(self, **change):
+        story = replace(self._story, **change)
+        if story == self._story or (outcome := self._run(story)).law != self._law:
+            return False
+        self._keep(story, outcome)
+        return True
+
+    def _keep(self, story, outcome):
+        self._story = replace(story, lines=story.lines[: max(1, outcome.lines_taken)])
+        self._report(self._story, outcome)
 
 
-def _with_less_installed(story, size):
-    had = story.installation
-    changes = [{"link": "none", "west": "none"}, {"features": ""}]
-    if size == 1:
-        features = had.features.split(",")
-        changes += [{"features": ",".join(f for f in features if f != one)} for one in features]
-        changes += [{"east": had.east.rpartition(",")[0] or had.east}, {"protection": 0}]
-        changes += [{"mode": "async"}, {"database": "inside"}]
-    for change in changes:
-        yield replace(story, installation=replace(had, **change))
+def _feature_of(line):
+    return STEPS[line.split()[0]].__module__

@@ -51,7 +51,9 @@ class Story:
 
     @classmethod
     def parse(cls, text):
-        first, *lines = (one for one in text.splitlines() if one and not one.startswith("#"))
+        first, *lines = (
+            one for one in text.splitlines() if one.strip() and not one.startswith("#")
+        )
         types = {one.name: one.type for one in fields(Installation)}
         pairs = (word.split("=") for word in first.split()[1:])
         return cls(Installation(**{n: types[n](value) for n, value in pairs}), tuple(lines))

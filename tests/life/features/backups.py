@@ -120,7 +120,7 @@ def damage_destination(life, how):
         drive.roll_back_to(only_if(destination.bay.snapshot))
     else:
         packs = only_if([one for one in drive.files() if one.suffix == ".pack"])
-        disks.damage(packs[life.step_count % len(packs)], how)
+        disks.damage(life.rng.choice(packs), how)
 
 
 @advice("backup_failed", "backup_overdue", "backup_mended", "backup_unreachable")

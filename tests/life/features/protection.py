@@ -28,7 +28,7 @@ def test_claim(life, site):
     busy_clients.stop_all(life)
     if not life.is_calm:
         time.sleep(NEWS_SECONDS)
-    rng = random.Random(life.step_count)
+    rng = life.rng
     guide = (node := rng.choice(site.nodes)).get("protection")["guide"]
     only_if(guide["disks_may_fail"] is not None and not guide["unreadable_objects"])
     working = [bay for bay in bays if bay not in life.accidents]

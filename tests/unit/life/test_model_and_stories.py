@@ -7,7 +7,7 @@ from tests.life.drawing import story_of
 from tests.life.from_pytest import HERE
 from tests.life.model import Model, Place
 from tests.life.outcomes import Outcome
-from tests.life.shrinking import shrink
+from tests.life.shrinking import Shrinking
 from tests.life.story import Story
 
 PLACE = Place("plain", "a")
@@ -60,12 +60,13 @@ def test_drawn_and_written_stories_are_text_with_known_steps():
 
 def test_failing_story_shrinks_to_what_breaks_the_same_law():
     def run(story):
-        if "cut" not in story.lines or not story.installation.has("keys"):
+        if "rot" not in story.lines or not story.installation.has("keys"):
             return Outcome()
         law = "lost" if "put" in story.lines else "another"
         return Outcome(f"{law}: a", lines_taken=story.lines.index("get") + 1)
 
-    lines = "wait\n" * 5 + "put\nwait\nwait\ncut\nwait\nget\nwait\n"
+    lines = "wait\n" * 5 + "put\nwait\nwait\nrot\nwait\nget\nwait\n"
     story = Story.parse(f"install east=none,none link=mirror features=keys,locks\n{lines}")
-    *_, (shortest, _) = shrink(story, run(story), run)
-    assert str(shortest) == "install features=keys\nput\ncut\nget\n"
+    feature_kit.load_features()
+    shortest = Shrinking(story, run(story), run, lambda *_: None).shortest()
+    assert str(shortest) == "install features=keys\nput\nrot\nget\n"
