@@ -3,10 +3,12 @@
 import random
 import time
 from functools import partial
+from hashlib import sha256
 
 from tests.life import s3_users
 from tests.life.feature_kit import advice, at_rest, early_step, episode, only_if, step, until_rest
 from tests.life.features import busy_clients, disks, members, outages, resting
+from tests.life.s3_users import SIZES
 
 # Every node has heard of a failure by then.
 NEWS_SECONDS = 50
@@ -28,11 +30,10 @@ def test_claim(life, site):
     busy_clients.stop_all(life)
     if not life.is_calm:
         time.sleep(NEWS_SECONDS)
-    rng = life.rng
-    guide = (node := rng.choice(site.nodes)).get("protection")["guide"]
+    guide = (node := life.rng.choice(site.nodes)).get("protection")["guide"]
     only_if(guide["disks_may_fail"] is not None and not guide["unreadable_objects"])
     working = [bay for bay in bays if bay not in life.accidents]
-    taken = rng.sample(working, min(len(working), guide["disks_may_fail"]))
+    taken = _most_needed_first(life, working)[: guide["disks_may_fail"]]
     # The other site must not help.
     outages.cut_off(life, site)
     for bay in taken:
@@ -40,6 +41,16 @@ def test_claim(life, site):
     _require_readable(life, node, f"without {taken}, but it said: {guide['headline']}")
     for subject in (*taken, "line"):
         life.accidents.pop(subject)()
+
+
+def _most_needed_first(life, bays):
+    """Begin with the disks of the large object that has files on the fewest."""
+    model, bays = life.model, life.rng.sample(bays, len(bays))
+    bodies = [model.possible(place)[0] for place in model.places if model.is_settled(place)]
+    hashes = [sha256(b.data).hexdigest() for b in bodies if b and b.size_bytes >= SIZES["large"]]
+    held = {bay: {path.name[:64] for path in bay.drive.files()} for bay in bays}
+    holders = ([bay for bay in bays if one in held[bay]] for one in hashes)
+    return list(dict.fromkeys([*min(filter(None, holders), key=len, default=()), *bays]))
 
 
 @early_step

@@ -12,7 +12,7 @@ from tests.life import feature_kit
 from tests.life.from_pytest import TOURS, failures, live
 from tests.life.unreached import REASONS
 
-SEEDS = (2, 3)
+SEEDS = (4, 7)
 pytestmark = pytest.mark.timeout(3600)
 
 
