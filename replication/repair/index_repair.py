@@ -210,7 +210,7 @@ def _quarantine(row: database.Row) -> None:
         path.write_text(text)
         bucket = Bucket.objects.filter(pk=row[1]).first()
         name = f"{bucket or row[1]}/{row[2]}".encode(errors="replace").decode()
-        record = partial(
+        insert = partial(
             DamagedBody.objects.create,
             entry_row=row[0],
             entry=name.replace("\0", "?"),
@@ -219,7 +219,7 @@ def _quarantine(row: database.Row) -> None:
             reason="the index entry does not match its checksums",
             found_at=clock.utcnow(),
         )
-        commit.run(record)
+        commit.run(insert)
     except (DatabaseError, OSError):
         logger.exception(
             "row %s of the index is damaged, and the damage cannot be recorded", row[0]

@@ -10,6 +10,7 @@ import logging
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from cluster import last_members
 from cluster.core.node import NodeInfo
 from cluster.rpc import call_many
 from replication.log.member_endpoints import FRONTIER, FrontierQuery
@@ -86,8 +87,11 @@ def renew_writer_id() -> int:
 def adopt_former_database() -> None:
     """Go on with a database from before the last new writer id, and join as with a new disk.
 
-    A member gets that id even if it starts only once while its database is not mounted.
+    A member gets that id even if it starts only once while its database is not mounted. A lone
+    node has nobody to catch up from, and is still refused.
     """
+    if not last_members.addresses():
+        return
     stored = ClockShard.objects.filter(shard=0).values_list("actor", flat=True).first()
     if stored != identity.load().actor and stored in identity.former_actors():
         logger.warning("this node has run with another database since it last used this one")

@@ -2,7 +2,7 @@
 
 The file and the database must agree on the writer id (`actor`). If they do not, a disk was copied
 or a database restored, and writing under the old id would make peers ignore new changes as old
-ones; so the start is refused, unless the database has a former id of this data directory.
+ones; so the start is refused, unless a member's database has a former id of this data directory.
 """
 
 import json

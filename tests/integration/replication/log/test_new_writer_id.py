@@ -10,8 +10,8 @@ from urllib.parse import urlencode
 import pytest
 from django.db import connection, transaction
 
+from cluster import last_members, transport
 from cluster import selectors as cluster_selectors
-from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.models import RemovedNode
 from cluster.services import joining
@@ -70,9 +70,12 @@ def test_renewals_at_once_leave_one_id_in_file_and_database(node):
     assert ClockShard.objects.get().actor == identity.load().actor in actors
 
 
-def test_database_from_before_a_renewal_gets_a_third_id_and_a_foreign_one_is_refused(node):
+def test_only_a_member_adopts_a_database_and_only_its_former_one(node):
     second = writer_ids.renew_writer_id()
     ClockShard.objects.update(actor=node.actor)
+    writer_ids.adopt_former_database()
+    assert ClockShard.objects.get().actor == node.actor
+    last_members.remember(["127.0.0.1:9"])
     writer_ids.adopt_former_database()
     assert ClockShard.objects.get().actor == identity.load().actor not in (node.actor, second)
     ClockShard.objects.update(actor=512)
