@@ -83,7 +83,11 @@ def _room_still_taken(life):
     findings = resting.follow_advice(life)
     for node in life.nodes:
         for bay in (node.system, *node.disks):
-            if files := body_files(bay):
+            files = body_files(bay)
+            if not life.world.takes_turns:
+                # A damaged file is kept for 30 days, which no setting shortens.
+                files = [one for one in files if one.parent.name != "quarantine"]
+            if files:
                 name = bay.path / files[0].relative_to(bay.drive.root)
                 return f"room: {len(files)} files stay, such as {name}; {findings[:2]}"
     return ""
