@@ -150,7 +150,7 @@ def lose_most_system_disks(life, site):
 
 
 @step
-def lose_node(life, node, disks_go="nowhere"):
+def lose_node(life, node, disks_go):
     site = node.site
     only_if(site.nodes[1:] and is_steady(life, site))
     life.lose_store(site, is_node=True)

@@ -13,7 +13,7 @@ START = datetime(2060, 1, 1, 9, tzinfo=UTC).timestamp()
 READ_SECONDS = 4e-6
 FILE_TIME_STEP_SECONDS = 0.25
 MARKS_MAX = 2**20
-real_time_ns, real_monotonic, _real_stat = time.time_ns, time.monotonic, os.stat
+real_time_ns, _real_stat = time.time_ns, os.stat
 _Map = mmap.mmap
 
 

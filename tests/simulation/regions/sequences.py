@@ -2,12 +2,9 @@
 
 import random
 
-import pytest
-
 from tests.simulation.regions.sites import ACCOUNTS, NAMES, OTHER
 from tests.simulation.regions.team_steps import IAM_CALLS, ROLES
 from tests.simulation.regions.world import KEYS
-from tests.simulation.seeds import seeds_or
 
 VERSIONING = ("versioned", "versioned", "versioned", "unversioned")
 RULE_OPTIONS = ("", "", "renames", "reads through")
@@ -161,14 +158,6 @@ def failure_of(new_world, steps):
         except AssertionError as error:
             return str(error)
     return ""
-
-
-def require_no_failure(new_world, steps, seed):
-    if message := failure_of(new_world, steps):
-        # Shortening takes minutes, so only a seed that is run alone gets it.
-        if len(seeds_or(())) == 1:
-            steps, message = shortened(new_world, steps, message)
-        pytest.fail("\n".join([f"MODEL_SEEDS={seed}: {message}", *map(str, steps)]), pytrace=False)
 
 
 def shortened(new_world, steps, message):
