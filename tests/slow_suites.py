@@ -4,7 +4,6 @@ It is the suite whose code has changed most since the commit `CI_BASE`, by defau
 day before the last commit. If the code of none has changed, they take turns by the day.
 """
 
-import argparse
 import os
 import subprocess
 import sys
@@ -163,6 +162,4 @@ def _choose():
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(prog="python -m tests.slow_suites", description=__doc__)
-    parser.add_argument("--all", action="store_true", help="name all slow suites")
-    print(" ".join(GUARDED) if parser.parse_args().all else _choose())  # noqa: T201
+    print(_choose())  # noqa: T201

@@ -5,7 +5,6 @@ import random
 from tests.life.feature_kit import CLIENT_STEPS, EPISODES, OPTIONS, STEPS
 from tests.life.story import Installation, Story
 
-ACTS = 3
 DISK_SIZES_MIB = (32, 64, 64, 128)
 
 
@@ -61,7 +60,7 @@ def installation_of(seed):
     )
 
 
-def story_of(seed, acts=ACTS):
+def story_of(seed, acts):
     lot = Lot(f"story {seed}", installation_of(seed))
     lines = [line for _ in range(acts) for line in (*_act(lot), "recover")]
     return Story(lot.installation, (*lines, *lot.one([], ["delete_everything"])))

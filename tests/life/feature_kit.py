@@ -4,6 +4,7 @@ import pkgutil
 from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import wraps
 from importlib import import_module
 
 STEPS, EPISODES, ADVICE, HOOKS, OPTIONS, CLIENT_STEPS = {}, [], {}, defaultdict(list), [], []
@@ -34,6 +35,19 @@ def step(function):
     """Declare a line of a story. The names of its machines and sites become those objects."""
     assert STEPS.setdefault(function.__name__, function) is function
     return function
+
+
+def required_step(function):
+    """Declare a step that checks laws. The life fails if a part of it cannot be taken."""
+
+    @wraps(function)
+    def take_whole(life):
+        try:
+            function(life)
+        except NotNow as error:
+            raise AssertionError(f"unavailable: no node serves in {function.__name__}") from error
+
+    return step(take_whole)
 
 
 def early_step(function):

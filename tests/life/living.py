@@ -3,6 +3,7 @@
 import random
 import re
 import time
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from tests.life.feature_kit import HOOKS, STEPS, NotNow, only_if
@@ -54,7 +55,7 @@ class Life:
         self.settings = {"RS3GW_SMARTCTL": "off", "RS3GW_LOCAL_TARGETS": "loopback"}
         # What ends each accident; then what finishes each procedure, until it returns True.
         self.accidents, self.procedures = {}, {}
-        self.reached, self.step_count, self._states = set(), 0, {}
+        self.reached, self.skipped, self.step_count, self._states = set(), [], 0, {}
         self.rng = random.Random(installation.chance)
         self._diary = (folder / "diary.txt").open("w", buffering=1)
 
@@ -90,6 +91,7 @@ class Life:
             self.reached.add(f"step {name}")
         except NotNow:
             self.note("It does not apply.")
+            self.skipped.append(line)
         self.run_hooks("step")
 
     def _meaning(self, word):
@@ -110,6 +112,16 @@ class Life:
         self.is_calm = False
         if end:
             self.accidents[subject] = end
+
+    def begin_procedure(self, subject, finish):
+        self.procedures[subject] = finish
+        with suppress(NotNow):
+            if finish():
+                self.procedures.pop(subject, None)
+
+    def advance_procedures(self):
+        for subject, finish in list(self.procedures.items()):
+            self.begin_procedure(subject, finish)
 
     def lose_store(self, site, *, is_node):
         """Take a loss for good, if the site has promised to survive it."""

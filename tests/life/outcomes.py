@@ -14,6 +14,7 @@ class Outcome:
     lines_taken: int = 0
     step_count: int = 0
     reached: list[str] = field(default_factory=list)
+    skipped: list[str] = field(default_factory=list)
 
     @property
     def law(self):

@@ -64,6 +64,7 @@ class Runner:
             life.note(outcome.failure)
             _keep_evidence(life)
         outcome.step_count, outcome.reached = life.step_count, sorted(life.reached)
+        outcome.skipped = life.skipped
         outcome.save(folder)
 
 

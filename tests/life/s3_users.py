@@ -14,6 +14,7 @@ ACCOUNTS = ("alice", "bob")
 # In the index, in whole files, and in pieces.
 SIZES = {"empty": 0, "tiny": 900, "small": 40_000, "large": 600_000, "huge": 1_300_000}
 TRIES = 4
+TAGS = "<Tagging><TagSet><Tag><Key>step</Key><Value>{}</Value></Tag></TagSet></Tagging>"
 BYPASS = {"x-amz-bypass-governance-retention": "true"}
 
 

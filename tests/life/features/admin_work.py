@@ -45,6 +45,31 @@ def move_in_admin(life, via, key):
 
 
 @step
+def delete_folder(life, via, how):
+    """A job, `delete-objects` or `empty`, deletes a new folder and nothing beside it."""
+    node, folder = balanced(life, via), f"folder-{life.step_count}"
+    inside = Place("plain", f"{folder}/a")
+    for place in (inside, Place("plain", f"{folder}-a")):
+        s3_users.put_object(life, node, place, s3_users.new_body(life, "plain", "same"))
+    # The job may wait for a node, or be paused.
+    life.model.expiring += (inside.key,)
+    only_if(node.post(f"buckets/plain/{how}/", prefix=f"{folder}/"))
+    if life.is_calm:
+        is_gone = life.wait_until(lambda: read_object(life, node, inside) is None)
+        assert is_gone, f"undeletable: {inside}"
+
+
+@step
+def restore_version(life, via, number):
+    node, model = balanced(life, via), life.model
+    versions = only_if([one for one in model.places if one.version and model.is_settled(one)])
+    place = versions[number % len(versions)]
+    body, order = only_if(model.possible(place)[0]), {"key": place.key, "version_id": place.version}
+    path, current = f"buckets/{place.bucket}/object/restore/", place._replace(version="")
+    s3_users.record(life, node, current, body, lambda: node.post(path, **order))
+
+
+@step
 def apply_own_configuration(life, site):
     only_if(life.is_calm)
     configuration = only_if(site.admin.get("config/")).body
@@ -91,7 +116,13 @@ def resume_work(life):
 @client_episode()
 def working_in_the_admin(lot):
     place = f"{lot.number(5)} {lot.one('plain', 'sealed')} {lot.one(*'abcd')}"
-    return [lot.one(f"upload_in_admin {place} large", f"delete_in_admin {place}")]
+    restore = f"restore_version {lot.number(5)} {lot.number()}"
+    return [lot.one(f"upload_in_admin {place} large", f"delete_in_admin {place}", restore)]
+
+
+@episode()
+def a_folder_is_deleted(lot):
+    return [f"delete_folder {lot.number(5)} {lot.one('delete-objects', 'empty')}"]
 
 
 @episode()

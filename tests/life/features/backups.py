@@ -73,11 +73,20 @@ def _make_backup(life, node):
 def back_up(life):
     destination, model = life.state(Destination), life.model
     destination.period = None
-    made = only_if(_make_backup(life, _admin(life)))
-    if made[0]["health"] == "whole" and not life.sites[0].has_lost_a_store:
+    made = _make_backup(life, _admin(life))
+    if made and made[0]["health"] == "whole" and not life.sites[0].has_lost_a_store:
         destination.period, destination.name = model.period, made[0]["name"]
         settled = filter(model.is_settled, model.places)
         destination.contents = {place: model.possible(place) for place in settled}
+
+
+@step
+def stop_backup(life):
+    node = _admin(life)
+    life.state(Destination).period = None
+    only_if(node.post("backups/now"))
+    time.sleep(life.rng.uniform(0, life.world.tick_seconds))
+    only_if(node.post("backups/stop"))
 
 
 @step
@@ -241,7 +250,7 @@ def restore_site(life):
     def confirm():
         return node.start() and node.post("confirmation") and members.serve(node)
 
-    members.begin(life, site, confirm)
+    life.begin_procedure(site, confirm)
 
 
 @episode(has_backups, weight=4)
@@ -267,7 +276,7 @@ def backups_are_damaged(lot):
 
 @episode(has_backups, weight=2)
 def the_backup_plan_changes(lot):
-    change = lot.one("replace_backup_key", f"change_backup_plan {lot.number(3)}")
+    change = lot.one("replace_backup_key", "stop_backup", f"change_backup_plan {lot.number(3)}")
     return [change, "back_up", "rehearse"]
 
 

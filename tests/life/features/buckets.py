@@ -4,10 +4,9 @@ from tests.life import s3_users
 from tests.life.feature_kit import client_episode, episode, only_if, step, until_rest
 from tests.life.features import busy_clients, multipart
 from tests.life.model import Place
-from tests.life.s3_users import ACCOUNTS, Buckets, ask, balanced
+from tests.life.s3_users import ACCOUNTS, TAGS, Buckets, ask, balanced
 
 AGAIN = Place("again", "")
-TAGS = "<Tagging><TagSet><Tag><Key>step</Key><Value>{}</Value></Tag></TagSet></Tagging>"
 SETTINGS = {
     "plain": ("tagging", "lifecycle"),
     "versions": ("versioning", "object-lock"),

@@ -4,7 +4,6 @@ from contextlib import suppress
 
 from tests.life.feature_kit import NotNow, advice, at_end, episode, only_if, step
 from tests.life.features import room
-from tests.life.features.members import begin
 from tests.life.world.drive_bays import Drive
 
 MISHAPS = ("away", "empty", "full", "read_only", "foreign")
@@ -121,7 +120,7 @@ def rot(life, node, number, how):
 def add_disk(life, node, size_mib):
     only_if(node.serves)
     bay = node.add_bay(Drive(size_mib))
-    begin(life, bay, lambda: _row(node, bay) or node.post("disks/", path=str(bay.path)))
+    life.begin_procedure(bay, lambda: _row(node, bay) or node.post("disks/", path=str(bay.path)))
 
 
 @step

@@ -1,13 +1,13 @@
 """The first day: sites are set up as the guide says, and get accounts, buckets and objects."""
 
-from tests.life.feature_kit import must, step
+from tests.life.feature_kit import must, required_step
 from tests.life.features import members, resting, second_site
 from tests.life.model import Place
 from tests.life.s3_users import ACCOUNTS, Buckets, ask, balanced, new_body, put_object
 from tests.life.world.http_calls import secret_of
 
 
-@step
+@required_step
 def install(life):
     for site in life.sites:
         first, *others = life.installation.nodes(site.name)

@@ -23,6 +23,9 @@ QUOTA_BYTES = 2**30
 LOCK = b"""<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule>
 <DefaultRetention><Mode>GOVERNANCE</Mode><Years>30</Years></DefaultRetention>
 </Rule></ObjectLockConfiguration>"""
+LONGER_RETENTION = b"""<Retention><Mode>GOVERNANCE</Mode>
+<RetainUntilDate>2110-01-01T00:00:00Z</RetainUntilDate></Retention>"""
+HOLD = b"<LegalHold><Status>%s</Status></LegalHold>"
 EXPIRY = b"""<LifecycleConfiguration><Rule><ID>old</ID><Status>Enabled</Status>
 <Filter><Prefix>tmp/</Prefix></Filter><Expiration><Days>1</Days></Expiration>
 </Rule></LifecycleConfiguration>"""
@@ -65,6 +68,26 @@ def delete_version(life, via, number):
 @client_episode(weight=2)
 def deleting_versions(lot):
     return [f"delete_version {lot.number(5)} {lot.number()}"]
+
+
+@early_step
+def hold_version(life, via):
+    """No node deletes a version under a legal hold, not even with the right to bypass locks."""
+    only_if(life.is_calm and life.installation.has(LOCKS))
+    node, place = balanced(life, via), Place("versions", "d")
+    reply = must(put_object(life, node, place, new_body(life, "versions", "small")))
+    place = place._replace(version=reply.headers["x-amz-version-id"])
+    must(ask(life, node, "PUT", place, {"retention": ""}, body=LONGER_RETENTION))
+    must(ask(life, node, "PUT", place, {"legal-hold": ""}, body=HOLD % b"ON"))
+    other = balanced(life, via + 1)
+    assert not s3_users.delete_object(life, other, place), f"unlocked: {other} has deleted {place}"
+    must(ask(life, other, "PUT", place, {"legal-hold": ""}, body=HOLD % b"OFF"))
+    resting.recover(life)
+
+
+@episode(lambda one: one.has(LOCKS))
+def a_version_is_held(lot):
+    return [f"hold_version {lot.number(5)}"]
 
 
 @early_step

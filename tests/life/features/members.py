@@ -86,12 +86,6 @@ def is_steady(life, site):
     )
 
 
-def begin(life, subject, finish):
-    life.procedures[subject] = finish
-    if finish():
-        life.procedures.pop(subject, None)
-
-
 @step
 def add_node(life, site, disks):
     only_if(len(site.nodes) < NODES_MAX and is_steady(life, site))
@@ -100,7 +94,7 @@ def add_node(life, site, disks):
         life.disturb()
     node = new_computer(life, site, disk_sizes(disks))
     site.writes_are_safe = False
-    begin(life, node, lambda: join(node))
+    life.begin_procedure(node, lambda: join(node))
 
 
 @step
@@ -175,8 +169,8 @@ def lose_node(life, node, disks_go):
 @step
 def go_on(life):
     """The operator takes the next step of each open procedure, whatever else is wrong."""
-    for subject, finish in list(only_if(life.procedures).items()):
-        begin(life, subject, finish)
+    only_if(life.procedures)
+    life.advance_procedures()
 
 
 @step

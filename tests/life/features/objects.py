@@ -5,7 +5,7 @@ from dataclasses import replace
 from tests.life import s3_users
 from tests.life.feature_kit import client_episode, only_if, step
 from tests.life.model import Place
-from tests.life.s3_users import SIZES, Buckets, ask, balanced, is_promised, new_body
+from tests.life.s3_users import SIZES, TAGS, Buckets, ask, balanced, is_promised, new_body
 
 
 def some_place(lot):
@@ -62,6 +62,23 @@ def copy(life, via, bucket, key, to_bucket, to_key):
     headers = {"x-amz-copy-source": f"/{bucket}/{key}"}
     headers["x-amz-copy-source-if-match"] = head.headers["etag"]
     s3_users.record(life, node, place, body, lambda: ask(life, node, "PUT", place, headers=headers))
+
+
+@step
+def change_attribute(life, via, bucket, key, how):
+    """It may bring back no bytes that another node has replaced or deleted meanwhile."""
+    node, place = balanced(life, via), Place(bucket, key)
+    if how == "acl":
+        ask(life, node, "PUT", place, {"acl": ""}, headers={"x-amz-acl": "private"})
+    elif how == "admin":
+        node.rest("PUT", f"buckets/{bucket}/object/tags/?key={key}", tags={"by": "admin"})
+    else:
+        ask(life, node, "PUT", place, {"tagging": ""}, body=TAGS.format(life.step_count).encode())
+
+
+@client_episode(weight=2)
+def changing_attributes(lot):
+    return [f"change_attribute {some_place(lot)} {lot.one('tags', 'tags', 'admin', 'acl')}"]
 
 
 @client_episode(weight=8)

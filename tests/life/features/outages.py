@@ -3,7 +3,7 @@
 import signal
 import time
 
-from tests.life.feature_kit import advice, episode, only_if, step
+from tests.life.feature_kit import advice, after_accidents, episode, only_if, step
 
 
 @step
@@ -57,6 +57,28 @@ def mend_line(life):
 
 
 @step
+def pause_lanes(life, node):
+    only_if(node.answers)
+    life.disturb()
+    for lane in only_if(node.rows("lanes/")):
+        node.post(f"lanes/{lane['id']}/pause/")
+    life.state(PausedLanes).add(node.site)
+
+
+class PausedLanes(set):
+    pass
+
+
+@after_accidents
+def resume_lanes(life):
+    for node in life.nodes:
+        for lane in node.rows("lanes/") if node.site in life.state(PausedLanes) else ():
+            if lane["state"] == "paused":
+                for action in ("resume", "retry"):
+                    node.post(f"lanes/{lane['id']}/{action}/")
+
+
+@step
 def set_clock(life, node, error_seconds):
     life.disturb((node, "clock"), lambda: node.hardware.set_clock(time.time(), 0))
     node.hardware.set_clock(time.time(), error_seconds)
@@ -92,6 +114,11 @@ def a_machine_hangs(lot):
 @episode(lambda one: one.nodes()[1:] or one.link != "none", weight=4)
 def a_line_is_cut(lot):
     return [f"cut_off {lot.one(lot.node(), lot.node(), 'east')}", *_absence(lot), "mend_line"]
+
+
+@episode(lambda one: one.nodes()[1:] or one.link != "none")
+def lanes_are_paused(lot):
+    return [f"pause_lanes {lot.node()}", lot.pause()]
 
 
 @episode(weight=3)

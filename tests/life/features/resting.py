@@ -5,7 +5,7 @@ from itertools import count
 from operator import attrgetter
 
 from tests.life import s3_users
-from tests.life.feature_kit import ADVICE, HOOKS, NotNow, advice, episode, step
+from tests.life.feature_kit import ADVICE, HOOKS, NotNow, advice, episode, required_step, step
 from tests.life.features import buckets, busy_clients, watching
 from tests.life.s3_users import Buckets, listing, read_object, require_possible
 from tests.life.world.http_calls import Reply
@@ -46,7 +46,7 @@ def time_passes(lot):
     return [f"pass_hours {lot.one(1, 2, 72, 480)}", "pass_hours 2"]
 
 
-@step
+@required_step
 def end_accidents(life):
     while life.accidents:
         life.accidents.popitem()[1]()
@@ -55,7 +55,7 @@ def end_accidents(life):
             assert node.start() or node in life.procedures, f"start: {node}: {node.output}"
 
 
-@step
+@required_step
 def recover(life):
     end_accidents(life)
     busy_clients.stop_all(life)
@@ -103,12 +103,10 @@ def _problem(life, look):
 
 
 def _unrest(life):
-    with suppress(NotNow):
-        life.run_hooks("resume")
-    for subject, finish in list(life.procedures.items()):
+    for resume in HOOKS["resume"]:
         with suppress(NotNow):
-            if finish():
-                life.procedures.pop(subject, None)
+            resume(life)
+    life.advance_procedures()
     if life.procedures:
         yield f"unfinished: {list(life.procedures)}"
     for node in life.nodes:

@@ -1,6 +1,6 @@
 """Clients fill the disks, and the room of deleted objects comes back."""
 
-from tests.life.feature_kit import early_step, episode, only_if, step
+from tests.life.feature_kit import early_step, episode, only_if, required_step, step
 from tests.life.features import busy_clients, multipart, resting
 from tests.life.features.resting import DAY, HOUR
 from tests.life.model import Place
@@ -55,7 +55,7 @@ def a_well_filled_site_grows(lot):
     return ["fill 60", growth, "recover", "put 1 plain a huge", "delete_fillers"]
 
 
-@step
+@required_step
 def delete_everything(life):
     if not life.is_calm or life.procedures:
         resting.recover(life)

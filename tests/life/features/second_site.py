@@ -39,8 +39,12 @@ def connect(life):
             must(site.admin.rest("PUT", f"{path}shares", shares=["users"]))
         life.wait(2)
         for bucket in RULED_BUCKETS:
-            rule = {"bucket": bucket, "region": west.region, "version_deletes": True}
-            must(east.admin.post("rules/", name=bucket, delete_markers=True, **rule))
+            create_rule(life, bucket)
+
+
+def create_rule(life, bucket):
+    rule = {"bucket": bucket, "region": life.other(life.main).region, "version_deletes": True}
+    must(life.main.admin.post("rules/", name=bucket, delete_markers=True, **rule))
 
 
 def _invite(host, guest):
@@ -63,6 +67,9 @@ def fail_over(life, how):
     only_if(has_mirror(life.installation) and not life.procedures.keys() & set(life.sites))
     life.disturb()
     multipart.forget_all(life)
+    if how == "handed":
+        only_if(life.main.admin.post("failover/hand-over"))
+        return
     only_if(standby.admin.post("failover/promote", region=standby.region, force=how == "forced"))
     if how == "forced":
         life.main = standby
@@ -164,7 +171,7 @@ def rebuild_site(life, site):
             only_if(survivor.admin.post("failover/promote", region=survivor.region, force=True))
         return _invite(survivor, site)
 
-    members.begin(life, site, take_over_and_invite)
+    life.begin_procedure(site, take_over_and_invite)
 
 
 def _main_region(life, site):
@@ -201,9 +208,10 @@ def retry_parked(life, node):
         )
 
 
-def _reasons_against_sync(nodes):
+def reasons_against_sync(nodes):
     for node in nodes:
         links = [one for one in node.get("cluster/sync").get("links") if one["kind"] == "region"]
+        links = [one for one in links if "provider" not in one.values()]
         if not (links and links[0]["is_in_sync"]):
             yield f"never in sync: {node} says {links and links[0]['reasons']}"
 
@@ -215,7 +223,7 @@ def test_sync_claim(life):
     busy_clients.stop_all(life)
     node, other = life.main.admin, life.other(life.main)
     rows = {row for row in listing(life, node, "versions") or () if row.size}
-    is_in_sync = not any(_reasons_against_sync(life.main.nodes))
+    is_in_sync = not any(reasons_against_sync(life.main.nodes))
     heads = {row.place: ask(life, node, "HEAD", row.place).headers for row in sorted(rows)}
     there = {row.place for one in other.nodes for row in only_if(listing(life, one, "versions"))}
     for place in sorted(heads.keys() - there):
@@ -234,13 +242,13 @@ def the_sites_agree(life):
         if mains != [life.main]:
             multipart.forget_all(life)
         [life.main] = mains
-        yield from _reasons_against_sync([life.other(life.main).admin])
+        yield from reasons_against_sync([life.other(life.main).admin])
     for bucket in _copied_buckets(life):
         east, west = (listing(life, site.admin, bucket) or set() for site in life.sites)
         if east != west:
             yield f"unequal sites: only east has {east - west}, only west {west - east}"
     if has_link(life.installation):
-        yield from _reasons_against_sync([life.main.admin])
+        yield from reasons_against_sync([life.main.admin])
 
 
 @at_rest
@@ -253,7 +261,8 @@ def the_other_site_reads_every_object(life):
 
 @episode(has_mirror, weight=5)
 def a_planned_failover(lot):
-    return ["fail_over planned", lot.one(lot.pause(), "cancel_failover"), "put_at_standby plain a"]
+    begin = f"fail_over {lot.one('planned', 'planned', 'handed')}"
+    return [begin, lot.one(lot.pause(), "cancel_failover"), "put_at_standby plain a"]
 
 
 @episode(has_mirror, weight=5)

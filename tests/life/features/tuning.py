@@ -5,6 +5,8 @@ from tests.life.feature_kit import episode, only_if, step
 LIMIT = {"bytes_per_second": 300_000}
 OF_A_SITE = {
     "backpressure": ("PUT", "buckets/sealed/backpressure/", {"policy": "delay"}),
+    "usual_backpressure": ("DELETE", "buckets/sealed/backpressure/", {}),
+    "key_alias": ("PATCH", "encryption-keys/bob/main/", {"aliases": ["other"]}),
     "lifecycle_run": ("POST", "buckets/plain/lifecycle/run/", {}),
     "rebalance": ("POST", "cluster/placement/map", {}),
     "team": ("POST", "teams/", {"account": "blue"}),
@@ -12,7 +14,16 @@ OF_A_SITE = {
 OF_A_LINK = {
     "bandwidth": ("PUT", "bandwidth", {"scope": "region", "name": "{other}", **LIMIT}),
     "delete_guard": ("PUT", "buckets/again/delete-guard/", {"count": 1, "percent": 1}),
-    "rule": ("PATCH", "rules/{rule}/", {"compression": "zstd"}),
+    "usual_delete_guard": ("DELETE", "buckets/again/delete-guard/", {}),
+    "lifted_limit": ("POST", "bandwidth/lift", {"scope": "region", "name": "{other}"}),
+    "pairing_key": ("POST", "regions/{other}/key", {}),
+    "probe": (
+        "POST",
+        "cluster/links",
+        {"kind": "region", "destination": "{other}", "wish": "probe"},
+    ),
+    "single_copy": ("POST", "trace/copy", {"bucket": "plain", "key": "c", "region": "{other}"}),
+    "rule": ("PATCH", "rules/{rule}/", {"compression": False}),
     "resync": ("POST", "jobs/", {"kind": "resync", "region": "{other}"}),
 }
 

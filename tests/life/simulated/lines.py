@@ -45,7 +45,8 @@ class Socket(_Socket):
 
     def bind(self, address):
         if isinstance(address, tuple):
-            self._address = own_host(), address[1] or 10_000 + os.getpid()
+            host = address[0] if own_host() == "127.0.0.1" else own_host()
+            self._address = host, address[1] or 10_000 + os.getpid()
             address = "\0{}:{}".format(*self._address)
         super().bind(address)
 

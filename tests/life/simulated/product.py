@@ -14,6 +14,7 @@ import tempfile
 from contextlib import closing
 from importlib import import_module
 
+import botocore.compat
 import django
 from django.conf import settings
 from django.core.management import call_command
@@ -44,6 +45,7 @@ SETTINGS = {
 
 def load():
     clock.utcnow = timezone.now = utcnow
+    botocore.compat.get_current_datetime = lambda **_: utcnow()
     clock.boot_id = lambda: f"{own_host()}-{timeline.hardware.boots}"
     with tempfile.TemporaryDirectory() as folder:
         os.environ |= SETTINGS | {

@@ -25,6 +25,10 @@ def test_fixed_lives_keep_all_laws(outcomes):
     assert failures(outcomes) == {}
 
 
+def test_each_line_of_a_tour_applies(outcomes):
+    assert [(tour.stem, line) for tour in TOURS for line in outcomes[tour.stem].skipped] == []
+
+
 def everything():
     feature_kit.load_features()
     yield from (f"step {name}" for name in feature_kit.STEPS)

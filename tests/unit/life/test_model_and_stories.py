@@ -48,7 +48,7 @@ def test_loss_excuses_only_the_writes_that_had_no_promise():
 
 def test_drawn_and_written_stories_are_text_with_known_steps():
     feature_kit.load_features()
-    drawn = list(map(story_of, range(500)))
+    drawn = [story_of(seed, acts=3) for seed in range(500)]
     for story in (*drawn, *(Story.parse(file.read_text()) for file in HERE.glob("*/*.txt"))):
         assert Story.parse(str(story)) == story
         for name, *words in map(str.split, story.lines):
