@@ -253,7 +253,10 @@ class Gate:
             return Refusal("superseded")
         decision = self._decide(event)
         if isinstance(decision, Refusal):
-            return Refusal("superseded") if is_local_only else decision
+            is_outdated = mirror and deleted_buckets.is_gone_for_good(
+                mirror, event.bucket_incarnation
+            )
+            return Refusal("superseded") if is_local_only or is_outdated else decision
         is_of_mirror = mirror is not None and mirror_changes.targets_mirror_bucket(mirror, decision)
         if protecting := mirror_changes.protecting_mirror(event, decision, self._region):
             self._protective[event.actor, event.seq] = protecting
@@ -284,12 +287,13 @@ class Gate:
 
     def _check_key_change(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:
         decision = self._decide(event)
-        if isinstance(decision, Refusal):
-            return decision
         if self._mirror is not None:
+            # Before a refusal: another account may have the name of the deleted bucket by now.
             if entry_conversion.is_copy(event) and self._is_deleted_for_good(event, self._mirror):
                 return Refusal("superseded")
             event = mirror_changes.with_notified_mark(event)
+        if isinstance(decision, Refusal):
+            return decision
         if self._mirror is None and event.kind == EventKind.PUT_OBJECT:
             # A mirror's region has the keys of all accounts anyway.
             unproven_bodies.record(self._region, event, inline=self._inline_bodies)
@@ -330,6 +334,10 @@ class Gate:
             self._region, source, self._first.get(source.name)
         )
         if isinstance(decision, Refused):
+            if self._mirror and deleted_buckets.was_replaced_there(
+                self._mirror, source.incarnation
+            ):
+                return Refusal("superseded")
             return Refusal("parked", Cause.NOT_ALLOWED, decision.reason, decision.detail)
         self._first.setdefault(source.name, source)
         if decision.is_copy:

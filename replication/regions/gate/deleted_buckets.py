@@ -138,6 +138,21 @@ def deleted_for_good(mirror: Mirror, incarnation: str) -> VectorClock:
     return seen
 
 
+def is_gone_for_good(mirror: Mirror, incarnation: str) -> bool:
+    """Return whether a bucket was deleted here, and the other region's copy is to follow."""
+    row = selectors.find_exact_incarnation(incarnation)
+    return bool(row and row.delete_hlc and _is_final(mirror, row, row.delete_hlc))
+
+
+def was_replaced_there(mirror: Mirror, incarnation: str) -> bool:
+    """Return whether a bucket is deleted here, and the other region has given its name anew."""
+    row = selectors.find_exact_incarnation(incarnation)
+    holder = selectors.find_bucket(row.name) if row and row.delete_hlc else None
+    if row is None or holder is None:
+        return False
+    return holder.region == mirror.region and holder.create_hlc > row.create_hlc
+
+
 def _is_final(mirror: Mirror, deleted: Bucket, deleted_hlc: int) -> bool:
     if not undo_choice.is_in_effect(mirror) or not mirror_terms.includes_bucket(mirror, deleted):
         return False
