@@ -18,6 +18,7 @@ from cluster.services.leave_progress import LeaveCancelled, LeaveInterrupted, Le
 from cluster.services.worker_memory import WorkerMemory
 from rs3gw.common import clock
 from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.errors import Rs3gwError
 
 logger = logging.getLogger(__name__)
 LAST_STEP = "informing the other nodes"
@@ -165,7 +166,7 @@ def resume(memory: WorkerMemory) -> None:
 def _leave_in_thread(progress: LeaveProgress) -> None:
     try:
         _leave_and_store_result(progress)
-    except ClusterConflict as error:
+    except Rs3gwError as error:
         logger.warning("this node has not left: %s", error.message)
     except Exception:
         logger.exception("this node has not left")

@@ -7,7 +7,7 @@ from django.conf import settings
 from django.db.models import QuerySet
 
 from cluster import selectors as cluster
-from replication.bodies.body_holders import current_plan
+from replication.bodies.body_holders import current_inputs, current_plan
 from replication.core.pause import Pause
 from replication.log.status import failures
 from replication.models import BucketReplicationConfig, StorageClass
@@ -212,11 +212,15 @@ def _redundancy_findings() -> Iterator[Finding]:
         )
     elif summary.violations:
         detail = " ".join(summary.violations)
+        advice = plan_texts.CURE if current_plan().pieces else None
+        if current_inputs().waiting_nodes:
+            # The region has the node already, but that lacks room.
+            advice = declared.SCHEME_LACKS_ROOM.advice
         yield declared.PLACEMENT_BROKEN.finding(
             "Objects have less redundancy than configured",
             detail,
             [OPEN_NODES],
-            advice=plan_texts.CURE if current_plan().pieces else None,
+            advice=advice,
             value=len(summary.violations),
         )
     if summary.withheld:

@@ -93,6 +93,7 @@ def test_small_second_node_changes_nothing_until_it_has_room(filled, sizes, goal
     assert all_files(region) == before
     assert wanted(region)["nodes"] == 0
     assert f"to {second.name}, or delete objects" in wanted(region)["held_back"]
+    assert "Add a node" not in str(region.nodes[0].api("GET", "overview")["findings"])
     for node in region.nodes:
         region.put(size_bytes, node=node)
 

@@ -602,8 +602,8 @@ def flush_member_lanes(progress: LeaveProgress) -> None:
         if clock.monotonic() > deadline:
             names = ", ".join(sorted({lane.destination for lane in waiting}))
             raise ControlError(
-                f"Changes are still waiting to be sent to {names}; the node stays until they are "
-                "delivered."
+                f"Changes are still waiting to be sent to {names}, so this node has not left. "
+                "Run `rs3gw leave` again when they are delivered, or `rs3gw leave --cancel`."
             )
         for lane in waiting:
             drain(lane.pk, seconds_max=FINISH_TURN_SECONDS)

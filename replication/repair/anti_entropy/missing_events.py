@@ -295,8 +295,8 @@ def wait_for_handover(progress: LeaveProgress) -> None:
             return
         if clock.monotonic() > deadline:
             raise ControlError(
-                "Less than half of the other nodes have all of this node's changes; this node "
-                "stays until they do."
+                "No majority of the other nodes has all of this node's changes, so it has not "
+                "left. Run `rs3gw leave` again when they are up, or `rs3gw leave --cancel`."
             )
         clock.sleep(POLL_SECONDS)
 
