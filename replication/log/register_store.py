@@ -17,6 +17,7 @@ from rs3gw.common.logs import audit_trail
 from rs3gw.storage.core.siblings import Stamp
 
 _EXISTS = "SELECT 1 FROM replication_register WHERE scope = %s AND name = %s"
+_LOCK = "SELECT pg_advisory_xact_lock(hashtext(%s), hashtext(%s))"
 
 
 def merged_scopes() -> list[str]:
@@ -60,6 +61,9 @@ def write_local(scope: str, name: str, value: Value, author: str) -> None:
 
 def write(scope: str, name: str, value: Value, *, stamp: Stamp, author: str) -> bool:
     """Merge a value into a register, in the caller's transaction; return whether it wins."""
+    if database.thread_connection().vendor == "postgresql":
+        # A repair merges without the lock of a shard, and could overwrite a newer value.
+        database.execute(_LOCK, (scope, name))
     register = None
     if database.fetch_one(_EXISTS, (scope, name)):
         register = Register.objects.filter(scope=scope, name=name).first()

@@ -11,6 +11,8 @@ from rs3gw.storage.models import (
 )
 
 POSTGRESQL_SHARDS = 4
+# It orders the changes that belong to no bucket.
+CONTROL_SHARD = 0
 
 
 def init_clock() -> None:

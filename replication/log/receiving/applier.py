@@ -632,6 +632,8 @@ _HANDLERS: dict[EventKind, Callable[[ReplicationEvent, _BatchState], str]] = {
 
 def shard_of(event: ReplicationEvent) -> int:
     """Return the shard of this node's log that orders changes of the event's key or bucket."""
+    if event.kind in REGISTER_KINDS:
+        return clock_shards.CONTROL_SHARD
     return clock_shards.shard_of(
         event.bucket, event.key if event.kind in entry_conversion.KEY_KINDS else ""
     )

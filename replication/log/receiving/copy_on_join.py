@@ -32,7 +32,7 @@ from replication.log.member_endpoints import (
     PageQuery,
     RegisterQuery,
 )
-from replication.log.receiving import applier
+from replication.log.receiving import applier, future_changes
 from replication.log.sending.event_transport import bucket_records, creation_record
 from replication.log.status import selectors
 from replication.models import AppliedActor
@@ -251,6 +251,7 @@ def merge_page(batch: Batch) -> None:
 
 def merge_control_snapshot(snapshot: Mapping[str, Any]) -> None:
     """Merge the writers, buckets and registers of another node, a few at a time."""
+    _observe_clocks(record["hlc"] for record in snapshot["registers"])
     steps: list[Callable[[], None]] = [
         *(partial(_merge_remote_writer, *item) for item in snapshot.get("remote", {}).items()),
         *(partial(_merge_bucket, record) for record in snapshot["buckets"]),
@@ -265,6 +266,14 @@ def merge_control_snapshot(snapshot: Mapping[str, Any]) -> None:
         commit.run(lambda: [step() for step in steps])
     else:
         short_transactions.run_each(steps, lambda step: step())
+
+
+def _observe_clocks(times: Iterable[int]) -> None:
+    """Order this node's later changes after these, even if its clock is behind."""
+    limit = future_changes.newest_hlc()
+    if newest := max((one for one in times if one <= limit), default=0):
+        for shard in range(clock_shards.shard_count()):
+            commit.run(partial(rows.observe_clock, shard, newest))
 
 
 def adopt_frontiers(frontiers: Mapping[str, int]) -> None:

@@ -16,9 +16,9 @@ from rs3gw.common import clock, hlc, identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import request_ids
 from rs3gw.storage import commit, rows
+from rs3gw.storage.clock_shards import CONTROL_SHARD
 from rs3gw.storage.core.siblings import Stamp
 
-CONTROL_SHARD = 0
 T = TypeVar("T")
 _ValueOrMaker = registers.Value | Callable[[Stamp], registers.Value]
 

@@ -21,7 +21,6 @@ from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.sending import event_transport
 from replication.log.writes.register_writes import (
-    CONTROL_SHARD,
     repeat_write,
     write_register,
 )
@@ -49,6 +48,7 @@ from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.slots import Slot
 from rs3gw.storage import commit, rows
+from rs3gw.storage.clock_shards import CONTROL_SHARD
 from rs3gw.storage.models import ClockShard
 
 EXCHANGES_MAX = 3

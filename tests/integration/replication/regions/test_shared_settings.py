@@ -11,7 +11,6 @@ from replication.log.event_log import read_after
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending import event_transport
 from replication.log.writes import bucket_writes
-from replication.log.writes.register_writes import CONTROL_SHARD
 from replication.models import BucketReplicationConfig, CopyJob, ReplicationRegion
 from replication.regions.agreed import pairing_keys, secrets_between_regions
 from replication.regions.agreed.region_rows import credentials_of
@@ -23,6 +22,7 @@ from replication.regions.sending import region_routes
 from replication.regions.sharing import share_agreements
 from rs3gw.common import clock, hlc
 from rs3gw.common.crypto import secretbox
+from rs3gw.storage.clock_shards import CONTROL_SHARD
 
 HERE, THERE, KEY = "us-east-1", "eu-west-1", "p" * 43
 ALL = ["regions", "rules", "users"]

@@ -14,7 +14,7 @@ from django.test import Client, RequestFactory
 from django.urls import reverse
 
 from replication.log import registers
-from replication.log.writes.register_writes import CONTROL_SHARD, write_register
+from replication.log.writes.register_writes import write_register
 from replication.models import Lane
 from replication.regions.sharing import share_comparison
 from rs3gw.common.crypto import secretbox
@@ -23,6 +23,7 @@ from rs3gw.people import members, services
 from rs3gw.people.one_time_codes import AuthenticateForm
 from rs3gw.s3.accounts import access_keys, groups_and_policies, sessions, users
 from rs3gw.shared_people.people_registers import publish_changes
+from rs3gw.storage.clock_shards import CONTROL_SHARD
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.storage.models import ClockShard
 from tests.command_lines import call_rs3gw
