@@ -77,7 +77,6 @@ def _keep_evidence(life):
             for bay in dict.fromkeys([node.system, node.database, *node.disks]):
                 for path in bay.drive.files():
                     print(bay.path.name, path.relative_to(bay.drive.root), file=names)
-                    if bay not in node.disks and (
-                        ".sqlite3" in path.name or path.suffix == ".json"
-                    ):
+                    is_own = bay not in node.disks and "before-recovery" not in str(path)
+                    if is_own and (".sqlite3" in path.name or path.suffix == ".json"):
                         (folder / path.name).write_bytes(path.read_bytes())

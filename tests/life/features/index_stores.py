@@ -53,6 +53,27 @@ def snapshot_store(life, node, store):
     with node.held_still():
         bay.snapshot = bay.drive.snapshot()
     life.state(Layouts)[bay] = _layout(life, node)
+    life.state(IndexBackups)[node] = _newest_index_backup(node)
+
+
+class IndexBackups(dict):
+    """The newest one at the time of each node's last snapshot."""
+
+
+def _newest_index_backup(node):
+    files = (path for bay in node.disks for path in bay.drive.files())
+    return max((path.name for path in files if path.suffix == ".rs3gw-region"), default="")
+
+
+@step
+def await_index_backup(life, node):
+    """Until then, the disks cannot tell that a snapshot is old: see `failing`."""
+    life.wait()
+    if not _newest_index_backup(node):
+        return
+    known = life.state(IndexBackups).get(node, "")
+    if not life.wait_until(lambda: _newest_index_backup(node) > known, INDEX_BACKUP_SECONDS):
+        members.forget_snapshots(node.site)
 
 
 class Layouts(dict):
@@ -168,8 +189,8 @@ def an_index_is_rolled_back(lot):
 @episode(lambda one: len(one.nodes()) == 1, weight=3)
 def an_old_index_is_used_for_a_while(lot):
     store, days = f"east-1 {lot.one('database', 'system')}", ["pass_hours 200", "pass_hours 2"] * 2
-    changes = ["put 1 plain d large", "put 1 sealed a same"]
-    return [f"snapshot_store {store}", *changes, "wait 1", f"store_is {store} old", *days]
+    changes = ["put 1 plain d large", "put 1 sealed a same", "await_index_backup east-1"]
+    return [f"snapshot_store {store}", *changes, f"store_is {store} old", *days]
 
 
 @episode(_keeps_index_elsewhere, weight=3)

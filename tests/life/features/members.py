@@ -110,7 +110,10 @@ def leave(life, node):
         state = "cancelled" if reply.status == 404 else reply.get("state")
         if state == "done":
             discard(life, node)
-        return state == "done" or (state in ("failed", "cancelled") and serve(node))
+        elif state == "failed" and node.post(path).is_refusal:
+            node.rest("DELETE", path)
+            return serve(node)
+        return state == "done" or (state == "cancelled" and serve(node))
 
     life.procedures[node] = has_left
 

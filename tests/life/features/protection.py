@@ -88,8 +88,10 @@ def await_rebuild(life, node):
 
 @advice("placement_broken")
 def add_the_missing_disk(life, node):
-    only_if(not life.procedures and node is min(node.site.nodes, key=lambda one: len(one.disks)))
-    if node.get("protection").get("wanted", {}).get("shortfall"):
+    only_if(not life.procedures)
+    wanted = only_if(node.get("protection"))["wanted"]
+    has_fewest = node is min(node.site.nodes, key=lambda one: len(one.disks))
+    if (wanted["shortfall"] and has_fewest) or f" to {node.node_id}" in wanted["held_back"]:
         disks.add_disk(life, node, 128)
 
 

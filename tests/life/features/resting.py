@@ -1,7 +1,8 @@
 """When accidents stop and its advice is followed, the product gets green, and has every write."""
 
+import time
 from contextlib import suppress
-from itertools import count
+from itertools import chain, count, repeat, takewhile
 from operator import attrgetter
 
 from tests.life import s3_users
@@ -69,7 +70,10 @@ def recover(life):
 
 
 def insist(life, find_problem, pauses_seconds=PAUSES_SECONDS):
-    for seconds in pauses_seconds:
+    deadline = time.monotonic() + life.world.patience_seconds
+    for seconds in chain(
+        pauses_seconds, takewhile(lambda _: time.monotonic() < deadline, repeat(0))
+    ):
         life.world.skip(seconds)
         life.wait()
         if not (problem := find_problem()):

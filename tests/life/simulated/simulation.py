@@ -30,7 +30,7 @@ def _seed_all_chance():
 
 
 class Simulation:
-    takes_turns, life_seconds_max = True, 2400
+    takes_turns, life_seconds_max, patience_seconds = True, 2400, 0
 
     def __init__(self):
         assert "rs3gw.common.clock" not in sys.modules

@@ -15,6 +15,8 @@ def _rule(*words):
 
 class RealTime:
     takes_turns, tick_seconds, life_seconds_max = False, 4, 7200
+    # It cannot skip the pauses between retries, which grow to minutes.
+    patience_seconds = 900
 
     def __init__(self):
         self.program = [sys.executable, str(Path(__file__).with_name("real_command.py"))]
