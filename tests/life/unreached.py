@@ -14,7 +14,7 @@ REASONS = {
         "step write_until_refused"
     ],
     "Only drawn lives come into the state that calls for it.": _rest(
-        """access-keys/{access_key_id}/ people/{username}/ conflicts/*/dismiss/ failures/retry
+        """conflicts/*/dismiss/ failures/retry
         quarantine/* held-changes/*/approve/ held-deletes/*/release/ encryption-keys/*/deletion/"""
     ),
     "It changes nothing that is stored.": _rest(
@@ -28,40 +28,33 @@ REASONS = {
         """buckets/ buckets/{name}/ buckets/*/settings/* cluster/healing/jobs/{id}/*
         comparisons/{id}/* jobs/{name}/*"""
     ),
-    "It needs a server of another kind: a mail server, a webhook, MinIO or an S3 provider.": [
-        *_rest("alert-channels/* alerts/* mail-server/ notification-targets/*"),
-        *_rest("imports/* minio/* storage-classes/* regions/"),
-        *_s3("PutBucketNotificationConfiguration RestoreObject"),
-    ],
+    "It needs a mail server or MinIO.": _rest("mail-server/ minio/*"),
+    "A life keeps the webhook, the alerts and the regions that it was installed with.": _rest(
+        "alert-channels/{name}/* alerts/* notification-targets/* regions/{name}/ regions/*/remove"
+    ),
     "The models of who may do what have it: tests/simulation/regions.": [
-        *_rest("grants/* openings/* people/ s3-policies/* s3-users/{user_id}/* token/ tokens/*"),
-        *_s3("*PublicAccessBlock *BucketReplication"),
+        *_rest("grants/* openings/* token/ tokens/*"),
+        *_s3("*BucketReplication"),
     ],
-    "The model knows who owns an object, and no finer rights.": [
-        *_rest("access-keys/*/rotate/ *invitations/* people/*/share/ s3-groups/* s3-sessions/*"),
-        *_s3("*BucketCors *BucketOwnershipControls Put*Acl PutBucketRequestPayment *BucketWebsite"),
-    ],
-    "The model follows the bytes of a version, and no later change of its attributes.": [
-        *_rest("buckets/*/object/ buckets/*/object/tags/"),
-        *_s3("*ObjectTagging PutObjectLegalHold PutObjectRetention"),
+    "It matters to browsers, sessions or billing, which the model lacks.": [
+        *_rest("s3-sessions/* buckets/*/object/"),
+        *_s3("*BucketCors PutBucketRequestPayment *BucketWebsite PostObject PutBucketLogging"),
     ],
     "It gives up writes on purpose, or chooses among them. The model cannot tell which.": _rest(
         """cluster/healing/damaged/* conflicts/*/keep/ conflicts/*/undo/ conflicts/settle/
-        buckets/*/conflict-resolution/ deliveries/* failures/skip evictions/
-        held-changes/*/reject/ failover/hand-over failover/release"""
+        buckets/*/conflict-resolution/ deliveries/* failures/skip evictions/ imports/*/cancel/
+        held-changes/*/reject/ failover/release"""
     ),
-    "A life keeps the link, the write mode and the features that it was installed with.": [
-        *_rest("mirrors/ mirrors/{region}* regions/{name}/ regions/*/remove rules/{name}/"),
-        *_rest("rules/*/restore buckets/*/consistency/ backups/unschedule"),
-        *_s3("DeleteBucketEncryption DeleteBucketLifecycle"),
+    "The laws rely on what it would remove or change.": [
+        *_rest("buckets/*/consistency/ backups/unschedule mirrors/*/decline mirrors/*/deletes"),
+        *_s3("DeleteBucketEncryption DeleteBucketLifecycle DeleteObjectTagging"),
     ],
-    "It has no step yet. Only tests/integration tries it, without accidents.": [
+    "It varies or undoes a request that lives make. Only tests/integration tries it.": [
         *_rest(
-            """backups/stop bandwidth/lift buckets/*/backpressure/ buckets/*/delete-guard/
-            buckets/*/delete-objects/ buckets/*/empty/ buckets/*/object/restore/ lanes/*
-            cluster/join-tokens/* cluster/links encryption-keys/{account}/{name}/
-            held-deletes/*/usual/ regions/*/key trace/copy"""
+            """cluster/join-tokens/* *invitations/* people/*/share/ held-deletes/*/usual/
+            mirrors/{region} mirrors/*/send-again rules/{name}/ rules/*/restore imports/*/pause/
+            imports/*/resume/ storage-classes/*/confirm-restore/"""
         ),
-        *_s3("DeleteBucketTagging PostObject PutBucketLogging"),
+        *_s3("DeleteBucketTagging DeleteBucketOwnershipControls RestoreObject"),
     ],
 }
