@@ -2,11 +2,21 @@
 
 import random
 import time
+from contextlib import suppress
 from functools import partial
 from hashlib import sha256
 
 from tests.life import s3_users
-from tests.life.feature_kit import advice, at_rest, early_step, episode, only_if, step, until_rest
+from tests.life.feature_kit import (
+    NotNow,
+    advice,
+    at_rest,
+    early_step,
+    episode,
+    only_if,
+    step,
+    until_rest,
+)
 from tests.life.features import busy_clients, disks, members, outages, resting
 from tests.life.s3_users import SIZES
 
@@ -33,7 +43,7 @@ def test_claim(life, site):
     guide = (node := life.rng.choice(site.nodes)).get("protection")["guide"]
     only_if(guide["disks_may_fail"] is not None and not guide["unreadable_objects"])
     working = [bay for bay in bays if bay not in life.accidents]
-    taken = _most_needed_first(life, working)[: guide["disks_may_fail"]]
+    taken = _most_needed(life, working, guide["disks_may_fail"])
     # The other site must not help.
     outages.cut_off(life, site)
     for bay in taken:
@@ -43,14 +53,18 @@ def test_claim(life, site):
         life.accidents.pop(subject)()
 
 
-def _most_needed_first(life, bays):
-    """Begin with the disks of the large object that has files on the fewest."""
+def _most_needed(life, bays, count):
+    """Choose all disks of a small object if that many have it, or else those of a large one."""
     model, bays = life.model, life.rng.sample(bays, len(bays))
     bodies = [model.possible(place)[0] for place in model.places if model.is_settled(place)]
-    hashes = [sha256(b.data).hexdigest() for b in bodies if b and b.size_bytes >= SIZES["large"]]
     held = {bay: {path.name[:64] for path in bay.drive.files()} for bay in bays}
-    holders = ([bay for bay in bays if one in held[bay]] for one in hashes)
-    return list(dict.fromkeys([*min(filter(None, holders), key=len, default=()), *bays]))
+    choices = []
+    for body in filter(None, bodies):
+        name = sha256(body.data).hexdigest()
+        holders = [bay for bay in bays if name in held[bay]]
+        if holders and (body.size_bytes >= SIZES["large"] or len(holders) <= count):
+            choices.append(holders)
+    return list(dict.fromkeys([*min(choices, key=len, default=()), *bays]))[:count]
 
 
 @early_step
@@ -115,6 +129,20 @@ def all_work_ends(life):
         for job in node.rows("cluster/healing/jobs/"):
             if job["state"] in ("queued", "running") and "regular" not in job["reason"]:
                 yield f"busy: {node} has {job}"
+
+
+class TestedPeriods(set):
+    pass
+
+
+@until_rest
+def a_finished_repair_is_tested(life):
+    tested, has_disks = life.state(TestedPeriods), any(node.disks for node in life.main.nodes)
+    if life.main.has_lost_a_store and has_disks and life.model.period not in tested:
+        tested.add(life.model.period)
+        with suppress(NotNow):
+            test_claim(life, life.main)
+            yield "busy: the disks have just come back from a test"
 
 
 @at_rest
