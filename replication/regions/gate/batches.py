@@ -288,8 +288,9 @@ class Gate:
     def _check_key_change(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:
         decision = self._decide(event)
         if self._mirror is not None:
-            # Before a refusal: another account may have the name of the deleted bucket by now.
-            if entry_conversion.is_copy(event) and self._is_deleted_for_good(event, self._mirror):
+            # It is refused if another account has the name of the deleted bucket by now.
+            may_be_late = entry_conversion.is_copy(event) or isinstance(decision, Refusal)
+            if may_be_late and self._is_deleted_for_good(event, self._mirror):
                 return Refusal("superseded")
             event = mirror_changes.with_notified_mark(event)
         if isinstance(decision, Refusal):
