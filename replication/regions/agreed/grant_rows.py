@@ -18,6 +18,8 @@ from replication.log.writes.register_writes import write_register
 from replication.models import ClaimedBucket, ReplicationGrant, Unsent
 from rs3gw.common import clock
 from rs3gw.common.slots import Slot
+from rs3gw.storage.clock_shards import CONTROL_SHARD
+from rs3gw.storage.rows import observe_clock
 
 GRANT_SCOPE = "replication_grant"
 CLAIM_SCOPE = "claimed_bucket"
@@ -81,6 +83,8 @@ def publish_unsent(*, author: str = "") -> bool:
         for key in list(rows.values_list("pk", flat=True)):
             # Read again, because an admin may have changed it meanwhile.
             with transaction.atomic():
+                # An arriving grant takes these two locks in the same order.
+                observe_clock(CONTROL_SHARD, 0)
                 for row in rows.select_for_update().filter(pk=key):
                     _publish_row(row, author)
     return True
