@@ -22,13 +22,12 @@ from cluster.services.member_table import REMOVED_WHILE_DOWN
 from replication.core.events import ReplicationEvent
 from replication.log import bucket_owners, entry_conversion, event_log
 from replication.log.core.applied_by_all import may_evict
-from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.errors import ControlError
+from replication.log.receiving.applied_events import close_gap
 from replication.log.sending import lanes
 from replication.log.status import member_progress, selectors
 from replication.log.writes import write_modes
 from replication.models import (
-    AppliedActor,
     DestinationKind,
     Eviction,
     QuarantinedVersion,
@@ -262,15 +261,6 @@ def _close_gaps(ranges: list[tuple[int, int, int]]) -> None:
     for actor, low, high in ranges:
         close_gap(actor, low, high)
         absent_changes.record(actor, low, high)
-
-
-def close_gap(actor: int, low: int, high: int) -> None:
-    """Count a writer's changes that will never arrive as applied; needs a transaction."""
-    row, _ = AppliedActor.objects.select_for_update().get_or_create(actor=actor)
-    ranges = AppliedRanges.from_json({"frontier": row.frontier, "islands": row.islands})
-    state = ranges.add_through(low, high).to_json()
-    row.frontier, row.islands = state["frontier"], state["islands"]
-    row.save(update_fields=["frontier", "islands"])
 
 
 def accept_quarantined(row: QuarantinedVersion, *, author: str) -> None:

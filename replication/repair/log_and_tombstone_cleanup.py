@@ -38,6 +38,7 @@ from replication.log.core.applied_by_all import (
     exceeded_limit,
     remote_writers,
 )
+from replication.log.receiving.applied_events import close_gap
 from replication.log.registers import REVISIONS_KEPT
 from replication.log.sending import lanes, paused_rules
 from replication.log.status import failures, member_progress, selectors
@@ -204,7 +205,7 @@ def _close_remote_gaps(region: RegionProgress) -> None:
             )
         closed = region.common.settled.get(actor, 0)
         if not region.common.silent and row.frontier < closed:
-            commit.run(partial(eviction.close_gap, actor, 1, closed))
+            commit.run(partial(close_gap, actor, 1, closed))
 
 
 def _purge_revisions() -> int:

@@ -14,9 +14,9 @@ from cluster import last_members
 from cluster.core.node import NodeInfo
 from cluster.rpc import call_many
 from replication.log.member_endpoints import FRONTIER, FrontierQuery
+from replication.log.receiving.applied_events import close_gap
 from replication.log.sending.event_transport import parse_frontiers
 from replication.log.status import selectors
-from replication.repair.eviction import close_gap
 from rs3gw.common import identity, ids, shared_state
 from rs3gw.common.identity import Identity
 from rs3gw.common.prepared_query import prepared

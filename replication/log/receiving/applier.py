@@ -5,7 +5,6 @@ arrives again, in part or in another order, changes nothing. An event that canno
 not stop the others. Events of other regions pass a `Gate` first.
 """
 
-import json
 import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import nullcontext, suppress
@@ -44,7 +43,7 @@ from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.core.batch_encoding import Batch, ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.notification_hooks import NOTIFY
-from replication.log.receiving import future_changes, stand_ins, wanted_bodies
+from replication.log.receiving import applied_events, future_changes, stand_ins, wanted_bodies
 from replication.log.receiving.attached_bodies import Arrivals
 from replication.log.receiving.body_receivers import found_at_members
 from replication.log.region_hooks import Gate
@@ -83,25 +82,8 @@ SETTING_NAMES = {
 }
 # Repairs rows of the index that this process found damaged.
 repair_damaged_rows: Slot[[], object] = Slot()
-_LOAD = (
-    "SELECT actor, frontier, islands FROM replication_appliedactor WHERE actor IN ({marks}) "
-    "ORDER BY actor"
-)
-_SAVE = (
-    "INSERT INTO replication_appliedactor AS known (actor, frontier, islands, is_remote, region, "
-    "settled, events_applied, last_applied_at) VALUES (%s, %s, %s, %s, %s, 0, %s, %s) "
-    "ON CONFLICT (actor) DO UPDATE SET frontier = excluded.frontier, islands = excluded.islands, "
-    "events_applied = known.events_applied + excluded.events_applied, "
-    "last_applied_at = COALESCE(excluded.last_applied_at, known.last_applied_at), "
-    "is_remote = known.is_remote OR excluded.is_remote, "
-    "region = CASE WHEN excluded.is_remote THEN excluded.region ELSE known.region END"
-)
 _OTHER_LANE = (
     "SELECT 1 FROM replication_lane WHERE destination_kind = 'member' OR destination <> %s"
-)
-_NOTE_SETTLED = (
-    "UPDATE replication_appliedactor SET settled = %s "
-    "WHERE actor = %s AND is_remote AND settled < %s"
 )
 
 
@@ -370,7 +352,7 @@ def _apply_all(
     results: list[ItemResult] = []
     shards: set[int] = set()
     regions = {event.actor: event.origin_region for event in events}
-    ranges = _load_ranges(set(regions))
+    ranges = applied_events.lock_and_load(regions)
     new: dict[int, set[int]] = {actor: set() for actor in ranges}
     observe_clocks(events)
     state.has_savepoints = has_savepoints
@@ -401,9 +383,9 @@ def _apply_all(
         results.append(result)
         if shard is not None:
             shards.add(shard)
-    frontiers = _save_ranges(ranges, new, regions)
+    frontiers = applied_events.save(ranges, new, regions)
     for actor, seq in state.sent_through.items():
-        database.execute(_NOTE_SETTLED, (seq, actor, seq))
+        applied_events.record_settled(actor, seq)
     return _Applied(results, shards, frontiers)
 
 
@@ -683,46 +665,3 @@ def merge_in_bulk(
         if place is not None and not place.depends_on_objects() and event.key not in mixed:
             entries.append(entry_conversion.entry_from_event(event, place.bucket))
     return versions.merge_in_bulk(entries, inline, may_replace=may_replace)
-
-
-def _load_ranges(actors: set[int]) -> dict[int, AppliedRanges]:
-    """Return the applied ranges of these writers; their rows stay locked until the commit."""
-    if not actors:
-        return {}
-    statement = _LOAD.format(marks=", ".join(["%s"] * len(actors)))
-    # SQLite has one writer at a time anyway.
-    lock = " FOR UPDATE" if database.thread_connection().features.has_select_for_update else ""
-    ranges = dict.fromkeys(actors, AppliedRanges())
-    for actor, frontier, islands in database.fetch_all(statement + lock, sorted(actors)):
-        found = () if islands == "[]" else tuple(map(tuple, json.loads(islands)))
-        ranges[actor] = AppliedRanges(frontier, found)
-    return ranges
-
-
-def _save_ranges(
-    ranges: Mapping[int, AppliedRanges], new: Mapping[int, set[int]], regions: Mapping[int, str]
-) -> dict[int, int]:
-    """Add the `new` numbers of each writer to the `ranges` that were applied before, and save them.
-
-    A writer of another region gets a row even if nothing of it was applied: its region may ask.
-    Return the frontiers.
-    """
-    now = clock.utcnow()
-    frontiers = {actor: before.frontier for actor, before in ranges.items()}
-    for actor, before in ranges.items():
-        region, seqs = regions[actor], new[actor]
-        is_remote = region != settings.RS3GW_REGION
-        if seqs or is_remote:
-            applied = before.add_all(seqs)
-            frontiers[actor] = applied.frontier
-            values = (
-                actor,
-                applied.frontier,
-                json.dumps(applied.islands) if applied.islands else "[]",
-                is_remote,
-                region if is_remote else "",
-                len(seqs),
-                now if seqs else None,
-            )
-            database.execute(_SAVE, values)
-    return frontiers

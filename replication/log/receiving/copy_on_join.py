@@ -23,7 +23,6 @@ from replication.core.events import ReplicationEvent
 from replication.core.register_merging import times_of
 from replication.log import bucket_state, entry_conversion, register_store, registers
 from replication.log.bucket_state import BucketResolver
-from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.core.batch_encoding import Batch, decode_batch, encode_batch
 from replication.log.member_endpoints import (
     ENTRY_PAGE,
@@ -32,7 +31,7 @@ from replication.log.member_endpoints import (
     PageQuery,
     RegisterQuery,
 )
-from replication.log.receiving import applier, future_changes
+from replication.log.receiving import applied_events, applier, future_changes
 from replication.log.sending.event_transport import bucket_records, creation_record
 from replication.log.status import selectors
 from replication.models import AppliedActor
@@ -338,13 +337,6 @@ def _merge_revisions(record: Mapping[str, Any]) -> None:
 
 def _adopt_frontiers(frontiers: Mapping[str, int]) -> None:
     own_writers = {identity.load().actor | shard for shard in range(clock_shards.shard_count())}
-    for text, frontier in frontiers.items():
-        actor = int(text)
-        if actor in own_writers or frontier <= 0:
-            continue
-        row, _ = AppliedActor.objects.get_or_create(actor=actor)
-        ranges = AppliedRanges.from_json({"frontier": row.frontier, "islands": row.islands})
-        state = ranges.add_through(1, frontier).to_json()
-        row.frontier, row.islands = state["frontier"], state["islands"]
-        row.last_applied_at = clock.utcnow()
-        row.save()
+    for actor, frontier in sorted((int(text), seq) for text, seq in frontiers.items()):
+        if actor not in own_writers and frontier > 0:
+            applied_events.close_gap(actor, 1, frontier)
