@@ -9,8 +9,8 @@ from replication.clocks.core.clock_history import Reading
 from replication.models import ClockReading
 from rs3gw.common import clock, database
 from rs3gw.common.prepared_query import prepared
-from rs3gw.storage import clock_shards, commit
-from rs3gw.storage.rows import observe_clock
+from rs3gw.storage import commit
+from rs3gw.storage.rows import observe_all_clocks
 
 READINGS_MAX = 50
 TOLERANCE_MS_MIN = 2000
@@ -58,8 +58,7 @@ def record_jump() -> bool:
     def store() -> None:
         if now.is_set_back:
             # So every timestamp of the new period is above all earlier ones.
-            for shard in range(clock_shards.shard_count()):
-                observe_clock(shard, now.newest_hlc)
+            observe_all_clocks(now.newest_hlc)
         row = ClockReading.objects.create(**asdict(now))
         ClockReading.objects.filter(pk__lte=row.pk - READINGS_MAX).delete()
 

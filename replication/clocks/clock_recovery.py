@@ -18,7 +18,7 @@ from replication.models import Delivery, DeliveryState, Lane, ReplicationRegion
 from rs3gw.common import cache, clock, shared_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
-from rs3gw.storage import clock_shards, rows
+from rs3gw.storage import rows
 
 logger = logging.getLogger(__name__)
 
@@ -83,8 +83,7 @@ def _correct(votes: Votes, *, is_at_once: bool) -> int:
     ahead = format_duration(clock_readings.ahead_ms() / 1000)
     # One transaction, however long: between two, a key's versions would be in the wrong order.
     with transaction.atomic():
-        for shard in range(clock_shards.shard_count()):
-            rows.observe_clock(shard, 0)
+        rows.lock_all_shards()
         mapping = _plan(votes, is_at_once=is_at_once)
         stored_dates.correct(mapping)
         moved = stored_timestamps.correct(mapping)

@@ -143,7 +143,7 @@ def _recompute_latest(bucket_id: int, key: str) -> None:
 
 def _lock_key(bucket_id: int, key: str) -> None:
     name = Bucket.objects.filter(pk=bucket_id).values_list("name", flat=True).first() or ""
-    rows.observe_clock(clock_shards.shard_of(name, key), 0)
+    rows.lock_shard(clock_shards.shard_of(name, key))
 
 
 def _damaged_rows_of_key(row: database.Row) -> list[database.Row]:

@@ -22,7 +22,7 @@ from rs3gw.notifications.core.event_filters import Rule, parse_rules
 from rs3gw.notifications.core.event_messages import EventFacts
 from rs3gw.notifications.models import LogScan, NotificationTarget
 from rs3gw.notifications.queue import Item
-from rs3gw.storage import clock_shards, commit, rows, selectors
+from rs3gw.storage import commit, rows, selectors
 from rs3gw.storage.core.attribute_merging import TierMark
 from rs3gw.storage.core.objects import MODIFIED_MS
 from rs3gw.storage.core.siblings import Stamp
@@ -61,8 +61,7 @@ def schedule_scan(stamp: Stamp, *, bucket: str = "", target: str = "") -> None:
     if is_own or not ClockShard.objects.filter(position__gt=0).exists():
         return
     # Wait for running writes. All later ones see what this transaction stores.
-    for shard in range(clock_shards.shard_count()):
-        rows.observe_clock(shard, 0)
+    rows.lock_all_shards()
     last_id = ReplicationEventRecord.objects.aggregate(last=Max("pk"))["last"] or 0
     LogScan.objects.create(bucket=bucket, target=target, since_hlc=stamp.hlc, last_id=last_id)
 

@@ -37,7 +37,7 @@ from rs3gw.people.core.roles import Role
 from rs3gw.people.models import Person
 from rs3gw.shared_people import sign_on_registers, token_registers
 from rs3gw.storage.clock_shards import CONTROL_SHARD
-from rs3gw.storage.rows import observe_clock
+from rs3gw.storage.rows import lock_shard
 
 PURPOSE = PERSON_SCOPE
 PERMISSION_FIELDS = ("is_active", "is_staff", "is_superuser")
@@ -93,7 +93,7 @@ def publish_changes() -> list[ReplicationEvent]:
     # The audit log has these changes already, so the ones gathered here are dropped.
     with audit_trail.collect_changes(), transaction.atomic():
         # An arriving person takes these two locks in the same order.
-        observe_clock(CONTROL_SHARD, 0)
+        lock_shard(CONTROL_SHARD)
         list(User.objects.select_for_update().order_by("pk"))
         return [event for change in _pending_changes() if (event := change())]
 

@@ -28,6 +28,7 @@ from rs3gw.common.database import (
 )
 from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage import damaged_rows
+from rs3gw.storage.clock_shards import shard_count
 from rs3gw.storage.core import row_sums
 from rs3gw.storage.core.copy_wanted import STAND_IN
 from rs3gw.storage.core.objects import (
@@ -156,6 +157,20 @@ def allocate_position(shard: int) -> int:
 def observe_clock(shard: int, remote_hlc: int) -> None:
     """Raise a shard's clock to a remote timestamp, and lock the shard until commit."""
     execute(_OBSERVE, (remote_hlc, remote_hlc, shard))
+
+
+def observe_all_clocks(remote_hlc: int) -> None:
+    for shard in range(shard_count()):
+        observe_clock(shard, remote_hlc)
+
+
+def lock_shard(shard: int) -> None:
+    """Keep other changes out of a shard until commit. Lock shards before the rows they order."""
+    execute(_OBSERVE, (0, 0, shard))
+
+
+def lock_all_shards() -> None:
+    observe_all_clocks(0)
 
 
 def read_siblings(bucket_id: int, key: str) -> list[Sibling]:

@@ -272,7 +272,7 @@ def _lock(bucket_id: int, key: str) -> None:
     row = database.fetch_one("SELECT name FROM storage_bucket WHERE id = %s", (bucket_id,))
     if row is None:
         raise Bucket.DoesNotExist
-    rows.observe_clock(shard_of(row[0], key), 0)
+    rows.lock_shard(shard_of(row[0], key))
 
 
 def remove_rows(bucket_id: int, key: str, row_ids: Collection[int]) -> None:

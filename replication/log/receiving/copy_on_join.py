@@ -271,8 +271,7 @@ def _observe_clocks(times: Iterable[int]) -> None:
     """Order this node's later changes after these, even if its clock is behind."""
     limit = future_changes.newest_hlc()
     if newest := max((one for one in times if one <= limit), default=0):
-        for shard in range(clock_shards.shard_count()):
-            commit.run(partial(rows.observe_clock, shard, newest))
+        commit.run(partial(rows.observe_all_clocks, newest))
 
 
 def adopt_frontiers(frontiers: Mapping[str, int]) -> None:

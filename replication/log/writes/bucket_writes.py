@@ -135,8 +135,7 @@ def delete_bucket(*, bucket: Bucket) -> None:
 
     def check() -> int:
         # Lock every shard, so that no object is written to the bucket at the same time.
-        for other in range(clock_shards.shard_count()):
-            rows.observe_clock(other, 0)
+        rows.lock_all_shards()
         if not selectors.is_bucket_empty(bucket):
             raise BucketNotEmpty
         if bucket.history:

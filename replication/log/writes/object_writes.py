@@ -240,7 +240,7 @@ def write_entries(bucket: Bucket, key: str, make: EntriesFactory, inline: bytes 
     shard, node = clock_shards.shard_of(bucket.name, key), identity.load().node_id
 
     def change() -> list[ReplicationEvent]:
-        rows.observe_clock(shard, 0)
+        rows.lock_shard(shard)
         current, events = current_bucket(bucket), list[ReplicationEvent]()
         write_holds.check_accepts_writes(current)
         for entry in make(current):
@@ -418,7 +418,7 @@ def _store_deletes(
     bucket: Bucket, shard: int, deletes: Sequence[DeleteRequest]
 ) -> Iterator[list[_StoredDelete | None]]:
     """Yield an item for each delete, group by group; None for a refused one."""
-    rows.observe_clock(shard, 0)
+    rows.lock_shard(shard)
     current = None
     while deletes:
         # A bucket that was deleted elsewhere may end with its last object.

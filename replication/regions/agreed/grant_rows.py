@@ -19,7 +19,7 @@ from replication.models import ClaimedBucket, ReplicationGrant, Unsent
 from rs3gw.common import clock
 from rs3gw.common.slots import Slot
 from rs3gw.storage.clock_shards import CONTROL_SHARD
-from rs3gw.storage.rows import observe_clock
+from rs3gw.storage.rows import lock_shard
 
 GRANT_SCOPE = "replication_grant"
 CLAIM_SCOPE = "claimed_bucket"
@@ -84,7 +84,7 @@ def publish_unsent(*, author: str = "") -> bool:
             # Read again, because an admin may have changed it meanwhile.
             with transaction.atomic():
                 # An arriving grant takes these two locks in the same order.
-                observe_clock(CONTROL_SHARD, 0)
+                lock_shard(CONTROL_SHARD)
                 for row in rows.select_for_update().filter(pk=key):
                     _publish_row(row, author)
     return True

@@ -30,7 +30,7 @@ from rs3gw.common import clock, database, hlc
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError
 from rs3gw.common.prepared_query import prepared
-from rs3gw.storage import clock_shards, rows, short_transactions
+from rs3gw.storage import rows, short_transactions
 
 CREDENTIALS = "s3-credentials"
 
@@ -170,9 +170,8 @@ def write_rule(name: str, value: RuleValue, *, home: str = "", since_ms: int = 0
         rule = rules.create(name=name, **columns)
     else:
         rule, _ = rules.update_or_create(name=name, defaults=columns)
-    for shard in range(clock_shards.shard_count()):
-        # Later local writes are ordered after the edit, regardless of clock skew.
-        rows.observe_clock(shard, hlc.pack(places_since_ms))
+    # Later local writes are ordered after the edit, regardless of clock skew.
+    rows.observe_all_clocks(hlc.pack(places_since_ms))
     if stored is not None or rule.is_paused:
         paused_rules.apply_pause_state(rule)
     saved = rule.to_rule()

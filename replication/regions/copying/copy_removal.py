@@ -92,7 +92,7 @@ def _write_tombstone(bucket: Bucket, item: Item) -> int | None:
     """Write a tombstone unless the version exists again; return the event's shard."""
     shard = clock_shards.shard_of(bucket.name, item.key)
     # This locks the key until the transaction ends.
-    rows.observe_clock(shard, 0)
+    rows.lock_shard(shard)
     if key_heads.read_version(bucket.pk, item.key, item.version_id):
         return None
     stamp, position = rows.allocate_stamp(shard, clock.now_ms())

@@ -228,7 +228,7 @@ def _rewrite_deleted_object(event: ReplicationEvent) -> int | None:
 def _rewrite_object(bucket: Bucket, event: ReplicationEvent) -> bool:
     shard = clock_shards.shard_of(bucket.name, event.key)
     # Keeps writers of the key out until the transaction ends.
-    rows.observe_clock(shard, 0)
+    rows.lock_shard(shard)
     heads = key_heads.read_heads(bucket.pk, event.key, [event.version_id])
     values = [v for v in heads if not v.is_tombstone]
     if event.kind != EventKind.PUT_DELETE_MARKER:

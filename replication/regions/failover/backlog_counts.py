@@ -70,8 +70,7 @@ class BacklogCounts:
 def wait_for_open_writes() -> None:
     """Return when the transactions that began before a write hold have ended."""
     with transaction.atomic():
-        for shard in range(clock_shards.shard_count()):
-            rows.observe_clock(shard, 0)
+        rows.lock_all_shards()
 
 
 def count_backlog(region: str) -> BacklogCounts:

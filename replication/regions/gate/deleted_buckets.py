@@ -254,8 +254,7 @@ def _delete(
     seen: VectorClock,
     deleted_hlc: int,
 ) -> bool:
-    for other in range(clock_shards.shard_count()):
-        rows.observe_clock(other, 0)
+    rows.lock_all_shards()
     deleted = [str(one.incarnation) for one in _deleted_generations(bucket, deleted_hlc)]
     is_same = set(bucket_state.undeleted_generations(bucket)) == set(generations)
     if (

@@ -202,7 +202,7 @@ def _restore_key(
 ) -> None:
     key, seen = Deleted.of(kept[0]).key, VectorClock()
     # Keeps writers of the key out until the transaction ends.
-    rows.observe_clock(clock_shards.shard_of(bucket.name, key), 0)
+    rows.lock_shard(clock_shards.shard_of(bucket.name, key))
     _require_same(bucket, selectors.find_bucket(bucket.name))
     deleted, markers = list[Entry](), list[Entry]()
     for entry in kept:

@@ -85,7 +85,7 @@ def _write_marks(change: Change, delete: ReplicationEvent) -> int:
     """Change the marks for one delete; return the shard of the log that has the events."""
     shard = clock_shards.shard_of(delete.bucket, delete.key)
     # Keeps writers of the key out until the transaction ends.
-    rows.observe_clock(shard, 0)
+    rows.lock_shard(shard)
     node, region = identity.load().node_id, settings.RS3GW_REGION
     for bucket, entry, value in _changes(delete, change):
         stamp, position = rows.allocate_stamp(shard, clock.now_ms())

@@ -123,7 +123,7 @@ def write_mark(entry: Entry, mark: TierMark) -> bool:
     target = StorageClass.objects.select_for_update().filter(uid=mark.uid, brings_back=False)
 
     def change() -> bool:
-        rows.observe_clock(shard, 0)
+        rows.lock_shard(shard)
         is_next = tier_mark(entry.actor, entry.seq).move == mark.move - 1
         if (
             not is_next
