@@ -111,9 +111,15 @@ def _find_generation_or_lock_name(name: str, incarnation: str) -> Bucket | None:
     """
     row = storage_selectors.find_exact_incarnation(incarnation)
     if row is None and connection.vendor == "postgresql":
-        fetch_one(_LOCK_NAME, (_base_name(name, incarnation),))
+        _lock_name(_base_name(name, incarnation))
         row = storage_selectors.find_exact_incarnation(incarnation)
     return row
+
+
+def _lock_name(name: str) -> None:
+    """Keep others from computing the rows of a name, which changes in any shard may do."""
+    if connection.vendor == "postgresql":
+        fetch_one(_LOCK_NAME, (name,))
 
 
 def _is_unused_name(name: str, incarnation: str) -> bool:
@@ -315,6 +321,7 @@ def served_since_hlc(bucket: Bucket) -> int:
 
 def recompute_bucket_rows(name: str) -> None:
     """Recompute the bucket rows of a name from all its known generations."""
+    _lock_name(name)
     similar = Bucket.objects.filter(Q(name=name) | Q(name__range=conflict_name_range(name)))
     rows = {str(row.incarnation): row for row in similar if base_name(row) == name}
     known = [_generation_from_row(row, name) for row in rows.values()]
@@ -371,12 +378,22 @@ def _save_family_rows(family: BucketFamily, rows: Mapping[str, Bucket], name: st
         state=BucketState(str(family.standing)),
         alias_of=None,
         settings_revision=F("settings_revision") + 1,
-        **columns_from_settings([rows[one] for one in undeleted or [family.home]]),
+        **_columns_from_settings([rows[one] for one in undeleted or [family.home]]),
     )
     write_holds.update_bucket(shown, family.owner)
 
 
-def columns_from_settings(counted: Iterable[Bucket]) -> dict[str, str]:
+def update_setting_columns(generation: Bucket) -> None:
+    """Update a bucket's row after a setting of one of its generations has changed."""
+    _lock_name(base_name(generation))
+    home = _load_primary_row(str(generation.incarnation))
+    Bucket.objects.filter(pk=home.pk).update(
+        settings_revision=F("settings_revision") + 1,
+        **_columns_from_settings(undeleted_generations(home)),
+    )
+
+
+def _columns_from_settings(counted: Iterable[Bucket]) -> dict[str, str]:
     """Return the settings that are also columns of a bucket's row, from the generations given."""
     values = registers.settings_of(*counted).read_all()
     texts = {

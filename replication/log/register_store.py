@@ -14,10 +14,11 @@ from replication.log.registers import Kind, Value, defined_kinds, kind_of
 from replication.models.register import Register, RegisterRevision
 from rs3gw.common import clock, database
 from rs3gw.common.logs import audit_trail
+from rs3gw.storage import rows
+from rs3gw.storage.clock_shards import CONTROL_SHARD
 from rs3gw.storage.core.siblings import Stamp
 
 _EXISTS = "SELECT 1 FROM replication_register WHERE scope = %s AND name = %s"
-_LOCK = "SELECT pg_advisory_xact_lock(hashtext(%s), hashtext(%s))"
 
 
 def merged_scopes() -> list[str]:
@@ -50,6 +51,7 @@ def replicated_registers() -> QuerySet[Register]:
 
 def write_local(scope: str, name: str, value: Value, author: str) -> None:
     """Write a register that is not replicated, in the caller's transaction."""
+    rows.lock_shard(CONTROL_SHARD)
     write(
         scope,
         name,
@@ -60,10 +62,7 @@ def write_local(scope: str, name: str, value: Value, author: str) -> None:
 
 
 def write(scope: str, name: str, value: Value, *, stamp: Stamp, author: str) -> bool:
-    """Merge a value into a register, in the caller's transaction; return whether it wins."""
-    if database.thread_connection().vendor == "postgresql":
-        # A repair merges without the lock of a shard, and could overwrite a newer value.
-        database.execute(_LOCK, (scope, name))
+    """Merge a value into a register, with its shard locked; return whether it wins."""
     register = None
     if database.fetch_one(_EXISTS, (scope, name)):
         register = Register.objects.filter(scope=scope, name=name).first()

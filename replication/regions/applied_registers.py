@@ -2,8 +2,6 @@
 
 from dataclasses import replace
 
-from django.db.models import F
-
 from replication.core.register_sharing import Secrets, Sharing
 from replication.log import bucket_state, registers
 from replication.log.sending import throttling
@@ -22,7 +20,7 @@ from replication.regions.core.shares import REGION_SCOPE, Share, parse_shares
 from replication.regions.grants import earlier_rules
 from rs3gw.common import cache, clock
 from rs3gw.common.crypto import secretbox
-from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import find_exact_incarnation
 
 
 def apply_setting(name: str, value: registers.SettingValue | None) -> None:
@@ -31,14 +29,8 @@ def apply_setting(name: str, value: registers.SettingValue | None) -> None:
     Every write needs versioning, quota and conflict strategy, so the row has copies of them.
     """
     incarnation = name.rpartition("/")[0].partition(":")[2]
-    bucket = Bucket.objects.select_related("alias_of").filter(incarnation=incarnation).first()
-    if bucket is None:
-        return
-    home = bucket_state.primary_row(bucket)
-    columns = bucket_state.columns_from_settings(bucket_state.undeleted_generations(home))
-    Bucket.objects.filter(pk=home.pk).update(
-        settings_revision=F("settings_revision") + 1, **columns
-    )
+    if generation := find_exact_incarnation(incarnation):
+        bucket_state.update_setting_columns(generation)
 
 
 def apply_region(name: str, value: RegionValue | None) -> None:

@@ -7,7 +7,7 @@ copied.
 """
 
 import logging
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -250,7 +250,8 @@ def merge_page(batch: Batch) -> None:
 
 def merge_control_snapshot(snapshot: Mapping[str, Any]) -> None:
     """Merge the writers, buckets and registers of another node, a few at a time."""
-    _observe_clocks(record["hlc"] for record in snapshot["registers"])
+    limit = future_changes.newest_hlc()
+    newest = max((one["hlc"] for one in snapshot["registers"] if one["hlc"] <= limit), default=0)
     steps: list[Callable[[], None]] = [
         *(partial(_merge_remote_writer, *item) for item in snapshot.get("remote", {}).items()),
         *(partial(_merge_bucket, record) for record in snapshot["buckets"]),
@@ -260,18 +261,17 @@ def merge_control_snapshot(snapshot: Mapping[str, Any]) -> None:
             if registers.is_defined(record["scope"])
         ),
     ]
+
+    def merge(some: Sequence[Callable[[], None]]) -> Iterator[list[None]]:
+        # As for arriving events: other changes wait, and are then ordered after these.
+        rows.observe_all_clocks(newest)
+        return ([step()] for step in some)
+
     if len(steps) <= ATOMIC_STEPS_MAX:
         # A request that waits for one bucket must not see it without its policy.
-        commit.run(lambda: [step() for step in steps])
+        commit.run(lambda: list(merge(steps)))
     else:
-        short_transactions.run_each(steps, lambda step: step())
-
-
-def _observe_clocks(times: Iterable[int]) -> None:
-    """Order this node's later changes after these, even if its clock is behind."""
-    limit = future_changes.newest_hlc()
-    if newest := max((one for one in times if one <= limit), default=0):
-        commit.run(partial(rows.observe_all_clocks, newest))
+        short_transactions.run_in_batches(steps, merge)
 
 
 def adopt_frontiers(frontiers: Mapping[str, int]) -> None:
