@@ -100,6 +100,7 @@ def remove_copy(name: str) -> None:
         if seconds := usage.of_bucket(bucket).version_count // REREAD_ROWS_PER_SECOND:
             _paused_until[name] = clock.monotonic() + seconds
         return
+    seen = seen.merge(_replaced_changes(bucket, held))
     kept_versions.ensure_store()
     incarnation = str(deleted[-1].incarnation)
     wave = wave_registers.record_arrival(bucket, incarnation, held["region"], pause_ms=None)
@@ -201,20 +202,33 @@ def _has_locks(bucket: Bucket) -> bool:
     return any(locks.describe_lock(lock, now) for lock in found.iterator())
 
 
+def _context_of(held: HeldValue) -> VectorClock:
+    """Return the changes that the deletion knew of, as the other region says."""
+    event = ReplicationEvent.from_wire(held["event"]) if "event" in held else None
+    return VectorClock.from_json(
+        event.payload.get("context", {}) if event else held.get("seen", {})
+    )
+
+
 def _deleted_changes(bucket: Bucket, held: HeldValue, *, is_made_again: bool) -> VectorClock:
     """Return a clock that covers this node's rows of the deleted bucket."""
     earlier = Q(hlc__lte=held["hlc"])
-    context = held.get("seen", {})
-    if "event" in held:
-        context = ReplicationEvent.from_wire(held["event"]).payload.get("context", {})
-        if is_made_again:
-            # A node whose clock is behind may have written to the new bucket.
-            earlier = Q(hlc__lte=held["hlc"] - _skew_hlc())
+    if is_made_again and "event" in held:
+        # A node whose clock is behind may have written to the new bucket.
+        earlier = Q(hlc__lte=held["hlc"] - _skew_hlc())
     # A write in this region may never have reached the one that deleted the bucket.
     earlier &= ~Q(origin_region=settings.RS3GW_REGION)
-    earlier |= bucket_rows.covered_by_clock(VectorClock.from_json(context))
+    earlier |= bucket_rows.covered_by_clock(_context_of(held))
     found = ObjectVersion.objects.filter(earlier, bucket=bucket).order_by()
     return VectorClock(dict(found.values_list("actor").annotate(last=Max("seq"))))
+
+
+def _replaced_changes(bucket: Bucket, held: HeldValue) -> VectorClock:
+    """Return the writes that those rows have replaced, which a member may have or still get."""
+    history = bucket_rows.combined_history(bucket)
+    replaced = {actor: min(seq, history.get(actor, 0)) for actor, seq in _context_of(held).items()}
+    # The other region must not delete what this one has yet to write.
+    return bucket_state.delete_context(VectorClock(replaced), {}) or VectorClock()
 
 
 def _keep_versions(wave: Wave, bucket: Bucket, ids: Sequence[int], deleted_hlc: int) -> bool:

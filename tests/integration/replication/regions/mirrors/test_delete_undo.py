@@ -13,8 +13,8 @@ from django.test import Client
 from replication.core.job_state import JobSpec
 from replication.jobs import controls
 from replication.log import event_log
-from replication.log.core.batch_encoding import Batch, ItemResult
-from replication.log.receiving import applier
+from replication.log.core.batch_encoding import Batch, ItemResult, decode_batch
+from replication.log.receiving import applier, copy_on_join
 from replication.regions.agreed import mirror_terms
 from replication.regions.delete_undo import undoing
 from replication.regions.delete_undo.tasks import work_on_kept_deletes
@@ -23,11 +23,12 @@ from replication.regions.gate.batches import Gate
 from replication.regions.kept_deletes import undo_choice, wave_registers
 from replication.regions.kept_deletes.core import key_plan
 from replication.regions.mirrors import missed_deletions
-from rs3gw.common import clock
+from replication.repair import writer_ids
+from rs3gw.common import clock, identity
 from rs3gw.people import services as people
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
-from rs3gw.storage.models import InlineBody, ObjectVersion
+from rs3gw.storage.models import Bucket, InlineBody, ObjectVersion
 from tests import collector
 from tests.integration.replication.regions.mirrors.contents import ALICE, HOLD, TAGS, contents
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
@@ -396,6 +397,43 @@ def test_member_keeps_an_object_that_the_receiving_node_lacked(mirrored, tmp_pat
         applier.apply_batch(batch, applier.Sender(node_id="first", region=EU))
     work(member)
     assert (shown(member), waves(member)[0]["sample"]) == ("bcd", ["a"])
+
+
+def test_late_write_of_another_writer_brings_no_deleted_bucket_back(mirrored):
+    us, eu = mirrored
+    with eu.entered():
+        late = decode_batch(copy_on_join.encode_page(0))
+    with us.entered():
+        writer_ids.renew_writer_id()
+    delete(us, KEYS)
+    work(us, eu)
+    assert us.delete("files") == 204
+    work(us, eu)
+
+    with eu.entered():
+        # A member that has joined since has none of its tombstones.
+        ObjectVersion.objects.filter(bucket__name="files").delete()
+        copy_on_join.merge_entries(late)
+
+    assert eu.s3(ALICE, "HEAD", "/files").status == 404
+
+
+def test_deletion_cannot_cover_what_the_standby_has_yet_to_write(mirrored):
+    us, eu = mirrored
+    with eu.entered():
+        future = {str(identity.load().actor): 10**9}
+    delete(us, KEYS)
+    work(us, eu)
+    for region in mirrored:
+        with region.entered():
+            tombstones = ObjectVersion.objects.filter(bucket__name="files")
+            tombstones.update(context=future, listed_sum=None, entry_sum=None)
+    assert us.delete("files") == 204
+    work(us, eu)
+
+    with eu.entered():
+        deleted = Bucket.objects.get(name="files", state="deleted")
+    assert not deleted.delete_context.keys() & future.keys()
 
 
 def test_object_behind_an_undone_marker_gains_no_readers(mirrored):
