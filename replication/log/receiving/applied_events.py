@@ -44,37 +44,38 @@ def lock_and_load(actors: Collection[int]) -> dict[int, AppliedRanges]:
 
 
 def save(
-    ranges: Mapping[int, AppliedRanges], new: Mapping[int, set[int]], regions: Mapping[int, str]
+    ranges: Mapping[int, AppliedRanges],
+    new: Mapping[int, set[int]],
+    regions: Mapping[int, str],
+    settled: Mapping[int, int],
 ) -> dict[int, int]:
-    """Add the `new` numbers of each writer to the `ranges` that were applied before, and save them.
+    """Add the `new` numbers of each writer to its earlier `ranges`, and return the frontiers.
 
     A writer of another region gets a row even if nothing of it was applied: its region may ask.
-    Return the frontiers.
+
+    Args:
+        settled: The numbers up to which such writers have nothing left to send.
     """
-    now = clock.utcnow()
     frontiers = {actor: before.frontier for actor, before in ranges.items()}
-    for actor, before in ranges.items():
-        region, seqs = regions[actor], new[actor]
-        is_remote = region != settings.RS3GW_REGION
-        if seqs or is_remote:
-            applied = before.add_all(seqs)
+    # In one order, so that two batches cannot wait for each other's rows.
+    for actor in sorted({*ranges, *settled}):
+        is_remote = actor in regions and regions[actor] != settings.RS3GW_REGION
+        if (seqs := new.get(actor, set())) or is_remote:
+            applied = ranges[actor].add_all(seqs)
             frontiers[actor] = applied.frontier
             values = (
                 actor,
                 applied.frontier,
                 json.dumps(applied.islands) if applied.islands else "[]",
                 is_remote,
-                region if is_remote else "",
+                regions[actor] if is_remote else "",
                 len(seqs),
-                now if seqs else None,
+                clock.utcnow() if seqs else None,
             )
             database.execute(_SAVE, values)
+        if actor in settled:
+            database.execute(_NOTE_SETTLED, (settled[actor], actor, settled[actor]))
     return frontiers
-
-
-def record_settled(actor: int, seq: int) -> None:
-    """Record that a writer of another region has nothing left to send up to this number."""
-    database.execute(_NOTE_SETTLED, (seq, actor, seq))
 
 
 def close_gap(actor: int, low: int, high: int) -> None:

@@ -383,9 +383,7 @@ def _apply_all(
         results.append(result)
         if shard is not None:
             shards.add(shard)
-    frontiers = applied_events.save(ranges, new, regions)
-    for actor, seq in state.sent_through.items():
-        applied_events.record_settled(actor, seq)
+    frontiers = applied_events.save(ranges, new, regions, state.sent_through)
     return _Applied(results, shards, frontiers)
 
 

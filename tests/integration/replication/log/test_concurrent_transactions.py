@@ -11,10 +11,11 @@ from django.contrib.auth.models import User
 from django.db import connection, transaction
 
 from replication.log import bucket_state
-from replication.log.receiving import copy_on_join
+from replication.log.receiving import applied_events, copy_on_join
 from replication.log.status import selectors
 from replication.log.writes import bucket_writes
 from replication.log.writes.register_writes import write_register
+from replication.models import AppliedActor
 from replication.regions.refusals.refused_buckets import REFUSED_BUCKETS as KIND
 from rs3gw.common import clock, hlc
 from rs3gw.shared_people import people_registers
@@ -148,6 +149,23 @@ def test_repair_forgets_no_batch_that_arrives_meanwhile(arrive):
         meanwhile(copy_on_join.adopt_frontiers, {str(ACTOR): 2})
 
     assert selectors.frontiers()[ACTOR] == 3
+
+
+def test_batches_that_settle_each_others_writers_do_not_deadlock():
+    def save(actor, settled):
+        with transaction.atomic():
+            ranges = applied_events.lock_and_load([actor])
+            applied_events.save(ranges, {actor: {1}}, {actor: "other"}, settled)
+
+    for actor in (1, 2):
+        save(actor, {})
+
+    with open_transaction() as meanwhile:
+        save(1, {})
+        meanwhile(save, 2, {1: 5})
+        save(1, {2: 5})
+
+    assert list(AppliedActor.objects.filter(is_remote=True).values_list("settled")) == [(5,), (5,)]
 
 
 def test_sharing_people_waits_for_an_arriving_person_without_a_deadlock(arrive, monkeypatch):
