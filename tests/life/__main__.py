@@ -12,6 +12,8 @@ from itertools import count, takewhile
 from pathlib import Path
 from time import monotonic
 
+from tests.life.world import last_release
+
 
 def _arguments():
     parser = argparse.ArgumentParser(prog="python -m tests.life", description=__doc__)
@@ -69,6 +71,7 @@ def _on_database(named_stories, database):
 
 def _runner(arguments):
     """A simulation must be in place before anything imports the product."""
+    last_release.unpack()
     if arguments.on:
         from tests.life.world.real_time import RealTime as World
     else:

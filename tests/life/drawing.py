@@ -3,6 +3,7 @@
 import random
 
 from tests.life.feature_kit import CLIENT_STEPS, EPISODES, OPTIONS, STEPS
+from tests.life.features.upgrades import upgrade_lines
 from tests.life.story import Installation, Story
 
 DISK_SIZES_MIB = (32, 64, 64, 128)
@@ -56,6 +57,7 @@ def installation_of(seed):
         protection=lot.one(0, 1, 2, 2),
         database=lot.one("inside", "apart"),
         features=",".join(name for name in sorted(OPTIONS) if lot.one(True, False)),
+        release=lot.one(*["this"] * 5, "last"),
         chance=seed,
     )
 
@@ -63,7 +65,9 @@ def installation_of(seed):
 def story_of(seed, acts):
     lot = Lot(f"story {seed}", installation_of(seed))
     lines = [line for _ in range(acts) for line in (*_act(lot), "recover")]
-    return Story(lot.installation, (*lines, *lot.one([], ["delete_everything"])))
+    lines += lot.one([], ["delete_everything"])
+    upgrade = upgrade_lines(lot) if lot.installation.release == "last" else ()
+    return Story(lot.installation, (*upgrade, *lines))
 
 
 def _act(lot):

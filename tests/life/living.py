@@ -52,7 +52,7 @@ class Life:
         both = Site("east", "us-east-1", "127.0.1"), Site("west", "eu-west-1", "127.0.2")
         self.sites = [site for site in both if site.name in installation.sites]
         self.main, self.model, self.is_calm = self.sites[0], Model(), True
-        self.settings = {"RS3GW_SMARTCTL": "off", "RS3GW_LOCAL_TARGETS": "loopback"}
+        self.settings = {"RS3GW_LOCAL_TARGETS": "loopback"}
         # What ends each accident; then what finishes each procedure, until it returns True.
         self.accidents, self.procedures = {}, {}
         self.reached, self.skipped, self.step_count, self._states = set(), [], 0, {}

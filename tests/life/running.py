@@ -43,7 +43,7 @@ class Runner:
             if self.jobs > 1 and self._world.takes_turns:
                 os.sched_setaffinity(0, [core])
             namespaces.enter()
-            self._world.run(story.installation.chance, lambda: self._live(story, folder))
+            self._world.run(story.installation, lambda: self._live(story, folder))
         except Exception:
             traceback.print_exc()
         finally:

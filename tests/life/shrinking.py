@@ -5,6 +5,7 @@ from dataclasses import replace
 from tests.life.feature_kit import STEPS
 
 PLAINER = (
+    {"release": "this"},
     {"link": "none", "west": "none"},
     {"features": ""},
     {"mode": "async", "database": "inside"},

@@ -12,6 +12,7 @@ class Installation:
         west: The same for the second site, if `link` is `mirror` or `rules`.
         protection: How many disks may fail; 0 leaves it to the replication factor.
         database: SQLite `inside` the data directory or `apart` from it, or `postgresql`.
+        release: Whether the sites are set up with `this` release or the `last` one.
         chance: The seed of all that the nodes and the simulation draw.
     """
 
@@ -22,6 +23,7 @@ class Installation:
     protection: int = 0
     database: str = "inside"
     features: str = ""
+    release: str = "this"
     chance: int = 0
 
     @property

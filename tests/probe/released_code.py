@@ -4,7 +4,7 @@ import io
 import subprocess
 import tarfile
 
-from tests.probe.cluster import ROOT
+from tests.source_files import ROOT
 
 # Commits whose data this release takes over.
 RELEASED = "24eb8f0e9219435a225ed7c871f4217345bb757f"

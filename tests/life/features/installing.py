@@ -28,7 +28,11 @@ def install(life):
             body = new_body(life, bucket, size)
             must(put_object(life, balanced(life, number), Place(bucket, key), body))
     second_site.connect(life)
-    resting.recover(life)
+    if life.installation.release == "this":
+        resting.recover(life)
+    else:
+        # The laws of a rest ask for what only this release says.
+        life.wait(8)
 
 
 def _create_buckets(life, node):

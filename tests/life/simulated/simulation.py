@@ -6,7 +6,7 @@ import os
 import random
 import sys
 
-from tests.life.simulated import lines, subprocesses, syncs, timeline, turns
+from tests.life.simulated import lines, subprocesses, syncs, timeline, turns, two_releases
 from tests.life.simulated.kernel import Kernel
 
 
@@ -46,8 +46,9 @@ class Simulation:
         self._run_command, self.settings = product.run_command, product.SETTINGS
         self.tick_seconds, self.program = product.TICK_SECONDS, ["rs3gw"]
 
-    def run(self, seed, live):
-        Kernel(seed, self._run_command).run(live)
+    def run(self, installation, live):
+        run_command = two_releases.load() if installation.release == "last" else self._run_command
+        Kernel(installation.chance, run_command).run(live)
 
     def skip(self, seconds):
         """Let time pass in which nothing runs."""

@@ -6,13 +6,15 @@ import subprocess
 import time
 from contextlib import contextmanager, nullcontext, suppress
 
-from tests.life.world import http_calls
+from tests.life.world import http_calls, last_release
 from tests.life.world.drive_bays import Bay, Drive
 from tests.life.world.hardware import HOST_VARIABLE, Hardware
 from tests.life.world.namespaces import HOME
 from tests.life.world.own_postgresql import Postgresql
 
 COMMAND_SECONDS, START_SECONDS, SYSTEM_MIB = 180, 180, 160
+# `check --upgrade` asks for so much free space.
+UPGRADE_MIB = 256
 
 
 class Computer:
@@ -23,10 +25,12 @@ class Computer:
         self.name, self.host = f"{site.name}-{number}", f"{site.subnet}.{number}"
         self.node_id, self.home = self.name, HOME / self.name
         self.hardware, self.log = Hardware.of(self.host), life.folder / f"{self.name}.log"
+        self.has_last_release = life.installation.release == "last" and not life.step_count
+        system_mib = SYSTEM_MIB + UPGRADE_MIB * self.has_last_release
         # The settings and the data directory.
-        self.system = self.database = Bay(self.home / "system", Drive(SYSTEM_MIB))
+        self.system = self.database = Bay(self.home / "system", Drive(system_mib))
         if life.installation.database != "inside":
-            self.database = Bay(self.home / "database", Drive(SYSTEM_MIB))
+            self.database = Bay(self.home / "database", Drive(system_mib))
         self._postgresql = life.installation.database == "postgresql" and Postgresql(self)
         self.disks, self._disk_count = [], 0
         for size_mib in disk_sizes:
@@ -52,6 +56,10 @@ class Computer:
         if self._postgresql:
             self._postgresql.start()
         environment = {n: v for n, v in os.environ.items() if not n.startswith("RS3GW_")}
+        if self.has_last_release:
+            environment[last_release.VARIABLE] = str(last_release.FOLDER)
+        else:
+            environment["RS3GW_SMARTCTL"] = "off"
         (keyboard := self.home / "typed").write_text(typed)
         with self.log.open("a") as log, keyboard.open() as stdin:
             print(f"$ rs3gw {' '.join(words)}", file=log, flush=True)

@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[3]))
+sys.path.insert(0, os.environ.get("LIFE_RELEASE", sys.path[0]))
 
 from rs3gw.__main__ import main
 from rs3gw.common import clock

@@ -35,7 +35,7 @@ class RealTime:
         }
         self._cut = defaultdict(set)
 
-    def run(self, seed, live):
+    def run(self, installation, live):
         # Cuts must come before the rule that delivers to loopback.
         _rule("add", "priority", "100", "lookup", "local")
         _rule("delete", "priority", "0")

@@ -21,6 +21,9 @@ class Webhook(ThreadingTCPServer):
         while True:
             self.process_request(*self.get_request())
 
+    def handle_error(self, *_):
+        """A node may lose its power before it has the answer."""
+
     def has_heard(self, path, text):
         return any(text.encode() in message for message in self.messages[path])
 
