@@ -28,7 +28,8 @@ ADVICE = {
     UNKNOWN_WRITE: (
         "In {region}, {key} of {bucket} was changed in this region's name by a write that this "
         "region does not have: a second node with its keys ran, or a lost disk had the change. "
-        "To copy the object again, write it again, for example by copying it onto itself."
+        "Download it from {region} first, which may have the only copy of that write. Then "
+        "upload the one that you want here; that replaces the other."
     ),
     LOST_THERE: (
         "{region} lacks changes that no rule sends there, such as {key} of {bucket}. If it has "

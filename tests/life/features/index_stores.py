@@ -4,7 +4,7 @@ import re
 import time
 
 from tests.life.feature_kit import advice, early_step, episode, only_if, step
-from tests.life.features import disks, members, multipart
+from tests.life.features import busy_clients, disks, members, multipart
 from tests.life.world.namespaces import HOME
 
 # A lone node backs its index up a minute after the last time.
@@ -88,13 +88,16 @@ def _layout(life, node):
     return life.nodes, [bay.drive for bay in node.disks]
 
 
-def _lose_index(life, node):
+def _lose_index(life, node, clients="idle"):
     """Other nodes have it, or else the disks have it as it was a minute ago."""
     only_if(members.is_steady(life, node.site))
     if node.site.nodes[1:]:
         life.lose_store(node.site, is_node=True)
     else:
         only_if(life.is_calm and not life.procedures and node.site.spare_disks)
+        if life.installation.link == "rules" and clients == "idle":
+            # No rule brings the last minute back from its copy: see `failing`.
+            busy_clients.stop_all(life)
         time.sleep(INDEX_BACKUP_SECONDS)
         life.lose_store(node.site, is_node=False)
         node.site.spare_disks = 0
@@ -138,8 +141,8 @@ def roll_back(life, node, store):
 
 
 @early_step
-def lose_database(life, node):
-    _lose_index(life, node)
+def lose_database(life, node, clients="idle"):
+    _lose_index(life, node, clients)
     if node.database is node.system:
         for path in node.system.path.glob("*/rs3gw.sqlite3*"):
             path.unlink()
