@@ -11,6 +11,7 @@ from replication.log import bucket_owners, entry_conversion
 from replication.log.status import rule_index
 from replication.regions.agreed import mirror_terms
 from replication.regions.gate import unproven_bodies
+from replication.regions.kept_deletes import kept_versions
 from replication.regions.transforms.core import event_rewriting
 from rs3gw.common import database
 from rs3gw.storage import rows
@@ -43,6 +44,9 @@ class SharedBodies:
     def __init__(self, region: str) -> None:
         self._region = region
         self._mirror = mirror_terms.active_mirror_with(region)
+        # What a mirror has deleted is no longer shared, but was never private either.
+        kept_deletes = kept_versions.find_store() if self._mirror else None
+        self._kept_deletes_id = kept_deletes.pk if kept_deletes else None
         self._rules = rule_index.rules_to_region(region).by_bucket
         self._bucket = cache(_served_bucket)
         self._version = lru_cache(maxsize=16)(self._read_version)
@@ -77,7 +81,7 @@ class SharedBodies:
 
     def _read_version(self, row_id: int) -> Version | None:
         entry = next(iter(rows.intact_entries(rows.read_rows([row_id]))), None)
-        if entry is None:
+        if entry is None or entry.bucket_id == self._kept_deletes_id:
             return None
         written_in = entry.as_written().origin_region or settings.RS3GW_REGION
         is_shared, rule = False, None

@@ -278,3 +278,16 @@ def test_naming_the_hash_of_a_private_object_never_gives_its_bytes(sites):
     assert eu.get("photos/key") == TEXT
     assert eu.delete("private/key") == 204
     assert ask_by_hash(us, eu, TEXT) == ""
+
+
+def test_standby_serves_an_object_whose_bytes_a_deleted_one_had(mirrored):
+    us, eu = mirrored
+    assert us.delete("photos/key") == 204
+    replicate(us, eu)
+    assert ask_by_hash(us, eu, TEXT) == ""
+
+    assert us.put("photos/again", TEXT) == 200
+    replicate(us, eu)
+    rot(us)
+
+    assert us.get("photos/again") == TEXT
