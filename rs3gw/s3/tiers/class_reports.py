@@ -24,6 +24,7 @@ from rs3gw.s3.tiers import moved_versions, unknown_copies
 from rs3gw.s3.tiers.core import copies
 from rs3gw.s3.tiers.core.copies import Copy, CopyUsage
 from rs3gw.storage.disks import blobs
+from rs3gw.storage.models import ObjectVersion
 
 TIMEOUT_SECONDS = 15.0
 COUNTERS = ("moved_bytes", "read_bytes", "freed_bytes")
@@ -89,6 +90,10 @@ def local_copy_states(tier: StorageClass, asked: Collection[Copy]) -> dict[Copy,
     by_copy, releases = {}, unknown_copies.releases(tier, asked)
     for copy in asked:
         is_seen = copy.actor in remote or copy.seq <= seen.get(copy.actor, 0)
+        # What a mirror has given back after the loss of this site does not count as applied.
+        is_seen = (
+            is_seen or ObjectVersion.objects.filter(actor=copy.actor, seq__gte=copy.seq).exists()
+        )
         may_judge = releases.get(str(copy), is_seen)
         by_copy[copy] = _local_copy_state(tier, copy) if may_judge else CopyUsage.NEEDED
     # A loss of power must not bring back an object whose copy has since been deleted.
