@@ -7,11 +7,13 @@ from dataclasses import replace
 from functools import partial
 
 import pytest
+from django.conf import settings
 from django.contrib.auth.models import User
 from django.db import connection, transaction
 
 from replication.log import bucket_state
-from replication.log.receiving import applied_events, copy_on_join
+from replication.log.core.batch_encoding import Batch
+from replication.log.receiving import applied_events, applier, copy_on_join
 from replication.log.status import selectors
 from replication.log.writes import bucket_writes
 from replication.log.writes.register_writes import write_register
@@ -23,9 +25,8 @@ from rs3gw.storage import commit
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import find_bucket
-from tests.integration.replication.log.test_bulk_merges import ACTOR, apply
 
-NAME = "eu-west-1/photos"
+ACTOR, NAME = 5 << 8, "eu-west-1/photos"
 VALUE = {"destination_bucket": "photos", "reason": "", "since_ms": 0}
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("region")]
 
@@ -54,11 +55,13 @@ def open_transaction():
 
 @pytest.fixture
 def arrive():
-    event = write_register(KIND, NAME, VALUE)
+    event, region = write_register(KIND, NAME, VALUE), settings.RS3GW_REGION
 
     def arrive(seq, ahead_ms=0):
         stamp = event.hlc + hlc.pack(ahead_ms) + seq
-        apply(replace(event, actor=ACTOR, seq=seq, hlc=stamp, origin_node="east-2"))
+        sent = replace(event, actor=ACTOR, seq=seq, hlc=stamp, origin_node="east-2")
+        batch = Batch(sender_node="east-2", sender_region=region, cluster_id="", events=(sent,))
+        applier.apply_batch(batch, applier.Sender(node_id="east-2", region=region))
         return stamp
 
     return arrive
