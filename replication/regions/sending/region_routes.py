@@ -5,10 +5,12 @@ from dataclasses import replace
 
 from django.conf import settings
 
+from replication.core.events import ReplicationEvent
 from replication.core.region import rendezvous_order
 from replication.core.rules import Rule, choose_removal_rule, choose_rule
 from replication.log import bucket_owners
 from replication.log.core.batch_encoding import EVENTS_MAX
+from replication.log.entry_conversion import is_copy
 from replication.log.event_log import LogEntry
 from replication.log.senders import OutgoingEvent, Route, Select, Sender
 from replication.log.sending import event_transport
@@ -116,6 +118,11 @@ def connect_to(destination: event_transport.Destination) -> Sender:
     return RegionSender(event_transport.reachable_client(destination), destination)
 
 
+def _was_given_back(event: ReplicationEvent) -> bool:
+    """Return whether a mirror has returned this version, which it may have deleted since."""
+    return is_copy(event) and bool(event.key) and event.origin_region == settings.RS3GW_REGION
+
+
 def _region_selector(
     ranked: Sequence[Rule], region: str = "", shared: Collection[Share] = ()
 ) -> Select:
@@ -133,6 +140,8 @@ def _region_selector(
                 else None
             )
         rules = bucket_owners.rules_for_event(entry.event, rules)
+        if _was_given_back(entry.event):
+            rules = [rule for rule in rules if not rule.is_mirror]
         if not entry.event.key:
             entry = replace(entry, event=outgoing_settings.marked(entry.event, rules))
         rule = choose_rule(rules, entry.event, own_region=settings.RS3GW_REGION)
