@@ -37,6 +37,7 @@ class Destination:
     contents: dict = field(default_factory=dict)
     name: str = ""
     spares: int = 0
+    known_nodes: set = field(default_factory=set)
 
 
 def has_backups(installation):
@@ -76,6 +77,7 @@ def back_up(life):
     made = _make_backup(life, _admin(life))
     if made and made[0]["health"] == "whole" and not life.sites[0].has_lost_a_store:
         destination.period, destination.name = model.period, made[0]["name"]
+        destination.known_nodes = set(life.nodes)
         settled = filter(model.is_settled, model.places)
         destination.contents = {place: model.possible(place) for place in settled}
 
@@ -242,13 +244,16 @@ def restore_site(life):
     only_if(life.installation.link != "rules")
     only_if(all(members.is_steady(life, one) for one in life.sites))
     node = members.new_computer(life, site, second_site.lose_site(life, site))
-    if not second_site.has_mirror(life.installation):
+    # A site that was built after the backup must be paired again, and knows no earlier delete.
+    strangers = [one for one in life.sites[1:] if destination.known_nodes.isdisjoint(one.nodes)]
+    if strangers or not second_site.has_mirror(life.installation):
         life.model.doubt(since=destination.period)
     _restore(node)
     node.node_id, destination.period = node.get("cluster/status")["node_id"], None
 
     def confirm():
-        return node.start() and node.post("confirmation") and members.serve(node)
+        only_if(node.start() and (node.serves or node.post("confirmation")) and members.serve(node))
+        return all(second_site.take_over_and_invite(life, one, site) for one in strangers)
 
     life.begin_procedure(site, confirm)
 

@@ -165,13 +165,14 @@ def rebuild_site(life, site):
     only_if(has_mirror(life.installation) and members.is_steady(life, survivor))
     members.start_region(life, site, lose_site(life, site))
     life.main = survivor
+    life.begin_procedure(site, lambda: take_over_and_invite(life, survivor, site))
 
-    def take_over_and_invite():
-        if _main_region(life, survivor) != survivor.region:
-            only_if(survivor.admin.post("failover/promote", region=survivor.region, force=True))
-        return _invite(survivor, site)
 
-    life.begin_procedure(site, take_over_and_invite)
+def take_over_and_invite(life, survivor, site):
+    if _main_region(life, survivor) != survivor.region:
+        only_if(survivor.admin.post("failover/promote", region=survivor.region, force=True))
+    life.main = survivor
+    return _invite(survivor, site)
 
 
 def _main_region(life, site):
@@ -183,8 +184,10 @@ def agree_to_what_is_held(life, node):
     for wave in node.rows("held-deletes/?state=held"):
         node.post(f"held-deletes/{wave['name']}/release/")
     for change in node.rows("held-changes/"):
-        if change["state"] == "waiting":
-            node.post(f"held-changes/{change['id']}/approve/")
+        path = f"held-changes/{change['id']}/approve/"
+        # A login that both sites have may not approve.
+        if change["state"] == "waiting" and node.post(path).status == 403:
+            node.command("held-changes", "approve", change["id"])
 
 
 @advice("open_conflicts", "set_aside_writes")
