@@ -38,6 +38,11 @@ def copies(nodes, body):
     return sum((folder(node) / "blobs" / name[:2] / name).exists() for node in nodes)
 
 
+def seen_with_room(cluster, node):
+    members = cluster.api(node, "GET", "/api/cluster/nodes")["nodes"]
+    return {one["node_id"] for one in members if (one["disk_free_bytes"] or 0) > 500 * MIB}
+
+
 @pytest.fixture(scope="module")
 def cluster():
     with LightCluster(words=["--replication-factor", "2"], settings=SETTINGS) as running:
@@ -51,6 +56,13 @@ def nodes(cluster):
     found = cluster.in_region("us-east-1")
     for node, room_bytes in zip(found, [-MIB, 1000 * MIB, 1000 * MIB], strict=True):
         leave_room(node, room_bytes)
+    # The test before may have filled the disks, and nodes go by the room that they last heard of.
+    with_room = {node["node_id"] for node in found[1:]}
+    wait_until(
+        lambda: all(seen_with_room(cluster, node) >= with_room for node in found),
+        60,
+        "the news of the free disks",
+    )
     return found
 
 
