@@ -142,7 +142,7 @@ from rs3gw.s3.accounts import (
 from rs3gw.s3.lifecycle import due_keys
 from rs3gw.s3.objects import admin_actions, bulk_jobs, emptying, moving, restoring
 from rs3gw.s3.replication_rules import owner_changes
-from rs3gw.s3.tiers import classes, transition_job
+from rs3gw.s3.tiers import classes, returned_versions, transition_job
 from rs3gw.s3.tiers import reading as tier_reading
 from rs3gw.shared_people import (
     arriving_people,
@@ -499,6 +499,7 @@ def _define_registers() -> None:
         key_registers.KEYS,
         key_registers.CONSENTS,
         classes.CLASSES,
+        returned_versions.RETURNED,
         alert_registers.MAIL_SERVERS,
         alert_registers.RULES,
         alert_registers.CHANNELS,

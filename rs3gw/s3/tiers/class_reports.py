@@ -20,11 +20,10 @@ from replication.bodies.core import holdings
 from replication.log.status import selectors
 from replication.models import AppliedActor, StorageClass
 from rs3gw.common import database, identity
-from rs3gw.s3.tiers import moved_versions, unknown_copies
+from rs3gw.s3.tiers import moved_versions, returned_versions, unknown_copies
 from rs3gw.s3.tiers.core import copies
 from rs3gw.s3.tiers.core.copies import Copy, CopyUsage
 from rs3gw.storage.disks import blobs
-from rs3gw.storage.models import ObjectVersion
 
 TIMEOUT_SECONDS = 15.0
 COUNTERS = ("moved_bytes", "read_bytes", "freed_bytes")
@@ -84,16 +83,13 @@ def _local_report(question: Mapping[str, Any]) -> dict[str, Any]:
 
 def local_copy_states(tier: StorageClass, asked: Collection[Copy]) -> dict[Copy, CopyUsage]:
     """Return this node's use of copies. Those of versions that it never saw count as needed."""
-    seen = selectors.highest_applied()
+    applied, returned = selectors.highest_applied(), returned_versions.highest()
     # The numbers of another region have gaps here.
     remote = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
     by_copy, releases = {}, unknown_copies.releases(tier, asked)
     for copy in asked:
-        is_seen = copy.actor in remote or copy.seq <= seen.get(copy.actor, 0)
-        # What a mirror has given back after the loss of this site does not count as applied.
-        is_seen = (
-            is_seen or ObjectVersion.objects.filter(actor=copy.actor, seq__gte=copy.seq).exists()
-        )
+        highest = max(applied.get(copy.actor, 0), returned.get(copy.actor, 0))
+        is_seen = copy.actor in remote or copy.seq <= highest
         may_judge = releases.get(str(copy), is_seen)
         by_copy[copy] = _local_copy_state(tier, copy) if may_judge else CopyUsage.NEEDED
     # A loss of power must not bring back an object whose copy has since been deleted.

@@ -30,7 +30,14 @@ from rs3gw.s3.lifecycle.version_groups import (
     transitioned_classes,
 )
 from rs3gw.s3.models import ClassCheck, LifecycleAction
-from rs3gw.s3.tiers import body_notes, moved_versions, spare_copies, spare_files, unknown_copies
+from rs3gw.s3.tiers import (
+    body_notes,
+    moved_versions,
+    returned_versions,
+    spare_copies,
+    spare_files,
+    unknown_copies,
+)
 from rs3gw.s3.tiers.classes import open_store
 from rs3gw.s3.tiers.core.blocks import stored_size
 from rs3gw.s3.tiers.core.copies import Copy
@@ -80,6 +87,8 @@ def _prepare(run: JobRun) -> bool:
         ClassCheck.objects.get_or_create(place=tier.uid)
         with run.report_errors(tier, tier.name):
             unknown_copies.search(tier, open_store(tier).listing())
+            if run.is_acting:
+                returned_versions.record()
     schedule_updates.update(settings.RS3GW_LIFECYCLE_DAY_SECONDS, SCHEDULE_SECONDS_MAX)
     if run.is_acting:
         buckets = [bucket for bucket, _ in _moving_buckets(run, transition_targets())]

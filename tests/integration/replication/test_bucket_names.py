@@ -98,6 +98,7 @@ SCOPES_WITHOUT_BUCKETS = {
     "region-identity:",
     "region-instance:",
     "region-tls:",
+    "returned_versions:",
     "s3_group:",
     "session_end:",
     "unproven-body:",

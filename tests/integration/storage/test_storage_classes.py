@@ -20,6 +20,7 @@ from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes, object_writes
 from replication.log.writes.register_writes import write_register
 from replication.models import HealingItem, ReplicationRegion, StorageClass
+from replication.regions.agreed import region_identity
 from replication.regions.connections.region_writes import S3Options, delete_region, save_s3_region
 from replication.regions.core.shares import REGION_SCOPE
 from replication.regions.s3_endpoints import endpoint_connection
@@ -246,6 +247,22 @@ def test_write_that_a_transition_had_not_seen_stays(tier, data):
     run(3)
     assert not selectors.find_entry(photos(), "old/a").headers.tier
     assert (bool(body_locations.confirm(unseen.sha256)), read("old/a")) == (True, data)
+
+
+def test_deleted_version_that_a_mirror_gave_back_leaves_the_endpoint(tier):
+    own = put("source")
+    lost = replace(own, row_id=None, actor=own.actor ^ 2**20, key="old/a", seq=7)
+    never_returned = Copy(own.sha256, lost.actor, 8, 1)
+    classes.open_store(tier).put(never_returned, len(DATA), [DATA])
+    region_identity.ask_for_lost_changes()
+    commit.run(lambda: versions.merge_replica(lost))
+    run()
+    assert len(remote_keys(tier)) == 2
+
+    delete("old/a")
+    run(2)
+
+    assert remote_keys(tier) == [f"{tier.folder}{never_returned}"]
 
 
 def withdraw(entry):
