@@ -12,7 +12,8 @@ def upgrade(life, node, syncs=0):
     has_backup = node.command("backup", "create", node.home, "--with-bodies", "--key-file", key)
     node.has_last_release = False
     may_stop = life.wait_until(lambda: node.command("check", "--upgrade"))
-    assert (has_backup and may_stop) or not life.is_calm, f"refused: {node}: {node.output}"
+    assert "cannot read the older tables" not in node.output, f"unchecked: {node}: {node.output}"
+    assert (has_backup and may_stop) or life.accidents, f"refused: {node}: {node.output}"
     life.disturb()
     node.stop()
     if syncs:
