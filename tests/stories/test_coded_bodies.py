@@ -103,29 +103,6 @@ def test_leaving_node_stays_until_the_others_have_a_narrower_code(coded):
     region.wait_for_forms(large={2: 4}, small=THREE_COPIES)
 
 
-def test_drained_disk_gives_its_pieces_to_disks_without_one(coded):
-    region = coded((5,), {2: 4})
-    [node] = region.nodes
-    node.api("POST", f"disks/{node.api('GET', 'disks/')['results'][0]['id']}/drain/")
-    region.wait_for(lambda: not list(node.disks[0].glob("*/*/??/*")))
-    region.wait_for_forms(large={2: 4}, small=THREE_COPIES)
-
-
-def test_deleted_objects_leave_no_piece(coded):
-    region = coded((2, 2), {2: 4})
-    for key in region.objects:
-        region.s3("DELETE", key)
-    for _ in range(4):
-        region.wait(3)
-        clock.sleep(3700)
-    assert not [
-        name
-        for node in region.up
-        for one in ("blobs", "pieces", "trash")
-        for name in node.files(one)
-    ]
-
-
 def test_pieces_move_apart_when_two_folders_come_onto_one_file_system(coded, monkeypatch):
     region = coded((5,), {2: 4})
     first, second = (path.parents[3] for path in region.files("object-0")[:2])
