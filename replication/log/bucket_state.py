@@ -340,23 +340,28 @@ def recompute_bucket_rows(name: str) -> None:
 def _merge_into_primary_row(family: BucketFamily, rows: Mapping[str, Bucket]) -> bool:
     """Move the objects of a bucket to its home row; return whether readers see any.
 
-    What its deletes had seen is removed, unless the bucket is gone.
+    What its deletes had seen is removed, except for tombstones in rows that are not served.
     """
     home = rows[family.home]
     for incarnation in family.incarnations:
         if incarnation != family.home:
             bucket_rows.move_versions(rows[incarnation], home, but=family.seen)
+            _purge_leftover_objects(rows[incarnation], family.seen)
     is_alive = not home.delete_hlc
     if not is_alive and not bucket_rows.has_objects_beyond_clock(home, family.seen):
-        if bucket_rows.live_versions(home).exists() and home.region != settings.RS3GW_REGION:
-            # The row of a deleted copy is never cleaned up, and would keep these bodies.
-            bucket_rows.purge_versions(home, family.seen)
+        _purge_leftover_objects(home, family.seen)
         return False
     if family.seen:
         bucket_rows.purge_versions(home, family.seen)
     # Older versions count too, but not values that lost against a concurrent write.
     live = bucket_rows.live_versions(home)
     return live.filter(Q(is_latest=True) | ~Q(version_id=NULL_VERSION)).exists()
+
+
+def _purge_leftover_objects(deleted: Bucket, seen: VectorClock) -> None:
+    """A bucket's delete may overtake those of its objects, and its row may stay for ever."""
+    if bucket_rows.live_versions(deleted).exists():
+        bucket_rows.purge_versions(deleted, seen)
 
 
 def _save_family_rows(family: BucketFamily, rows: Mapping[str, Bucket], name: str) -> None:

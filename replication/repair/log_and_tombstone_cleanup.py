@@ -62,7 +62,15 @@ from replication.repair import eviction, orphaned_attributes
 from replication.repair.anti_entropy import index_sums
 from rs3gw.common import clock, database, hlc, process_state
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import commit, conflict_strategies, conflicts, rows, short_transactions, versions
+from rs3gw.storage import (
+    bucket_rows,
+    commit,
+    conflict_strategies,
+    conflicts,
+    rows,
+    short_transactions,
+    versions,
+)
 from rs3gw.storage.core.copy_wanted import STAND_IN, decided_hlc
 from rs3gw.storage.core.siblings import Sibling, Stamp
 from rs3gw.storage.errors import EntryDamaged
@@ -244,6 +252,9 @@ def _purge_buckets(common: CommonProgress) -> int:
     deleted = Bucket.objects.filter(state=BucketState.DELETED, delete_hlc__isnull=False)
     removed = 0
     for bucket in deleted.order_by("pk")[:BUCKETS_MAX]:
+        # Stored before 0.5.0: objects whose deletes came after that of their bucket.
+        if bucket_rows.live_versions(bucket).exists():
+            commit.run(partial(bucket_state.recompute_bucket_rows, bucket_state.base_name(bucket)))
         step, is_new = BucketFarewell.objects.get_or_create(
             bucket_id=bucket.pk, defaults={"mark": here}
         )

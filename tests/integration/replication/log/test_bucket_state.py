@@ -100,14 +100,14 @@ def outcome():
     )
 
 
-def outcomes_of_all_orders(events):
+def outcomes_of_all_orders(events, look=outcome):
     found = set()
     for order in itertools.permutations(events):
         try:
             with transaction.atomic():
                 for apply in order:
                     apply()
-                found.add(str(outcome()))
+                found.add(str(look()))
                 raise Rolled
         except Rolled:
             pass
@@ -182,6 +182,15 @@ SCENARIOS = {
 def test_bucket_state_converges_in_any_arrival_order(name):
     events, expected = SCENARIOS[name]
     assert outcomes_of_all_orders(events) == {str(expected)}
+
+
+@pytest.mark.django_db
+@pytest.mark.parametrize("own_region", ["r", "another"])
+@pytest.mark.parametrize("later", [[], [create(HIGH, A, 5, 50)]], ids=["gone", "made again"])
+def test_bucket_delete_that_overtakes_object_deletes_leaves_no_object(settings, own_region, later):
+    settings.RS3GW_REGION = own_region
+    events = [put(LOW, A, 2, 20, (A, 1, 10)), delete([LOW], A, 4, 40, {A: 3}), *later]
+    assert outcomes_of_all_orders(events, ObjectVersion.objects.count) == {"0"}
 
 
 @pytest.mark.django_db

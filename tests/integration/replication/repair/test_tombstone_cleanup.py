@@ -274,6 +274,15 @@ def test_deleted_bucket_stays_while_a_member_lacks_the_delete(region, bucket):
     assert Bucket.objects.filter(pk=bucket.pk).exists()
 
 
+def test_objects_that_0_4_0_left_in_a_deleted_bucket_are_freed(region, bucket):
+    region.put(bucket, "k")
+    left = ObjectVersion.objects.get()
+    seen = {str(left.actor): left.seq + 1}
+    Bucket.objects.update(state="deleted", delete_hlc=left.hlc + 2, delete_context=seen)
+    log_and_tombstone_cleanup.purge_obsolete_rows()
+    assert (Bucket.objects.count(), ObjectVersion.objects.count()) == (1, 0)
+
+
 def test_remote_writers_sequence_gaps_close_once_no_member_awaits_them(region, bucket):
     region.add("node-2", PEER)
     remote = 11 << 8
