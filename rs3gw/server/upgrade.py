@@ -24,7 +24,7 @@ from rs3gw.common import clock, node_confirmation
 from rs3gw.common.build_info import commit, format_release
 from rs3gw.common.identity import IdentityError
 from rs3gw.common.units import format_bytes, format_duration
-from rs3gw.server import migrating, migration_costs, upgrade_neighbours, upgrade_rules
+from rs3gw.server import migrating, migration_costs, older_tables, upgrade_neighbours, upgrade_rules
 from rs3gw.version import VERSION
 
 FREE_BYTES_MIN = 256 * 2**20
@@ -169,7 +169,8 @@ def _downtime_check(peers: list[NodeInfo]) -> Check:
             meaning=" ".join(peer.waits_because for peer in down).strip(),
             advice="Wait until that node is active, or remove it if it is lost.",
         )
-    outage = simulate(nodes=[selectors.self_info().node_id]).region
+    with older_tables.as_migrated():
+        outage = simulate(nodes=[selectors.self_info().node_id]).region
     effects = [f"{name} refuses writes" for name in (*outage.refusing, *outage.degrading)[:5]]
     if outage.unreadable_objects:
         effects.append(f"{outage.unreadable_objects} large objects cannot be read")

@@ -27,7 +27,6 @@ from replication.bodies.core.holdings import Holding
 from replication.models import OPEN_STATES, HealingItem, HealingJob, JobKind
 from rs3gw.common import clock, database
 from rs3gw.common.prepared_query import prepared
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.core.pieces import CODED_BYTES_MIN, WHOLE, Piece, piece_of
@@ -171,20 +170,10 @@ def _region_state(plan: Plan) -> RegionState:
 
 
 def read(names: Sequence[str], view: View, reported: Reported | None = None) -> list[Known]:
-    return _read(_FACTS, names, view, reported or {})
-
-
-@fallback_for(Level.V0_4_0)
-def read_before_upgrade(names: Sequence[str], view: View) -> list[Known]:
-    """Like `read`, from the tables of the last release."""
-    return _read(_FACTS.replace("i.damaged_files", "NULL"), names, view, {})
-
-
-def _read(query: str, names: Sequence[str], view: View, reported: Reported) -> list[Known]:
     # A damaged row of the index may name anything.
     batches = body_queue.batches([name for name in names if is_hash(name) and name != EMPTY_SHA256])
-    rows = {row[0]: row for some in batches for row in database.fetch_for_each(query, some, ())}
-    found = [_known(row, view, reported.get(name, {})) for name, row in rows.items()]
+    rows = {row[0]: row for some in batches for row in database.fetch_for_each(_FACTS, some, ())}
+    found = [_known(row, view, (reported or {}).get(name, {})) for name, row in rows.items()]
     unsized = [one for one in found if one.state.use is not Use.UNUSED and not one.state.size_bytes]
     sizes = indexed_sizes.read([one.sha256 for one in unsized])
     for one in unsized:

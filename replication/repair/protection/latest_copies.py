@@ -4,8 +4,6 @@ from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 
-from django.db import DatabaseError
-
 from cluster.rpc import call_many
 from replication.bodies import body_requests, copy_counts
 from replication.bodies.body_endpoints import HELD_BODIES, OfferedBodies
@@ -47,7 +45,7 @@ def _with_asked(found: Tally, names: Sequence[str]) -> Tally | None:
     """Add some bodies to the groups; return None if a member does not answer."""
     bodies = [
         one
-        for one in _read(names)
+        for one in body_states.read(names, body_states.current_view())
         if one.state.use is Use.NEEDED and one.state.place is not Place.DATABASE
         if not one.state.is_small
     ]
@@ -70,15 +68,6 @@ def _with_asked(found: Tally, names: Sequence[str]) -> Tally | None:
             answered[before] = answered[before].plus(load)
     under_way = minus(found.under_way, answered)
     return replace(found, groups=dict(groups), under_way=under_way, asked=asked)
-
-
-def _read(names: Sequence[str]) -> list[body_states.Known]:
-    view = body_states.current_view()
-    try:
-        return body_states.read(names, view)
-    except DatabaseError:
-        # `check --upgrade` asks before the migrations have run.
-        return body_states.read_before_upgrade(names, view)
 
 
 def _is_here(body: body_states.Known, own: str) -> bool:

@@ -11,7 +11,8 @@ from django.db.migrations.recorder import MigrationRecorder
 from cluster import selectors
 from cluster.models import Node
 from rs3gw.common import clock, database, identity
-from rs3gw.server import migration_costs
+from rs3gw.server import migration_costs, older_tables
+from rs3gw.storage.models import DiskStamp, LocationFill
 
 
 def upgrade_check(capsys):
@@ -128,6 +129,18 @@ def test_upgrade_check_sees_a_failed_node_in_the_tables_of_the_last_release(regi
         status, checks = upgrade_check(capsys)
 
     assert (status, checks["Without this node"]["found"]) == (1, "node-2 is failed as well")
+
+
+def test_older_tables_are_read_with_the_columns_and_tables_that_they_lack(db):
+    LocationFill.objects.create(disk="first", returned_ms=7)
+    database.execute("ALTER TABLE storage_locationfill DROP COLUMN returned_ms", ())
+    database.execute("DROP TABLE storage_diskstamp", ())
+    count = "WITH own AS (SELECT disk FROM storage_diskstamp) SELECT COUNT(*) FROM own"
+
+    with older_tables.as_migrated():
+        assert [(row.disk, row.returned_ms) for row in LocationFill.objects.all()] == [("first", 0)]
+        assert not DiskStamp.objects.filter(written__gt=1).exists()
+        assert database.fetch_one(count, ()) == (0,)
 
 
 def test_upgrade_check_refuses_a_release_that_is_too_old_for_a_member(region, capsys):

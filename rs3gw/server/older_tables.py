@@ -1,0 +1,53 @@
+"""Lets the models of this release read the tables of an older one, before any migration has run."""
+
+import re
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from typing import Any
+
+from django.apps import apps
+from django.db import connection
+from django.db.models import Field, Model
+
+_QUERY_START = re.compile(r"\s*(?:(?=SELECT\b)|(WITH(?: RECURSIVE)?\b))")
+
+
+def as_migrated() -> AbstractContextManager[None]:
+    """Show this thread missing tables as empty, and missing columns with their defaults.
+
+    Its queries get a WITH clause in the name of each such table, so nothing is written.
+    """
+    tables = set(connection.introspection.table_names())
+    clauses = {
+        model._meta.db_table: f'"{model._meta.db_table}" AS ({query})'
+        for model in apps.get_models(include_auto_created=True)
+        if (query := _completing_query(model, tables))
+    }
+
+    def complete(execute: Callable[..., Any], statement: str, *rest: Any) -> Any:
+        needed = ", ".join(clause for table, clause in clauses.items() if table in statement)
+        if needed and (start := _QUERY_START.match(statement)):
+            head = f"{start[1]} {needed}," if start[1] else f"WITH {needed}"
+            statement = f"{head} {statement[start.end() :]}"
+        return execute(statement, *rest)
+
+    return connection.execute_wrapper(complete)
+
+
+def _completing_query(model: type[Model], tables: set[str]) -> str:
+    """Return "" if the model's table has all its columns."""
+    table, fields = model._meta.db_table, model._meta.concrete_fields
+    if table not in tables:
+        return f"SELECT {', '.join(_column(one, None) for one in fields)} WHERE FALSE"
+    # SQLite would take the bare name for that of the clause.
+    stored = f'main."{table}"' if connection.vendor == "sqlite" else f'"{table}"'
+    with connection.cursor() as cursor:
+        cursor.execute(f"SELECT * FROM {stored} LIMIT 0")  # noqa: S608
+        present = {column[0] for column in cursor.description}
+    added = [_column(one, one.get_default()) for one in fields if one.column not in present]
+    return f"SELECT *, {', '.join(added)} FROM {stored}" if added else ""  # noqa: S608
+
+
+def _column(field: "Field[Any, Any]", value: object) -> str:
+    literal = connection.schema_editor().quote_value(field.get_db_prep_save(value, connection))
+    return f'CAST({literal} AS {field.cast_db_type(connection)}) AS "{field.column}"'
