@@ -162,6 +162,11 @@ def was_main_at(mirror: Mirror, at_hlc: int) -> bool:
     return _resolve_roles(mirror, earlier[-1].value if earlier else None).is_main
 
 
+def has_failed_over(mirror: Mirror) -> bool:
+    """Return whether a fail-over was ever decided, even if the mirror has ended since."""
+    return bool(MAIN_SITES.history(_register_name(mirror), limit=1))
+
+
 def first_standby_ms(mirror: Mirror) -> int:
     """Return when this region first became the standby: the origin at its first fail-over."""
     if mirror.origin == mirror.region:

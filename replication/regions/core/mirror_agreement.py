@@ -63,7 +63,8 @@ class Mirror(Terms):
             rule of the origin already copied.
         foreign: Names that a rule of the origin already copied into another account's bucket.
         inherited: Regions whose buckets the origin had when the mirror began: third ones, and the
-            accepting region if it had lost its data. Those buckets count as the origin's.
+            accepting region if it had lost its data or an ended mirror had its buckets. Those
+            buckets count as the origin's.
         unrelated: Incarnations of such regions' buckets that stay outside the mirror.
         offer_id: The offer that was accepted last.
         standbys: All terms that the origin has had with other standbys, oldest first, as far as

@@ -60,7 +60,7 @@ class Roles:
 
     @property
     def was_refilled(self) -> bool:
-        """Whether this region joined to get back what it had written and lost."""
+        """Whether this region joined to get copies of its own earlier buckets."""
         return self.own in self.mirror.inherited
 
     @property

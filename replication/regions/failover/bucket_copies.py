@@ -5,7 +5,7 @@ The counts come from `rs3gw.storage.usage`, so nothing here reads a whole bucket
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cache, cached_property
 
 from django.conf import settings
 from django.db.models import Q
@@ -54,6 +54,9 @@ class UnreturnedWrites:
 class CopyLookup:
     """Finds the status of many buckets with a few queries. Make a new one for each request."""
 
+    def __init__(self) -> None:
+        self._has_mirrored_writes = cache(_has_mirrored_writes)
+
     def status_of(self, bucket: Bucket) -> CopyStatus | None:
         """Return None for a bucket that is no copy. Load many buckets with their `usage`."""
         if bucket.state not in selectors.SERVED_STATES:
@@ -88,15 +91,9 @@ class CopyLookup:
 
     def _has_sent_writes(self, bucket: Bucket, source: str) -> bool:
         """Return whether a read-only copy has sent its writes while it still accepted them."""
-        names = [bucket.name]
-        if mirror := mirror_terms.active_mirror_with(source):
-            if mirror_terms.roles(mirror).was_refilled:
-                return True
-            if any(terms.writes == mirror_terms.WRITES_BOTH for terms in mirror.revisions):
-                return True
-            names.append(mirror_terms.decision_name(mirror))
-        has_failed_over = any(f"{source}/{name}" in self._decisions for name in names)
-        return has_failed_over or (bucket.name, source) in self._rules
+        has_failed_over = f"{source}/{bucket.name}" in self._decisions
+        has_rule = (bucket.name, source) in self._rules
+        return has_failed_over or has_rule or self._has_mirrored_writes(source)
 
     def _local_writes(self, bucket: Bucket) -> int:
         if bucket.pk in self.uncounted:
@@ -124,6 +121,16 @@ class CopyLookup:
     @cached_property
     def _decisions(self) -> dict[str, Decision]:
         return main_sites.DECISIONS.read_all()
+
+
+def _has_mirrored_writes(region: str) -> bool:
+    """Return whether any mirror with a region, also an ended one, has sent this one's writes."""
+    return any(
+        mirror_terms.roles(mirror).was_refilled
+        or any(terms.writes == mirror_terms.WRITES_BOTH for terms in (mirror, *mirror.revisions))
+        or mirror_terms.has_failed_over(mirror)
+        for mirror in mirror_terms.mirror_history_with(region)
+    )
 
 
 def _status_in_mirrors(mirrors: Sequence[mirror_terms.Mirror]) -> CopyStatus | None:

@@ -66,7 +66,8 @@ class Report(TypedDict):
 
     `fed` has the owners of the covered buckets that an ordinary rule already copies there.
     `inherited` has the third regions in which covered buckets were made.
-    `returned` is in the report of an offer if the asking region has lost data.
+    `returned` is in the report of an offer if the asking region has lost data, and else `resumed`
+    if an ended mirror had buckets of that region.
     """
 
     copied: list[str]
@@ -78,6 +79,7 @@ class Report(TypedDict):
     left_out_count: int
     has_mirror: bool
     returned: NotRequired[returning_regions.MadeThere]
+    resumed: NotRequired[returning_regions.MadeThere]
 
 
 #: Answers which of the mirror's buckets are `copied`, `waiting`, `name_taken` or `blocked`; with
@@ -214,7 +216,11 @@ def _current_or_offered_mirror(region: str, state: State, *, for_offer: bool) ->
             return mirror
         served = Bucket.objects.filter(state__in=SERVED_STATES).order_by()
         made_in = frozenset(served.values_list("region", flat=True).distinct())
-        return replace(mirror, inherited=made_in - {region, mirror.origin})
+        mirror = replace(mirror, inherited=made_in - {region, mirror.origin})
+        if resumed := returning_regions.buckets_to_resume(region):
+            unrelated = frozenset(one for one, was_mirrored in resumed.items() if not was_mirrored)
+            return replace(mirror, inherited=mirror.inherited | {region}, unrelated=unrelated)
+        return mirror
     return state.mirror
 
 
@@ -302,6 +308,8 @@ def with_local_buckets(mirror: Mirror, origins: Report, local: Sequence[Bucket])
     mirror = replace(mirror, inherited=inherited, unrelated=_incarnations(unrelated))
     if "returned" in origins:
         mirror = returning_regions.with_returned_buckets(mirror, origins["returned"], local)
+    elif "resumed" in origins:
+        mirror = returning_regions.with_resumed_buckets(mirror, origins["resumed"], local)
     holders = [one for one in _name_conflict_buckets(mirror, origins, local) if one.name in fed]
     adopted = [one for one in holders if (one.region, one.owner) == (own, fed[one.name])]
     return replace(
@@ -364,6 +372,8 @@ def handle_report(caller: Caller, query: ReportQuery) -> Report:
     report = _own_report(mirror, mirror_rules.served_buckets())[0] if mirror else _empty_report()
     if returned is not None:
         report["returned"] = returned
+    elif is_offered and (resumed := returning_regions.buckets_to_resume(caller.region)):
+        report["resumed"] = resumed
     return {**report, "has_mirror": state.mirror is not None or state.open_offer is not None}
 
 

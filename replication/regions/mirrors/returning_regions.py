@@ -1,4 +1,4 @@
-"""Recognises a region that was rebuilt or restored, when it pairs or accepts a mirror.
+"""Recognises a former partner when it pairs or accepts a mirror, also a rebuilt or restored one.
 
 Of two regions, only one that remembers their last mirror can be the origin of the next. So an empty
 or older region never becomes the main region of data that it lacks.
@@ -98,6 +98,23 @@ def buckets_to_return(offered: Mirror, theirs: Past) -> MadeThere | None:
     }
 
 
+def buckets_to_resume(region: str) -> MadeThere | None:
+    """Return what was made in another region's name, if an ended mirror had any of it.
+
+    Only the region that ended as the main one has their newest state.
+    """
+    last = mirror_terms.last_mirror_with(region)
+    if not last or mirror_terms.active_mirror_with(region):
+        return None
+    made_there = {
+        str(one.incarnation): mirror_buckets.would_include(last, one)
+        for one in mirror_rules.served_buckets()
+        if one.region == region
+    }
+    was_main = mirror_terms.is_or_ended_as_main(last) and not is_unfilled(region)
+    return made_there if was_main and any(made_there.values()) else None
+
+
 def _has_later_changes(region: str, kept: Mapping[str, int]) -> bool:
     """Return whether this region has changes in another's name that the other one lacks."""
     for writer in AppliedActor.objects.filter(is_remote=True, region=region):
@@ -111,18 +128,30 @@ def _has_later_changes(region: str, kept: Mapping[str, int]) -> bool:
 
 
 def with_returned_buckets(mirror: Mirror, made_here: MadeThere, local: Sequence[Bucket]) -> Mirror:
-    """Return a mirror that takes in this region's earlier buckets; the others stay its own."""
-    own = settings.RS3GW_REGION
-    known = set(map(str, Bucket.objects.filter(region=own).values_list("incarnation", flat=True)))
+    """Return a mirror that takes in this region's earlier buckets, also those that it has lost."""
+    rows = Bucket.objects.filter(region=settings.RS3GW_REGION)
+    known = set(map(str, rows.values_list("incarnation", flat=True)))
     returned = {one for one, was_mirrored in made_here.items() if was_mirrored or one not in known}
-    current = mirror_terms.active_mirror_with(mirror.region)
+    return _with_own_buckets(mirror, returned, made_here, local)
+
+
+def with_resumed_buckets(mirror: Mirror, made_here: MadeThere, local: Sequence[Bucket]) -> Mirror:
+    """Return a mirror that takes in this region's buckets of the last one, unless deleted since."""
+    resumed = {str(one.incarnation) for one in local if made_here.get(str(one.incarnation))}
+    return _with_own_buckets(mirror, resumed, made_here, local)
+
+
+def _with_own_buckets(
+    mirror: Mirror, taken: set[str], made_here: MadeThere, local: Sequence[Bucket]
+) -> Mirror:
+    own, current = settings.RS3GW_REGION, mirror_terms.active_mirror_with(mirror.region)
     earlier = {
         str(one.incarnation)
         for one in local
         if one.region == own and clock.to_ms(one.created_at) <= mirror.since_ms
         if not (current and mirror_buckets.stored_reason(current, one).is_member)
     }
-    unrelated = (earlier | made_here.keys()) - returned
+    unrelated = (earlier | made_here.keys()) - taken
     return replace(
         mirror, inherited=mirror.inherited | {own}, unrelated=mirror.unrelated | unrelated
     )

@@ -44,7 +44,10 @@ def remake_mirror(life, bucket):
     if is_whole:
         must(node.post("mirrors/", region=standby.site.region))
     else:
-        must(node.rest("PATCH", path, exclude=[]))
+        # Only the origin adds buckets, also after a fail-over.
+        if must(node.get(path))["origin"] != node.site.region:
+            node, standby = standby, node
+        must(node.rest("PATCH", f"mirrors/{standby.site.region}", exclude=[]))
     must(life.wait_until(lambda: standby.post(f"mirrors/{node.site.region}/accept")))
     _await_sync(life)
 

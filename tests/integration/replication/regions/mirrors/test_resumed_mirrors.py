@@ -5,9 +5,17 @@ from unittest.mock import patch
 from django.conf import settings
 from django.contrib.auth.models import User
 
+from replication.regions.failover import main_sites
 from rs3gw.people import services as people
 from rs3gw.shared_people.people_registers import publish_changes
-from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, mirror, work
+from tests.integration.replication.regions.mirrors.mirrored_regions import (
+    EU,
+    US,
+    findings,
+    mirror,
+    repair,
+    work,
+)
 from tests.mirrors import fail_over
 from tests.simulation.regions.sites import key_of
 
@@ -94,3 +102,100 @@ def test_bucket_created_again_after_a_failover_ends_its_held_deletion(regions):
     assert eu.delete("photos") == 204
     work(eu, us)
     assert len(us.api("GET", "held-changes/")["results"]) == 1
+
+
+def test_region_that_took_over_keeps_the_buckets_in_the_mirror_that_it_offers(regions):
+    us, eu = regions
+    assert {us.put("photos"), us.put("photos/old", "old"), us.put("photos/gone", "gone")} == {200}
+    mirror(us, eu)
+    make_standby_main(us, eu)
+    eu.api("DELETE", f"mirrors/{US}")
+    assert (eu.put("photos/new", "new"), eu.delete("photos/gone"), us.put("own")) == (200, 204, 200)
+
+    eu.api("POST", "mirrors/", {"region": US})
+    assert eu.buckets_of(US)["covered"] == us.buckets_of(EU)["adopted"] == ["photos"]
+    us.api("POST", f"mirrors/{EU}/accept")
+    repair(eu, us, rounds=2)
+
+    assert [us.get(f"photos/{key}") for key in ("old", "new", "gone")] == ["old", "new", 404]
+    assert (us.put("photos/refused"), us.put("own/taken"), eu.get("own/taken")) == (503, 200, 404)
+    assert eu.buckets_of(US)["copied"] == ["photos"]
+    assert "photos" not in findings(us) + findings(eu)
+
+
+def test_new_mirror_keeps_a_bucket_that_was_made_at_the_standby(regions):
+    us, eu = regions
+    mirror(us, eu, writes="both")
+    assert eu.put("photos") == 200
+    work(eu, us)
+    us.api("DELETE", f"mirrors/{EU}")
+    assert us.put("photos/new", "new") == 200
+
+    mirror(us, eu)
+
+    assert eu.get("photos/new") == "new"
+
+
+def test_new_mirror_leaves_out_the_copies_that_were_not_the_main_ones(regions):
+    us, eu = regions
+    for bucket in ("photos", "emptied"):
+        assert (us.put(bucket), us.put(f"{bucket}/old", "old")) == (200, 200)
+    mirror(us, eu)
+    us.api("PATCH", f"mirrors/{EU}", {"exclude": ["emptied"]})
+    assert eu.delete("emptied/old") == 204
+    make_standby_main(us, eu)
+    eu.api("DELETE", f"mirrors/{US}")
+
+    mirror(eu, us)
+
+    assert (eu.buckets_of(US)["left_out"], us.get("emptied/old")) == (["emptied"], "old")
+
+
+def test_former_standby_cannot_take_the_originals_into_its_mirror(regions):
+    us, eu = regions
+    assert (us.put("photos"), us.put("photos/old", "old")) == (200, 200)
+    mirror(us, eu)
+    eu.api("DELETE", f"mirrors/{US}")
+    assert eu.delete("photos/old") == 204
+
+    mirror(eu, us)
+
+    assert (eu.buckets_of(US)["left_out"], us.get("photos/old")) == (["photos"], "old")
+
+
+def test_deletes_at_the_former_main_region_are_reported_and_stay_there(regions):
+    us, eu = regions
+    for bucket in ("photos", "removed"):
+        assert (us.put(bucket), us.put(f"{bucket}/old", "old")) == (200, 200)
+    mirror(us, eu)
+    make_standby_main(us, eu)
+    eu.api("DELETE", f"mirrors/{US}")
+    work(us, eu)
+    assert {us.delete(path) for path in ("photos/old", "removed/old", "removed")} == {204}
+
+    mirror(eu, us)
+    repair(eu, us, rounds=3)
+
+    assert (eu.get("photos/old"), eu.get("removed/old")) == ("old", "old")
+    groups = eu.buckets_of(US)
+    assert (groups["waiting"], groups["left_out"]) == (["photos"], ["removed"])
+
+
+def test_writes_that_the_last_mirror_has_sent_back_are_not_reported_as_missing(regions):
+    us, eu = regions
+    assert us.put("photos") == 200
+    mirror(us, eu)
+    make_standby_main(us, eu)
+    assert eu.put("photos/new", "new") == 200
+    work(eu, us)
+    us.api("DELETE", f"mirrors/{EU}")
+    work(us, eu)
+    with eu.entered():
+        # The worker does that once the mirror has ended.
+        [decision] = main_sites.decisions_for_region(US)
+        main_sites.delete_decision(US, decision)
+
+    mirror(us, eu)
+
+    copy = eu.api("GET", "buckets/photos/")["copy"]
+    assert (us.get("photos/new"), copy["unreturned_write_count"]) == ("new", 0)
