@@ -89,6 +89,7 @@ def _update_jobs(view: View) -> None:
         if job.kind == JobKind.DRAIN:
             _update_drain(job)
         elif not audits.is_starting(job):
+            queue_jobs.end_long_waits(job)
             # The damage that its last items have found must be seen.
             is_done = not queue_jobs.has_work(job)
             job.refresh_from_db()

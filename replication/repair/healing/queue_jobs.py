@@ -28,12 +28,13 @@ from replication.models import (
 from rs3gw.common import clock
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import commit
-from rs3gw.storage.short_transactions import update_in_batches
+from rs3gw.storage.short_transactions import delete_in_batches, update_in_batches
 
 KINDS = (JobKind.AUDIT, JobKind.REBUILD, JobKind.REPAIR, JobKind.DRAIN)
 # A longer time between two rounds was no work: the job was paused, or the node was down.
 ROUND_SECONDS_MAX = 60.0
 ADOPTED_ROWS = 2000
+WAIT_SECONDS_MAX = 600.0
 
 _starting_repair = threading.Lock()
 open_jobs = prepared(HealingJob.objects.filter(kind__in=KINDS, state__in=OPEN_STATES))
@@ -111,6 +112,15 @@ def has_work(job: HealingJob) -> bool:
         or items.filter(next_attempt_at__lt=body_queue.NEVER).exists()
         or BodyChange.objects.filter(job=job.pk).exists()
     )
+
+
+def end_long_waits(job: HealingJob) -> None:
+    """Stop waiting for files that other nodes do not make: one of their disks may be full.
+
+    The spare files here stay until those exist, and then go without a job.
+    """
+    if (clock.utcnow() - (job.advanced_at or job.started_at)).total_seconds() > WAIT_SECONDS_MAX:
+        delete_in_batches(HealingItem.objects.filter(kind=ItemKind.WAIT, job=job.pk))
 
 
 def record_time(job: HealingJob, *, has_waited: bool = False) -> None:
