@@ -130,17 +130,19 @@ class Guest(Member):
 
 
 class Policy(Access):
+    """It opens its bucket to everybody, so the other kinds must ask for another one."""
+
     ENDINGS = ("remove",)
 
     def give(self, node):
-        document = _policy(Principal="*").encode()
-        return node.s3("alice", "PUT", "/plain", {"policy": ""}, document)
+        document = _policy(Principal="*", Resource="arn:aws:s3:::versions").encode()
+        return node.s3("alice", "PUT", "/versions", {"policy": ""}, document)
 
     def works_at(self, node):
-        return node.s3("", "GET", "/plain")
+        return node.s3("", "GET", "/versions")
 
     def remove(self, node):
-        return node.s3("alice", "DELETE", "/plain", {"policy": ""})
+        return node.s3("alice", "DELETE", "/versions", {"policy": ""})
 
 
 class Acl(Access):
