@@ -229,7 +229,7 @@ class PieceWork:
     @cached_property
     def _awaited_copies(self) -> int:
         """The further copies that others owe to an unprotected body, if this node has its own."""
-        if len(self._body.order) >= self._region.copies or self._is_protected:
+        if len(self._copies) >= self._region.copies or self._is_protected:
             return 0
         lacking = {
             node: len(own) - holdings.disks_with(self._held.get(node, ()), own)
@@ -259,10 +259,10 @@ class PieceWork:
         return is_repair or ample >= len(self._coded[region.own])
 
     def _copies_on(self, nodes: Sequence[str]) -> Files:
-        """In a region with fewer nodes than copies, they take turns to keep a further one."""
+        """Where there are fewer nodes with room than copies, they take turns to keep another."""
         members, copies = self._region.members, self._region.copies
         turns = [n for turn in range(1, copies) for n in nodes if turn < members[n].working_disks]
-        further = Counter(turns[: max(0, copies - len(self._body.order))])
+        further = Counter(turns[: max(0, copies - len(nodes))])
         return {node: _whole_copies(self._held.get(node, ()), further[node]) for node in nodes}
 
     @cached_property

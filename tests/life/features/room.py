@@ -1,6 +1,6 @@
 """Clients fill the disks, and the room of deleted objects comes back."""
 
-from tests.life.feature_kit import early_step, episode, only_if, required_step, step
+from tests.life.feature_kit import advice, early_step, episode, only_if, required_step, step
 from tests.life.features import busy_clients, multipart, resting
 from tests.life.features.resting import DAY, HOUR
 from tests.life.model import Place
@@ -45,6 +45,15 @@ class Fillers(list):
 def delete_fillers(life):
     for place in only_if(life.state(Fillers)):
         delete_object(life, life.main.admin, place)
+
+
+@advice("disk_used")
+def free_room(life, node):
+    """Not before all is protected: the deletes would hide that it is not."""
+    status = node.get("protection")
+    only_if(status.get("degraded_bodies", None) == status.get("new_bodies", None) == 0)
+    delete_fillers(life)
+    life.state(Fillers).clear()
 
 
 @episode(lambda one: one.protection and one.link == "none" and len(one.nodes()) < 3, weight=8)

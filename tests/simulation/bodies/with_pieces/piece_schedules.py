@@ -109,6 +109,22 @@ def run_one_full_disk(seed, kind=PieceKeeper):
     disk.foreign_bytes = disk.size_bytes
     for _ in range(2 * FIRST_BODIES):
         events.write(rng.choice(region.up))
+    return _require_protection(region, events)
+
+
+@few_shards()
+def run_one_full_node(seed, kind=PieceKeeper):
+    """The other two have the disks for three copies."""
+    region, events, rng = _start(seed, kind, [[("", 48, 48)] * 3])
+    full, *others = rng.sample(region.up, 3)
+    for disk in full.disks:
+        disk.foreign_bytes = disk.size_bytes
+    for _ in range(FIRST_BODIES):
+        region.write(rng.choice(others), UNIT_BYTES)
+    return _require_protection(region, events)
+
+
+def _require_protection(region, events):
     region.settle()
     short = [body for body in region.needed if region.up[0].tally(body).short.bodies]
     assert not short, f"unprotected: {region.describe(short[0])}"

@@ -24,3 +24,8 @@ def test_nearly_full_nodes_code_all_bodies_in_whatever_order_each_begins(seed):
 @pytest.mark.parametrize("seed", seeds(14))
 def test_bodies_get_copies_while_one_full_disk_prevents_their_code(seed):
     piece_schedules.run_one_full_disk(seed)
+
+
+@pytest.mark.parametrize("seed", seeds(3))
+def test_bodies_get_further_copies_while_one_full_node_prevents_their_code(seed):
+    piece_schedules.run_one_full_node(seed)
