@@ -41,6 +41,11 @@ def is_unfilled(region: str) -> bool:
     return last is not None and lost_changes.is_refilling_here(last)
 
 
+def _was_main(last: Mirror) -> bool:
+    """A region that still lacks data does not count as the main one."""
+    return mirror_terms.is_or_ended_as_main(last) and not is_unfilled(last.region)
+
+
 def describe_last_mirror(region: str) -> LastMirror:
     """Return the last mirror with a region, as long as it is active or its buckets are here."""
     last, is_active = (
@@ -49,9 +54,8 @@ def describe_last_mirror(region: str) -> LastMirror:
     )
     buckets = mirror_rules.served_buckets()
     if last and (is_active or any(mirror_terms.includes_bucket(last, one) for one in buckets)):
-        was_main = mirror_terms.is_or_ended_as_main(last) and not is_unfilled(region)
         return LastMirror(
-            id=last.mirror_id, since_ms=last.since_ms, is_active=is_active, was_main=was_main
+            id=last.mirror_id, since_ms=last.since_ms, is_active=is_active, was_main=_was_main(last)
         )
     return LastMirror(id="", since_ms=0, is_active=False, was_main=False)
 
@@ -104,15 +108,14 @@ def buckets_to_resume(region: str) -> MadeThere | None:
     Only the region that ended as the main one has their newest state.
     """
     last = mirror_terms.last_mirror_with(region)
-    if not last or mirror_terms.active_mirror_with(region):
+    if not last or mirror_terms.active_mirror_with(region) or not _was_main(last):
         return None
     made_there = {
         str(one.incarnation): mirror_buckets.would_include(last, one)
         for one in mirror_rules.served_buckets()
         if one.region == region
     }
-    was_main = mirror_terms.is_or_ended_as_main(last) and not is_unfilled(region)
-    return made_there if was_main and any(made_there.values()) else None
+    return made_there if any(made_there.values()) else None
 
 
 def _has_later_changes(region: str, kept: Mapping[str, int]) -> bool:
