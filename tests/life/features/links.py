@@ -48,8 +48,14 @@ def remake_mirror(life, bucket):
         if must(node.get(path))["origin"] != node.site.region:
             node, standby = standby, node
         must(node.rest("PATCH", f"mirrors/{standby.site.region}", exclude=[]))
-    must(life.wait_until(lambda: standby.post(f"mirrors/{node.site.region}/accept")))
+    must(life.wait_until(lambda: _accept_mirror(standby, node.site.region)))
     _await_sync(life)
+
+
+def _accept_mirror(node, origin):
+    reply = node.post(f"mirrors/{origin}/accept")
+    # A login that both sites have may not accept.
+    return node.command("mirror", "accept", origin) if reply.status == 403 else reply
 
 
 @episode(lambda one: one.link == "rules", weight=4)
