@@ -177,6 +177,8 @@ def accept(region: str, *, offer_id: str = "", author: str) -> str:
     current_login.require_own_person("accept the terms of a mirror")
     if offer_id not in ("", present.offer_id):
         raise StaleEdit(f"{region} has changed its offer. Check the new terms, and accept again.")
+    if state.mirror is None:
+        _release_former_rules(region)
     report = _call_region(region, lambda _: progress.fetch_report(region, for_offer=True))
     accepted = _build_accepted_state(region, state, report)
     was_refilled = state.mirror is not None and mirror_terms.roles(state.mirror).was_refilled
@@ -184,6 +186,16 @@ def accept(region: str, *, offer_id: str = "", author: str) -> str:
         region_catch_up.request_refill(accepted.mirror)
     # This region takes up its role first, so that it is ready for the first change that arrives.
     return _apply_unilaterally(region, state, accepted, author)
+
+
+def _release_former_rules(region: str) -> None:
+    """Rules of an ended mirror would send what was done here since it ended, deletes too."""
+    mirror_rules.run_batch(mirror_rules.BATCH_SECONDS_MAX)
+    if left := mirror_rules.RulesTo(region).marked():
+        raise ControlError(
+            f"This region is still removing the rules of its last mirror with {region}; "
+            f"{len(left):,} are left. In a minute, run: rs3gw mirror accept {region}"
+        )
 
 
 def _build_accepted_state(region: str, state: State, report: progress.Report) -> State:

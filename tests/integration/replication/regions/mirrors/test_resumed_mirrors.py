@@ -2,10 +2,12 @@
 
 from unittest.mock import patch
 
+import pytest
 from django.conf import settings
 from django.contrib.auth.models import User
 
 from replication.regions.failover import main_sites
+from replication.regions.mirrors import mirror_rules
 from rs3gw.people import services as people
 from rs3gw.shared_people.people_registers import publish_changes
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
@@ -120,7 +122,8 @@ def test_region_that_took_over_keeps_the_buckets_in_the_mirror_that_it_offers(re
     assert [us.get(f"photos/{key}") for key in ("old", "new", "gone")] == ["old", "new", 404]
     assert (us.put("photos/refused"), us.put("own/taken"), eu.get("own/taken")) == (503, 200, 404)
     assert eu.buckets_of(US)["copied"] == ["photos"]
-    assert "photos" not in findings(us) + findings(eu)
+    assert "photos" not in findings(eu)
+    assert us.api("GET", "buckets/photos/")["copy"]["unreturned_write_count"] == 0
 
 
 def test_new_mirror_keeps_a_bucket_that_was_made_at_the_standby(regions):
@@ -163,14 +166,16 @@ def test_former_standby_cannot_take_the_originals_into_its_mirror(regions):
     assert (eu.buckets_of(US)["left_out"], us.get("photos/old")) == (["photos"], "old")
 
 
-def test_deletes_at_the_former_main_region_are_reported_and_stay_there(regions):
+@pytest.mark.parametrize("are_old_rules_gone", [True, False])
+def test_deletes_at_the_former_main_region_are_reported_and_stay_there(regions, are_old_rules_gone):
     us, eu = regions
     for bucket in ("photos", "removed"):
         assert (us.put(bucket), us.put(f"{bucket}/old", "old")) == (200, 200)
     mirror(us, eu)
     make_standby_main(us, eu)
     eu.api("DELETE", f"mirrors/{US}")
-    work(us, eu)
+    if are_old_rules_gone:
+        work(us, eu)
     assert {us.delete(path) for path in ("photos/old", "removed/old", "removed")} == {204}
 
     mirror(eu, us)
@@ -179,6 +184,22 @@ def test_deletes_at_the_former_main_region_are_reported_and_stay_there(regions):
     assert (eu.get("photos/old"), eu.get("removed/old")) == ("old", "old")
     groups = eu.buckets_of(US)
     assert (groups["waiting"], groups["left_out"]) == (["photos"], ["removed"])
+
+
+def test_new_mirror_waits_until_the_rules_of_the_last_one_are_gone(regions):
+    us, eu = regions
+    assert us.put("photos") == 200
+    mirror(us, eu)
+    make_standby_main(us, eu)
+    eu.api("DELETE", f"mirrors/{US}")
+    eu.api("POST", "mirrors/", {"region": US})
+
+    with patch.object(mirror_rules, "BATCH_SECONDS_MAX", -1):
+        refusal = us.rest("POST", f"mirrors/{EU}/accept")
+
+    assert (refusal.status_code, f"rs3gw mirror accept {EU}" in refusal.text) == (400, True)
+    work(us, eu)
+    assert us.rest("POST", f"mirrors/{EU}/accept").status_code == 200
 
 
 def test_writes_that_the_last_mirror_has_sent_back_are_not_reported_as_missing(regions):
