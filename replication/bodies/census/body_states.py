@@ -24,12 +24,13 @@ from replication.bodies.core.body_facts import (
 )
 from replication.bodies.core.body_placement import Plan
 from replication.bodies.core.holdings import Holding
+from replication.bodies.core.piece_steps import is_to_be_coded, wants_several_files
 from replication.models import OPEN_STATES, HealingItem, HealingJob, JobKind
 from rs3gw.common import clock, database
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.core.disk_states import DiskUse
-from rs3gw.storage.core.pieces import CODED_BYTES_MIN, WHOLE, Piece, piece_of
+from rs3gw.storage.core.pieces import WHOLE, Piece, piece_of
 from rs3gw.storage.disks import body_locations, disk_devices, disk_list
 from rs3gw.storage.disks.blobs import EMPTY_SHA256
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
@@ -193,12 +194,7 @@ def _needs_pieces(body: Known, region: RegionState) -> bool:
     state = body.state
     if state.is_small or state.place is Place.DATABASE:
         return False
-    wants_more = _is_to_be_coded(state, region) or len(state.order) < region.copies
-    return (wants_more and state.use is Use.NEEDED) or not holdings.are_plain(body.held)
-
-
-def _is_to_be_coded(state: BodyState, region: RegionState) -> bool:
-    return region.k > 1 and state.size_bytes >= CODED_BYTES_MIN
+    return wants_several_files(state, region) or not holdings.are_plain(body.held)
 
 
 def _add_pieces(body: Known, disks: Mapping[Piece, str], view: View) -> None:
@@ -221,7 +217,7 @@ def _add_pieces(body: Known, disks: Mapping[Piece, str], view: View) -> None:
     held = body.held | {own: holdings.holding_of(counted)}
     body.held = {node: holding for node, holding in held.items() if holding}
     state.nodes = _with_first_copy(body.held)
-    slots = plan.slots(body.sha256) if plan and _is_to_be_coded(state, view.region) else ()
+    slots = plan.slots(body.sha256) if plan and is_to_be_coded(state, view.region) else ()
     state.pieces = PieceState(held=body.held, files=files, slots=slots, requested_disk=asked)
 
 

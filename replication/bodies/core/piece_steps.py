@@ -22,7 +22,7 @@ from replication.bodies.core.body_facts import (
 from replication.bodies.core.copy_targets import holders_of, targets
 from replication.bodies.core.holdings import Holding, Holdings, has_apart, pieces_in
 from replication.bodies.core.node_room import Room
-from rs3gw.storage.core.pieces import WHOLE, Piece
+from rs3gw.storage.core.pieces import CODED_BYTES_MIN, WHOLE, Piece
 
 # By node.
 Files = Mapping[str, Sequence[Piece]]
@@ -30,6 +30,17 @@ Files = Mapping[str, Sequence[Piece]]
 
 def strength(held: Holdings, live: Collection[str], region: RegionState) -> int:
     return holdings.copies_in(holdings.group_of(held), live, region.copies, region.node_copies)
+
+
+def is_to_be_coded(body: BodyState, region: RegionState) -> bool:
+    return region.k > 1 and body.size_bytes >= CODED_BYTES_MIN
+
+
+def wants_several_files(body: BodyState, region: RegionState) -> bool:
+    """Return whether a body is to be coded, or has fewer nodes with room than it needs copies."""
+    if body.use is not Use.NEEDED or not region.copies:
+        return False
+    return is_to_be_coded(body, region) or len(targets(body, region)) < region.copies
 
 
 class PieceWork:

@@ -17,7 +17,7 @@ from replication.bodies.core.body_facts import (
 )
 from replication.bodies.core.body_placement import Load, NodeView
 from replication.bodies.core.node_room import UNREPORTED_SHARE, Room
-from replication.bodies.core.piece_steps import PieceWork
+from replication.bodies.core.piece_steps import PieceWork, wants_several_files
 from rs3gw.storage.core.pieces import CODED_BYTES_MIN, WHOLE
 from tests.simulation.bodies.layouts import UNIT_BYTES
 from tests.simulation.bodies.with_pieces.true_protection import Found
@@ -207,7 +207,7 @@ class PieceKeeper:
             requested=step,
         )
         slots = self.plan.pieces.slots(body) if state.size_bytes >= CODED_BYTES_MIN else ()
-        wants_more = (slots or len(state.order) < region.copies) and state.use is Use.NEEDED
+        wants_more = wants_several_files(state, region)
         if wants_more or rows.keys() - {WHOLE} or not holdings.are_plain(held):
             files = {piece: OwnFile(str(d.number), d.number, d.place) for piece, d in rows.items()}
             asked = str(disk.number) if disk else ""

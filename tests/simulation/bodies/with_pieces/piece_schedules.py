@@ -120,7 +120,7 @@ def run_one_full_node(seed, kind=PieceKeeper):
     for disk in full.disks:
         disk.foreign_bytes = disk.size_bytes
     for _ in range(FIRST_BODIES):
-        region.write(rng.choice(others), UNIT_BYTES)
+        region.write(rng.choice(others), rng.choice([UNIT_BYTES, CODED_BYTES_MIN - 1]))
     return _require_protection(region, events)
 
 
