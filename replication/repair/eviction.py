@@ -78,6 +78,9 @@ def evict(node: NodeInfo, *, reason: str, decided_by: str, incarnation: int | No
 def evict_by_limit(node: NodeInfo, reason: str) -> bool:
     """Evict a member that exceeds a limit, unless this node must not decide that alone."""
     now = cluster_selectors.read_fresh_snapshot()
+    if not now.has_vote:
+        # Its log may be from an old copy of its data.
+        return False
     decides = may_evict(
         registered=len(now.registered),
         reachable=len(now.routable),

@@ -70,9 +70,16 @@ def _reject_if_evicted(caller: Caller) -> None:
         raise RejoinRequired
 
 
+def _require_vote() -> None:
+    """Until it has joined, this node may lack writes, and have objects that were deleted."""
+    if not cluster_selectors.has_vote():
+        raise NotVotingMember
+
+
 @serve(DIGEST)
 def digest(_: Caller, request: dict[str, Any]) -> dict[str, Any]:
     """Run a query of a node that compares its index with this one."""
+    _require_vote()
     with reject_parse_errors():
         question = index_queries.IndexQuery.from_json(request)
     return index_queries.run_query(question)
@@ -141,6 +148,7 @@ def entry_page(_: Caller, query: PageQuery) -> bytes:
 
 @serve(ENTRIES_BY_DOT)
 def entries_by_dot(_: Caller, request: Dots) -> bytes:
+    _require_vote()
     return copy_on_join.encode_entries_by_dot(request["dots"][:DOTS_PER_BATCH])
 
 
@@ -181,16 +189,14 @@ def merge_registers(caller: Caller, snapshot: ControlSnapshot) -> None:
 
 @serve(READ_KEY)
 def read_key(_: Caller, request: KeyRequest) -> bytes:
-    if not cluster_selectors.has_vote():
-        raise NotVotingMember
+    _require_vote()
     bucket = storage_selectors.find_bucket(request["bucket"])
     return quorum_reads.encode_key_response(bucket, request["key"], request["digest"])
 
 
 @serve(CLAIM_KEY)
 def claim_key(_: Caller, claim: ClaimRequest) -> bool:
-    if not cluster_selectors.has_vote():
-        raise NotVotingMember
+    _require_vote()
     database.answer_without_sync()
     return key_claims.grant(claim)
 

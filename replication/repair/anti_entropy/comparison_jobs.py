@@ -6,7 +6,7 @@ from django.conf import settings
 from django.db.models import Max, QuerySet
 
 from cluster import selectors as cluster_selectors
-from cluster.core.node import Liveness, NodeInfo
+from cluster.core.node import NodeInfo
 from replication.bodies.errors import TransferInterrupted
 from replication.jobs.controls import prune_finished_jobs
 from replication.jobs.turns import Turn, run_jobs
@@ -31,7 +31,7 @@ _fingerprints: dict[str, index_fingerprint.Fingerprint] = process_state.resettab
 def start(
     *, peer: str = "", bucket: str = "", is_dry_run: bool = False, author: str
 ) -> list[Comparison]:
-    """Start a comparison with one node, or with every other node that is alive.
+    """Start a comparison with one node, or with every other node that serves.
 
     Raises:
         ControlError: There is no such node, or too many comparisons are waiting.
@@ -39,7 +39,7 @@ def start(
     nodes = {node.node_id: node for node in _peers()}
     if peer and peer not in nodes:
         raise ControlError(f"{peer} is not another node of this region.")
-    peers = [peer] if peer else [n for n, i in nodes.items() if i.liveness == Liveness.ALIVE]
+    peers = [peer] if peer else [name for name, node in nodes.items() if node.is_routable]
     if not peers:
         raise ControlError("No other node of this region is alive.")
     if open_comparisons().count() + len(peers) > WAITING_MAX:
@@ -72,22 +72,22 @@ has_open_comparisons = prepared_exists(open_comparisons())
 
 
 def start_scheduled(rng: random.Random) -> None:
-    """Start a comparison with one random node that is alive, unless one is open.
+    """Start a comparison with one random node that serves, unless one is open.
 
     If this node has not changed since the last one, it compares only with a node whose fingerprint
     differs. So an idle region needs no disk for it.
     """
     peers, has_open, latest = _schedule_facts()
-    alive = [node for node in peers if node.liveness == Liveness.ALIVE]
-    if not alive or has_open:
+    serving = [node for node in peers if node.is_routable]
+    if not serving or has_open or not cluster_selectors.has_vote():
         return
     own = index_fingerprint.local()
     is_unchanged, _fingerprints[SCHEDULE] = own == _fingerprints.get(SCHEDULE), own
-    equal = {node.node_id for node in alive if index_fingerprint.fetch(node) == own}
-    candidates = sorted({node.node_id for node in alive} - (equal if is_unchanged else set()))
+    equal = {node.node_id for node in serving if index_fingerprint.fetch(node) == own}
+    candidates = sorted({node.node_id for node in serving} - (equal if is_unchanged else set()))
     if candidates:
         chosen = rng.choice(candidates)
-        start(peer=chosen, author=SCHEDULE)
+        Comparison.objects.create(peer=chosen, changed_by=SCHEDULE, created_at=clock.utcnow())
         equal.discard(chosen)
     for node_id in equal:
         _record_equal(node_id, latest.get(node_id))
@@ -149,6 +149,9 @@ def compare(turn: Turn[Comparison]) -> None:
         turn.save()
         if turn.is_halted():
             raise TransferInterrupted
+        if not cluster_selectors.has_vote():
+            # It may have objects whose deletes the others have forgotten.
+            raise ControlError("This node is still joining. Compare again when it is active.")
 
     repairs_max = 0 if job.is_dry_run else settings.RS3GW_COMPARE_REPAIRS_MAX
     compare_with(node, job, repairs_max, progress)

@@ -325,6 +325,17 @@ def test_comparison_with_removed_node_fails(bucket, peer):
     assert run.last_error == "gone is not another node of this region any more."
 
 
+def test_joining_node_takes_part_in_no_comparison(bucket, peer, monkeypatch):
+    monkeypatch.setattr(cluster_selectors, "has_vote", lambda: False)
+    comparison_jobs.start_scheduled(random.Random(1))
+    comparison_jobs.start(author="test")
+    comparison_jobs.run_open_jobs()
+
+    assert ("still joining" in Comparison.objects.get().last_error, peer.requests) == (True, [])
+    for path, body in (("digest", '{"through": 1}'), ("entries", '{"dots": []}')):
+        assert own_response("POST", f"/_cluster/{path}", body).status_code == 409
+
+
 def test_compare_command_reports_and_repairs_differences(bucket, peer, capsys):
     call_rs3gw("compare")
     assert "equal" in capsys.readouterr().out

@@ -73,6 +73,18 @@ def test_member_over_outbox_limit_is_evicted_and_loses_its_lanes(three, bucket, 
     assert member_progress.region_progress().common.silent == ()
 
 
+def test_starting_node_evicts_nobody(three, bucket, settings):
+    for number in (4, 5):
+        three.add(f"node-{number}", 3 * number << 8)
+    settings.RS3GW_OUTBOX_MAX_EVENTS = 1
+    for number in range(3):
+        three.put(bucket, f"k{number}")
+    Node.objects.filter(is_self=True).update(state=Lifecycle.STARTING)
+    cluster_selectors.invalidate_cache()
+    log_and_tombstone_cleanup.enforce_limits()
+    assert not Eviction.objects.exists()
+
+
 def test_minority_partition_does_not_evict(region, bucket, settings):
     region.add("node-2", PEER, liveness="failed")
     region.add("node-3", THIRD, liveness="failed")
