@@ -233,16 +233,17 @@ def evict_self_if_removed(node_id: str) -> None:
 
 def _record_own_eviction(own: NodeInfo, reason: str, sender: NodeInfo) -> None:
     # The node was evicted under its current incarnation or an earlier one.
-    Eviction.objects.create(
-        node_id=own.node_id,
-        actor=own.actor,
-        incarnation=own.incarnation,
-        reason=reason[:REASON_CHARS_MAX],
-        decided_by=sender.node_id,
-        evicted_at=clock.utcnow(),
-        own_frontier={str(a): s for a, s in ClockShard.objects.values_list("actor", "seq")},
-        own_log_id=ReplicationEventRecord.objects.aggregate(last=Max("pk"))["last"] or 0,
-    )
+    notice = {
+        "actor": own.actor,
+        "incarnation": own.incarnation,
+        "reason": reason[:REASON_CHARS_MAX],
+        "decided_by": sender.node_id,
+        "evicted_at": clock.utcnow(),
+        "own_frontier": {str(a): s for a, s in ClockShard.objects.values_list("actor", "seq")},
+        "own_log_id": ReplicationEventRecord.objects.aggregate(last=Max("pk"))["last"] or 0,
+    }
+    # Several members may tell it at once.
+    Eviction.objects.get_or_create(node_id=own.node_id, ended_at=None, defaults=notice)
 
 
 def _apply_skipped_ranges(sender: NodeInfo, skipped: dict[str, list[list[int]]]) -> None:

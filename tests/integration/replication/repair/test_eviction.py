@@ -233,6 +233,15 @@ def receive_own_eviction(three):
     cluster_selectors.invalidate_cache()
 
 
+def test_two_members_tell_a_node_of_its_eviction_at_once(three, monkeypatch):
+    # Both messages find it still active.
+    monkeypatch.setattr(member_progress, "is_active_member", lambda: True)
+    monkeypatch.setattr(member_progress, "is_rejoining", lambda: False)
+    receive_own_eviction(three)
+    receive_own_eviction(three)
+    assert Eviction.objects.get().node_id == three.own.node_id
+
+
 def test_node_notified_of_its_eviction_rejoins_once(three):
     receive_own_eviction(three)
     own = cluster_selectors.read_fresh_snapshot().own
