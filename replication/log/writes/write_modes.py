@@ -113,13 +113,17 @@ def preflight(mode: ReplicationMode | None = None) -> None:
     if mode == ReplicationMode.ASYNCHRONOUS:
         return
     routable = reachable_member_ids()
-    electorate = cluster_selectors.electorate()
-    is_enough = electorate.is_reached(routable)
-    if len(routable) < needed_acks(mode) or not is_enough:
+    if len(routable) < needed_acks(mode):
         raise WriteRefused(
             f"This write needs {needed_acks(mode)} nodes of the region, but only {len(routable)} "
             "can be reached.",
             "Retry when the others are back.",
+        )
+    if not cluster_selectors.electorate().is_reached(routable):
+        raise WriteRefused(
+            "A node has just joined or left, and this write still needs a majority of the former "
+            "nodes too.",
+            "Retry in a few seconds, and start the nodes that are down.",
         )
 
 

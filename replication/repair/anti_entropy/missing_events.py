@@ -248,8 +248,10 @@ def is_handed_over(electorate: Electorate) -> bool:
     """Return whether most remaining members have all writes that departed members confirmed.
 
     The response comes from the last run of `close_gaps`, which starts checking after the first
-    call.
+    call. A node that is left alone has nobody to ask.
     """
+    if not cluster_selectors.peers():
+        return True
     with _hand_over.lock:
         _hand_over.wanted = electorate
         return _hand_over.done == electorate

@@ -407,6 +407,11 @@ def test_shrinking_membership_waits_until_new_majority_has_all_changes(bucket, p
     assert missing_events.is_handed_over(smaller)
 
 
+def test_node_that_is_left_alone_counts_without_the_other_at_once(node):
+    here = frozenset({identity.load().node_id})
+    assert missing_events.is_handed_over(Electorate(current=here, settled=here | {"east-2"}))
+
+
 def test_leaving_node_waits_until_peers_have_its_applied_changes(bucket, peer, monkeypatch):
     told = cluster_selectors.member("east-2")
     monkeypatch.setattr(cluster_selectors, "registered_peers", lambda: [told])
