@@ -128,11 +128,16 @@ def run_command(words, environment, folder):
 
 def _serve(command, **_):
     from rs3gw.celery import NodeApp, app
-    from rs3gw.common import data_location
+    from rs3gw.common import data_location, stopping
     from rs3gw.common.background_tasks import status_socket
     from rs3gw.common.background_tasks.broker_fallback import BrokerFallback
     from rs3gw.server import first_start, rehearsal_guards, supervisor, web_process
     from rs3gw.server.beat import Beat
+
+    class Worker(BrokerFallback):
+        def send(self, *message):
+            """A real one ends at once. Here, the web server drains in the same process."""
+            return None if stopping.is_stopping() else super().send(*message)
 
     if settings.IS_REHEARSAL:
         rehearsal_guards.install()
@@ -142,7 +147,7 @@ def _serve(command, **_):
     first_start.check(has_tables=True)
     server = web_process.open_ports(None)
     data_location.take_in_use_lock()
-    NodeApp.fallback = BrokerFallback(settings.RS3GW_WORKER_THREADS, settings.RS3GW_CARRY_THREADS)
+    NodeApp.fallback = Worker(settings.RS3GW_WORKER_THREADS, settings.RS3GW_CARRY_THREADS)
     NodeApp.fallback._retry_at = float("inf")
     first_start.join_cluster()
     Beat(app, settings.RS3GW_WORKER_THREADS).start()
