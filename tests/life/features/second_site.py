@@ -141,10 +141,17 @@ def undo_deletes(life):
     only_if(life.wait_until(lambda: s3_users.read_object(life, standby, place) is None))
     for other in [one for one in life.model.places if one.bucket == place.bucket]:
         life.model.reopen(other)
-    for wave in standby.rows(f"held-deletes/?bucket={place.bucket}"):
-        standby.post(f"held-deletes/{wave['name']}/reject/")
-    is_back = life.wait_until(lambda: s3_users.read_object(life, main, place))
-    assert is_back, f"unrestorable: {place} with {body} from the standby"
+    undone = set()
+
+    def is_back():
+        # A new wave is listed once the worker has counted it.
+        for wave in standby.rows(f"held-deletes/?bucket={place.bucket}"):
+            if wave["name"] not in undone:
+                undone.add(wave["name"])
+                standby.post(f"held-deletes/{wave['name']}/reject/")
+        return s3_users.read_object(life, main, place)
+
+    assert life.wait_until(is_back), f"unrestorable: {place} with {body} from the standby"
 
 
 def lose_site(life, site):
