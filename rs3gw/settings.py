@@ -417,7 +417,8 @@ RS3GW_OUTBOX_MAX_EVENTS = envint(
 )
 #: The same, by the bytes of the objects that wait.
 RS3GW_OUTBOX_MAX_BYTES = envsize("RS3GW_OUTBOX_MAX_BYTES", 0, minimum=0, maximum=2**60)
-#: The same, by the age of the oldest change that waits.
+#: The same, by the age of the oldest change that waits. A node waits for an hour after its own
+#: start, since the whole region may have been off.
 RS3GW_OUTBOX_MAX_AGE_SECONDS = envduration(
     "RS3GW_OUTBOX_MAX_AGE_SECONDS", 7 * 86_400, minimum=0, maximum=365 * 86_400
 )

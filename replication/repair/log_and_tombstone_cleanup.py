@@ -15,6 +15,7 @@ import json
 import logging
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 
@@ -103,6 +104,7 @@ ENTRIES_PER_BATCH = 500
 EVENTS_PER_BATCH = 500
 OPEN_STATES = (DeliveryState.RETRY, DeliveryState.PARKED)
 SKIPS_KEPT = timedelta(days=30)
+START_GRACE_SECONDS = 3600
 
 
 @process_state.on_reset
@@ -397,12 +399,21 @@ def _exceeded_limit(kind: str, link: Sequence[LaneStatus]) -> str:
     # One refused bucket must not stop the link for all others.
     refused = failures.refused_counts()
     events = sum(status.pending + status.retrying + status.parked for status in link)
+    if kind == DestinationKind.MEMBER and _has_just_started(limits):
+        limits = replace(limits, age_seconds=0)
     return exceeded_limit(
         limits,
         events=events - sum(refused.get(status.lane.pk, 0) for status in link),
         size_bytes=sum(status.pending_bytes for status in link),
         age_seconds=max(status.waiting_seconds for status in link),
     )
+
+
+def _has_just_started(limits: BacklogLimits) -> bool:
+    """Return whether old changes may have waited for this node, and not for the other one."""
+    grace = timedelta(seconds=min(START_GRACE_SECONDS, limits.age_seconds))
+    latest = cluster_selectors.transitions(cluster_selectors.self_info().node_id, limit=1)
+    return any(clock.utcnow() - one.created_at < grace for one in latest)
 
 
 def _evict_if_needed(node_id: str, reason: str) -> None:

@@ -85,6 +85,23 @@ def test_starting_node_evicts_nobody(three, bucket, settings):
     assert not Eviction.objects.exists()
 
 
+@pytest.mark.parametrize(("running_minutes", "evicted"), [(5, set()), (65, {"node-3"})])
+def test_members_get_an_hour_to_start_after_the_region_was_off(
+    three, bucket, running_minutes, evicted
+):
+    three.put(bucket, "k")
+    ReplicationEventRecord.objects.update(created_at=clock.utcnow() - timedelta(days=20))
+    Lane.objects.filter(destination="node-2").update(cursor=100)
+    NodeTransition.objects.create(
+        node=Node.objects.get(is_self=True),
+        new=Lifecycle.ACTIVE,
+        incarnation=2,
+        created_at=clock.utcnow() - timedelta(minutes=running_minutes),
+    )
+    log_and_tombstone_cleanup.enforce_limits()
+    assert set(open_ids()) == evicted
+
+
 def test_minority_partition_does_not_evict(region, bucket, settings):
     region.add("node-2", PEER, liveness="failed")
     region.add("node-3", THIRD, liveness="failed")
