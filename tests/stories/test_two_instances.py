@@ -7,6 +7,7 @@ from cluster.models import Node
 from cluster.services import removal
 from replication.models import ReplicationRegion
 from replication.regions.connections import pairing
+from replication.regions.mirrors import mirror_steps
 from tests.simulation.regions.mirror_life import readings
 from tests.simulation.regions.mirror_life.readings import as_owner
 from tests.simulation.regions.mirror_life.second_copies import (
@@ -136,7 +137,8 @@ def test_region_with_a_plain_rule_follows_the_choice(sites):
     sites.until(lambda: "x" in keys(old) and not is_alarmed(old))
 
 
-def test_site_that_returns_after_a_rebuild_can_be_chosen_by_pairing_again(sites):
+@pytest.mark.parametrize("reads_the_offer", [False, True])
+def test_site_that_returns_after_a_rebuild_can_be_chosen_by_pairing_again(sites, reads_the_offer):
     old, survivor = sites.main, sites.standby
     put(old, "unsent")
     sites.switch_off(old)
@@ -149,7 +151,13 @@ def test_site_that_returns_after_a_rebuild_can_be_chosen_by_pairing_again(sites)
     sites.until(lambda: is_alarmed(survivor) and is_alarmed(old))
     assert "of-old" not in keys(survivor)
     token = choose(survivor, US, "doubted")["command"].split()[-1]
-    old.api("POST", "mirrors/join", {"token": token})
+    if reads_the_offer:
+        with old.entered():
+            mirror_steps.pair_for_offer(token, author="admin")
+        sites.wait(8)
+        old.api("POST", f"mirrors/{EU}/accept")
+    else:
+        old.api("POST", "mirrors/join", {"token": token})
     settle(sites, old, survivor)
     assert keys(survivor) >= {"x", "unsent", "of-old"}
 

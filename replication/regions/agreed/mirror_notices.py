@@ -26,6 +26,8 @@ class Kind(StrEnum):
     UNKNOWN_THERE = "unknown-there"
     # This region was restored from a backup that has earlier terms.
     OLDER_TERMS = "older-terms"
+    # This region has paired again, and may have writes to send although the mirror ends by that.
+    PAIRED_AGAIN = "paired-again"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -51,7 +51,7 @@ MIRRORS = registers.Kind(
     "mirror", Mirror, apply=lambda *_: apply_change(), permanent="", encode=Mirror.to_json
 )
 # By the other region.
-OFFERS = registers.Kind("mirror-offer", Offers)
+OFFERS = registers.Kind("mirror-offer", Offers, apply=registers.invalidate_cache)
 THIRD_COPIES = replace(mirror_buckets.THIRD_COPIES, apply=_apply_third_copy)
 MAIN_SITES = registers.Kind("main-site", MainSite)
 _stored_mirrors = MIRRORS.prepared(is_deleted=False)

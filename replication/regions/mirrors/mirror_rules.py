@@ -21,7 +21,7 @@ from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying import receipt_tally, small_buckets
 from replication.regions.core.mirror_membership import Reason
 from replication.regions.core.mirror_rule_checks import is_made_by_mirror, new_rule_name
-from replication.regions.mirrors import core
+from replication.regions.mirrors import core, mirror_states
 from replication.regions.rules import rule_writes
 from replication.regions.rules.rule_writes import MirrorMark
 from rs3gw.common import cache, clock, database, hlc, process_state
@@ -167,8 +167,7 @@ def run_batch(seconds: float | None = None) -> bool:
 def _plan_rule_changes() -> tuple[list[Step], bool]:
     """Return the steps that are due, and whether rules of deleted buckets are kept for now."""
     mirrors = {mirror.region: mirror for mirror in mirror_terms.active_mirrors()}
-    unneeded = _ROWS.filter(is_mirror=True).exclude(region__name__in=mirrors)
-    steps: list[Step] = [partial(_delete_or_detach_rule, row.to_rule()) for row in unneeded]
+    steps: list[Step] = [partial(_delete_or_detach_rule, rule) for rule in rules_of_ended_mirrors()]
     if not mirrors:
         return steps, False
     # New and busy buckets first, so that they do not wait for thousands of others.
@@ -188,6 +187,12 @@ def _plan_rule_changes() -> tuple[list[Step], bool]:
             elif rule.bucket not in buckets or rule not in rules.of(buckets[rule.bucket]):
                 has_lost_rules = True
     return steps, has_lost_rules
+
+
+def rules_of_ended_mirrors() -> list[Rule]:
+    regions = ReplicationRegion.objects.values_list("name", flat=True)
+    ended = [name for name in regions if not mirror_states.needs_rules(name)]
+    return [row.to_rule() for row in _ROWS.filter(is_mirror=True, region__name__in=ended)]
 
 
 def _recently_written_buckets() -> set[str]:

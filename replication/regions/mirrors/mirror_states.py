@@ -8,7 +8,7 @@ from django.conf import settings
 from replication.log import registers
 from replication.log.writes.register_writes import write_register
 from replication.log.writes.write_modes import wait_for_members
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import mirror_notices, mirror_terms
 from replication.regions.core.mirror_agreement import Offer, Offers
 from replication.regions.core.shares import MIRROR_SHARES
 from replication.regions.gate import third_region_copies
@@ -40,6 +40,21 @@ def read_all() -> dict[str, State]:
     regions = sorted({*mirror_terms.OFFERS.read_all(), *mirror_terms.MIRRORS.read_all()})
     states = {region: read(region) for region in regions}
     return {region: state for region, state in states.items() if state.mirror or state.offer}
+
+
+def needs_rules(region: str) -> bool:
+    """Return whether there is a mirror, or a new pairing has ended it and its offer is open.
+
+    The rules then still send the writes that waited, and the new mirror takes them over.
+    """
+    last = mirror_terms.last_mirror_with(region)
+    has_paired = last and mirror_notices.read(last, mirror_notices.Kind.PAIRED_AGAIN)
+    # Last, in case the offer is accepted meanwhile.
+    state = read(region)
+    if state.mirror or not last or not has_paired:
+        return state.mirror is not None
+    # The end of the mirror is stored a moment before the offer.
+    return state.open_offer is not None or last.mirror_id not in state.ended
 
 
 def save(region: str, former: State, state: State, *, author: str) -> None:

@@ -10,7 +10,8 @@ from django.conf import settings
 from cluster.errors import PeerError, PeerRefused
 from replication.log.errors import ControlError, StaleEdit
 from replication.models import ReplicationRegion
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import mirror_notices, mirror_terms
+from replication.regions.agreed.mirror_notices import Kind, Notice
 from replication.regions.connections import pairing
 from replication.regions.core.mirror_agreement import WRITES_MAIN, Offer, Terms
 from replication.regions.mirrors import (
@@ -178,8 +179,7 @@ def accept(region: str, *, offer_id: str = "", author: str) -> str:
     if offer_id not in ("", present.offer_id):
         raise StaleEdit(f"{region} has changed its offer. Check the new terms, and accept again.")
     report = _call_region(region, lambda _: progress.fetch_report(region, for_offer=True))
-    # A region that returns from an outage needs its old rules for the writes that it has not sent.
-    if state.mirror is None and "returned" not in report:
+    if state.mirror is None:
         _release_former_rules(region)
     accepted = _build_accepted_state(region, state, report)
     was_refilled = state.mirror is not None and mirror_terms.roles(state.mirror).was_refilled
@@ -192,7 +192,7 @@ def accept(region: str, *, offer_id: str = "", author: str) -> str:
 def _release_former_rules(region: str) -> None:
     """Rules of an ended mirror would send what was done here since it ended, deletes too."""
     mirror_rules.run_batch(mirror_rules.BATCH_SECONDS_MAX)
-    if left := mirror_rules.RulesTo(region).marked():
+    if left := [one for one in mirror_rules.rules_of_ended_mirrors() if one.region == region]:
         raise ControlError(
             f"This region is still removing the rules of its last mirror with {region}; "
             f"{len(left):,} are left. In a minute, run: rs3gw mirror accept {region}"
@@ -284,16 +284,20 @@ def pair_for_offer(token: str, *, author: str) -> Offer | None:
     There may be no offer then.
     """
     region = pairing.read_token(token).region
-    if mirror_terms.active_mirror_with(region):
+    if former := mirror_terms.active_mirror_with(region):
         current_login.require_own_person("join a mirror again")
     else:
         _refuse_if(preconditions.local_refusal_reason(region, is_origin=False))
     last_mirror = returning_regions.describe_last_mirror(region)
     pairing.join_region(token, author=author, last_mirror=last_mirror)
-    if last_mirror["is_active"]:
+    if former and mirror_terms.roles(former).sends_writes:
+        # First, so that the worker keeps its rules if it has ended there.
+        mirror_notices.save(former, Kind.PAIRED_AGAIN, Notice(since_ms=clock.now_ms()))
+    if former:
         _call_region(region, lambda row: state_exchange.synchronize(row, author=author))
     state = mirror_states.read(region)
     if state.mirror:
+        mirror_notices.save(state.mirror, Kind.PAIRED_AGAIN, None)
         region_catch_up.request_refill(state.mirror)
         return fetch_offer(region) if state.mirror.origin == region else None
     if carried := fetch_offer(region):

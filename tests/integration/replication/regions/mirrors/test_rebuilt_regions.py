@@ -9,6 +9,7 @@ from django.db import connection
 from replication.core.events import COPIED, EventKind, ReplicationEvent
 from replication.log.core.batch_encoding import Batch
 from replication.log.receiving import applier
+from replication.regions.mirrors import mirror_rules, mirror_steps
 from rs3gw.common import clock, hlc, identity
 from rs3gw.people import services as people
 from rs3gw.storage import selectors
@@ -150,6 +151,39 @@ def test_joining_again_leaves_an_intact_mirror_and_its_main_region(regions):
     refill(eu, us)
     assert eu.get("books/a") == "unsent"
     assert (us.put("books/b"), eu.put("books/b")) == (200, 503)
+
+
+@pytest.fixture
+def paired_again(regions, network):
+    """The former main region has an unsent write, and is shown the offer of a new mirror."""
+    us, eu = regions
+    assert us.put("books") == 200
+    mirror(us, eu)
+    assert us.put("books/a", "unsent") == 200
+    del network.sites[US]
+    force(eu)
+    eu.api("DELETE", f"mirrors/{US}")
+    network.sites[US] = us
+    token = eu.api("POST", "mirrors/invite")["token"]
+    with us.entered():
+        mirror_steps.pair_for_offer(token, author="admin")
+        mirror_rules.run_batch()
+    return us, eu
+
+
+def test_main_region_that_pairs_again_sends_its_writes_after_a_late_accept(paired_again):
+    us, eu = paired_again
+    us.api("POST", f"mirrors/{EU}/accept")
+    repair(us, eu, rounds=3)
+    assert (eu.get("books/a"), us.put("books/b")) == ("unsent", 503)
+
+
+def test_declining_after_a_new_pairing_removes_the_rules_of_the_last_mirror(paired_again):
+    us, eu = paired_again
+    us.api("POST", f"mirrors/{EU}/decline")
+    assert us.put("books/b") == 200
+    work(us, eu)
+    assert (us.api("GET", "rules/")["count"], eu.get("books/b")) == (0, 404)
 
 
 def test_region_restored_from_before_the_mirror_is_refilled(regions, network):
