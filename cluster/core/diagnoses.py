@@ -120,7 +120,8 @@ _OWN_CERTIFICATE = {
 _WRONG_KEY = {
     Link.MEMBER: (
         "this node's key: the signature does not match",
-        "Give all nodes the same RS3GW_CLUSTER_SECRET.",
+        "Give all nodes the same RS3GW_CLUSTER_SECRET. If a node has missed a rotation, give it "
+        "the output of `rs3gw cluster-secret export` with `rs3gw cluster-secret take`.",
     ),
     Link.NEW_NODE: (
         "the token's key: it is unknown there, was used or has expired",

@@ -116,9 +116,7 @@ def _start_or_do_as_told(node):
     elif "or replace the node" in " ".join(node.output.split()) and node.site.nodes[1:]:
         node.lose_system()
     elif "cluster-secret take" in node.output:
-        (member := node.site.admin).command("cluster-secret", "export")
-        secrets = only_if(re.search(r"^[{\[].*", member.output, re.MULTILINE))[0]
-        node.command("cluster-secret", "take", typed=secrets)
+        members.copy_cluster_secret(node.site.admin, node)
     if node.site.nodes[1:]:
         return members.join(node)
     return _serve_and_confirm(node)

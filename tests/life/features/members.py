@@ -1,5 +1,6 @@
 """Nodes join, leave, are replaced and removed, as in the guide's page on nodes."""
 
+import re
 from functools import partial
 
 from tests.life.feature_kit import advice, early_step, episode, only_if, step
@@ -191,6 +192,20 @@ def end_maintenance(life, node):
 @early_step
 def replace_cluster_secret(life, site):
     only_if(site.admin.post("cluster/secret"))
+
+
+@advice("node_failed")
+def take_the_new_cluster_secret(life, node):
+    only_if("cluster secret that was replaced" in str(node.get("overview").get("findings")))
+    for member in node.site.serving:
+        if member is not node:
+            copy_cluster_secret(member, node)
+
+
+def copy_cluster_secret(member, node):
+    member.command("cluster-secret", "export")
+    secrets = only_if(re.search(r"^[{\[].*", member.output, re.MULTILINE))[0]
+    node.command("cluster-secret", "take", typed=secrets)
 
 
 def forget_snapshots(site):
