@@ -167,9 +167,12 @@ def run_import(turn: Turn[CopyJob]) -> None:
         lost = "bucket" if bucket is None else "source"
         turn.set_error(f"The {lost} no longer exists. Cancel the import.")
         return
-    if bucket.writes_held_for:
+    if main := bucket.writes_held_for:
         # It would wait, and go on unexpectedly at the next fail-over.
-        turn.set_error(f"Paused, because {bucket.writes_held_for} takes the bucket's writes now.")
+        turn.set_error(
+            f"Paused, because {main} takes the bucket's writes now. The fail-over waits for this "
+            f"import: cancel it, and import the bucket in {main}."
+        )
         turn.save()
         controls.pause(job, author="")
         return

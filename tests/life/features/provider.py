@@ -1,5 +1,7 @@
 """Another S3 server, played by a lone node: objects are imported from it, and moved to it."""
 
+from functools import partial
+
 from tests.life import s3_users
 from tests.life.feature_kit import at_rest, early_step, episode, must, only_if, step
 from tests.life.features import members, resting
@@ -33,11 +35,16 @@ def _connect(life):
         )
         for bucket in ("cold", "old"):
             must(site.admin.s3(KEY, "PUT", f"/{bucket}"))
-    if not life.main.admin.get("regions/provider/"):
-        endpoint = {"kind": "s3", "endpoints": [f"http://{provider.node.host}:{PORT}"]}
-        key = {"access_key": KEY, "secret_key": secret_of(KEY)}
-        must(life.main.admin.post("regions/", name="provider", **endpoint, **key))
+    must(_add_endpoint(life))
     return provider.node
+
+
+def _add_endpoint(life):
+    endpoint = {"kind": "s3", "endpoints": [f"http://{life.state(Provider).node.host}:{PORT}"]}
+    key, node = {"access_key": KEY, "secret_key": secret_of(KEY)}, life.main.admin
+    return node.get("regions/provider/") or node.post(
+        "regions/", name="provider", **endpoint, **key
+    )
 
 
 @step
@@ -81,18 +88,25 @@ def import_objects(life):
         must(source.s3(KEY, "PUT", f"/old/{place.key}", (), body.data, s3_users.tags_of(body)))
         life.model.begin(place, body)
         life.state(Provider).imported[place] = witness
+    must(_start_import(life))
+    life.procedures[site, "import"] = partial(_finish_import, life, site)
+
+
+def _start_import(life):
     # It is slow enough to meet the next accidents.
     order = {"region": "provider", "source_bucket": "old", "bytes_per_second": 50_000}
-    must(site.admin.post("imports/", bucket="plain", **order))
+    return _add_endpoint(life) and life.main.admin.post("imports/", bucket="plain", **order)
 
-    def finish():
-        reply = site.admin.get("imports/plain/")
-        if reply.status == 404 or reply.get("state") == "done":
-            return True
-        site.admin.post("imports/plain/finish/")
-        return False
 
-    life.procedures[site, "import"] = finish
+def _finish_import(life, site):
+    reply = site.admin.get("imports/plain/")
+    if reply.status == 404 or reply.get("state") == "done":
+        return True
+    if reply.get("state") == "cancelled" and _start_import(life):
+        life.procedures[life.main, "import"] = partial(_finish_import, life, life.main)
+        return life.main is not site
+    site.admin.post(f"imports/plain/{'cancel' if reply.get('state') == 'paused' else 'finish'}/")
+    return False
 
 
 @at_rest
