@@ -51,7 +51,7 @@ def empty_database_erases_the_index():
     index_copies.is_ended = lambda: protection_goal.current() is None or is_ended()
 
 
-@breaks("lost")
+@breaks("too good")
 def old_database_replaces_the_index():
     _start_despite(newer_index.Database.OWN)
     _overlook(Age.NEWER)
