@@ -4,6 +4,9 @@ An index knows nothing between its newest change and the node's start. That is a
 restart, longer for an old copy of the database, and all of the past for a new or restored one. Each
 place keeps its period until it was searched for `unknown_files`.
 
+A file is dated before its commit, so those of the minute before a period may be unseen too. A start
+does not search for them; the scrub meets them later.
+
 The periods are in a file, so that they outlast a database that is replaced again.
 """
 
@@ -37,6 +40,7 @@ FILE_NAME = "blind-periods.json"
 # A place is this, the ID of a folder, or a `class_place`.
 BODY_STORE = "s3"
 CLASS_PREFIX = "class:"
+BEGINNINGS_KEPT = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,10 +60,11 @@ class Period:
 
 @dataclass(slots=True)
 class _State:
-    """`restore` is the token of the last restore that was recorded."""
+    """`restore` is the token of the last restore; `beginnings` are those of the last periods."""
 
     periods: dict[str, Period] = field(default_factory=dict)
     restore: str = ""
+    beginnings: list[float] = field(default_factory=list)
 
     def add(self, place: str, period: Period) -> None:
         known = self.periods.get(place, period)
@@ -84,11 +89,11 @@ def record_start(class_uids: Iterable[str] = ()) -> dict[str, Sequence[str]]:
 
     def add(state: _State) -> None:
         state.restore = token or state.restore
+        state.beginnings = list(dict.fromkeys([*state.beginnings, period.since]))[-BEGINNINGS_KEPT:]
         for place in places:
             state.add(place, period)
 
-    if places:
-        _update(add, is_required=not period.since)
+    _update(add, is_required=not period.since)
     return places
 
 
@@ -100,6 +105,11 @@ def record_used_disk(disk_id: str) -> None:
 def open_periods() -> dict[str, Period]:
     """Return the period of each place that has yet to be searched."""
     return _read().periods
+
+
+def beginnings() -> list[float]:
+    """Return when the last periods began, also those that were searched."""
+    return _read().beginnings
 
 
 def close(place: str, searched: Period) -> None:
@@ -151,9 +161,8 @@ def _read() -> _State:
         # The file is damaged, so any place may have had a period.
         places = (BODY_STORE, data_folder().id, *(disk.id for disk in disk_list.all_disks()))
         return _State(dict.fromkeys(places, Period(0.0, _path().stat().st_mtime)))
-    return _State(
-        {name: Period(**one) for name, one in stored["periods"].items()}, stored["restore"]
-    )
+    periods = {name: Period(**one) for name, one in stored["periods"].items()}
+    return _State(periods, stored["restore"], stored.get("beginnings", []))
 
 
 def _update(change: Callable[[_State], None], *, is_required: bool = False) -> None:

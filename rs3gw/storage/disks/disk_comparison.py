@@ -65,8 +65,9 @@ def compare_prefix(
         found = _stat_all(folder, batch) if folder else [listed[name] for name in batch]
         # First, because a row makes the collector look at a file.
         unknown_files.note(disk_id, (one for one in found if one[0] in unused))
-        new = [(name, size_bytes) for name, size_bytes, _ in found if name not in recorded]
-        _record(disk_id, new)
+        new = [one for one in found if one[0] not in recorded]
+        unknown_files.note_uncommitted(disk_id, new)
+        _record(disk_id, [(name, size_bytes) for name, size_bytes, _ in new])
         # Only after progress, so that many short turns reach the end.
         if new and not should_continue():
             return None

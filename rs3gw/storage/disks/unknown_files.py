@@ -6,7 +6,7 @@ before anything is deleted there.
 
 import itertools
 import math
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 
 from django.db.models import QuerySet
@@ -26,6 +26,7 @@ UNDATED = math.inf
 NAME_CHARS_MAX = 128
 # A crash leaves the files of the writes that it interrupts, shortly after the last change.
 INTERRUPTED_SECONDS = 10.0
+COMMIT_WAIT_SECONDS = 60.0
 ENDPOINT_ERROR_SECONDS = 1.5
 # Name, size in bytes, and the time of writing in Unix seconds.
 Found = tuple[str, int, float]
@@ -54,13 +55,34 @@ def note(place: str, unused: Iterable[Found]) -> None:
     period = blind_periods.open_periods().get(place)
     if period is None:
         return
-    store = place if place == BODY_STORE or place.startswith(CLASS_PREFIX) else FOLDERS
+    store = _store_of(place)
     error_seconds = 0.0 if store == FOLDERS else ENDPOINT_ERROR_SECONDS
     rows = (
         _row(store, found, period)
         for found in unused
         if period.covers(found[2], clock.now(), error_seconds) and len(found[0]) <= NAME_CHARS_MAX
     )
+    _keep(rows)
+
+
+def note_uncommitted(place: str, unrecorded: Sequence[Found]) -> None:
+    """Keep the unused files that were waiting for their commits when a blind period began."""
+    beginnings = blind_periods.beginnings() if unrecorded else []
+    rows = [
+        _row(_store_of(place), found, Period(since, since))
+        for found in unrecorded
+        for since in beginnings
+        if since - COMMIT_WAIT_SECONDS <= found[2] <= since and not is_referenced(found[0])
+    ]
+    if rows:
+        _keep(iter(rows))
+
+
+def _store_of(place: str) -> str:
+    return place if place == BODY_STORE or place.startswith(CLASS_PREFIX) else FOLDERS
+
+
+def _keep(rows: Iterator[UnknownFile]) -> None:
     while batch := list(itertools.islice(rows, BATCH_ROWS)):
         commit.run(partial(UnknownFile.objects.bulk_create, batch, ignore_conflicts=True))
     database.wait_for_sync()

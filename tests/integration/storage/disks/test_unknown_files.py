@@ -96,6 +96,17 @@ def test_older_index_collects_only_what_it_saw_deleted(node, stored):
     assert stored() == unknown_report.report().files == 2
 
 
+@pytest.mark.parametrize(("waited_seconds", "kept"), [(5, 1), (3600, 0)])
+def test_older_index_keeps_a_file_that_waited_for_its_commit(node, stored, waited_seconds, kept):
+    put("slow")
+    newest_hlc, written_at = ObjectVersion.objects.get().hlc, clock.now() - waited_seconds
+    os.utime(blobs.file_path(entry("slow").sha256), (written_at, written_at))
+    lose_entries(newest_hlc - 1)
+    unconfirmed_start.detect_restore_or_copy()
+    collect()
+    assert stored() == unknown_report.report().files == kept
+
+
 def test_full_disk_does_not_delete_what_a_new_index_does_not_know(node, settings, monkeypatch):
     put_many(2)
     lose_entries()
