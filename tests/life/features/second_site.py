@@ -210,6 +210,13 @@ def choose_the_running_instance(life, node):
             node.post("instances/choose", region=one["region"], instance=one["instance"])
 
 
+@advice("mirror_terms_old")
+def offer_the_present_terms(life, node):
+    other = life.other(node.site)
+    is_origin = only_if(node.get(f"mirrors/{other.region}"))["origin"] == node.site.region
+    _invite(*((node.site, other) if is_origin else (other, node.site)))
+
+
 @advice("parked")
 def retry_parked(life, node):
     for one in node.get("failures").get("failures"):
