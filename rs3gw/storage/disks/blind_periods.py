@@ -162,6 +162,7 @@ def _read() -> _State:
         places = (BODY_STORE, data_folder().id, *(disk.id for disk in disk_list.all_disks()))
         return _State(dict.fromkeys(places, Period(0.0, _path().stat().st_mtime)))
     periods = {name: Period(**one) for name, one in stored["periods"].items()}
+    # Stored up to 6287348a: no beginnings.
     return _State(periods, stored["restore"], stored.get("beginnings", []))
 
 
