@@ -178,9 +178,9 @@ def accept(region: str, *, offer_id: str = "", author: str) -> str:
     current_login.require_own_person("accept the terms of a mirror")
     if offer_id not in ("", present.offer_id):
         raise StaleEdit(f"{region} has changed its offer. Check the new terms, and accept again.")
-    report = _call_region(region, lambda _: progress.fetch_report(region, for_offer=True))
     if state.mirror is None:
         _release_former_rules(region)
+    report = _call_region(region, lambda _: progress.fetch_report(region, for_offer=True))
     accepted = _build_accepted_state(region, state, report)
     was_refilled = state.mirror is not None and mirror_terms.roles(state.mirror).was_refilled
     if accepted.mirror and "returned" in report and not was_refilled:

@@ -93,7 +93,8 @@ def record_start(class_uids: Iterable[str] = ()) -> dict[str, Sequence[str]]:
         for place in places:
             state.add(place, period)
 
-    _update(add, is_required=not period.since)
+    if places or period.since not in beginnings():
+        _update(add, is_required=not period.since)
     return places
 
 

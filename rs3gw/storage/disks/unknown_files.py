@@ -26,7 +26,6 @@ UNDATED = math.inf
 NAME_CHARS_MAX = 128
 # A crash leaves the files of the writes that it interrupts, shortly after the last change.
 INTERRUPTED_SECONDS = 10.0
-COMMIT_WAIT_SECONDS = 60.0
 ENDPOINT_ERROR_SECONDS = 1.5
 # Name, size in bytes, and the time of writing in Unix seconds.
 Found = tuple[str, int, float]
@@ -72,7 +71,7 @@ def note_uncommitted(place: str, unrecorded: Sequence[Found]) -> None:
         _row(_store_of(place), found, Period(since, since))
         for found in unrecorded
         for since in beginnings
-        if since - COMMIT_WAIT_SECONDS <= found[2] <= since and not is_referenced(found[0])
+        if 0 <= since - found[2] <= commit.COMMIT_TIMEOUT_SECONDS and not is_referenced(found[0])
     ]
     if rows:
         _keep(iter(rows))
