@@ -157,9 +157,11 @@ def test_joining_again_leaves_an_intact_mirror_and_its_main_region(regions):
 def paired_again(regions, network):
     """The former main region has an unsent write, and is shown the offer of a new mirror."""
     us, eu = regions
-    assert us.put("books") == 200
+    assert us.put("books") == us.put("bobs", account="bob") == 200
+    create_buckets(us)
     mirror(us, eu)
-    assert us.put("books/a", "unsent") == 200
+    assert us.put("books/a", "unsent") == us.put("bobs/a", "his", account="bob") == 200
+    write_objects(us, "unsent")
     del network.sites[US]
     force(eu)
     eu.api("DELETE", f"mirrors/{US}")
@@ -176,6 +178,8 @@ def test_main_region_that_pairs_again_sends_its_writes_after_a_late_accept(paire
     us.api("POST", f"mirrors/{EU}/accept")
     repair(us, eu, rounds=3)
     assert (eu.get("books/a"), us.put("books/b")) == ("unsent", 503)
+    assert (eu.get("bobs/a", account="bob"), eu.get("bobs/a")) == ("his", 403)
+    assert contents(eu) == contents(us)
 
 
 def test_declining_after_a_new_pairing_removes_the_rules_of_the_last_mirror(paired_again):
