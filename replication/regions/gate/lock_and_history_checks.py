@@ -29,7 +29,6 @@ _HAS_LOCK = (
     "AND CAST(headers AS TEXT) LIKE %s"
 )
 _HISTORY = "the bucket's history"
-_NEEDS_VERSIONING = "Turn on versioning at the source, and write the object again"
 
 
 def protection_reason(bucket: Bucket, entry: Entry) -> str:
@@ -174,7 +173,9 @@ def _protection_refusal(old: Entry, change: Entry, protection: str) -> Refusal:
     message = f"{protection} protects it"
     is_shown = not change.is_tombstone or old.is_latest
     if old.version_id == NULL_VERSION and is_shown and not is_removed(change.placing):
-        return Refusal("parked", Cause.LOCKED, f"{message}. {_NEEDS_VERSIONING}")
+        verb = "delete" if change.is_tombstone or change.is_delete_marker else "write"
+        advice = f"With versioning on at the source, {verb} the object again"
+        return Refusal("parked", Cause.LOCKED, f"{message}. {advice}")
     if protection == _HISTORY:
         # Keeping what the source deletes is the purpose of history, so the sender need not act.
         return Refusal("superseded", Cause.LOCKED, KEPT_BY_HISTORY, Detail.KEPT_BY_HISTORY)

@@ -9,8 +9,9 @@ from django.conf import settings
 
 from cluster import transport as cluster_transport
 from replication.bodies.transfers.stream_encoding import encoding_for
-from replication.core.events import ReplicationEvent
+from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
+from replication.core.rules import Rule
 from replication.log import bucket_state, entry_conversion
 from replication.log.bucket_state import SHARD_MASK
 from replication.log.core.batch_encoding import ItemResult
@@ -27,6 +28,7 @@ from replication.regions.transforms.core import event_rewriting
 from rs3gw.common import database
 from rs3gw.common.errors import SealError
 from rs3gw.common.vector_clock import VectorClock
+from rs3gw.storage.core.siblings import NULL_VERSION
 from rs3gw.storage.errors import BodyMissing
 
 _VERSION = "SELECT 1 FROM storage_objectversion WHERE actor = %s AND seq = %s"
@@ -103,7 +105,7 @@ class RegionSender(PeerSender):
         )
         if event is not None and rule:
             event = copy_policies.rewrite_for_copy(event, rule)
-        if event is None:
+        if event is None or (rule and _is_replaced_write_before_rule(original, rule)):
             return "superseded", ""
         is_large = event.body_size_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES
         if is_large and rule and refused_buckets.refusal_for_rule(rule):
@@ -129,6 +131,25 @@ class RegionSender(PeerSender):
             return "parked", reason_text(Cause.CANNOT_SEND, f"{type(error).__name__}: {error}")
 
 
+def _is_replaced_write_before_rule(event: ReplicationEvent, rule: Rule) -> bool:
+    """Return whether a new rule has found an unversioned write in the log that is gone here.
+
+    A copy with history would take that write, and then refuse the change that removed it.
+    """
+    return (
+        event.kind == EventKind.PUT_OBJECT
+        and event.version_id == NULL_VERSION
+        and event.created_at_ms < rule.places_since_ms
+        and rule.delete_markers
+        and not entry_conversion.is_copy(event)
+        and not _is_stored(event)
+    )
+
+
+def _is_stored(event: ReplicationEvent) -> bool:
+    return database.fetch_one(_VERSION, (event.actor, event.seq)) is not None
+
+
 def _results_per_source_event(
     originals: Sequence[ReplicationEvent],
     outgoing: Sequence[Outgoing],
@@ -143,7 +164,7 @@ def _results_per_source_event(
         for event in sent if isinstance(sent, list) else ():
             answer = by_dot.get((event.actor, event.seq))
             code, reason = (answer.code, answer.reason) if answer else _UNANSWERED
-            if code == "need_body" and not database.fetch_one(_VERSION, (event.actor, event.seq)):
+            if code == "need_body" and not _is_stored(event):
                 # The version was deleted or replaced here before its bytes were sent.
                 code, reason = "superseded", ""
             if code not in DELIVERED_CODES:

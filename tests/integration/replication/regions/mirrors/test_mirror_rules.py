@@ -5,6 +5,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
     VERSIONING,
+    findings,
     mirror,
     work,
 )
@@ -173,3 +174,32 @@ def test_mirror_does_not_adopt_rule_into_another_accounts_bucket(regions):
 
     assert (eu.get("shared/a", "bob"), eu.get("shared/b", "bob")) == ("", 404)
     assert us.buckets_of(EU)["name_taken"] == eu.buckets_of(US)["name_taken"] == ["shared"]
+
+
+def test_new_mirror_of_bucket_with_history_leaves_out_what_was_deleted_before(regions):
+    us, eu = regions
+    assert us.put("plain") == us.put("plain/gone", "old") == us.put("plain/kept", "old") == 200
+    assert (us.delete("plain/gone"), us.put("plain/kept", "new")) == (204, 200)
+    us.api("PUT", "buckets/plain/history/", {"days": 7})
+
+    mirror(us, eu)
+
+    assert (eu.get("plain/gone"), eu.get("plain/kept")) == (404, "new")
+    assert "protected" not in findings(us) + findings(eu)
+
+
+def test_unversioned_delete_that_meets_history_is_refused_with_advice_that_helps(regions):
+    us, eu = regions
+    assert us.put("plain") == us.put("plain/gone", "old") == 200
+    mirror(us, eu)
+    eu.api("PUT", "buckets/plain/history/", {"days": 7})
+    us.delete("plain/gone")
+    work(us, eu)
+    assert eu.get("plain/gone") == "old"
+    assert "With versioning on at the source, delete the object again" in findings(us)
+
+    us.put("plain", VERSIONING, {"versioning": ""})
+    us.delete("plain/gone")
+    work(us, eu)
+
+    assert eu.get("plain/gone") == 404
