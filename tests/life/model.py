@@ -53,6 +53,8 @@ class Model:
         self._writes = defaultdict(lambda: [Write(body=None, period=-1)])
         # Lifecycle rules may delete the keys with these prefixes at any time.
         self.expiring = ()
+        # A backup may have it so, also after it was enabled again.
+        self.has_disabled_a_key = False
 
     @property
     def places(self):

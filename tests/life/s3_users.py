@@ -9,6 +9,7 @@ from xml.etree.ElementTree import fromstring
 
 from tests.life.feature_kit import only_if
 from tests.life.model import Place
+from tests.life.world.http_calls import Reply
 
 ACCOUNTS = ("alice", "bob")
 # In the index, in whole files, and in pieces.
@@ -129,6 +130,12 @@ def read_object(life, node, place):
     has_tags = "x-amz-tagging-count" in reply.headers
     assert has_tags or not own[0].is_tagged or not life.is_calm, f"lost: the tags of {place}"
     return own[0]
+
+
+def is_refused_for_its_key(life, found):
+    """Such an answer says nothing about the stores. At rest, the key is enabled and all is read."""
+    is_disabled = isinstance(found, Reply) and found.text_of("Code") == "KMS.DisabledException"
+    return is_disabled and life.model.has_disabled_a_key
 
 
 def require_possible(life, node, place, found):

@@ -185,7 +185,8 @@ def rehearse(life):
             # That bucket may have had another owner then.
             if place.bucket != "again":
                 found = s3_users.read_object(life, spare, place)
-                assert found in possible, f"unrestorable: {place} is {found}, not {possible}"
+                is_right = found in possible or s3_users.is_refused_for_its_key(life, found)
+                assert is_right, f"unrestorable: {place} is {found}, not {possible}"
         must(spare.post("rehearsal/check"))
         for path in ("confirmation", "backups/now"):
             assert not spare.post(path), f"rehearsal: it accepts {path}"

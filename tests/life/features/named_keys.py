@@ -38,6 +38,7 @@ def rotate_key(life):
 def disable_key(life):
     life.disturb()
     node = life.main.admin
+    life.model.has_disabled_a_key = True
     only_if(node.post("encryption-keys/bob/main/disable/"))
     assert not node.s3("bob", "GET", "/sealed/c"), f"let in: {node} reads with a disabled key"
 

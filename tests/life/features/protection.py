@@ -111,7 +111,8 @@ def add_the_missing_disk(life, node):
 
 def _require_readable(life, node, circumstances):
     def is_readable(place):
-        return s3_users.read_object(life, node, place) in life.model.possible(place)
+        found = s3_users.read_object(life, node, place)
+        return found in life.model.possible(place) or s3_users.is_refused_for_its_key(life, found)
 
     for place in filter(life.model.is_settled, life.model.places):
         was_read = life.wait_until(partial(is_readable, place), NEWS_SECONDS)
