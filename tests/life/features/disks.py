@@ -2,7 +2,7 @@
 
 from contextlib import suppress
 
-from tests.life.feature_kit import NotNow, advice, at_end, episode, only_if, step
+from tests.life.feature_kit import episode, only_if, step
 from tests.life.features import room
 from tests.life.world.drive_bays import Drive
 
@@ -138,20 +138,6 @@ def drain_disk(life, node, number):
         return True
 
     life.procedures[bay] = pull_when_drained
-
-
-@advice("unknown_files")
-def delete_unknown_files(life, node):
-    only_if(not life.procedures)
-    node.post("unknown-files/delete", files=only_if(node.get("unknown-files").get("files")))
-
-
-@at_end
-def delete_files_of_interrupted_writes(life):
-    """`rs3gw unknown-files` lists them, and the overview does not warn of them."""
-    for node in life.nodes:
-        with suppress(NotNow):
-            delete_unknown_files(life, node)
 
 
 def _some_disk(lot):

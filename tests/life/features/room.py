@@ -56,6 +56,12 @@ def free_room(life, node):
     life.state(Fillers).clear()
 
 
+@advice("unknown_files")
+def delete_unknown_files(life, node):
+    if not life.procedures and (files := node.get("unknown-files").get("files")):
+        node.post("unknown-files/delete", files=files)
+
+
 @episode(lambda one: one.protection and one.link == "none" and len(one.nodes()) < 3, weight=8)
 def a_well_filled_site_grows(lot):
     growth = lot.one(
@@ -90,6 +96,9 @@ def body_files(bay):
 
 def _room_still_taken(life):
     findings = resting.follow_advice(life)
+    for node in life.nodes:
+        # The overview does not warn of those of interrupted writes, and a scrub may find more.
+        delete_unknown_files(life, node)
     for node in life.nodes:
         for bay in (node.system, *node.disks):
             files = body_files(bay)
