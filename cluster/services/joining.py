@@ -173,6 +173,7 @@ def _run_startup_step(memory: WorkerMemory, snapshot: Snapshot) -> bool:
         memory.has_compared = True
         return True
     if step == StartupStep.JOIN:
+        leave_progress.record_return()
         member_table.update_own_state(
             Lifecycle.JOINING, is_member=own.is_member, reason="found the region"
         )

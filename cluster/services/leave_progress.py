@@ -103,6 +103,14 @@ def finish(
     )
 
 
+def record_return() -> None:
+    """Stop saying that this node has left: whoever reads that may erase it."""
+    latest = LeaveRun.objects.first()
+    if latest is not None and latest.state == LeaveState.DONE:
+        latest.state, latest.error = LeaveState.CANCELLED, "The node has joined again since."
+        latest.save(update_fields=["state", "error"])
+
+
 def cancel() -> bool:
     """Cancel the open leave; return whether there is one. Its next report ends it."""
     return bool(LeaveRun.objects.filter(state__in=OPEN_STATES).update(is_cancelled=True))

@@ -71,6 +71,19 @@ def test_node_list_and_leave_require_administrator(seeded, administrator, ticker
     assert administrator.delete("/api/cluster/nodes/node-1/leave").status_code == 409
 
 
+def test_leave_is_no_longer_done_once_the_node_has_joined_again(seeded, administrator, ticker):
+    seeded("node-2")
+    administrator.post("/api/cluster/nodes/node-1/leave")
+    ticker.run(1)
+
+    joining.start()
+    ticker.run(2)
+
+    assert member_table.own_row().state == Lifecycle.ACTIVE
+    leave = administrator.get("/api/cluster/nodes/node-1/leave").json()
+    assert (leave["state"], leave["error"]) == ("cancelled", "The node has joined again since.")
+
+
 def test_node_leave_can_be_cancelled_by_rest_only_while_pending(seeded, administrator, ticker):
     seeded("node-2")
     path = "/api/cluster/nodes/node-1/leave"

@@ -110,6 +110,8 @@ def leave(life, node):
         reply = only_if(node.start() and node.answers) and node.get(path)
         state = "cancelled" if reply.status == 404 else reply.get("state")
         if state == "done":
+            # After a loss of power, it may be on its way back.
+            only_if(node.site.admin.get(f"cluster/nodes/{node.node_id}").status == 404)
             discard(life, node)
         elif state == "failed" and node.post(path).is_refusal:
             node.rest("DELETE", path)
