@@ -1,10 +1,12 @@
 """A machine with its drives, on which an operator types the commands of the guide."""
 
 import os
+import re
 import signal
 import subprocess
 import time
 from contextlib import contextmanager, nullcontext, suppress
+from functools import partial
 
 from tests.life.world import http_calls, last_release
 from tests.life.world.drive_bays import Bay, Drive
@@ -166,13 +168,23 @@ class Computer:
         return reply
 
     def rest(self, method, path, value=None, /, *, login="", **fields):
-        login = login or f"admin:{self.site.password}"
-        reply = http_calls.send_rest(self, login, method, path, value or fields)
+        send = partial(http_calls.send_rest, self, method=method, path=path, value=value or fields)
+        reply = send(login or f"admin:{self.site.password}")
+        if not login and reply.status == 403 and b"login is shared" in reply.body:
+            reply = send(self._new_own_login())
         if method != "GET" or not reply:
             self._life.note(f"{self} {method} /api/{path} {fields or ''}: {reply}")
         if method != "GET" and reply:
             self._life.reached.add(f"{method} /api/{path.partition('?')[0]}")
         return reply
+
+    def _new_own_login(self):
+        """A standby refuses much to the logins of its origin, but not to one that is made here."""
+        name = f"own-{self._life.step_count}"
+        self.command("createsuperuser", "--noinput", f"--username={name}", "--email=")
+        self.command("reset-login", name)
+        password = re.search(r"with the password\s+(\S+)", self.output)
+        return f"{name}:{password and password[1]}"
 
     def get(self, path):
         return self.rest("GET", path)
