@@ -129,7 +129,16 @@ def all_work_ends(life):
                 yield f"unprotected: {node} has {count} {kind} bodies"
         for job in node.rows("cluster/healing/jobs/"):
             if job["state"] in ("queued", "running") and "regular" not in job["reason"]:
+                life.state(BusyNodes).add(node)
                 yield f"busy: {node} has {job}"
+        # The counts follow a scrub by some seconds.
+        if node in life.state(BusyNodes):
+            life.state(BusyNodes).remove(node)
+            yield f"busy: a job of {node} has just ended"
+
+
+class BusyNodes(set):
+    pass
 
 
 class TestedPeriods(set):
