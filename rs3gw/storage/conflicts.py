@@ -16,7 +16,7 @@ from datetime import datetime, timedelta
 from django.conf import settings
 from django.db.models import F, QuerySet
 
-from rs3gw.common import clock, hlc
+from rs3gw.common import clock, database, hlc
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import conflict_strategies, rows, version_attributes
 from rs3gw.storage.core import write_causes
@@ -36,6 +36,8 @@ from rs3gw.storage.models import (
 from rs3gw.storage.version_attributes import VersionDot
 
 BATCH_ROWS = 200
+_HOLDER_PREFIX = "conflict:"
+_HOLDERS = "SELECT holder FROM storage_keptbody WHERE sha256 = %s ORDER BY id LIMIT %s"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -159,7 +161,7 @@ def _pin_bodies(record: ConflictRecord, entry: Entry) -> None:
 
 
 def _body_holder_id(record: ConflictRecord) -> str:
-    return f"conflict:{record.identity}"
+    return f"{_HOLDER_PREFIX}{record.identity}"
 
 
 def record_resolution(
@@ -292,6 +294,16 @@ def read_entry(value: ConflictValue) -> Entry | None:
         return None
     written_at = clock.from_ms(hlc.physical_ms(value.hlc))
     return entry_from_json(value.entry, value.record.bucket_id, written_at)
+
+
+def entries_with_body(sha256: str) -> list[Entry]:
+    """Return the writes that conflicts keep with these bytes; the index may have lost them."""
+    holders = database.fetch_all(_HOLDERS, (sha256, BATCH_ROWS))
+    identities = [holder.removeprefix(_HOLDER_PREFIX) for (holder,) in holders]
+    if not identities:
+        return []
+    values = ConflictValue.objects.filter(record__identity__in=identities).select_related("record")
+    return [one for one in map(read_entry, values) if one and sha256 in dict(one.contents())]
 
 
 def reapply_strategy(record: ConflictRecord, rule: str, siblings: Sequence[Sibling]) -> None:

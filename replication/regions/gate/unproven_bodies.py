@@ -11,6 +11,7 @@ from replication.core.events import ReplicationEvent
 from replication.log import entry_conversion, registers
 from replication.log.writes.register_writes import write_register
 from rs3gw.common import database
+from rs3gw.storage import conflicts
 
 _OF_OTHERS = (
     "SELECT 1 FROM storage_objectversion "
@@ -31,9 +32,15 @@ UNPROVEN = registers.Kind("unproven-body", Unproven)
 def record(region: str, event: ReplicationEvent, *, inline: Container[str]) -> None:
     """Check the bodies of an arriving object, except those whose bytes its batch has."""
     for sha256, _ in entry_conversion.event_bodies(event):
-        is_known = sha256 not in inline and database.fetch_one(_OF_OTHERS, (sha256, region) * 2)
+        is_known = sha256 not in inline and _is_here_from_others(region, sha256)
         if is_known and not is_unproven(region, sha256):
             write_register(UNPROVEN, f"{region}/{sha256}", Unproven(), author=region)
+
+
+def _is_here_from_others(region: str, sha256: str) -> bool:
+    return bool(database.fetch_one(_OF_OTHERS, (sha256, region) * 2)) or any(
+        one.origin_region != region for one in conflicts.entries_with_body(sha256)
+    )
 
 
 def is_unproven(region: str, sha256: str) -> bool:

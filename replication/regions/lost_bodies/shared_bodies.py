@@ -14,7 +14,7 @@ from replication.regions.gate import unproven_bodies
 from replication.regions.kept_deletes import kept_versions
 from replication.regions.transforms.core import event_rewriting
 from rs3gw.common import database
-from rs3gw.storage import rows
+from rs3gw.storage import conflicts, rows
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.models import Bucket
@@ -77,11 +77,17 @@ class SharedBodies:
                 if (version := self._version(row_id)) and body in version.bodies:
                     yield version
             if len(found) < VERSIONS_MAX:
-                return
+                break
+        for entry in conflicts.entries_with_body(body[0]):
+            if (version := self._describe(entry)) and body in version.bodies:
+                yield version
 
     def _read_version(self, row_id: int) -> Version | None:
         entry = next(iter(rows.intact_entries(rows.read_rows([row_id]))), None)
-        if entry is None or entry.bucket_id == self._kept_deletes_id:
+        return None if entry is None else self._describe(entry)
+
+    def _describe(self, entry: Entry) -> Version | None:
+        if entry.bucket_id == self._kept_deletes_id:
             return None
         written_in = entry.as_written().origin_region or settings.RS3GW_REGION
         is_shared, rule = False, None

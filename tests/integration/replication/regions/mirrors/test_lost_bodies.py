@@ -291,3 +291,43 @@ def test_standby_serves_an_object_whose_bytes_a_deleted_one_had(mirrored):
     rot(us)
 
     assert us.get("photos/again") == TEXT
+
+
+def leave_only_in_a_conflict(first, second, path):
+    """Let both regions write a key at once, the first one `TEXT * 2`, and then replace it."""
+    assert first.put(path, TEXT * 2) == second.put(path, "other") == 200
+    replicate(first, second)
+    assert first.put(path, "later") == 200
+    replicate(first, second)
+
+
+@pytest.mark.parametrize("loser", [0, 1])
+def test_write_that_only_a_conflict_keeps_is_fetched_back(sites, loser):
+    mirror(*sites, writes="both")
+    replicate(*sites)
+    leave_only_in_a_conflict(*sites, "photos/twice")
+    region = sites[loser]
+    rot(region)
+
+    with region.entered():
+        run_time_slice(scrub_jobs.start_scrub("a test"))
+    heal(region)
+
+    assert (TEXT * 2).encode() in [path.read_bytes() for path in files(region)]
+
+
+def test_naming_the_hash_of_a_private_conflict_never_gives_its_bytes(sites, new_region):
+    us, eu = sites
+    ap = new_region(AP)
+    pair(eu, ap)
+    assert eu.put("private") == 200
+    mirror(eu, ap, writes="both", include=["private"])
+    leave_only_in_a_conflict(eu, ap, "private/key")
+    assert ask_by_hash(us, eu, TEXT * 2) == ""
+
+    add_rule(us, "photos")
+    assert us.put("photos/guess", TEXT * 2) == 200
+    replicate(us, eu)
+
+    assert eu.get("photos/guess") == TEXT * 2
+    assert ask_by_hash(us, eu, TEXT * 2) == ""
