@@ -36,7 +36,7 @@ from rs3gw.storage.models import (
 from rs3gw.storage.version_attributes import VersionDot
 
 BATCH_ROWS = 200
-_HOLDER_PREFIX = "conflict:"
+HOLDER_PREFIX = "conflict:"
 _HOLDERS = "SELECT holder FROM storage_keptbody WHERE sha256 = %s ORDER BY id LIMIT %s"
 
 
@@ -161,7 +161,7 @@ def _pin_bodies(record: ConflictRecord, entry: Entry) -> None:
 
 
 def _body_holder_id(record: ConflictRecord) -> str:
-    return f"{_HOLDER_PREFIX}{record.identity}"
+    return f"{HOLDER_PREFIX}{record.identity}"
 
 
 def record_resolution(
@@ -299,7 +299,7 @@ def read_entry(value: ConflictValue) -> Entry | None:
 def entries_with_body(sha256: str) -> list[Entry]:
     """Return the writes that conflicts keep with these bytes; the index may have lost them."""
     holders = database.fetch_all(_HOLDERS, (sha256, BATCH_ROWS))
-    identities = [holder.removeprefix(_HOLDER_PREFIX) for (holder,) in holders]
+    identities = [holder.removeprefix(HOLDER_PREFIX) for (holder,) in holders]
     if not identities:
         return []
     values = ConflictValue.objects.filter(record__identity__in=identities).select_related("record")

@@ -18,7 +18,9 @@ _OF_OTHERS = (
     "WHERE sha256 = %s AND NOT (sha256 = '') AND origin_region <> %s "
     "UNION ALL SELECT 1 FROM storage_partreference p "
     "JOIN storage_objectversion v ON v.id = p.version_id "
-    "WHERE p.sha256 = %s AND v.origin_region <> %s LIMIT 1"
+    "WHERE p.sha256 = %s AND v.origin_region <> %s "
+    "UNION ALL SELECT 1 FROM storage_uploadpart WHERE sha256 = %s "
+    "UNION ALL SELECT 1 FROM storage_keptbody WHERE sha256 = %s AND holder NOT LIKE %s LIMIT 1"
 )
 
 
@@ -38,7 +40,8 @@ def record(region: str, event: ReplicationEvent, *, inline: Container[str]) -> N
 
 
 def _is_here_from_others(region: str, sha256: str) -> bool:
-    return bool(database.fetch_one(_OF_OTHERS, (sha256, region) * 2)) or any(
+    values = sha256, region, sha256, region, sha256, sha256, f"{conflicts.HOLDER_PREFIX}%"
+    return bool(database.fetch_one(_OF_OTHERS, values)) or any(
         one.origin_region != region for one in conflicts.entries_with_body(sha256)
     )
 

@@ -280,6 +280,18 @@ def test_naming_the_hash_of_a_private_object_never_gives_its_bytes(sites):
     assert ask_by_hash(us, eu, TEXT) == ""
 
 
+def test_naming_the_hash_of_an_open_upload_never_gives_its_bytes(sites):
+    us, eu = sites
+    assert eu.put("private") == 200
+    begun = eu.s3(ALICE, "POST", "/private/key", {"uploads": ""}).body.decode()
+    upload = {"uploadId": re.search("<UploadId>(.*?)<", begun)[1]}
+    assert eu.put("private/key", TEXT, upload | {"partNumber": "1"}) == 200
+    add_rule(us, "photos")
+    replicate(us, eu)
+    assert eu.get("photos/key") == TEXT
+    assert ask_by_hash(us, eu, TEXT) == ""
+
+
 def test_standby_serves_an_object_whose_bytes_a_deleted_one_had(mirrored):
     us, eu = mirrored
     assert us.delete("photos/key") == 204
