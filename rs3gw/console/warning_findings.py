@@ -25,7 +25,7 @@ from replication.regions.mirrors import mirror_states
 from replication.regions.pauses import region_pauses
 from replication.regions.standby import held_changes
 from replication.repair.core import plan_texts
-from replication.repair.healing import body_health
+from replication.repair.healing import body_health, lost_objects
 from replication.repair.protection import goal_status
 from rs3gw.alerts import measuring
 from rs3gw.backup_status import node_backups
@@ -194,6 +194,8 @@ def _redundancy_findings() -> Iterator[Finding]:
         detail = declared.BODIES_LOST.advice
         if elsewhere:
             detail = f"{elsewhere} For the others, start the nodes that are down, or use a backup."
+        if uploads := lost_objects.uploads_with_lost_parts():
+            detail += f" Abort the open uploads that have lost a part: {abbreviated_list(uploads)}."
         yield declared.BODIES_LOST.finding(
             f"Objects without a readable copy: {lost:,}",
             advice=detail,

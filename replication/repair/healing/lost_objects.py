@@ -14,7 +14,14 @@ from rs3gw.storage import rows
 from rs3gw.storage.core import pieces
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.disks import blobs, body_locations, disk_list
-from rs3gw.storage.models import BodyLocation, Bucket, ObjectState, ObjectVersion, PartReference
+from rs3gw.storage.models import (
+    BodyLocation,
+    Bucket,
+    ObjectState,
+    ObjectVersion,
+    PartReference,
+    UploadPart,
+)
 
 SEARCH_ROWS = 20_000
 PAGE_ROWS = 200
@@ -103,6 +110,13 @@ def page(after: int = 0) -> LostObjects:
         for entry in sorted(entries, key=lambda entry: entry.row_id or 0)
     ]
     return LostObjects(results, max(bucket_ids) if len(bucket_ids) == PAGE_ROWS else searched_to)
+
+
+def uploads_with_lost_parts() -> list[str]:
+    """Return `bucket/key` of the first open uploads that lack a part; they have no version yet."""
+    parts = UploadPart.objects.filter(sha256__in=body_queue.lost_items().values("sha256"))
+    names = parts.values_list("upload__bucket__name", "upload__key").order_by().distinct()
+    return sorted(f"{bucket}/{key}" for bucket, key in names[:PAGE_ROWS])
 
 
 def _unreadable_bodies() -> QuerySet[RegionBody]:

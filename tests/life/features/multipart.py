@@ -9,7 +9,7 @@ from tests.life import s3_users
 from tests.life.feature_kit import NotNow, at_rest, client_episode, episode, only_if, step
 from tests.life.features import busy_clients
 from tests.life.model import Place, Write
-from tests.life.s3_users import Body, ask, balanced, is_promised
+from tests.life.s3_users import Body, Buckets, ask, balanced, is_promised
 
 PART = "<Part><PartNumber>{}</PartNumber><ETag>{}</ETag></Part>"
 PART_BYTES = 5 * 2**20
@@ -96,10 +96,24 @@ def forget_all(life):
     life.state(Uploads).clear()
 
 
-def abort_all(life, node, bucket):
+def _open_uploads(life, node, bucket):
     reply = ask(life, node, "GET", Place(bucket, ""), {"uploads": ""})
     for key, name in re.findall("<Key>(.*?)</Key><UploadId>(.*?)<", reply.body.decode()):
-        ask(life, node, "DELETE", Place(bucket, key), {"uploadId": name})
+        yield Place(bucket, key), {"uploadId": name}
+
+
+def abort_named(life, node, advice):
+    """Abort those that have lost a part, except one that was promised to survive."""
+    safe = [one.query for one in life.state(Uploads).values() if not one.witness.is_in_doubt]
+    for bucket in life.state(Buckets).owners:
+        for place, query in _open_uploads(life, node, bucket):
+            if str(place) in advice and query not in safe:
+                ask(life, node, "DELETE", place, query)
+
+
+def abort_all(life, node, bucket):
+    for place, query in _open_uploads(life, node, bucket):
+        ask(life, node, "DELETE", place, query)
     for place in [one for one in life.state(Uploads) if one.bucket == bucket]:
         del life.state(Uploads)[place]
 

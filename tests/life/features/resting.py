@@ -7,7 +7,7 @@ from operator import attrgetter
 
 from tests.life import s3_users
 from tests.life.feature_kit import ADVICE, HOOKS, NotNow, advice, episode, required_step, step
-from tests.life.features import buckets, busy_clients, watching
+from tests.life.features import buckets, busy_clients, multipart, watching
 from tests.life.s3_users import Buckets, listing, read_object, require_possible
 from tests.life.world.http_calls import Reply
 
@@ -172,6 +172,8 @@ def delete_lost_objects(life, node):
     # A standby may have had the last copy of a deleted object.
     for wave in node.rows("held-deletes/?state=kept") if life.model.has_doubts else ():
         node.post(f"held-deletes/{wave['name']}/release/")
+    if life.model.has_doubts:
+        multipart.abort_named(life, node, str(node.get("overview").get("findings")))
     for bucket in life.state(Buckets).owners:
         for row in sorted(listing(life, node, bucket) or (), key=str):
             places = row.place, row.place._replace(version="")

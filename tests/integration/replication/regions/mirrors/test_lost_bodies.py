@@ -205,6 +205,22 @@ def test_body_that_was_given_up_is_fetched_when_the_region_returns(mirrored, net
     assert us.get("photos/key") == TEXT
 
 
+def test_overview_names_the_open_upload_that_has_lost_a_part(sites):
+    us, _ = sites
+    assert us.delete("photos/key") == 204
+    begun = us.s3(ALICE, "POST", "/photos/film", {"uploads": ""}).body.decode()
+    upload = {"uploadId": re.search("<UploadId>(.*?)<", begun)[1]}
+    assert us.put("photos/film", TEXT * 2, upload | {"partNumber": "1"}) == 200
+    rot(us)
+    with us.entered():
+        run_time_slice(scrub_jobs.start_scrub("a test"))
+    heal(us)
+    with us.entered():
+        assert HealingItem.objects.update(attempts=ATTEMPTS_MAX, next_attempt_at=NEVER)
+
+    assert "Abort the open uploads that have lost a part: photos/film." in findings(us)
+
+
 def test_wrong_bytes_are_neither_served_nor_stored(mirrored, monkeypatch):
     us, _ = mirrored
     read = body_reads.read_body_range
