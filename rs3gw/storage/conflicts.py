@@ -297,7 +297,7 @@ def read_entry(value: ConflictValue) -> Entry | None:
 
 
 def entries_with_body(sha256: str) -> list[Entry]:
-    """Return the writes that conflicts keep with these bytes; the index may have lost them."""
+    """Return the writes that conflicts keep with these bytes, also those that were replaced."""
     holders = database.fetch_all(_HOLDERS, (sha256, BATCH_ROWS))
     identities = [holder.removeprefix(HOLDER_PREFIX) for (holder,) in holders]
     if not identities:
