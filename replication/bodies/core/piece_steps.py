@@ -59,12 +59,19 @@ class PieceWork:
         if body.requested is Step.CHECK and self._requested_piece:
             return Step.CHECK
         if body.use is Use.UNUSED:
-            # A delete may wait for hours, and the rebuild of a disk must not wait with it.
-            return Step.FORGET if self.failed else Step.DELETE if self._here else Step.KEEP
+            return self._step_when_unused()
         if own.is_leaving:
             return Step.SEND if body.requested is Step.SEND and self._must_send() else Step.WATCH
         is_pulled = any(one.place is Place.FAILED_DISK for one in self.files.values())
         return Step.WATCH if is_pulled and own.is_under_maintenance else self._step_for_files()
+
+    def _step_when_unused(self) -> Step:
+        """A delete may wait for hours, or for a person. A rebuild or a drain must not wait too."""
+        if self.failed:
+            return Step.FORGET
+        if any(one.place is Place.DRAINING_DISK for one in self._here.values()) and self.to_move:
+            return Step.MOVE
+        return Step.DELETE if self._here else Step.KEEP
 
     def _must_send(self) -> bool:
         has_any = any(one.place is not Place.REPLACED_DISK for one in self.files.values())

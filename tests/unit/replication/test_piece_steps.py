@@ -52,3 +52,9 @@ def test_piece_that_cannot_leave_a_draining_disk_is_looked_at_again():
     held = "a=2.0,2.1 b=2.2,2.3"
     assert body_steps.is_settled(*view("a", held))
     assert not body_steps.is_settled(*view("a", held, place=Place.DRAINING_DISK))
+
+
+def test_drain_does_not_wait_for_the_delete_of_an_unused_piece():
+    assert body_steps.decide(*view("a", "a=2.0", use=Use.UNUSED)) is Step.DELETE
+    draining = view("a", "a=2.0", use=Use.UNUSED, place=Place.DRAINING_DISK)
+    assert body_steps.decide(*draining) is Step.MOVE
