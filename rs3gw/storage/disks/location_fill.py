@@ -8,6 +8,7 @@ always as old as the table.
 
 import logging
 import math
+import os
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -20,6 +21,7 @@ from rs3gw.common import clock, database, stopping
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.named_locks import NamedLock
 from rs3gw.storage import commit
+from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.core.disk_states import Disk
 from rs3gw.storage.disks import (
     blind_periods,
@@ -30,7 +32,7 @@ from rs3gw.storage.disks import (
     disk_totals,
     s3_bodies,
 )
-from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, PREFIXES, Wait
+from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, PREFIXES, Wait, data_folder
 from rs3gw.storage.disks.body_locations import ENDPOINT_ID
 from rs3gw.storage.errors import BodyStoreDown
 from rs3gw.storage.models import LocationFill
@@ -42,6 +44,11 @@ TURN_SECONDS = 25.0
 SAVE_SECONDS = 2.0
 # After so much work on a disk, it is left to clients for as long.
 WORK_SECONDS = 1.0
+NEWEST_ROWS = 200
+_NEWEST = [
+    f"SELECT sha256 FROM {table} ORDER BY id DESC LIMIT %s"  # noqa: S608
+    for table in ("storage_objectversion", "storage_partreference")
+]
 _FILLS = (
     "SELECT disk, prefixes, digits, blind_until, returned_ms FROM storage_locationfill "
     "ORDER BY disk"
@@ -67,6 +74,8 @@ def record_start(class_uids: Iterable[str] = ()) -> None:
         disk_stamps.compare()
     earlier = _unplanned_ids()
     changed = blind_periods.record_start(class_uids) | dict.fromkeys(earlier, PREFIXES)
+    if _is_data_directory_older():
+        changed[DATA_DIRECTORY_ID] = PREFIXES
     disk_totals.has_noted_start.set()
     # A node must start on a full disk. The fill then plans by the blind periods.
     with body_locations.if_possible():
@@ -75,6 +84,18 @@ def record_start(class_uids: Iterable[str] = ()) -> None:
             _plan(FIRST_FILL, ())
         for disk_id in changed.keys() & _all_ids():
             _plan(disk_id, changed[disk_id])
+
+
+def _is_data_directory_older() -> bool:
+    """Return whether it lacks a file of the newest objects. Unlike a disk, it has no stamp."""
+    newest = [row[0] for sql in _NEWEST for row in database.fetch_all(sql, (NEWEST_ROWS,))]
+    folder = data_folder()
+    return any(
+        not os.access(folder.file_path(name), os.F_OK)
+        for files in body_locations.file_names(list(filter(is_hash, newest))).values()
+        for name, disk_id in files.items()
+        if disk_id == DATA_DIRECTORY_ID
+    )
 
 
 def _all_ids() -> list[str]:

@@ -168,6 +168,17 @@ def test_missing_disk_is_counted_at_once_and_compared_when_it_is_back(mounts):
     assert body_locations.is_whole()
 
 
+def test_start_notices_a_data_directory_that_is_older_than_the_database(node):
+    location_fill.record_start()
+    put_many(3)
+    newest = blobs.file_path(entry("k2").sha256)
+    newest.unlink()
+    os.utime(newest.parent, (0, 0))
+    location_fill.record_start()
+    location_fill.finish()
+    assert counted() == 2
+
+
 def test_start_after_a_crash_compares_only_the_directory_of_the_last_write(any_layout, compared):
     location_fill.record_start()
     put_many(5)
