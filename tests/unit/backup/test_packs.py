@@ -377,7 +377,9 @@ def test_ten_times_the_packs_cost_no_more_listing_reading_or_sending(monkeypatch
             steps = []
             inventory.catalog.file.set_progress_handler(lambda: steps.append(1), 1)
             *_, (sent_bytes, _) = steps_with(inventory, bodies, budget=5000, files_max=100)
-        return line.listed, line.read_bytes, sent_bytes, len(steps)
+            # The check may end at a large pack, and the next ones then read that much less.
+            read_bytes = line.read_bytes - inventory.catalog.file.fact("overdrawn_bytes")
+        return line.listed, read_bytes, sent_bytes, len(steps)
 
     small, large = costs(500), costs(5000)
     assert all(more < 1.5 * less for less, more in zip(small, large, strict=True)), (small, large)
