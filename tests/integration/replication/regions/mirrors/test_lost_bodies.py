@@ -95,14 +95,19 @@ def ask_by_hash(caller, server, text, query=""):
             return b"".join(chunks).decode()
 
 
+def begin_upload(region, path):
+    """Return the query that names the new upload."""
+    begun = region.s3(ALICE, "POST", f"/{path}", {"uploads": ""}).body.decode()
+    return {"uploadId": re.search("<UploadId>(.*?)<", begun)[1]}
+
+
 def write_each_kind(region):
     """Return the key, query, headers and text of a read of each kind of object."""
     assert region.put("photos", VERSIONING, {"versioning": ""}) == 200
     assert region.put("photos/key", TEXT * 70) == 200
     for key, headers in (("sse", {SSE: "AES256"}), ("own-key", OWN_KEY)):
         assert region.s3(ALICE, "PUT", f"/photos/{key}", body=TEXT, headers=headers).status == 200
-    begun = region.s3(ALICE, "POST", "/photos/parts", {"uploads": ""}).body.decode()
-    upload, part = {"uploadId": re.search("<UploadId>(.*?)<", begun)[1]}, large("part")
+    upload, part = begin_upload(region, "photos/parts"), large("part")
     assert region.put("photos/parts", part, upload | {"partNumber": "1"}) == 200
     listed = f"<Part><PartNumber>1</PartNumber><ETag>{md5(part.encode()).hexdigest()}</ETag></Part>"
     listed = f"<CompleteMultipartUpload>{listed}</CompleteMultipartUpload>"
@@ -208,8 +213,7 @@ def test_body_that_was_given_up_is_fetched_when_the_region_returns(mirrored, net
 def test_overview_names_the_open_upload_that_has_lost_a_part(sites):
     us, _ = sites
     assert us.delete("photos/key") == 204
-    begun = us.s3(ALICE, "POST", "/photos/film", {"uploads": ""}).body.decode()
-    upload = {"uploadId": re.search("<UploadId>(.*?)<", begun)[1]}
+    upload = begin_upload(us, "photos/film")
     assert us.put("photos/film", TEXT * 2, upload | {"partNumber": "1"}) == 200
     rot(us)
     with us.entered():
@@ -299,8 +303,7 @@ def test_naming_the_hash_of_a_private_object_never_gives_its_bytes(sites):
 def test_naming_the_hash_of_an_open_upload_never_gives_its_bytes(sites):
     us, eu = sites
     assert eu.put("private") == 200
-    begun = eu.s3(ALICE, "POST", "/private/key", {"uploads": ""}).body.decode()
-    upload = {"uploadId": re.search("<UploadId>(.*?)<", begun)[1]}
+    upload = begin_upload(eu, "private/key")
     assert eu.put("private/key", TEXT, upload | {"partNumber": "1"}) == 200
     add_rule(us, "photos")
     replicate(us, eu)
@@ -342,6 +345,37 @@ def test_write_that_only_a_conflict_keeps_is_fetched_back(sites, loser):
     heal(region)
 
     assert (TEXT * 2).encode() in [path.read_bytes() for path in files(region)]
+
+
+def test_conflict_is_no_longer_served_once_its_bucket_is_left_out(sites):
+    us, eu = sites
+    mirror(us, eu, writes="both")
+    replicate(us, eu)
+    leave_only_in_a_conflict(us, eu, "photos/twice")
+    assert ask_by_hash(eu, us, TEXT * 2) == TEXT * 2
+
+    us.api("POST", f"mirrors/{EU}/leave-out", {"bucket": "photos"})
+
+    assert ask_by_hash(eu, us, TEXT * 2) == ""
+
+
+@pytest.mark.parametrize("new_owner", ["alice", "bob"])
+def test_rule_of_a_bucket_that_was_made_again_serves_no_conflict_of_the_old_one(
+    sites, new_region, new_owner
+):
+    us, eu = sites
+    pair(us, ap := new_region(AP))
+    assert us.put("private") == 200
+    mirror(us, ap, writes="both", include=["private"])
+    leave_only_in_a_conflict(us, ap, "private/key")
+    assert us.delete("private/key") == us.delete("private") == 204
+
+    assert us.put("private", account=new_owner) == 200
+    assert us.put("private/key", large("new"), account=new_owner) == 200
+    add_rule(us, "private")
+
+    assert ask_by_hash(eu, us, large("new")) == large("new")
+    assert ask_by_hash(eu, us, TEXT * 2) == ""
 
 
 def test_naming_the_hash_of_a_private_conflict_never_gives_its_bytes(sites, new_region):
