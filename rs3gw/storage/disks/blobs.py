@@ -321,6 +321,10 @@ def _name_of_copy(folder: Folder, sha256: str) -> str:
     if not here or files.get(pieces.WHOLE) not in body_locations.working_ids():
         return sha256
     reset_age(sha256)
+    with contextlib.suppress(OSError):
+        # The first copy may be lost, or in the trash.
+        if body_locations.confirm(sha256, searches=False) is None:
+            return sha256
     return min(here).file_name(sha256)
 
 

@@ -21,7 +21,8 @@ from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.common import clock, identity
 from rs3gw.storage import selectors
-from rs3gw.storage.disks import blobs, body_locations, disk_probes, partial_bodies
+from rs3gw.storage.core.pieces import Piece
+from rs3gw.storage.disks import blobs, body_locations, disk_probes, partial_bodies, unused_bodies
 from rs3gw.storage.disks.incoming_files import folders_for_writing
 from rs3gw.storage.models import BodyLocation, ObjectVersion
 from tests import collector
@@ -84,6 +85,24 @@ def test_same_bytes_from_many_writers_end_as_one_file(mounts):
     collect()
     wait_until(lambda: count_files(mounts) == 1, seconds=10, what="spare copies are deleted")
     assert read("k0") == data
+
+
+@pytest.mark.parametrize("first_copy", ["in place", "in the trash", "lost"])
+def test_bytes_that_arrive_on_the_disk_of_the_second_copy_can_be_used(mounts, first_copy):
+    data, (first, second, _) = os.urandom(30_000), folders_for_writing()
+    name = hashlib.sha256(data).hexdigest()
+    for number, folder in enumerate((first, second)):
+        copy = blobs.stage_raw([data], folders=[folder])
+        blobs.install_on_disk(folder, copy.temporary, Piece(1, number).file_name(name))
+    if first_copy == "in the trash":
+        unused_bodies.move_to_trash(first, name)
+    elif first_copy == "lost":
+        first.file_path(name).unlink()
+
+    blobs.stage_raw([data], folders=[second]).install()
+
+    assert blobs.file_path(name).read_bytes() == data
+    assert first_copy != "in place" or body_locations.locate(name).id == first.id
 
 
 def test_deleted_object_leaves_no_file_and_no_location(mounts):
