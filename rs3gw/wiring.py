@@ -39,7 +39,7 @@ from replication.bodies.census import table_reports
 from replication.bodies.core.body_spans import Span
 from replication.bodies.steps import deletes
 from replication.bodies.transfers import stream_encoding
-from replication.clocks import clock_recovery, stored_timestamps
+from replication.clocks import clock_readings, clock_recovery, stored_timestamps
 from replication.core.rules import Rule
 from replication.jobs import job_registers
 from replication.jobs.turns import JobHandler, Turn, kinds
@@ -188,6 +188,7 @@ def _connect_membership() -> None:
     conf.disk_sizes.connect(member_room.own_disk_sizes)
     conf.capacity_bytes.connect(disk_reports.capacity_bytes)
     unused_bodies.absent_writer_may_need.connect(absent_writers.may_need)
+    unused_bodies.stored_times_ahead_ms.connect(clock_readings.ahead_ms)
     disk_stamps.has_other_members.connect(has_other_members)
     disk_reserve.others_have_room.connect(write_room.others_have_room)
     disk_reserve.has_stand_ins.connect(write_room.has_stand_ins)

@@ -58,6 +58,8 @@ _DELETE_SMALL = (
 )
 # Whether a node that is down may know of an object for a body with this hash, time and size.
 absent_writer_may_need: Slot[[str, float, int], bool] = Slot()
+# How far in the future this node has stored times. Unless it is 0, the clock may be behind.
+stored_times_ahead_ms: Slot[[], int] = Slot()
 _full_at: dict[str, float] = process_state.resettable({})
 
 
@@ -159,12 +161,18 @@ def _delete_file(folder: Folder, sha256: str, cutoff: float) -> Delay:
         restore_from_trash(folder, sha256)
         return None
     if status := folder.stat(folder.file_name(sha256)):
+        if _is_misdated(status.st_mtime):
+            # Its date may be the only sign that the index has never seen it.
+            unknown_files.note(folder.id, [(sha256, status.st_size, status.st_mtime)])
+            return _reset_age(folder, folder.file_name(sha256))
         if status.st_mtime <= cutoff and absent_writer_may_need(
             pieces.hash_of(sha256), status.st_mtime, status.st_size
         ):
             return GRACE_SECONDS_MAX
         return _wait_for_age(status.st_mtime, cutoff) or _trash(folder, sha256, status, cutoff)
     trashed = folder.stat(folder.trash_name(sha256))
+    if trashed and _is_misdated(trashed.st_ctime):
+        return _reset_age(folder, folder.trash_name(sha256))
     if trashed and trashed.st_ctime > cutoff:
         return trashed.st_ctime - cutoff
     if trashed and _waits_for_index_backup(folder, trashed.st_ctime):
@@ -174,6 +182,16 @@ def _delete_file(folder: Folder, sha256: str, cutoff: float) -> Delay:
             partial(folder.trash_path(sha256).unlink, missing_ok=True), size_bytes=trashed.st_size
         )
     return None
+
+
+def _is_misdated(seconds: float) -> bool:
+    """Return whether a time is from a clock that was far ahead, and is right now."""
+    return seconds > clock.now() + GRACE_SECONDS_MAX and not stored_times_ahead_ms()
+
+
+def _reset_age(folder: Folder, path: str) -> Delay:
+    folder.run(partial(os.utime, path))
+    return GRACE_SECONDS_MAX
 
 
 def _waits_for_index_backup(folder: Folder, trashed_at: float) -> bool:
@@ -206,6 +224,8 @@ def delete_at_endpoint(sha256: str, cutoff: float) -> Delay:
         return None
     is_first_look = s3_bodies.unused_since(sha256) is None
     s3_bodies.mark_unused(sha256)
+    if _is_misdated(s3_bodies.unused_since(sha256) or 0.0):
+        s3_bodies.reset_age(sha256)
     since = s3_bodies.unused_since(sha256) or math.inf
     if absent_writer_may_need(sha256, since, body_locations.row_of(sha256)[1]):
         return GRACE_SECONDS_MAX

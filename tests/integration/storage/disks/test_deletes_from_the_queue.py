@@ -11,8 +11,8 @@ from replication.bodies.transfers import span_streams
 from replication.log.writes import object_writes
 from replication.models import HealingItem
 from replication.repair.healing import disk_workers, healing_jobs
-from rs3gw.common import clock, node_confirmation
-from rs3gw.storage import selectors, tasks
+from rs3gw.common import clock, hlc, node_confirmation
+from rs3gw.storage import rows, selectors, tasks
 from rs3gw.storage.core import body_name_set
 from rs3gw.storage.disks import (
     abandoned_files,
@@ -67,6 +67,26 @@ def put_and_delete(key="a"):
     data = put(key)
     os.utime(blobs.file_path(name := delete(key)), (1, 1))
     return name, data
+
+
+def put_and_delete_next_year():
+    put("a")
+    next_year = clock.now() + 365 * 24 * HOUR_SECONDS
+    os.utime(path := blobs.file_path(delete("a")), (next_year, next_year))
+    return path
+
+
+def test_file_from_a_clock_that_was_ahead_goes_like_a_new_one(files_after):
+    put_and_delete_next_year()
+    assert files_after(15, *[2 * HOUR_SECONDS] * 4) == 0
+
+
+def test_clock_that_is_behind_leaves_the_dates_of_files_alone(files_after):
+    path = put_and_delete_next_year()
+    written_at = path.stat().st_mtime
+    rows.observe_all_clocks(hlc.pack(int(written_at * 1000)))
+    assert files_after(15, *[2 * HOUR_SECONDS] * 4) == 1
+    assert path.stat().st_mtime == written_at
 
 
 def test_file_outlasts_its_object_by_the_grace_period(files_after):
