@@ -74,8 +74,10 @@ def record_start(class_uids: Iterable[str] = ()) -> None:
         disk_stamps.compare()
     earlier = _unplanned_ids()
     changed = blind_periods.record_start(class_uids) | dict.fromkeys(earlier, PREFIXES)
-    if _is_data_directory_older():
-        changed[DATA_DIRECTORY_ID] = PREFIXES
+    # A node must start with a damaged page in its index.
+    with body_locations.if_possible():
+        if _is_data_directory_older():
+            changed[DATA_DIRECTORY_ID] = PREFIXES
     disk_totals.has_noted_start.set()
     # A node must start on a full disk. The fill then plans by the blind periods.
     with body_locations.if_possible():
