@@ -39,16 +39,28 @@ def test_each_slow_suite_gets_its_turn():
     assert {suite_of_day(20_000 + day) for day in range(len(GUARDED))} == set(GUARDED)
 
 
+def lane(*scripts, **options):
+    return all_parts.Lane([["sh", "-c", script] for script in scripts], **options)
+
+
 def test_run_of_all_parts_goes_on_where_it_stopped(tmp_path, capsys):
-    ran, mended, record = tmp_path / "ran", tmp_path / "mended", tmp_path / "record.json"
-    scripts = f"echo a >>{ran}", f"echo b >>{ran}; test -e {mended}", f"echo c >>{ran}"
-    commands = [["sh", "-c", script] for script in scripts]
-    assert len(all_parts.run(commands, record, "before")) == 1
+    ran, mended, folder = tmp_path / "ran", tmp_path / "mended", tmp_path / "record"
+    lanes = [lane(f"echo a >>{ran}", f"echo b >>{ran}; ls {mended}", f"echo c >>{ran}")]
+    assert len(all_parts.run(lanes, folder, "before")) == 1
+    assert any(str(mended) in log.read_text() for log in folder.glob("*.log"))
     mended.touch()
-    assert all_parts.run(commands, record, "after") == []
-    assert "2 of them ran before the last change" in capsys.readouterr().out
-    all_parts.run(commands, record, "after")
+    assert all_parts.run(lanes, folder, "after") == []
+    assert "2 parts ran before the last change" in capsys.readouterr().out
+    all_parts.run(lanes, folder, "after")
     assert ran.read_text().split() == [*"abc", "b", *"abc"]
+
+
+def test_parts_run_side_by_side(tmp_path):
+    a, b, c = (
+        f"cd {tmp_path}; touch {name}; timeout 60 sh -c 'until ls a b c; do sleep 0.1; done'"
+        for name in "abc"
+    )
+    assert all_parts.run([lane(a, b, width=2), lane(c)], tmp_path / "record", "code") == []
 
 
 def test_first_tier_cannot_use_a_program_that_this_machine_happens_to_have(monkeypatch):
