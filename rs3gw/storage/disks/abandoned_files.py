@@ -12,10 +12,11 @@ from functools import cache, partial
 
 from django.conf import settings
 
-from rs3gw.common import node_confirmation
+from rs3gw.common import clock, node_confirmation
 from rs3gw.common.named_locks import NamedLock
 from rs3gw.storage.disks.body_folders import Folder, Wait, working_folders
 from rs3gw.storage.disks.body_locations import LOCK_NAME
+from rs3gw.storage.disks.waiting_deletes import GRACE_SECONDS_MAX
 
 # Any process may go on with these, also after a restart.
 _RESUMABLE = "pieces-"
@@ -55,7 +56,11 @@ def delete(folder: Folder, *, partial_before: float, others_before: float) -> No
     for name in folder.list_names("incoming"):
         path, is_resumable = folder.incoming / name, name.startswith(_RESUMABLE)
         if is_resumable or _has_live_writer(name):
-            status = folder.stat(path, Wait.BRIEFLY)
-            if not status or status.st_mtime >= (partial_before if is_resumable else others_before):
+            if not (status := folder.stat(path, Wait.BRIEFLY)):
+                continue
+            is_old = status.st_mtime < (partial_before if is_resumable else others_before)
+            # A transfer that a wrong clock has dated would not get old. It can begin anew.
+            is_misdated = is_resumable and status.st_mtime > clock.now() + GRACE_SECONDS_MAX
+            if not (is_old or is_misdated):
                 continue
         folder.run(partial(path.unlink, missing_ok=True))

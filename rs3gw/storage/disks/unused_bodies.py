@@ -162,8 +162,9 @@ def _delete_file(folder: Folder, sha256: str, cutoff: float) -> Delay:
         return None
     if status := folder.stat(folder.file_name(sha256)):
         if _is_misdated(status.st_mtime):
-            # Its date may be the only sign that the index has never seen it.
-            unknown_files.note(folder.id, [(sha256, status.st_size, status.st_mtime)])
+            # A new index has no times that could show a clock that is behind.
+            if _is_unknown(folder, sha256, status):
+                return UNKNOWN_SECONDS
             return _reset_age(folder, folder.file_name(sha256))
         if status.st_mtime <= cutoff and absent_writer_may_need(
             pieces.hash_of(sha256), status.st_mtime, status.st_size
@@ -201,10 +202,14 @@ def _waits_for_index_backup(folder: Folder, trashed_at: float) -> bool:
     )
 
 
-def _trash(folder: Folder, sha256: str, status: os.stat_result, cutoff: float) -> Delay:
+def _is_unknown(folder: Folder, sha256: str, status: os.stat_result) -> bool:
     # The fill may have yet to hear of a blind period.
     unknown_files.note(folder.id, [(sha256, status.st_size, status.st_mtime)])
-    if unknown_files.is_kept(FOLDERS, sha256):
+    return unknown_files.is_kept(FOLDERS, sha256)
+
+
+def _trash(folder: Folder, sha256: str, status: os.stat_result, cutoff: float) -> Delay:
+    if _is_unknown(folder, sha256, status):
         return UNKNOWN_SECONDS
     trashed = move_to_trash(folder, sha256)
     if trashed is None:

@@ -17,6 +17,7 @@ from rs3gw.storage.core import body_name_set
 from rs3gw.storage.disks import (
     abandoned_files,
     backup_holds,
+    blind_periods,
     blobs,
     collector_lock,
     partial_bodies,
@@ -87,6 +88,28 @@ def test_clock_that_is_behind_leaves_the_dates_of_files_alone(files_after):
     rows.observe_all_clocks(hlc.pack(int(written_at * 1000)))
     assert files_after(15, *[2 * HOUR_SECONDS] * 4) == 1
     assert path.stat().st_mtime == written_at
+
+
+def test_new_index_with_a_clock_that_is_behind_keeps_a_file_and_its_date(files_after):
+    path = put_and_delete_next_year()
+    written_at = path.stat().st_mtime
+    blind_periods.record_used_disk(data_folder().id)
+    disk_id, now = data_folder().id, clock.now()
+    unused_bodies.delete_due(disk_id, [path.name], now=now, grace_seconds=HOUR_SECONDS)
+    assert files_after(15, *[2 * HOUR_SECONDS] * 4) == 1
+    assert unknown_files.waiting().get().name == path.name
+    assert path.stat().st_mtime == written_at
+
+
+def test_begun_transfer_from_a_clock_that_was_ahead_is_deleted(files_after):
+    old, new = ("a" * 64, SIZE_BYTES), ("b" * 64, SIZE_BYTES)
+    partial_bodies.write_span(old, 0, [b"begun"])
+    next_year = clock.now() + 365 * 24 * HOUR_SECONDS
+    for path in data_folder().incoming.iterdir():
+        os.utime(path, (next_year, next_year))
+    partial_bodies.write_span(new, 0, [b"begun"])
+    tasks.collect_unused_blobs()
+    assert list(partial_bodies.missing_ranges([old, new])) == [new[0]]
 
 
 def test_file_outlasts_its_object_by_the_grace_period(files_after):

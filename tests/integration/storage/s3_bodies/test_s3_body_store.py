@@ -262,6 +262,16 @@ def test_renewing_body_restarts_grace_period(at_endpoint, put):
     assert sweep(0.9) == 1
 
 
+def test_body_that_was_marked_while_the_clock_was_ahead_is_deleted(at_endpoint, put):
+    put()
+    ObjectVersion.objects.all().delete()
+    sweep(0)
+    next_year = clock.now() + 365 * 24 * HOUR_SECONDS
+    os.utime(s3_bodies._unused_marker(SHA256), (next_year, next_year))
+    assert sweep(0.5) == 0
+    assert sweep(2) == 1
+
+
 def test_endpoint_outage_refuses_only_large_objects(at_endpoint, put, server, monkeypatch):
     monkeypatch.setattr(s3_body_client, "READ_TIMEOUT_SECONDS", 1.0)
     monkeypatch.setattr(s3_body_client, "CONNECT_SECONDS", 1.0)
