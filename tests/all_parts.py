@@ -32,10 +32,10 @@ def lanes(ci_suites):
     found, on_processes = LIVES
     chaos = sorted(ROOT.glob("tests/chaos/test_*.py"))
     with_nodes = [
+        *(["make", "suites", f"SUITES={suite}"] for suite in (*ci_suites, *GUARDED, on_processes)),
+        ["make", "foreign"],
         ["make", "crash"],
         *(["make", "chaos", f"FILES={name_of(file)}"] for file in chaos),
-        *(["make", "suites", f"SUITES={suite}"] for suite in (on_processes, *GUARDED, *ci_suites)),
-        ["make", "foreign"],
     ]
     computing = [["make", target] for target in COMPUTING_TARGETS.split()]
     computing.append(["make", "suites", f"SUITES={found}"])
