@@ -2,13 +2,11 @@
 
 import hashlib
 import json
-import os
 import re
 import shutil
 import subprocess
 import sys
 import time
-from dataclasses import dataclass
 
 from tests.slow_suites import GUARDED
 from tests.source_files import ROOT, name_of
@@ -16,30 +14,26 @@ from tests.source_files import ROOT, name_of
 FOLDER = ROOT / ".test-all"
 LIVES = ("tests/life/found", "tests/life/on_processes")
 COMPUTING_TARGETS = "test lint in-process tours stories integration-postgres lowest audit-offline"
-
-
-@dataclass
-class Lane:
-    """Commands that start in this order, `width` of them at a time."""
-
-    commands: list
-    width: int = 1
-    niceness: int = 0
+# With a tenth of the processor, a test needs ten times its usual limit.
+BEHIND_NODES = ("env", "PYTEST_TIMEOUT=3000", "nice", "-n", "10")
 
 
 def lanes(ci_suites):
-    """Real nodes wait much of the time. The tests that only compute fill their pauses."""
+    """Return lists of commands that run side by side.
+
+    Real nodes wait much of the time, and the tests that only compute fill their pauses. With a
+    third lane of nodes, two cores are so busy that heartbeats fail.
+    """
     found, on_processes = LIVES
+    suites = [["suites", f"SUITES={one}"] for one in (*ci_suites, *GUARDED, on_processes)]
     chaos = sorted(ROOT.glob("tests/chaos/test_*.py"))
-    with_nodes = [
-        *(["make", "suites", f"SUITES={suite}"] for suite in (*ci_suites, *GUARDED, on_processes)),
-        ["make", "foreign"],
-        ["make", "crash"],
-        *(["make", "chaos", f"FILES={name_of(file)}"] for file in chaos),
+    faults = [["chaos", f"FILES={name_of(file)}"] for file in chaos]
+    computing = [[target] for target in COMPUTING_TARGETS.split()]
+    return [
+        [["make", *words] for words in (*suites, ["foreign"])],
+        [["make", *words] for words in (*faults, ["crash"])],
+        [[*BEHIND_NODES, "make", *words] for words in (*computing, ["suites", f"SUITES={found}"])],
     ]
-    computing = [["make", target] for target in COMPUTING_TARGETS.split()]
-    computing.append(["make", "suites", f"SUITES={found}"])
-    return [Lane(with_nodes, width=len(os.sched_getaffinity(0))), Lane(computing, niceness=10)]
 
 
 def run(lanes, folder, code):
@@ -51,9 +45,10 @@ def run(lanes, folder, code):
     folder.mkdir(exist_ok=True)
     record, began_at = folder / "passed.json", time.monotonic()
     passed, failed = json.loads(record.read_text()) if record.exists() else {}, []
-    count = sum(len(lane.commands) for lane in lanes)
+    count = sum(map(len, lanes))
     _say(f"{count - len(passed)} parts to run. Their output goes to {folder}.")
-    for part in _as_they_end(lanes, folder, skipped=set(passed)):
+    left = [[one for one in lane if _name(one) not in passed] for lane in lanes]
+    for part in _as_they_end(left, folder):
         minutes = (time.monotonic() - part.began_at) / 60
         if part.process.returncode:
             failed.append(part.name)
@@ -74,35 +69,32 @@ def run(lanes, folder, code):
     return failed
 
 
-class _Part:
-    """A command that has started."""
+def _name(command):
+    return " ".join(command).removeprefix(" ".join(BEHIND_NODES)).strip()
 
-    def __init__(self, command, lane, folder):
-        self.name, self.lane, self.began_at = " ".join(command), lane, time.monotonic()
+
+class _Part:
+    """Starts the first command of a lane."""
+
+    def __init__(self, lane, folder):
+        command, *self.rest = lane
+        self.name, self.began_at = _name(command), time.monotonic()
         self.log = folder / (re.sub(r"\W+", "-", self.name)[-100:] + ".log")
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(
-                ["nice", "-n", str(lane.niceness), *command],
-                cwd=ROOT,
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
+                command, cwd=ROOT, stdin=subprocess.DEVNULL, stdout=log, stderr=log
             )
 
 
-def _as_they_end(lanes, folder, skipped):
-    waiting = [(one, lane) for lane in lanes for one in lane.commands]
-    waiting = [(one, lane) for one, lane in waiting if " ".join(one) not in skipped]
-    running = []
-    while waiting or running:
-        for command, lane in list(waiting):
-            if sum(part.lane is lane for part in running) < lane.width:
-                waiting.remove((command, lane))
-                running.append(_Part(command, lane, folder))
+def _as_they_end(lanes, folder):
+    running = [_Part(lane, folder) for lane in lanes if lane]
+    while running:
         time.sleep(0.1)
         for part in [part for part in running if part.process.poll() is not None]:
             running.remove(part)
             yield part
+            if part.rest:
+                running.append(_Part(part.rest, folder))
 
 
 def _say(text):

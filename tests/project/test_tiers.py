@@ -39,8 +39,8 @@ def test_each_slow_suite_gets_its_turn():
     assert {suite_of_day(20_000 + day) for day in range(len(GUARDED))} == set(GUARDED)
 
 
-def lane(*scripts, **options):
-    return all_parts.Lane([["sh", "-c", script] for script in scripts], **options)
+def lane(*scripts):
+    return [["sh", "-c", script] for script in scripts]
 
 
 def test_run_of_all_parts_goes_on_where_it_stopped(tmp_path, capsys):
@@ -55,12 +55,10 @@ def test_run_of_all_parts_goes_on_where_it_stopped(tmp_path, capsys):
     assert ran.read_text().split() == [*"abc", "b", *"abc"]
 
 
-def test_parts_run_side_by_side(tmp_path):
-    a, b, c = (
-        f"cd {tmp_path}; touch {name}; timeout 60 sh -c 'until ls a b c; do sleep 0.1; done'"
-        for name in "abc"
-    )
-    assert all_parts.run([lane(a, b, width=2), lane(c)], tmp_path / "record", "code") == []
+def test_lanes_run_side_by_side(tmp_path):
+    wait = "timeout 60 sh -c 'until ls a b; do sleep 0.1; done'"
+    lanes = [lane(f"cd {tmp_path}; touch {name}; {wait}") for name in "ab"]
+    assert all_parts.run(lanes, tmp_path / "record", "code") == []
 
 
 def test_first_tier_cannot_use_a_program_that_this_machine_happens_to_have(monkeypatch):
