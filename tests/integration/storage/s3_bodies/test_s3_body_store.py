@@ -46,7 +46,7 @@ from tests.answers import watch_s3
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.crash.node import CrashNode
 from tests.integration.replication.regions.s3_endpoints.servers import client_of
-from tests.servers import free_port
+from tests.servers import free_port, wait_until
 
 HOUR_SECONDS = 3600.0
 MIB = 2**20
@@ -293,9 +293,17 @@ def test_endpoint_outage_refuses_only_large_objects(at_endpoint, put, server, mo
             partial_bodies.write_span(other, 0, [DATA[1:]])
     finally:
         server.start()
-    partial_bodies.write_span(other, 0, [DATA[1:]])
-    assert partial_bodies.finish(other)
-    assert read(entry) == DATA
+
+    def works_again():
+        # A server that has just started may miss the short timeouts.
+        with contextlib.suppress(BodyStoreDown):
+            partial_bodies.write_span(other, 0, [DATA[1:]])
+            assert partial_bodies.finish(other)
+            assert read(entry) == DATA
+            return True
+        return False
+
+    wait_until(works_again, seconds=30, what="the endpoint is used again")
 
 
 def test_interrupted_body_read_resumes_at_offset(at_endpoint, put, monkeypatch):
