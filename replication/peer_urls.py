@@ -5,6 +5,7 @@ from django.urls import path
 from cluster.peer.serving import routes
 from replication.bodies import awaited_objects, copy_proofs
 from replication.bodies.census import deleted_bodies, table_reports
+from replication.bodies.placing import checked_codes, own_files
 from replication.bodies.sources import member_disks, piece_places
 from replication.bodies.steps import piece_proofs
 from replication.clocks import peer_clocks
@@ -33,9 +34,13 @@ urlpatterns = [
     path("shared/bodies", body_answers.send_spans),
     *routes(
         awaited_objects.handle_reference_request,
+        checked_codes.handle_checked_notice,
         copy_proofs.handle_proof_request,
         deleted_bodies.handle_deletion_request,
         member_disks.handle_locate_request,
+        own_files.handle_discard_request,
+        own_files.handle_keep_request,
+        own_files.handle_write_request,
         piece_places.handle_list_request,
         piece_places.handle_read_request,
         piece_proofs.handle_check_request,

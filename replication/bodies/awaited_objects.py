@@ -13,7 +13,7 @@ from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, call_many, json_of
 from replication.bodies import body_holders, body_queue, body_requests
 from replication.models import HealingItem, ItemKind, RegionBody
-from rs3gw.common import identity
+from rs3gw.common import database, identity
 from rs3gw.storage import commit
 from rs3gw.storage.core import pieces
 from rs3gw.storage.core.checksums import is_hash
@@ -28,6 +28,9 @@ REFERENCED_BODIES = Endpoint(
     request=json_of(list[str]),
     answer=json_of(list[str]),
     timeout_seconds=10.0,
+)
+_DELETED = (
+    "SELECT sha256 FROM replication_regionbody WHERE had_object AND NOT is_needed AND sha256 IN"
 )
 _NEVER_USED = RegionBody.objects.filter(had_object=False).values_list("pk", flat=True)
 _ASKED_ABOUT = _NEVER_USED | RegionBody.objects.filter(nodes__contains="/").values_list(
@@ -75,9 +78,9 @@ def is_any_only_here() -> bool:
 
 def expect(names: Collection[str]) -> None:
     """Record that a new object will use these files, even if a deleted one had the same bytes."""
-    deleted = RegionBody.objects.filter(pk__in=names, is_needed=False, had_object=True)
-    if deleted.exists():
-        commit.run(partial(deleted.update, had_object=False))
+    if deleted := [row[0] for row in database.fetch_where_in(_DELETED, (), list(names))]:
+        rows = RegionBody.objects.filter(pk__in=deleted, is_needed=False)
+        commit.run(partial(rows.update, had_object=False))
 
 
 @serve(REFERENCED_BODIES)

@@ -113,7 +113,7 @@ LIST_PIECES = Endpoint(
     answer=json_of(list[str]),
     timeout_seconds=5.0,
 )
-#: Stores a body of about 1 MiB at most, ahead of its event. Answers its SHA-256, or an empty text
+#: Stores a body of about 1 MiB at most for a member of 0.4.0. Answers its SHA-256, or an empty text
 #: if the node has no room for it.
 STORE_BODY = Endpoint(
     "POST",

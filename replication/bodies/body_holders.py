@@ -28,7 +28,6 @@ from replication.bodies.core.body_placement import (
     make_plan,
     parse_weight,
     violations,
-    write_targets,
 )
 from replication.bodies.core.piece_plans import PiecePlan
 from replication.bodies.core.schemes import BY_FACTOR, Goal
@@ -136,17 +135,6 @@ def is_holder(sha256: str) -> bool:
     """Return whether this node should keep a body."""
     snapshot = cluster_selectors.snapshot()
     return not snapshot.peers or snapshot.own.node_id in holder_ids(sha256)
-
-
-def is_every_member_a_holder() -> bool:
-    """Return whether all bodies have the same holders, whatever their hash."""
-    factor = replication_factor()
-    return not factor or factor >= sum(member.weight > 0 for member in current_plan().members)
-
-
-def write_target_ids(sha256: str, reachable: Collection[str]) -> list[str]:
-    """Return the members that store the replicas of a new body, given the reachable ones."""
-    return write_targets(current_plan().holders(sha256, 0), reachable, replication_factor())
 
 
 def current_violations() -> tuple[str, ...]:

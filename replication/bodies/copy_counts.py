@@ -175,10 +175,11 @@ def _with_new_bodies_apart(found: Tally, down: Nodes) -> Tally:
         may_grow = (
             holdings.nodes_in(nodes) <= found.live if found.node_copies else nodes < found.live
         )
-        # After a recovery, the census has just met every body. But a write makes a whole copy.
-        has_whole_copy = 1 in holdings.counts_in(nodes)
+        # After a recovery, the census has just met every body. But a write makes a whole copy, or
+        # else pieces of which another member has not reported its own yet.
+        may_be_new = holdings.has_whole_copy(nodes) or holdings.nodes_in(nodes) < found.live
         awaits_first_copy = not nodes and len(found.live | found.unknown | down) > 1
-        if awaits_first_copy or (has_whole_copy and may_grow and not down):
+        if awaits_first_copy or (nodes and may_be_new and may_grow and not down):
             text = " ".join(sorted(nodes))
             asked = text, text, text, under_way_after_ms(found, nodes), UNDER_WAY_ROWS_MAX
             row = [int(value or 0) for value in database.fetch_all(_GROUP_AND_NEW, asked)[0]]

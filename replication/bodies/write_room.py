@@ -67,12 +67,12 @@ def require_room(size_bytes: int) -> None:
 def require_enough(takers: Collection[str], full: set[str]) -> None:
     if not full:
         return
-    needed, full = copies_needed(takers), set(filter(_has_its_disks, full.intersection(takers)))
+    needed, full = copies_needed(takers), set(filter(has_its_disks, full.intersection(takers)))
     if len(takers) - len(full) < needed:
         raise RegionFull.of(needed=needed, with_room=len(takers) - len(full))
 
 
-def _has_its_disks(node_id: str) -> bool:
+def has_its_disks(node_id: str) -> bool:
     """A member whose disks have failed or are being changed counts as down, not as full."""
     is_maintained = node_id in body_holders.current_plan().maintained
     return not is_maintained and member_room.room_of(node_id).total_bytes > 0

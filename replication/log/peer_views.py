@@ -33,6 +33,7 @@ from replication.bodies.body_endpoints import (
 )
 from replication.bodies.core import body_spans, encrypted_streams
 from replication.bodies.core.encrypted_streams import BrokenStream
+from replication.bodies.placing import arriving_bodies, own_files
 from replication.bodies.transfers import span_streams
 from replication.bodies.transfers.stream_encoding import link_keys
 from replication.log.core.batch_encoding import (
@@ -57,7 +58,7 @@ from replication.log.member_endpoints import (
     UploadPage,
     UploadQuery,
 )
-from replication.log.receiving import applier, body_receivers, early_bodies, wanted_bodies
+from replication.log.receiving import applier, body_receivers, wanted_bodies
 from replication.log.sending import deliveries, event_transport, link_breakers
 from replication.log.sending.event_transport import (
     APPLIED_HEADER,
@@ -69,6 +70,7 @@ from replication.log.status import member_progress
 from replication.log.visibility import change_notes, promise_table
 from replication.log.writes import upload_ends, upload_records
 from rs3gw.common import clock, crowd, database
+from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.plain_response import PlainResponse
 from rs3gw.storage import selectors
@@ -91,6 +93,11 @@ _RANGE = re.compile(r"^bytes=([0-9]{1,18})-([0-9]{1,18})$")
 _apply_slots = threading.BoundedSemaphore(settings.RS3GW_APPLY_QUEUE_MAX)
 # A forwarded body takes as long as its client, so only a few threads may receive one.
 _forward_slots = threading.BoundedSemaphore(settings.RS3GW_PEER_THREADS // 4)
+_FROM_REGION = span_streams.FinalForm(
+    applies=arriving_bodies.has_final_form_at_once,
+    stage=partial(arriving_bodies.receive_stored, is_accepted=False),
+    is_stored=lambda body: not wanted_bodies.from_region(dict([body])),
+)
 
 
 class NotFound(RequestRefused):
@@ -221,9 +228,13 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     """Return which of the offered bodies this node needs."""
     sizes = {name: size for name, size in offer["bodies"][:WANTED_MAX] if _SHA256.match(name)}
     must_take = sizes.keys() & offer.get("take", [])
-    lacking = must_take - wanted_bodies.lasting_copies(must_take) if must_take else set()
-    is_wanted = partial(wanted_bodies.is_wanted, from_member=caller.is_member)
-    wanted = [name for name, size in sizes.items() if name in lacking or is_wanted(name, size)]
+    lacking = must_take - own_files.lasting_among(must_take) if must_take else set()
+    if caller.is_member:
+        wanted = [
+            n for n, size in sizes.items() if n in lacking or wanted_bodies.from_member(n, size)
+        ]
+    else:
+        wanted = list(lacking.union(wanted_bodies.from_region(sizes)))
     for sha256 in set(sizes).difference(wanted, must_take):
         # The upload may take hours, and until it ends nothing keeps the collector away.
         blobs.reset_age(sha256)
@@ -237,23 +248,27 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
 
 
 @serve(STORE_BODY)
+@fallback_for(Level.V0_4_0)
 def store_body(_: Caller, data: bytes) -> str:
     if len(data) > MODEST_BYTES_MAX:
         raise RequestRefused("Send a large body with PUT.")
     try:
-        return early_bodies.store(data)
+        staged = blobs.stage_raw([data], expected_bytes=len(data))
+        span_streams.install(staged)
     except StorageFull as error:
         if not error.lacks_room:
             raise
         return ""
+    return staged.sha256_hex
 
 
 #: Takes a body that the sender is still receiving, in chunks, and stores it under the hash of the
 #: bytes that arrived; discards one that is cut off. 429 while a quarter of `RS3GW_PEER_THREADS`
 #: receive such bodies, except with `?size=`: that sender is full, and cannot send it later.
 #: Request: PUT blobs/forwarded
-#: By: members
+#: By: members of 0.4.0
 @signed(body="stream")
+@fallback_for(Level.V0_4_0)
 def forwarded_blob(request: SignedRequest) -> HttpResponse:
     """Store a body that a member is still receiving, under the hash of the bytes that arrive.
 
@@ -340,7 +355,8 @@ def spans(request: SignedRequest) -> HttpResponseBase:
             write_room.require_room(max(new))
         keys = [] if sender.is_member() else list(link_keys(sender.region))
         chunks = iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
-        return _storing_response(partial(span_streams.store, named, chunks, keys))
+        final = None if sender.is_member() else _FROM_REGION
+        return _storing_response(partial(span_streams.store, named, chunks, keys, final))
     if sender.is_member() and request.method == "GET":
         content = span_streams.encode(named, span_streams.read_locally, None)
         # Only repairs read spans.

@@ -15,6 +15,7 @@ from replication.models.clock_reading import ClockReading
 from replication.models.copy_comparisons import AcceptedDifference, ComparisonCursor
 from replication.models.grants import ClaimedBucket, ReplicationGrant, Unsent
 from replication.models.healing import (
+    CheckedCode,
     DamagedBody,
     DropMark,
     HealingCount,
@@ -92,6 +93,7 @@ __all__ = [
     "DeliveryState",
     "DestinationKind",
     "DifferingKeys",
+    "CheckedCode",
     "DropMark",
     "Eviction",
     "ForeignPart",

@@ -72,6 +72,20 @@ class DropMark(models.Model):
         return self.sha256
 
 
+class CheckedCode(models.Model):
+    """A body whose pieces with this `k` were just found to give it, here or by a member."""
+
+    sha256 = models.CharField(primary_key=True, max_length=64)
+    k = models.SmallIntegerField()
+    checked_ms = models.BigIntegerField(db_index=True)
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return self.sha256
+
+
 class DamagedBody(models.Model):
     """A damaged body or index entry, which was set aside.
 

@@ -21,7 +21,7 @@ from cluster.errors import PeerUnreachable
 from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import Endpoint, call, json_of
 from replication.bodies import backup_bodies, body_reads, body_search
-from replication.bodies.transfers import span_streams
+from replication.bodies.placing import arriving_bodies
 from replication.models import BucketReplicationConfig
 from rs3gw.audit import services as audit
 from rs3gw.backup import restored_versions
@@ -201,7 +201,7 @@ def _replace(bucket: Bucket, lost: Entry, earlier: Entry) -> None:
     for name, size in earlier.bodies():
         if not _is_here(name):
             chunks = body_reads.read_body_range(name, size, 0, size, asks_regions=False)
-            span_streams.store_whole(name, chunks, expected_bytes=size)
+            arriving_bodies.restore((name, size), chunks)
     headers = replace(earlier.headers, tier="", kept={}, original={})
     backed_up_versions.write_again(bucket, replace(earlier, headers=headers), require_unchanged)
     name = f"{bucket.name}/{printable(lost.key)}"

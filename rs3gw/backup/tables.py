@@ -75,6 +75,7 @@ _WITH_INDEX = frozenset(
             f"replication.{name}"
             for name in (
                 "appliedactor",
+                "checkedcode",
                 "comparison",
                 "damagedbody",
                 "deletehold",

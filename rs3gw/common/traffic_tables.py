@@ -24,6 +24,7 @@ _MODELS = {
         lane linkcanary linksample memberfrontier nodesample replicationeventrecord sitereport
         toldarrival toldlinks upkeepcount accepteddifference comparisoncursor
         bodychange bodyreport bodysweep copygroup deletedbody membertable regionbody healingitem
+        checkedcode
     """,
     "s3": "changedkey classcheck duekey lifecycleschedule notedbody",
     "usage": "peercursor usageday",

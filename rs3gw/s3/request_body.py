@@ -7,8 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from django.conf import settings
 
 from replication.bodies.transfers.transfer_locks import LARGE_BODY_BYTES_MIN
-from replication.log.writes import bucket_consistency, new_bodies
-from replication.log.writes.body_forwarding import Forwarding
+from replication.log.writes import new_bodies
 from rs3gw.common import crowd
 from rs3gw.s3 import ignored_headers, quota_checks
 from rs3gw.s3.core import chunked_bodies, known_elements, known_headers
@@ -27,14 +26,14 @@ _HEX_SHA256 = re.compile(r"[0-9a-fA-F]{64}")
 
 
 def receive_body(
-    request: S3Request, *, key: bytes | None = None, algorithm: str = "", is_forwarded: bool = False
+    request: S3Request, *, key: bytes | None = None, algorithm: str = "", is_kept: bool = True
 ) -> blobs.StagedBody:
     """Receive the body of an object or part, and check it against the declared digests.
 
     Args:
         key: Encrypts the body; None to store it as it is.
         algorithm: A checksum to compute although the client did not declare it.
-        is_forwarded: It is stored as it is, so it may go to its holders while it arrives.
+        is_kept: False if it is only read again, and then discarded.
 
     Raises:
         S3Error: Something does not match; nothing was stored.
@@ -48,36 +47,21 @@ def receive_body(
     expected_bytes = int(length) if _SIZE.fullmatch(length) else 0
     if decoder is not None:
         expected_bytes = quota_checks.declared_bytes(request)
-    forwarding = None
-    if is_forwarded and expected_bytes >= LARGE_BODY_BYTES_MIN:
-        forwarding = _forwarding(request, expected_bytes, is_encrypted=key is not None)
-    staged = None
+    is_named = _HEX_SHA256.fullmatch(request.declared_sha256)
+    staged = new_bodies.receive(
+        decoder or _read_plain_body(request),
+        request.bucket if is_kept else None,
+        algorithms=algorithms,
+        key=key,
+        expected_bytes=expected_bytes,
+        expected_sha256=request.declared_sha256.lower() if is_named else "",
+    )
     try:
-        staged = new_bodies.receive(
-            decoder or _read_plain_body(request),
-            algorithms=algorithms,
-            key=key,
-            expected_bytes=expected_bytes,
-            forwarding=forwarding,
-        )
         _verify_digests(request, staged, md5_hex, declared, decoder)
     except BaseException:
-        if forwarding:
-            forwarding.abort()
-        if staged:
-            staged.discard()
+        staged.discard()
         raise
-    if forwarding:
-        forwarding.finish(staged.sha256_hex)
     return staged
-
-
-def _forwarding(request: S3Request, size_bytes: int, *, is_encrypted: bool) -> Forwarding | None:
-    if not bucket_consistency.requires_acks(request.bucket):
-        return None
-    # A body is named by the hash of the bytes that are stored.
-    is_named = not is_encrypted and _HEX_SHA256.fullmatch(request.declared_sha256)
-    return Forwarding(size_bytes, request.declared_sha256.lower() if is_named else "")
 
 
 def receive_file(
@@ -91,7 +75,7 @@ def receive_file(
     """
     md5_hex = _declared_md5(put.headers)
     declared, algorithms = _declared_checksums(put.headers)
-    staged = new_bodies.receive(pieces, algorithms=algorithms, key=key)
+    staged = new_bodies.receive(pieces, put.bucket, algorithms=algorithms, key=key)
     try:
         _verify_digests(put, staged, md5_hex, declared, None)
     except S3Error:

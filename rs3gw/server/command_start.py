@@ -17,7 +17,7 @@ from rs3gw.common import terminal
 from rs3gw.common.environment import folder_node, offline_commands, systemd_node
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.remote import catalog, help_page, routing
-from rs3gw.server import data_volume, minio_command
+from rs3gw.server import data_volume, free_memory, minio_command
 from rs3gw.server.devcluster import demo_node
 
 if TYPE_CHECKING:
@@ -31,8 +31,10 @@ def run_on_machine(args: list[str]) -> None:
     args = routing.management_words(minio_command.translate(args))
     if not offline_commands.is_offline(args):
         folder_node.use_node_settings(args[0])
-    if _starts_node(args) and (folder := os.environ.get("RS3GW_DATA_DIR")):
-        data_volume.prepare(Path(folder))
+    if _starts_node(args):
+        free_memory.keep_for_reuse()
+        if folder := os.environ.get("RS3GW_DATA_DIR"):
+            data_volume.prepare(Path(folder))
     is_demo_shell = demo_node.is_active()
     demo_node.use_node_settings(args)
     if routing.uses_api(args):

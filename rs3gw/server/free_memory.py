@@ -1,4 +1,4 @@
-"""Returns the memory that a burst of work has left unused to the system."""
+"""Lets a busy process use its freed memory again, and returns it to the system after a burst."""
 
 import ctypes
 import gc
@@ -11,6 +11,20 @@ CHECK_SECONDS = 20.0
 # An interval with more processor time than this is part of a burst.
 BURST_SECONDS = 0.5
 _libc = ctypes.CDLL(None)
+# The options of `mallopt`.
+_TRIM_THRESHOLD, _MMAP_THRESHOLD, _ARENA_MAX = -1, -3, -8
+
+
+def keep_for_reuse() -> None:
+    """Call it before the first thread starts.
+
+    By default, the C library gives the buffers of each stripe back to the system, and to get them
+    again takes longer than to code them. It also gives threads heaps that it can never shrink.
+    """
+    if hasattr(_libc, "malloc_trim"):
+        _libc.mallopt(_ARENA_MAX, 1)
+        _libc.mallopt(_MMAP_THRESHOLD, 4 * 2**20)
+        _libc.mallopt(_TRIM_THRESHOLD, 64 * 2**20)
 
 
 def release() -> None:

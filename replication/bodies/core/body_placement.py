@@ -1,8 +1,9 @@
 """Decides which members keep a body."""
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from functools import cached_property
 
 from cluster.core.placement import SHARDS, Member, holders, shard_of
 from replication.bodies.core.piece_plans import PiecePlan
@@ -43,7 +44,7 @@ class NodeView:
     is_under_maintenance: bool = False
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Plan:
     """The members that store bodies, and why others do not.
 
@@ -64,6 +65,10 @@ class Plan:
     shard_map: ShardMap | None = None
     pieces: PiecePlan | None = None
     held_factor: int = 0
+
+    @cached_property
+    def zones(self) -> Mapping[str, str]:
+        return {member.node_id: member.failure_domain for member in self.members}
 
     def key(self) -> str:
         """Return a fingerprint that changes if bodies have to move."""
@@ -224,20 +229,3 @@ def load_by_member(
 def _hash_in_shard(shard: int) -> str:
     assert 0 <= shard < SHARDS
     return f"{shard:03x}"
-
-
-def write_targets(
-    order: Sequence[str], reachable: Collection[str], replication_factor: int
-) -> list[str]:
-    """Return the members that store the replicas of a new body.
-
-    The next member in order replaces one that cannot be reached.
-
-    Args:
-        order: All members, best first.
-        reachable: Those that can be written to now.
-        replication_factor: Number of copies; 0 for one on every member.
-    """
-    ready = [node_id for node_id in order if node_id in reachable]
-    others = [node_id for node_id in order if node_id not in reachable]
-    return [*ready, *others][: replication_factor or len(order)]

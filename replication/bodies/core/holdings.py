@@ -36,6 +36,11 @@ def disks_with(holding: Holding, wanted: Collection[Piece]) -> int:
     return sum(any(piece in wanted for piece in disk) for disk in holding)
 
 
+def disks_with_code(holding: Holding, k: int) -> int:
+    """Return how many disks have a piece with this k; with 1, a whole copy."""
+    return sum(any(piece.k == k for piece in disk) for disk in holding)
+
+
 def has_apart(holding: Holding, wanted: Collection[Piece]) -> bool:
     """Return whether a node has all these pieces, each on another disk."""
     return disks_with(holding, wanted) == len(wanted)
@@ -150,6 +155,15 @@ def counts_in(group: Group) -> Mapping[int, Mapping[str, int]]:
         node, k, *_ = *word.split("/"), "1"
         counts[int(k)][node] += 1
     return dict(counts)
+
+
+def is_coded(word: str) -> bool:
+    """Return whether a word of a `Group` stands for a coded piece."""
+    return word.count("/") > 1 and word.split("/")[1] != "1"
+
+
+def has_whole_copy(group: Group) -> bool:
+    return 1 in counts_in(group)
 
 
 def node_of(word: str) -> str:

@@ -40,7 +40,6 @@ class PiecePlan:
 
     @cached_property
     def seat_map(self) -> ShardMap | None:
-        """Requests do not need it, so only the worker spends the time."""
         if self.scheme is None or not self.seats:
             return None
         count = self.scheme.pieces
@@ -49,6 +48,11 @@ class PiecePlan:
             # The other pieces keep their numbers.
             before = replace(before, takers=(), rows=compact([row[:count] for row in before.rows]))
         return adapt(before, self.seats, count)
+
+    @cached_property
+    def disk_counts(self) -> Mapping[str, int]:
+        """How many disks each machine has, with those that have failed."""
+        return {machine.node_id: len(machine.disks) for machine in self.machines}
 
     def slots(self, sha256: str) -> list[str]:
         """Return the node for each piece of a body; "" where there is none."""

@@ -5,12 +5,12 @@ other only when the whole set exists and gives the full protection, so too few p
 reason to delete. Coding, repair, growth and the way back to copies differ only in that set.
 """
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from functools import cached_property
 from itertools import count, islice
 
-from replication.bodies.core import holdings
+from replication.bodies.core import file_sets, holdings
 from replication.bodies.core.body_facts import (
     COUNTED_PLACES,
     BodyState,
@@ -196,10 +196,7 @@ class PieceWork:
 
     @cached_property
     def _coded(self) -> Files:
-        found = defaultdict(list)
-        for number, node in enumerate(self._state.slots):
-            found[node].append(Piece(self._region.k, number))
-        return dict(found)
+        return file_sets.pieces_on(self._state.slots, self._region.k, self._held)
 
     @cached_property
     def _copies(self) -> Files:

@@ -48,7 +48,7 @@ class StoredPiece:
         """Return its blocks of a few stripes; none if it is gone, damaged or does not answer."""
         name = self.piece.file_name(body[0])
         if isinstance(self.where, Folder):
-            return _read_here(self.where, name, body[1], stripes, Wait.FULLY)[1]
+            return _read_here(self.where, name, body[1], stripes, Wait.FULLY)
         client = transport.PeerClient(
             self.where.address, node_id=self.key, waits_for_sync=False, level=self.where.level
         )
@@ -66,10 +66,9 @@ class StoredPiece:
 
 def _read_here(
     folder: Folder, name: str, body_bytes: int, stripes: range, wait: Wait
-) -> tuple[bytes, list[Block]]:
+) -> list[Block]:
     try:
-        data = piece_files.read_blocks(folder, name, body_bytes, stripes, wait)
-        return data, pieces.split_blocks(name, body_bytes, stripes, data)
+        return piece_files.read_blocks(folder, name, body_bytes, stripes, wait)
     except FileNotFoundError:
         with body_locations.if_possible():
             body_locations.confirm(name, searches=False)
@@ -79,7 +78,7 @@ def _read_here(
         folder.report_read_error(name, error)
         if not isinstance(error, DiskTimeout) and folder.id in body_locations.working_ids():
             body_queue.report_damage(name, body_bytes, f"it cannot be read: {error.strerror}")
-    return b"", []
+    return []
 
 
 def in_folders(disks: Mapping[Piece, str]) -> list[StoredPiece]:
@@ -130,6 +129,6 @@ def handle_read_request(_: Caller, query: BlockQuery) -> bytes:
     if not folder.is_readable:
         return b""
     with disk_priority.behind_clients(applies=query["is_background"]):
-        data = _read_here(folder, name, body_bytes, stripes, Wait.IF_FEW)[0]
+        blocks = _read_here(folder, name, body_bytes, stripes, Wait.IF_FEW)
     database.answer_without_sync()
-    return data
+    return pieces.with_plain_sums(name, body_bytes, stripes, blocks) if blocks else b""

@@ -11,8 +11,8 @@ from django.db import connections
 from replication.bodies import backup_bodies
 from replication.bodies.core.body_spans import Span
 from replication.bodies.errors import TransferInterrupted
+from replication.bodies.placing import arriving_bodies
 from replication.bodies.steps.batch_pacing import Batch
-from replication.bodies.transfers import span_streams
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import BodyMismatch, StorageError
 
@@ -31,7 +31,7 @@ def fetch(batch: Batch, wanted: Sequence[Body]) -> dict[str, str]:
         chunks = backup_bodies.read(Span(name, size_bytes, 0, size_bytes))
         try:
             paced = pace.paced(chunks, is_halted.is_set)
-            span_streams.store_whole(name, paced, expected_bytes=size_bytes)
+            arriving_bodies.restore((name, size_bytes), paced)
             errors[name] = ""
         except BodyMismatch:
             errors[name] = "its backup cannot be read"

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from replication.bodies import body_queue
+from replication.bodies.placing.stored_bodies import lock_name
 from replication.models import HealingItem
 from rs3gw.common.named_locks import try_lock_each
 from rs3gw.storage.disks.body_locations import LOCK_NAME
@@ -17,7 +18,7 @@ BUSY_SECONDS = 2.0
 @contextmanager
 def body_locks(items: Sequence[HealingItem]) -> Iterator[list[HealingItem]]:
     """Yield the items whose bodies nobody works on, and postpone the others."""
-    by_name = {f"step {item.sha256}": item for item in items}
+    by_name = {lock_name(item.sha256): item for item in items}
     with try_lock_each(LOCK_NAME, by_name) as ours:
         body_queue.postpone((by_name[name] for name in by_name.keys() - ours), BUSY_SECONDS)
         yield [by_name[name] for name in ours]

@@ -17,6 +17,7 @@ from replication.bodies.sources import piece_places, piece_reads
 from replication.bodies.transfers.body_transfers import Paced
 from rs3gw.storage.core import erasure_code, pieces
 from rs3gw.storage.core.disk_choice import always_needed
+from rs3gw.storage.core.file_segments import StripeBuffer
 from rs3gw.storage.core.pieces import Block, Piece, Stripes
 from rs3gw.storage.disks import blobs, disk_devices, disk_reserve
 from rs3gw.storage.disks.body_folders import Folder, Wait
@@ -84,11 +85,16 @@ def _needed_first(devices: Sequence[list[Folder]], count: int) -> list[list[Fold
 def compute(body: Body, wanted: Sequence[Piece], chunks: Iterable[bytes]) -> Blocks:
     """Yield the blocks of some pieces; raise `BodyMismatch` at the end if the body was wrong."""
     k, numbers, digest = wanted[0].k, [piece.number for piece in wanted], hashlib.sha256()
-    for stripe in pieces.cut_into_stripes(k, chunks):
+    for stripe in _stripes(k, chunks):
         digest.update(stripe)
         yield erasure_code.encode(k, stripe, numbers)
     if digest.hexdigest() != body[0]:
         raise BodyMismatch("the bytes that were read do not match its hash")
+
+
+def _stripes(k: int, chunks: Iterable[bytes]) -> Iterator[bytes]:
+    buffer = StripeBuffer(k)
+    yield from buffer.take(chunks, is_last=True)
 
 
 def _paced_blocks(stripes: Blocks, paced: Paced) -> Blocks:
@@ -110,7 +116,8 @@ def _store(body: Body, folders: Mapping[Piece, Folder], stripes: Blocks) -> None
             for piece, file in files.items():
                 file.write(block := blocks[piece.number])
                 if is_coded:
-                    file.write(pieces.block_sum(piece.file_name(sha256), body[1], stripe, block))
+                    seed = pieces.seed_of(piece.file_name(sha256), body[1])
+                    file.write(pieces.block_sum(seed, stripe, block))
         if any(file.size_bytes != layout.file_bytes for file in files.values()):
             raise BodyMissing("its source ended early")
         synced = {piece: file.finish() for piece, file in files.items()}

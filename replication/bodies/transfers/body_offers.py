@@ -3,18 +3,15 @@
 import contextlib
 import math
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
-from functools import partial
 
 from cluster import selectors as cluster_selectors
-from cluster.errors import ConnectionWasClosed, PeerError, PeerRefused
+from cluster.errors import PeerError
 from cluster.rpc import call, peer_threads
 from cluster.transport import PeerClient
-from replication.bodies import body_reads, write_room
+from replication.bodies import body_reads
 from replication.bodies.body_endpoints import (
-    BLOB_PATH,
-    MODEST_BYTES_MAX,
     WANTED_BODIES,
     OfferedBodies,
     WantedBodies,
@@ -26,13 +23,10 @@ from replication.bodies.transfers.stream_encoding import StreamEncoding
 from replication.bodies.transfers.transfer_locks import LARGE_BODY_BYTES_MIN, TransferLock
 from replication.bodies.transfers.transfer_runs import Pacing
 from rs3gw.common import clock
-from rs3gw.storage.disks import blobs
 from rs3gw.storage.disks.body_locations import Body
-from rs3gw.storage.errors import BodyMissing
 
 OFFERED_MAX = 1000
 OFFER_SECONDS = 30.0
-NEW_SECONDS = 2.0
 # A nearly full node deletes a file that nothing refers to after a minute.
 RENEW_SECONDS = 20.0
 # Each lock is an open file.
@@ -41,7 +35,6 @@ LOCKS_MAX = 32
 # rate that is waited for.
 MEMBER_POLL_SECONDS = 1.0
 OTHER_TRANSFER_BYTES_PER_SECOND_MIN = 1024 * 1024
-Read = Callable[[], Iterable[bytes]]
 
 
 def send_bodies(
@@ -155,70 +148,6 @@ def _pushes(
         begun = WantedBodies(wanted=[], missing=answer.get("missing_at", {}).get(node_id, {}))
         pushes.append(Push(client.for_receiver(node_id), bodies, begun, coding))
     return pushes
-
-
-def send_for_write(
-    client: PeerClient,
-    offered: Sequence[Body],
-    must_take: Collection[str],
-    *,
-    read: Read | None = None,
-) -> set[str]:
-    """Send the bodies of a write that a client waits for; return those for which it has no room.
-
-    Each goes whole and without any queue. The member must keep those in `must_take`, even if
-    placement chose others. `read` gives the bytes of a single body that is not stored yet.
-
-    Raises:
-        PeerError: The member does not answer, or refuses a body.
-        BodyMissing: No node has a body that the member must take.
-    """
-    refused: set[str] = set()
-    for group in _groups(_distinct_files(offered), OFFERED_MAX):
-        wanted, full = set(must_take), set[str]()
-        if not all(body[0] in wanted and is_modest_and_new(*body) for body in group):
-            answer = offer(client, group, must_take)
-            wanted = set(answer["wanted"])
-            full = set(answer.get("full", ()))
-        for body in (body for body in group if body[0] in wanted):
-            try:
-                if not _send_whole(client, body, read, has_room=body[0] not in full):
-                    refused.add(body[0])
-                    write_room.record_refusal(client.name, body[1])
-            except BodyMissing:
-                if body[0] in must_take:
-                    raise
-    return refused
-
-
-def _send_whole(client: PeerClient, body: Body, read: Read | None, *, has_room: bool) -> bool:
-    """Return whether the member has it now; a transfer under way may have taken its last room."""
-    read = read or partial(body_reads.read_body_range, *body, 0, body[1])
-    try:
-        with _sole_transfer(client, body, Pacing()) as is_needed:
-            if is_needed and has_room:
-                _put_whole(client, *body, read)
-    except PeerRefused as error:
-        if not write_room.is_refusal(error):
-            raise
-        return False
-    return has_room or not is_needed
-
-
-def is_modest_and_new(sha256: str, size_bytes: int) -> bool:
-    """Such a body is sent without asking: a member hardly has what a client has just sent."""
-    status = blobs.file_status(sha256) if size_bytes <= MODEST_BYTES_MAX else None
-    return status is not None and clock.now() - status.st_mtime < NEW_SECONDS
-
-
-def _put_whole(client: PeerClient, sha256: str, size_bytes: int, read: Read) -> None:
-    def put() -> None:
-        client.send_stream("PUT", BLOB_PATH + sha256, read(), size_bytes)
-
-    try:
-        put()
-    except ConnectionWasClosed:
-        put()
 
 
 def offer(

@@ -7,6 +7,7 @@ lost body does not hold up the others.
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
+from dataclasses import dataclass
 
 from replication.bodies import body_queue, body_reads
 from replication.bodies.body_endpoints import SpanResults
@@ -17,6 +18,7 @@ from replication.bodies.transfers.stream_encoding import StreamEncoding
 from rs3gw.storage import commit, rows
 from rs3gw.storage.disks import blobs, disk_totals, partial_bodies
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
+from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, BodyStoreDown
 
 # A body up to this size is checked by the request with its last piece, which saves a round trip.
@@ -24,6 +26,18 @@ CHECKED_AT_ONCE_BYTES_MAX = 64 * 2**20
 UNREADABLE = "cannot read it"
 WRONG_BYTES = "sent bytes that do not match the hash"
 ReadSpan = Callable[[Span], Iterable[bytes]]
+
+
+@dataclass(frozen=True, slots=True)
+class FinalForm:
+    """Stores the bodies of some sizes as all their files, in place of one whole copy here."""
+
+    applies: Callable[[int], bool]
+    stage: Callable[[Body, Iterable[bytes]], blobs.StagedBody]
+    is_stored: Callable[[Body], bool]
+
+    def store(self, body: Body, chunks: Iterable[bytes]) -> None:
+        checked(body[0], self.stage(body, chunks)).install()
 
 
 def read_anywhere(span: Span) -> Iterator[bytes]:
@@ -56,7 +70,12 @@ def encode(spans: Sequence[Span], read: ReadSpan, coding: StreamEncoding | None)
         yield from frames
 
 
-def store(spans: Sequence[Span], stream: Iterable[bytes], keys: Sequence[LinkKey]) -> SpanResults:
+def store(
+    spans: Sequence[Span],
+    stream: Iterable[bytes],
+    keys: Sequence[LinkKey],
+    final: FinalForm | None = None,
+) -> SpanResults:
     """Store what `encode` wrote. If the stream fails, what has arrived is kept.
 
     Raises:
@@ -70,7 +89,7 @@ def store(spans: Sequence[Span], stream: Iterable[bytes], keys: Sequence[LinkKey
         for span, frames in zip(spans, runs, strict=True):
             chunks = _exactly(span.length, frames)
             try:
-                if _store_span(span, chunks, arrived):
+                if _store_span(span, chunks, arrived, final):
                     results["stored"].append(span.sha256)
                 deque(chunks, maxlen=0)
             except EOFError:
@@ -95,10 +114,16 @@ def _exactly(length: int, chunks: Iterable[bytes]) -> Iterator[bytes]:
         raise EOFError
 
 
-def _store_span(span: Span, chunks: Iterable[bytes], arrived: list[blobs.StagedBody]) -> bool:
+def _store_span(
+    span: Span, chunks: Iterable[bytes], arrived: list[blobs.StagedBody], final: FinalForm | None
+) -> bool:
     """Return whether the body is complete now. Add it to `arrived` if it still needs a row."""
+    final = final if final and final.applies(span.size_bytes) else None
+    if span.is_whole and final:
+        final.store(span.body, chunks)
+        return True
     if span.is_whole:
-        staged = _checked(span.sha256, blobs.stage_raw(chunks, expected_bytes=span.size_bytes))
+        staged = checked(span.sha256, blobs.stage_raw(chunks, expected_bytes=span.size_bytes))
         # On one of several disks, a file is not found without its row.
         records_later = staged.folder is None or staged.folder.disk is None
         staged.install(records_later=records_later)
@@ -106,22 +131,22 @@ def _store_span(span: Span, chunks: Iterable[bytes], arrived: list[blobs.StagedB
             arrived.append(staged)
         return True
     if not span.length:
-        return partial_bodies.finish(span.body)
-    partial_bodies.write_span(span.body, span.start, chunks)
+        return partial_bodies.finish(span.body, final)
+    partial_bodies.write_span(span.body, span.start, chunks, final)
     with suppress(BodyBusy):
         is_quick = span.size_bytes <= CHECKED_AT_ONCE_BYTES_MAX
-        return is_quick and partial_bodies.finish(span.body, waits=False)
+        return is_quick and partial_bodies.finish(span.body, final, waits=False)
     return False
 
 
 def store_whole(sha256: str, chunks: Iterable[bytes], *, expected_bytes: int = 0) -> int:
     """Store a body and return its size; raise `BodyMismatch` if it has another hash."""
     staged = blobs.stage_raw(chunks, expected_bytes=expected_bytes)
-    install(_checked(sha256, staged))
+    install(checked(sha256, staged))
     return staged.size_bytes
 
 
-def _checked(sha256: str, staged: blobs.StagedBody) -> blobs.StagedBody:
+def checked(sha256: str, staged: blobs.StagedBody) -> blobs.StagedBody:
     if staged.sha256_hex != sha256:
         staged.discard()
         raise BodyMismatch

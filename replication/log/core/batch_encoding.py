@@ -55,6 +55,7 @@ class Batch:
         bucket_records: How to create each bucket, by incarnation.
         unknown: Actor, sequence number and reason of each event that this node cannot read.
         asks_to_defer: The sender would like to collect its next events for a moment.
+        are_placed: The large bodies are stored in the region, so no event waits for one.
         renews_promise: The sender would like a new promise with the answer.
     """
 
@@ -68,6 +69,7 @@ class Batch:
     bucket_records: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     unknown: tuple[tuple[int, int, str], ...] = ()
     asks_to_defer: bool = False
+    are_placed: bool = False
     renews_promise: bool = False
 
 
@@ -106,6 +108,8 @@ def encode_batch(batch: Batch, *, compression: str = "identity") -> bytes:
         header["files"] = [[name, len(data)] for name, data in batch.attached_bodies.items()]
     if batch.asks_to_defer:
         header["defer"] = True
+    if batch.are_placed:
+        header["placed"] = True
     if batch.renews_promise:
         header["renew"] = True
     text = _encode_json(header).encode()
@@ -172,6 +176,7 @@ def _parse_batch(header: Mapping[str, Any], tail: bytes | memoryview) -> Batch:
         bucket_records=dict(header["buckets"]),
         unknown=tuple(unknown),
         asks_to_defer=header.get("defer") is True,
+        are_placed=header.get("placed") is True,
         renews_promise=header.get("renew") is True,
     )
 

@@ -8,6 +8,7 @@ from functools import lru_cache
 from cluster.core.config import ReplicationMode
 from cluster.core.placement import Member
 from replication.bodies.core.body_placement import Plan
+from replication.bodies.core.write_plans import CopyRule
 from replication.log.core.consistency_and_quorum_sizes import acks_needed
 
 
@@ -33,14 +34,6 @@ class Layout:
         """How many copies of a large body are kept for good."""
         storing = max(1, len(self.storing))
         return min(self.replication_factor or storing, storing)
-
-
-@dataclass(frozen=True, slots=True)
-class CopyRule:
-    """The copies of a large body that must exist before its write is acknowledged."""
-
-    copies: int
-    needs_two_zones: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -315,10 +315,10 @@ def _check_bodies(
                 continue
         if body_reads.is_inline(size_bytes):
             is_missing = not body_reads.has_body(sha256)
+        elif stored is None:
+            is_missing = bool(wanted_bodies.from_region({sha256: size_bytes}))
         else:
-            is_missing = not files.adopt(sha256) and wanted_bodies.is_wanted(
-                sha256, size_bytes, from_member=stored is not None
-            )
+            is_missing = not batch.are_placed and wanted_bodies.from_member(sha256, size_bytes)
         if is_missing and sha256 not in elsewhere():
             return None if _is_obsolete(event) else _item_result(event, "need_body", sha256)
     return None

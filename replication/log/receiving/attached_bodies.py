@@ -7,9 +7,9 @@ from typing import Self
 
 from cluster.rpc import peer_threads
 from replication.bodies import write_room
+from replication.bodies.placing import arriving_bodies
 from replication.bodies.transfers import span_streams
 from replication.log.member_endpoints import EVENTS
-from replication.log.receiving import early_bodies
 from rs3gw.common import database
 from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import StorageError
@@ -37,19 +37,17 @@ class Arrivals:
             body.record_disk()
 
     def store(self, sha256: str, data: bytes) -> bool:
-        """Return False if the bytes have another hash; raise `StorageError` if the disk fails."""
+        """Store a body of another region; return False if it has another hash.
+
+        Raises:
+            StorageError: The region is full, or its disks fail.
+        """
         blobs.reset_age(sha256)
         if blobs.is_on_disk(sha256):
             return True
         write_room.require_room(len(data))
-        return self._write(sha256, data)
-
-    def adopt(self, sha256: str) -> bool:
-        """Return whether a body has arrived just before this batch, which then records it."""
-        body = early_bodies.take(sha256)
-        if body is not None:
-            self._installed.append(body)
-        return body is not None
+        body = arriving_bodies.receive_stored((sha256, len(data)), [data], is_accepted=False)
+        return self._install(sha256, body)
 
     def store_all(self, bodies: Mapping[str, bytes]) -> set[str]:
         """Store bodies at once, so that the disk syncs them together; return those stored."""
@@ -66,12 +64,11 @@ class Arrivals:
         """A full disk must not fail the deletes of the same batch."""
         try:
             # Even if the file exists: a client that uploads it again replaces damaged copies.
-            return self._write(sha256, data)
+            return self._install(sha256, blobs.stage_raw([data], expected_bytes=len(data)))
         except (StorageError, OSError):
             return False
 
-    def _write(self, sha256: str, data: bytes) -> bool:
-        body = blobs.stage_raw([data], expected_bytes=len(data))
+    def _install(self, sha256: str, body: blobs.StagedBody) -> bool:
         if body.sha256_hex != sha256:
             body.discard()
             return False

@@ -14,7 +14,7 @@ from cluster.peer.relaying import SKIP_SECONDS
 from cluster.rpc import call_many, recent_failures
 from replication.bodies import body_holders, body_queue, body_reads, write_room
 from replication.bodies.body_endpoints import WANTED_BODIES, OfferedBodies, WantedBodies
-from replication.log.core.body_copies import choose_keepers
+from replication.bodies.core.file_sets import spread_over_zones
 from rs3gw.common import database, identity
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.disks.body_locations import Body
@@ -71,7 +71,7 @@ def _choose_receivers(
         full = {n for n in takers if free_bytes[n] < size_bytes or name in refused.get(n, ())}
         full = full.difference(having, begun)
         with_room = [node for node in plan.holders(name, 0) if node in free_bytes.keys() - full]
-        keepers = choose_keepers(with_room, zones, copies)
+        keepers = spread_over_zones(with_room, zones, copies)
         for node in set(keepers).difference(having, begun):
             free_bytes[node] -= size_bytes
         if not having:

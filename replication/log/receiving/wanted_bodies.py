@@ -1,31 +1,38 @@
 """Decides which bodies this node asks for."""
 
-from collections.abc import Collection
+from collections.abc import Mapping
 from contextlib import suppress
 
 from django.conf import settings
 
-from replication.bodies import awaited_objects, body_holders, body_reads, coded_counts, copy_proofs
+from replication.bodies import body_holders, body_reads, coded_counts
+from replication.bodies.placing import planners, stored_bodies
 from rs3gw.common import identity
 from rs3gw.storage.disks import blobs, body_locations, incoming_files
 
 
-def is_wanted(sha256: str, size_bytes: int, *, from_member: bool) -> bool:
-    """Return whether an event has to wait for its body.
+def from_member(sha256: str, size_bytes: int) -> bool:
+    """Return whether a member's lane has to bring this node a whole copy before the event.
 
-    A member sends it to the holders. A holder without room takes the event alone; the queue of the
-    next member with room then fetches the body. For another region, see also `body_receivers`.
-    A body that the region has as pieces is not sent again.
+    A holder without room takes the event alone; the queue of the next member with room then fetches
+    the body. A body that is to be coded comes as pieces, which the sender sees to.
     """
     body = [(sha256, size_bytes)]
-    if not from_member:
-        return not _is_here(sha256, size_bytes) and not coded_counts.lasting_among(body)
     return (
         identity.load().node_id in body_holders.holder_ids(sha256)
+        and planners.code_for(size_bytes) == 1
         and not _is_here(sha256, size_bytes)
         and not (coded_counts.groups_of(body) and coded_counts.are_as_safe_as(body, 1))
         and incoming_files.has_room(size_bytes)
     )
+
+
+def from_region(sizes: Mapping[str, int]) -> list[str]:
+    """Return the bodies that another region has to send; see also `body_receivers`."""
+    absent = [body for body in sizes.items() if not _is_here(*body)]
+    kept = stored_bodies.coded_and_kept(absent)
+    kept |= coded_counts.lasting_among([body for body in absent if body[0] not in kept])
+    return [name for name, _ in absent if name not in kept]
 
 
 def _is_here(sha256: str, size_bytes: int) -> bool:
@@ -36,16 +43,3 @@ def _is_here(sha256: str, size_bytes: int) -> bool:
         # A crash may have left the file without its row, which `confirm` adds.
         return bool(blobs.file_status(sha256) and body_locations.confirm(sha256, searches=False))
     return False
-
-
-def lasting_copies(names: Collection[str]) -> set[str]:
-    """Return the bodies that a write may count on: on a disk, not suspect, and not about to go."""
-    present = list(filter(blobs.is_on_disk, names))
-    if not present:
-        return set()
-    awaited_objects.expect(present)
-    for sha256 in present:
-        blobs.reset_age(sha256)
-    doubtful = copy_proofs.doubtful_among(present)
-    # Again, because a body may have been marked, dropped and unmarked meanwhile.
-    return {sha256 for sha256 in present if sha256 not in doubtful and blobs.is_on_disk(sha256)}

@@ -7,7 +7,7 @@ import hashlib
 import json
 import math
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import chain
 from typing import Any
@@ -25,6 +25,7 @@ from cluster.rpc.membership_endpoints import PING
 from replication.bodies import write_room
 from replication.bodies.body_endpoints import FRAMES_CONTENT_TYPE
 from replication.bodies.core.body_spans import Span
+from replication.bodies.placing import planners, stored_bodies
 from replication.bodies.transfers import body_offers, span_streams
 from replication.bodies.transfers.body_transfers import SentBytes
 from replication.bodies.transfers.stream_encoding import StreamEncoding
@@ -44,7 +45,7 @@ from replication.log.member_endpoints import (
 from replication.log.senders import OutgoingEvent, Send
 from replication.log.sending import throttling
 from replication.log.sending.deferral import Deferral
-from rs3gw.common import identity
+from rs3gw.common import identity, stopping
 from rs3gw.common.node_confirmation import NodeUnconfirmed
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.models import Bucket
@@ -71,12 +72,17 @@ class Destination:
 
 @dataclass(frozen=True, slots=True)
 class PackedBatch:
-    """An encoded batch; `plain_bytes` is its size before encoding. Large bodies are sent first."""
+    """An encoded batch; `plain_bytes` is its size before encoding. Large bodies are sent first.
+
+    Attributes:
+        coded_bodies: For a member: those that the region keeps as pieces. None is sent whole.
+    """
 
     data: bytes
     content_type: str
     plain_bytes: int
     large_bodies: Sequence[tuple[str, int]]
+    coded_bodies: Sequence[tuple[str, int]] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,6 +157,8 @@ def send_bodies_and_batch(
         PeerError: The peer did not accept the batch; its events may have been applied.
     """
     sent = SentBytes(len(batch.data), batch.plain_bytes)
+    if batch.coded_bodies:
+        _store_pieces_first(client.name, batch.coded_bodies)
     if batch.large_bodies:
         pacing = throttling.current_pacing()
         try:
@@ -166,6 +174,21 @@ def send_bodies_and_batch(
     if sent.plain_bytes > sent.wire_bytes:
         throttling.count_saved_bytes(sent.plain_bytes - sent.wire_bytes)
     return sent.wire_bytes, answer.results
+
+
+def _store_pieces_first(node_id: str, bodies: Sequence[tuple[str, int]]) -> None:
+    """Otherwise a member would replace an object with one that only this node can read."""
+    need, pacing = (
+        planners.need_without_client(is_accepted=True, copies=2),
+        throttling.current_pacing(),
+    )
+    stored_bodies.spread_own_copies(
+        bodies,
+        replace(need, reachable={*need.reachable, node_id}),
+        paced=lambda chunks: pacing.paced(chunks, stopping.is_stopping),
+        # It keeps the lane's lease. The transfer cannot be resumed, so it outlasts its turn.
+        on_wait=pacing.must_end,
+    )
 
 
 def peer_clients(destination: Destination) -> Iterable[cluster_transport.PeerClient]:
@@ -217,10 +240,10 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
     coding: StreamEncoding | None = None,
     inline: Mapping[str, bytes] | None = None,
     attached: Collection[str] = (),
-    in_memory: Mapping[str, bytes] | None = None,
     settled: Mapping[int, int] | None = None,
     records: Mapping[str, Mapping[str, object]] | None = None,
     asks_to_defer: bool = False,
+    are_placed: bool = False,
     renews_promise: bool = False,
     is_for_member: bool = False,
 ) -> PackedBatch:
@@ -230,7 +253,6 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
         events: At most 500, in log order.
         inline: Small bodies that the caller has in memory; others are read from the database.
         attached: Larger bodies to put into the batch, if this node has them.
-        in_memory: Those of them that need not be read.
         settled: For another region: the number up to which this node has sent all its changes.
         records: How to create the buckets there; read from the database when None.
     """
@@ -246,8 +268,9 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
             unread.add(sha256)
     if unread:
         bodies |= rows.read_inline_bodies(sorted(unread))
-    files = dict(in_memory or {})
-    files |= _read_files([body for body in large if body[0] in attached and body[0] not in files])
+    coded = [body for body in large if is_for_member and planners.code_for(body[1]) > 1]
+    large = [body for body in large if body not in coded] if coded else large
+    files = _read_files([body for body in large if body[0] in attached])
     large = [body for body in large if body[0] not in files]
     if records is None:
         records = bucket_records({event.bucket_incarnation for event in events})
@@ -261,11 +284,12 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
         through=settled or {},
         bucket_records=records,
         asks_to_defer=asks_to_defer,
+        are_placed=are_placed,
         renews_promise=renews_promise,
     )
     plain = encode_batch(batch)
     if coding is None:
-        return PackedBatch(plain, BATCH_CONTENT_TYPE, len(plain), large)
+        return PackedBatch(plain, BATCH_CONTENT_TYPE, len(plain), large, coded)
     return PackedBatch(
         b"".join(coding.encode([plain], ABOUT_EVENTS)), CONTENT_TYPE, len(plain), large
     )

@@ -19,6 +19,7 @@ from cluster import transport as cluster_transport
 from replication.bodies import body_holders
 from replication.bodies.core.transfer_window import MEDIUM_BYTES_MAX
 from replication.bodies.errors import TransferInterrupted
+from replication.bodies.placing import planners
 from replication.core.events import EventKind
 from replication.core.rules import Rule
 from replication.log import entry_conversion, event_log
@@ -96,7 +97,11 @@ def _choose_stream(lane: Lane, parcel: OutgoingEvent, small_bytes_max: int) -> s
         return ""
     if lane.destination_kind == DestinationKind.MEMBER:
         wanted = entry_conversion.bodies_for_members(parcel.event)
-        wanted = [body for body in wanted if lane.destination in body_holders.holder_ids(body[0])]
+        wanted = [
+            (name, size)
+            for name, size in wanted
+            if planners.code_for(size) > 1 or lane.destination in body_holders.holder_ids(name)
+        ]
     sizes = [size for _, size in wanted]
     if max(sizes, default=0) > throttling.BATCH_BYTES_MIN:
         small_bytes_max = throttling.lane_body_bytes_max(lane, parcel.rule, small_bytes_max)

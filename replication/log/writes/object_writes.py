@@ -11,8 +11,9 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
-from replication.bodies import body_reads, coded_counts
+from replication.bodies import coded_counts
 from replication.bodies.core import holdings
+from replication.bodies.placing.arriving_bodies import NewBody
 from replication.core.events import PARTS_PLACED, ReplicationEvent
 from replication.log import bucket_state, event_log, notification_hooks, write_holds
 from replication.log.core.durability import copy_rule
@@ -22,7 +23,6 @@ from replication.log.sending import worker_wakeup
 from replication.log.status.selectors import importing_buckets
 from replication.log.visibility import change_notes
 from replication.log.writes import bucket_consistency, key_claims, new_bodies, write_modes
-from replication.log.writes.body_spool import SpooledBody
 from replication.models import AppliedActor
 from rs3gw.common import clock, identity, ids
 from rs3gw.common.errors import Rs3gwError
@@ -96,8 +96,6 @@ def put_object(
         checksum_type="FULL_OBJECT" if body.checksums else "",
     )
     make = partial(_new_version, entry, condition)
-    if isinstance(body, SpooledBody):
-        return _write_spooled(bucket, key, make, body, is_exclusive=condition is not None)
     body.install(records_later=True)
     try:
         return _write_and_replicate(
@@ -105,32 +103,11 @@ def put_object(
             key,
             make,
             inline=body.inline,
-            also=None if body.folder is None else lambda _: body.record_disk(),
+            has_new_body=isinstance(body, NewBody),
+            also=None if body.inline is not None else lambda _: body.record_disk(),
             is_exclusive=condition is not None,
         )
     finally:
-        body.ensure_recorded()
-
-
-def _write_spooled(
-    bucket: Bucket, key: str, make: EntryFactory, body: SpooledBody, *, is_exclusive: bool
-) -> Entry:
-    try:
-        new_bodies.prepare_commit(body, bucket_consistency.write_mode(bucket))
-        return _write_and_replicate(
-            bucket,
-            key,
-            make,
-            body=body,
-            also=lambda _: body.record_disk(),
-            is_exclusive=is_exclusive,
-        )
-    except WriteIndeterminate:
-        # Its keepers may not know of the object.
-        new_bodies.try_to_keep(body)
-        raise
-    finally:
-        body.discard()
         body.ensure_recorded()
 
 
@@ -251,12 +228,8 @@ def write_entries(bucket: Bucket, key: str, make: EntriesFactory, inline: bytes 
             events.append(_append_to_log(stored, current, shard, position))
         return events
 
-    is_pushed = bucket_consistency.requires_acks(bucket)
     write_modes.require_not_closed_by_leave()
     for event in commit.run(change):
-        # Members that were passed its body keep that only once they have the entry.
-        if not is_pushed and event.body_sha256 and not body_reads.has_body(event.body_sha256):
-            write_modes.wait_for_members(event)
         write_modes.replicate_and_wait(
             event, shard=shard, mode=bucket_consistency.write_mode(bucket)
         )
@@ -507,7 +480,7 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
     make: EntryFactory,
     *,
     inline: bytes | None = None,
-    body: SpooledBody | None = None,
+    has_new_body: bool = False,
     also: Callable[[Entry], None] | None = None,
     is_exclusive: bool = False,
     is_placed: bool = False,
@@ -517,7 +490,7 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
 
     Args:
         inline: The small body, if the caller has it in memory.
-        body: The large body, if it has just arrived.
+        has_new_body: Its large body was just stored as the write mode asks.
         also: Called in the transaction with the stored entry.
         is_exclusive: `make` compares with what the key holds, so it needs a claim.
         is_placed: As in `commit_upload`.
@@ -544,8 +517,6 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
             )
             change_notes.add(event)
         request_ids.record_write(event.actor, event.seq)
-        if body and not body.is_here and not write_modes.wait_for_members(event, body.keepers):
-            _keep_unconfirmed(body, event)
         if shares_pieces:
             _tell_keepers_of_pieces(stored, event)
         return stored
@@ -556,7 +527,7 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
         # A write that beats one under a claim is concurrent with it, so their order is free.
         restamp = None if is_exclusive else write.restamp
         write_modes.replicate_and_wait(
-            event, shard=shard, inline=inline, body=body, mode=mode, restamp=restamp
+            event, shard=shard, inline=inline, mode=mode, restamp=restamp, is_placed=has_new_body
         )
     return write.entry
 
@@ -566,12 +537,6 @@ def _tell_keepers_of_pieces(entry: Entry, event: ReplicationEvent) -> None:
     groups, own = coded_counts.groups_of(entry.bodies()).values(), [identity.load().node_id]
     has_enough = all(holdings.failures_to_lose(group, own)[0] for group in groups)
     if not has_enough and not write_modes.wait_for_members(event):
-        raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=2)
-
-
-def _keep_unconfirmed(body: SpooledBody, event: ReplicationEvent) -> None:
-    """Even an asynchronous write needs one node that has both its entry and its body."""
-    if not new_bodies.try_to_keep(body):
         raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=2)
 
 

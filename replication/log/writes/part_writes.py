@@ -6,6 +6,8 @@ from cluster import selectors as cluster_selectors
 from cluster.rpc import call_many
 from replication.bodies import body_reads, body_search
 from replication.bodies.body_endpoints import HELD_BODIES, HeldBodies, OfferedBodies
+from replication.bodies.core import holdings
+from replication.bodies.placing.arriving_bodies import NewBody
 from replication.log.core.durability import copy_rule
 from replication.log.errors import WriteIndeterminate
 from replication.log.writes import (
@@ -26,7 +28,6 @@ from rs3gw.storage.errors import (
     DiskUnavailable,
     InvalidPart,
     NodesUnreachable,
-    StorageFull,
 )
 from rs3gw.storage.models import Bucket, MultipartUpload, UploadOutcome
 from rs3gw.storage.multipart_parts import NewUpload, PartRecord
@@ -57,15 +58,13 @@ def put_part(upload: MultipartUpload, number: int, body: StagedBody) -> PartReco
 
     Raises:
         NoSuchUpload: The upload was completed or aborted meanwhile.
-        StorageFull, WriteRefused: Too few members have room for it, or can be reached.
+        RegionFull, TooFewHolders: Too few members have room for it, or can be reached.
         WriteIndeterminate: Too few members confirmed it in time.
     """
-    keepers = new_bodies.place(upload.bucket, body)
-    if not keepers and body.inline is None:
-        raise StorageFull
+    keepers = new_bodies.place(body)
     write_modes.require_not_closed_by_leave()
     part = PartRecord.of(
-        multipart_parts.put_part(upload=upload, number=number, body=body, copies=len(keepers))
+        multipart_parts.put_part(upload=upload, number=number, body=body, copies=_copies_of(body))
     )
     if later := upload_sharing.send_and_wait(upload, [part], keepers):
         # This node has missed an earlier part, which was dated by a clock that is ahead.
@@ -73,6 +72,14 @@ def put_part(upload: MultipartUpload, number: int, body: StagedBody) -> PartReco
         multipart_parts.merge_parts(upload, [part], {})
         upload_sharing.send_and_wait(upload, [part])
     return part
+
+
+def _copies_of(body: StagedBody) -> int:
+    """Return the copies that a write mode may count on. Pieces count as those that it asked for."""
+    if not isinstance(body, NewBody):
+        return int(body.inline is None)
+    with_copy = sum(bool(holdings.disks_with_code(own, 1)) for own in body.stored.values())
+    return max(with_copy, body.rule.copies)
 
 
 def are_placed(upload: MultipartUpload, parts: Sequence[PartRecord]) -> bool:

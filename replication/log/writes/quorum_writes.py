@@ -3,17 +3,17 @@
 Each member has a queue and a thread, which sends all writes that have gathered during the last
 request. A write waits until enough members have confirmed it, or cannot any more. After a failure a
 member is skipped for a moment, so a dead one slows nobody down. Its lane delivers what is missing.
-If the holder of a large body fails or is overdue, a member that has answered takes its copy.
+The large body of a write is stored before its event is sent: see `replication.bodies.placing`.
 
-A modest body travels with its event, in a second queue, so that it delays no small write. Members
-that the answer does not need get a stream of writes in larger batches: see `sending.deferral`.
+Members that the answer does not need get a stream of writes in larger batches: see
+`sending.deferral`.
 """
 
 import contextlib
 import logging
 import queue
 import threading
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from operator import attrgetter
 from weakref import WeakValueDictionary
@@ -24,13 +24,8 @@ from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from cluster.core.node import NodeInfo
 from cluster.core.voting_sets import joining_ids_from_header, majority, member_sets_from_header
-from cluster.rpc import member_streams, recent_failures
-from cluster.rpc.peer_threads import threads
-from replication.bodies.body_endpoints import BLOB_PATH
-from replication.bodies.body_reads import fetch_body
-from replication.bodies.transfers import body_offers
+from cluster.rpc import recent_failures
 from replication.core.events import ReplicationEvent
-from replication.log.core.body_copies import BodyCopies
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.consistency_and_quorum_sizes import AckTracker
 from replication.log.receiving import future_changes
@@ -38,14 +33,12 @@ from replication.log.sending import deliveries, event_transport, link_breakers, 
 from replication.log.sending.deferral import Deferral
 from replication.log.visibility import promise_table
 from replication.log.visibility.promise_requests import Renewal, renewer
-from replication.log.writes.body_spool import Spool
 from rs3gw.common import clock
 from rs3gw.common.database import release_connections
 from rs3gw.common.logs import request_ids
 from rs3gw.common.returning_writers import COUNT_MAX, ReturningWriters
 from rs3gw.storage import commit
 from rs3gw.storage.core.siblings import ConcurrentWinner, Dot
-from rs3gw.storage.errors import BodyMissing, StorageFull
 
 logger = logging.getLogger(__name__)
 BATCH_EVENTS_MAX = 200
@@ -53,15 +46,7 @@ QUEUE_MAX = 2000
 IDLE_SECONDS = 60.0
 # The writer of a larger body is not waited for: it gains little from a batch.
 GATHERED_BYTES_MAX = 256 * 1024
-BATCH_BODY_BYTES_MAX = 4 * 2**20
-# A holder is overdue after this time, plus that of the transfer at this rate.
-OVERDUE_SECONDS = 2.0
-OVERDUE_BYTES_PER_SECOND = 8 * 1024 * 1024
 CONFIRMED_CODES = frozenset({"applied", "duplicate", "superseded"})
-
-
-def overdue_seconds(size_bytes: int) -> float:
-    return OVERDUE_SECONDS + size_bytes / OVERDUE_BYTES_PER_SECOND
 
 
 @dataclass(slots=True, weakref_slot=True)
@@ -72,7 +57,6 @@ class PendingWrite:
         inline: Its small body, if the caller has it in memory.
         trackers: Count the confirmations; all must be reached. The first counts members that have
             the entry. Others count the same among other sets of members.
-        copies: Of each large body, by its hash; these must be reached too.
         can_be_overtaken: If a member shows something newer that this write had not seen, stop
             waiting: the write needs a later time, or it would be lost to a change that was
             confirmed before it. Otherwise such a member counts as a confirmation.
@@ -80,24 +64,19 @@ class PendingWrite:
             writer had seen one of them, the write is confirmed.
         newer: What a member shows instead of this write.
         counts_majorities: Also ask for a majority of each set of members that a peer reports.
-        not_offered_to: Members that got the entry without an offer of its large bodies.
         spare: The pushers of the members that it needs only if another fails.
-        spool: Where its large body has just arrived.
         sent_at: When it was queued for the members, by `clock.monotonic`.
     """
 
     event: ReplicationEvent
     inline: bytes | None
     trackers: list[AckTracker]
-    copies: Mapping[str, BodyCopies] = field(default_factory=dict)
     can_be_overtaken: bool = False
     dots: Collection[Dot] = ()
     newer: ConcurrentWinner | None = None
     counts_majorities: bool = False
     sent_at: float = 0.0
-    spool: Spool | None = None
     failed_members: set[str] = field(default_factory=set)
-    not_offered_to: set[str] = field(default_factory=set)
     spare: Collection["PeerPusher"] = ()
     _lock: threading.Lock = field(default_factory=threading.Lock)
     # Wakes the writer; a `Condition` costs ten times as much.
@@ -105,18 +84,11 @@ class PendingWrite:
     _confirmed: set[str] = field(default_factory=set)
     _showing_newer: set[str] = field(default_factory=set)
     _with_new_disk: set[str] = field(default_factory=set)
-    _overdue: set[str] = field(default_factory=set)
-    _overdue_at: float = 0.0
 
     @property
     def confirmed_by(self) -> Collection[str]:
         """The members that have the write; more may be added after the wait has ended."""
         return self._confirmed
-
-    @property
-    def body_bytes(self) -> int:
-        """The size of its large bodies."""
-        return sum(body.size_bytes for body in self.copies.values())
 
     def confirm(self, node_id: str) -> None:
         with self._lock:
@@ -125,8 +97,7 @@ class PendingWrite:
             self._confirmed.add(node_id)
             for tracker in self.trackers:
                 tracker.ack(node_id)
-            # Only a write that may have to replace a holder has anything to do before that.
-            if self.copies or self.trackers[0].state != "pending":
+            if self.trackers[0].state != "pending":
                 self._wakeups.put(None)
 
     def require_majorities(self, member_sets: Iterable[frozenset[str]]) -> None:
@@ -190,19 +161,6 @@ class PendingWrite:
             for peer in self.spare:
                 peer.hurry()
 
-    def record_stored(
-        self, node_id: str, hashes: Iterable[str], refused: Collection[str] = ()
-    ) -> None:
-        """Record that a member has these bodies, except those for which it has no room."""
-        with self._lock:
-            for sha256 in hashes:
-                body = self.copies[sha256]
-                (body.full if sha256 in refused else body.stored).add(node_id)
-            if refused or node_id in self._confirmed:
-                self._wakeups.put(None)
-        for peer in self.spare if refused else ():
-            peer.hurry()
-
     def wait(self, timeout_seconds: float) -> str:
         """Wait for `reached`, `impossible` or `overtaken`; return `pending` if time runs out."""
         deadline = clock.monotonic() + timeout_seconds
@@ -211,44 +169,19 @@ class PendingWrite:
                 state = self.state()
             if state != "pending" or (now := clock.monotonic()) >= deadline:
                 return state
-            until = min(deadline, self._ask_substitutes(now)) if self.copies else deadline
             try:
-                self._wakeups.get(timeout=until - now)
+                self._wakeups.get(timeout=deadline - now)
             except queue.Empty:
-                if until == deadline:
-                    return state
-
-    def _ask_substitutes(self, now: float) -> float:
-        """Replace holders that have failed or are overdue; return when to look again."""
-        wanted: dict[str, list[str]] = {}
-        with self._lock:
-            if now >= self._overdue_at:
-                if self._overdue_at:
-                    late = (c.asked - (c.stored & self._confirmed) for c in self.copies.values())
-                    self._overdue = set().union(*late)
-                self._overdue_at = now + overdue_seconds(self.body_bytes)
-            given_up = self.failed_members | self._with_new_disk | self._overdue
-            for sha256, body in self.copies.items():
-                for node_id in body.ask_substitutes(confirmed=self._confirmed, given_up=given_up):
-                    wanted.setdefault(node_id, []).append(sha256)
-        for node_id, hashes in wanted.items():
-            _start_transfer(self, node_id, hashes)
-        return self._overdue_at
+                return state
 
     def shortfall(self) -> tuple[int, int]:
-        """Return how many members have the entry, or else a large body, and how many must."""
+        """Return how many members have the entry, and how many must."""
         with self._lock:
             counts = [(tracker.acked_count, tracker.needed) for tracker in self.trackers]
-            for body in self.copies.values():
-                holders = body.stored & self._confirmed
-                counts.append((len(holders), len(holders) + body.missing(holders)))
         return next((pair for pair in counts if pair[0] < pair[1]), counts[0])
 
     def state(self) -> str:
         states = set(map(attrgetter("state"), self.trackers))
-        for body in self.copies.values():
-            failed = self.failed_members | self._with_new_disk
-            states.add(body.state(confirmed=self._confirmed, failed=failed))
         if states == {"reached"}:
             return "reached"
         if self.newer is not None:
@@ -264,16 +197,12 @@ _returning = ReturningWriters()
 class PeerPusher:
     """The queue and the thread of one member.
 
-    Args:
-        without_bodies: The member's other pusher, if this one attaches the bodies of its writes.
-
     Attributes:
         needed_at: When it last confirmed a write that was still waiting, by `clock.monotonic`.
     """
 
-    def __init__(self, node_id: str, without_bodies: "PeerPusher | None" = None) -> None:
+    def __init__(self, node_id: str) -> None:
         self.node_id = node_id
-        self._without_bodies = without_bodies
         self.needed_at = 0.0
         self._queue: queue.SimpleQueue[PendingWrite] = queue.SimpleQueue()
         # Not empty while the queue has a write that must not be deferred.
@@ -334,10 +263,7 @@ class PeerPusher:
             _returning.wait()
         while not self._urgent.empty():
             self._urgent.get()
-        room_bytes = BATCH_BODY_BYTES_MAX
         while len(batch) < BATCH_EVENTS_MAX and not self._queue.empty():
-            if self._without_bodies and (room_bytes := room_bytes - batch[-1].body_bytes) <= 0:
-                break
             batch.append(self._queue.get())
         return batch
 
@@ -375,7 +301,6 @@ class PeerPusher:
         request_ids.begin()
         inline = {w.event.body_sha256: w.inline for w in batch if w.inline is not None}
         events = [write.event for write in batch]
-        attached = {name for write in batch for name in write.copies if self._without_bodies}
         renewal = Renewal(
             promise_table.find_member(self.node_id) if renewer.has_clients(started) else None
         )
@@ -383,9 +308,8 @@ class PeerPusher:
             events,
             inline=inline,
             records=sender.cached_bucket_records(events),
-            asks_to_defer=self._deferral.begin_batch() and not self._without_bodies,
-            attached=attached,
-            in_memory=_bodies_in_memory(batch) if attached else None,
+            asks_to_defer=self._deferral.begin_batch(),
+            are_placed=True,
             renews_promise=renewal.is_due,
         )
         # PostgreSQL's pool has fewer connections than a large region has pushers.
@@ -394,9 +318,7 @@ class PeerPusher:
         self._deferral.record_answer(
             node.address, is_allowed=answer.may_defer and len(batch) < BATCH_EVENTS_MAX
         )
-        confirmed = self._record_results(
-            batch, answer, unread=attached & dict(packed.large_bodies).keys()
-        )
+        confirmed = self._record_results(batch, answer)
         renewal.record(answer.promise)
         pushed_progress.record(node, answer.frontiers)
         deliveries.log_batch(
@@ -404,13 +326,9 @@ class PeerPusher:
         )
 
     def _record_results(
-        self, batch: list[PendingWrite], answer: event_transport.BatchResponse, unread: set[str]
+        self, batch: list[PendingWrite], answer: event_transport.BatchResponse
     ) -> list[ReplicationEvent]:
-        """Pass each write its result; return the events that the member has.
-
-        Args:
-            unread: Bodies that could not be attached, because this node cannot read them.
-        """
+        """Pass each write its result; return the events that the member has."""
         waiting = [write for write in batch if id(write) in _waiting]
         if waiting:
             self.needed_at = clock.monotonic()
@@ -423,21 +341,10 @@ class PeerPusher:
             if joining:
                 write.revoke_ack(joining)
             result = by_dot.get((write.event.actor, write.event.seq))
-            needs_body = result is not None and result.code == "need_body"
-            if self._without_bodies and (needs_body or not unread.isdisjoint(write.copies)):
-                _start_transfer(write, self.node_id, write.copies, self._without_bodies.submit)
-                continue
-            if needs_body and self.node_id in write.not_offered_to:
-                # It knows of a placement that makes it a holder.
-                write.not_offered_to.remove(self.node_id)
-                _start_transfer(write, self.node_id, (), then=self.submit)
-                continue
             if result is None or result.code not in CONFIRMED_CODES:
                 write.fail(self.node_id)
                 continue
             confirmed.append(write.event)
-            if self._without_bodies:
-                write.record_stored(self.node_id, write.copies)
             if result.newer is not None:
                 write.record_newer(self.node_id, result.newer)
             else:
@@ -449,7 +356,7 @@ class PeerPusher:
         done = [write for write in writes if write.state() == "reached"]
         for write in done:
             _waiting.pop(id(write), None)
-        if count := sum(write.body_bytes <= GATHERED_BYTES_MAX for write in done):
+        if count := sum(write.event.body_size_bytes <= GATHERED_BYTES_MAX for write in done):
             seconds = 2 * self._deferral.busy_seconds
             for writers in (commit.returning_writers, _returning):
                 writers.expect(count, others=len(_waiting), busy_seconds=seconds)
@@ -458,104 +365,23 @@ class PeerPusher:
 class Pusher:
     def __init__(self) -> None:
         self._peers: dict[str, PeerPusher] = {}
-        self._with_bodies: dict[str, PeerPusher] = {}
         self._lock = threading.Lock()
 
     def peer(self, node_id: str) -> PeerPusher:
         with self._lock:
             if node_id not in self._peers:
                 self._peers[node_id] = PeerPusher(node_id)
-                self._with_bodies[node_id] = PeerPusher(node_id, self._peers[node_id])
             return self._peers[node_id]
 
     def push(self, write: PendingWrite, node_ids: list[str]) -> None:
-        """Send a write at once to its holders, and to as many of the fastest others as it needs."""
+        """Send a write at once to as many of the fastest members as it needs."""
         _waiting[id(write)], first = write, write.trackers[0]
         needed = first.needed - first.acked_count if len(write.trackers) == 1 else len(node_ids)
         peers = sorted(map(self.peer, node_ids), key=attrgetter("needed_at"), reverse=True)
-        if write.copies:
-            peers = [peer for peer in peers if not self._push_to_holder(write, peer)]
-            write.not_offered_to.update(peer.node_id for peer in peers)
-            needed -= len(node_ids) - len(peers)
         write.spare = peers[max(0, needed) :]
         for rank, peer in enumerate(peers):
             peer.submit(write, is_urgent=rank < needed or bool(write.failed_members))
         _returning.count_arrival()
-
-    def _push_to_holder(self, write: PendingWrite, peer: PeerPusher) -> bool:
-        """Send a write with its bodies; return False if the member is to get none."""
-        node_id = peer.node_id
-        hashes = [sha256 for sha256, body in write.copies.items() if node_id in body.asked]
-        if not hashes or link_breakers.should_skip_member(node_id):
-            return False
-        if all(node_id in write.copies[sha256].stored for sha256 in hashes):
-            peer.submit(write)
-        elif _can_attach(write, node_id):
-            self._with_bodies[node_id].submit(write)
-        else:
-            _start_transfer(write, node_id, hashes, then=peer.submit)
-        return True
-
-
-def _bodies_in_memory(batch: Iterable[PendingWrite]) -> dict[str, bytes]:
-    return {one.event.body_sha256: data for one in batch if one.spool and (data := one.spool.data)}
-
-
-def _can_attach(write: PendingWrite, node_id: str) -> bool:
-    node = cluster_selectors.member(node_id)
-    return (
-        node is not None
-        and len(write.copies) == 1
-        and member_streams.is_supported(cluster_transport.client(node))
-        and (
-            bool(write.spool and write.spool.data)
-            or body_offers.is_modest_and_new(next(iter(write.copies)), write.body_bytes)
-        )
-    )
-
-
-def _start_transfer(
-    write: PendingWrite,
-    node_id: str,
-    hashes: Collection[str],
-    then: Callable[[PendingWrite], None] = lambda _: None,
-) -> None:
-    """Have a member store these bodies of a write, in one of that member's threads."""
-
-    def transfer() -> None:
-        try:
-            write.record_stored(node_id, hashes, _store_bodies(write, node_id, hashes))
-            then(write)
-        except Exception as error:
-            if not isinstance(error, cluster_transport.PeerError | BodyMissing):
-                logger.exception("bodies for %s were not sent", node_id)
-            write.fail(node_id)
-
-    if not threads.submit((node_id, "PUT", BLOB_PATH), transfer):
-        write.fail(node_id)
-
-
-def _store_bodies(write: PendingWrite, node_id: str, hashes: Collection[str]) -> set[str]:
-    """Return the bodies for which the member has no room."""
-    node = cluster_selectors.member(node_id)
-    if node is None:
-        raise cluster_transport.PeerUnreachable(f"{node_id} is no longer a member.")
-    if node.is_self:
-        return {name for name in hashes if not _fetch(name, write.copies[name].size_bytes)}
-    # All are offered: the member may know of a placement that gives it more.
-    offered = [(sha256, body.size_bytes) for sha256, body in write.copies.items()]
-    return body_offers.send_for_write(
-        cluster_transport.client(node), offered, must_take=set(hashes)
-    )
-
-
-def _fetch(sha256: str, size_bytes: int) -> bool:
-    """Return False if this node has no room."""
-    with contextlib.suppress(StorageFull):
-        if not fetch_body(sha256, size_bytes):
-            raise BodyMissing(f"The body {sha256} arrived damaged.")
-        return True
-    return False
 
 
 pusher = Pusher()

@@ -1,7 +1,7 @@
 """Replicates committed changes, and waits for the acknowledgements of the write mode."""
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from django.conf import settings
@@ -11,25 +11,24 @@ from cluster.conf import default_write_mode
 from cluster.core.config import ClusterConfig, ReplicationMode
 from replication.bodies import body_holders
 from replication.bodies.body_reads import is_inline
+from replication.bodies.placing import stored_bodies
+from replication.bodies.placing.planners import Need
 from replication.core.events import ReplicationEvent
 from replication.log import event_log
-from replication.log.core.body_copies import BodyCopies
 from replication.log.core.consistency_and_quorum_sizes import AckTracker, acks_needed
 from replication.log.core.durability import Layout, copy_rule
 from replication.log.entry_conversion import bodies_for_members
 from replication.log.errors import ControlError, WriteIndeterminate, WriteRefused
-from replication.log.receiving import wanted_bodies
 from replication.log.sending import link_breakers
 from replication.log.sending.worker_wakeup import notifier
 from replication.log.status.selectors import replication_stats
 from replication.log.visibility import change_notes
-from replication.log.writes.body_spool import SpooledBody
 from replication.log.writes.quorum_writes import PendingWrite, pusher
 from rs3gw.common import clock, identity
 from rs3gw.common.logs import request_ids
 from rs3gw.storage.core.siblings import ConcurrentWinner, Dot
+from rs3gw.storage.errors import StorageError
 
-BODY_BYTES_PER_SECOND_MIN = 1024 * 1024
 RESTAMPS_MAX = 8
 MEMBERS_WAIT_SECONDS = 3.0
 
@@ -62,6 +61,15 @@ def current_layout() -> Layout:
 def needed_acks(mode: ReplicationMode) -> int:
     """Return how many members must have an entry, this node included."""
     return acks_needed(mode, cluster_selectors.quorum_size())
+
+
+def need_of(mode: ReplicationMode) -> Need:
+    """Return what a write in this mode asks of the placer of its body."""
+    return Need(
+        rule=copy_rule(mode, current_layout()),
+        reachable=reachable_member_ids(),
+        waits=mode != ReplicationMode.ASYNCHRONOUS,
+    )
 
 
 def require_writable() -> None:
@@ -135,7 +143,7 @@ def replicate_and_wait(  # noqa: PLR0913  (options)
     mode: ReplicationMode | None = None,
     restamp: Restamp | None = None,
     pushed: PendingWrite | None = None,
-    body: SpooledBody | None = None,
+    is_placed: bool = False,
 ) -> None:
     """Replicate a committed event; return when its write mode is satisfied.
 
@@ -147,7 +155,7 @@ def replicate_and_wait(  # noqa: PLR0913  (options)
             and returns the new event, or None if somebody has already changed the key on top of it.
             Without it, such a member counts as a confirmation.
         pushed: The result of `start_replication`, if the caller sends several events first.
-        body: Its large body, if that has just arrived.
+        is_placed: Its large bodies have the files that the write mode asks for.
 
     Raises:
         WriteIndeterminate: Too few members confirmed in time. The change stays, and its lanes
@@ -162,12 +170,13 @@ def replicate_and_wait(  # noqa: PLR0913  (options)
         if waits and (needed := needed_acks(mode)) > 1:
             raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=needed)
         return
+    if not is_placed:
+        _make_bodies_safe(event, shard, mode)
     write = pushed or start_replication(
-        event, mode, inline=inline, body=body, can_be_overtaken=restamp is not None
+        event, mode, inline=inline, can_be_overtaken=restamp is not None
     )
     change_notes.add(write.event, write.confirmed_by)
-    extra_seconds = write.body_bytes / BODY_BYTES_PER_SECOND_MIN
-    deadline = write.sent_at + settings.RS3GW_WRITE_TIMEOUT_SECONDS + extra_seconds
+    deadline = write.sent_at + settings.RS3GW_WRITE_TIMEOUT_SECONDS
     for attempt in range(RESTAMPS_MAX + 1):
         outcome = write.wait(max(0.0, deadline - clock.monotonic()))
         if outcome != "overtaken" or attempt == RESTAMPS_MAX:
@@ -178,7 +187,7 @@ def replicate_and_wait(  # noqa: PLR0913  (options)
             write.accept_newer()
         else:
             request_ids.record_write(again.actor, again.seq)
-            write = start_replication(again, mode, inline=inline, body=body, former_dots=write.dots)
+            write = start_replication(again, mode, inline=inline, former_dots=write.dots)
             change_notes.add(again, write.confirmed_by)
     # Lanes to members have something to do only if a push has failed just now. A member whose link
     # is open gets everything once it is back; until then, draining its lane would only take disk
@@ -190,12 +199,26 @@ def replicate_and_wait(  # noqa: PLR0913  (options)
         raise WriteIndeterminate(version_id=event.version_id, acked=acked, needed=needed)
 
 
+def _make_bodies_safe(event: ReplicationEvent, shard: int, mode: ReplicationMode) -> None:
+    """An object may share its bodies with an older one, which another write mode has stored."""
+    large = {name: size for name, size in bodies_for_members(event) if not is_inline(size)}
+    if not large:
+        return
+    need = replace(need_of(mode), is_accepted=True)
+    try:
+        stored_bodies.make_safe(list(large.items()), need)
+    except StorageError as error:
+        notifier.notify(shard)
+        change_notes.add(event)
+        needed = max(2, need.rule.copies)
+        raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=needed) from error
+
+
 def start_replication(
     event: ReplicationEvent,
     mode: ReplicationMode,
     *,
     inline: bytes | None = None,
-    body: SpooledBody | None = None,
     former_dots: Collection[Dot] = (),
     can_be_overtaken: bool = True,
 ) -> PendingWrite:
@@ -207,8 +230,6 @@ def start_replication(
         event,
         inline,
         trackers,
-        copies=_body_copies(event, mode, body),
-        spool=body.spool if body else None,
         can_be_overtaken=can_be_overtaken,
         dots=(*former_dots, (event.actor, event.seq)),
         sent_at=clock.monotonic(),
@@ -220,49 +241,18 @@ def start_replication(
     return write
 
 
-def wait_for_members(event: ReplicationEvent, only: Collection[str] | None = None) -> bool:
+def wait_for_members(event: ReplicationEvent) -> bool:
     """Send a committed change to the members that are up; return whether any has it after a wait.
 
     A member that does not confirm it gets it from its lane.
     """
     writes = []
     for node in cluster_selectors.routable():
-        if not node.is_self and (only is None or node.node_id in only):
+        if not node.is_self:
             writes.append(PendingWrite(event, None, [AckTracker(needed=1, members=[node.node_id])]))
             pusher.push(writes[-1], [node.node_id])
     deadline = clock.monotonic() + MEMBERS_WAIT_SECONDS
     return "reached" in [write.wait(max(0.0, deadline - clock.monotonic())) for write in writes]
-
-
-def _body_copies(
-    event: ReplicationEvent, mode: ReplicationMode, body: SpooledBody | None
-) -> dict[str, BodyCopies]:
-    """Return the copies that each large body of an event needs, by its hash.
-
-    This node's copy counts even if placement chose others: it is kept until they have theirs.
-    It may have none if the object is a copy of another.
-    """
-    large = {sha256: size for sha256, size in bodies_for_members(event) if not is_inline(size)}
-    if not large:
-        return {}
-    own, layout = {identity.load().node_id}, current_layout()
-    keepers = body.keepers if body else set()
-    placed = keepers if body and body.is_placed else None
-    reachable = placed or reachable_member_ids()
-    here = set() if body else wanted_bodies.lasting_copies(large)
-    rule = copy_rule(mode, layout)
-    zones = {member.node_id: member.failure_domain for member in layout.plan.members}
-    return {
-        sha256: BodyCopies(
-            size_bytes=size_bytes,
-            rule=rule,
-            candidates=layout.plan.holders(sha256, 0),
-            zones=zones,
-            asked=set(placed or body_holders.write_target_ids(sha256, reachable)) - own,
-            stored=set(own if sha256 in here else keepers),
-        )
-        for sha256, size_bytes in large.items()
-    }
 
 
 class ReplicationEngine:

@@ -60,7 +60,7 @@ def write_test_object(name: str) -> dict[str, str]:
     data = secrets.token_bytes(secrets.choice([64, settings.RS3GW_INLINE_BODY_MAX_BYTES + 64]))
     try:
         bucket_consistency.preflight(bucket)
-        body = new_bodies.receive([data])
+        body = new_bodies.receive([data], bucket)
         object_writes.put_object(bucket=bucket, key=key, body=body, headers=ObjectHeaders())
     except WritesHeld:
         return {}

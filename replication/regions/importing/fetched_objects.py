@@ -127,7 +127,10 @@ def _import_whole(
     size_bytes, etag = source_object.listed.size_bytes, source_object.listed.tag
     headers = _headers_of(bucket, source_object, save)
     body = new_bodies.receive(
-        transfer.read(chunks), expected_bytes=size_bytes, key=stored_data_key(headers.encryption)
+        transfer.read(chunks),
+        bucket,
+        expected_bytes=size_bytes,
+        key=stored_data_key(headers.encryption),
     )
     try:
         if body.size_bytes != size_bytes:
@@ -138,7 +141,7 @@ def _import_whole(
         # Keep the ETag, so that clients find the object unchanged.
         body.md5_hex = etag or body.md5_hex
         if save:
-            new_bodies.place(bucket, body)
+            body.install()
             entry = Entry(bucket_id=bucket.pk, key=key, headers=headers, etag=body.md5_hex)
             entry.sha256, entry.size_bytes = body.sha256_hex, body.size_bytes
             save(source_object, entry, body.inline)
@@ -197,7 +200,7 @@ def _import_in_parts(
 
     def fetch(number: int) -> None:
         chunks = transfer.read(source.read(listed, starts[number - 1], lengths[number]))
-        body = new_bodies.receive(chunks, key=key, expected_bytes=lengths[number])
+        body = new_bodies.receive(chunks, bucket, key=key, expected_bytes=lengths[number])
         part_writes.put_part(upload, number, body)
 
     missing = [number for number, length in lengths.items() if sizes.get(number) != length]

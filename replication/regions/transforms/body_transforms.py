@@ -155,8 +155,8 @@ def _with_new_body(event: ReplicationEvent, steps: tuple[Step, ...]) -> Replicat
     if encryption and data_key is None:
         raise TransformFailed("it is encrypted with a key that only its writer has")
     chunks, encoding = _transformed_chunks(entry, event, steps)
-    staged = new_bodies.receive(chunks, key=data_key)
-    new_bodies.keep_anywhere(staged)
+    staged = new_bodies.receive(chunks, None, key=data_key)
+    staged.install()
     small = staged.inline
     if small is not None:
         commit.run(lambda: rows.upsert_inline(staged.sha256_hex, small))

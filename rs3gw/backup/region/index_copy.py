@@ -25,6 +25,7 @@ _LEFT_OUT = frozenset(
     {
         *(f"storage.{name}" for name in ("inlinebody", "multipartupload", "uploadpart")),
         *(f"replication.{n}" for n in ("healingitem", "healingjob", "damagedbody", "dropmark")),
+        "replication.checkedcode",
         "cluster.leaverun",
     }
 )

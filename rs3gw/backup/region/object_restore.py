@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from replication.bodies import body_requests
 from replication.bodies.core.body_spans import Span
-from replication.bodies.transfers import span_streams
+from replication.bodies.placing import arriving_bodies
 from replication.jobs.turns import Turn
 from replication.log import readable_versions, write_holds
 from replication.models import CopyJob, CopyKind
@@ -180,7 +180,7 @@ def _fetch(turn: Turn[CopyJob], sha256: str, size_bytes: int) -> None:
     chunks = source_reads.read(Span(sha256, size_bytes, 0, size_bytes))
     try:
         paced = body_requests.pace.paced(chunks, turn.is_halted)
-        span_streams.store_whole(sha256, paced, expected_bytes=size_bytes)
+        arriving_bodies.restore((sha256, size_bytes), paced)
     except BodyMismatch:
         if source_reads.read_index(turn.job.tally["backup"]) is None:
             raise BackupError(backed_up_index.UNREADABLE) from None

@@ -106,7 +106,7 @@ def store_object(
         encryption=sealing.description,
     )
     bucket_consistency.preflight(bucket)
-    body = new_bodies.receive(chunks, key=sealing.data_key)
+    body = new_bodies.receive(chunks, bucket, key=sealing.data_key)
     with _recorded(bucket, "PutObject", key, None, {"size_bytes": body.size_bytes}):
         return object_writes.put_object(
             bucket=bucket,

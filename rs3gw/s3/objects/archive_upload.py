@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from django.conf import settings
 from django.http import HttpResponse
 
+from replication.bodies.placing.arriving_bodies import NewBody
 from replication.log.writes import bucket_consistency, new_bodies, object_writes
-from replication.log.writes.body_spool import SpooledBody
 from rs3gw.s3 import authorization, encryption, quota_checks
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects.core import archives
@@ -45,7 +45,7 @@ def extract_archive(request: S3Request) -> HttpResponse:
     bucket_consistency.preflight(bucket)
     # Encrypted on the disk, because the bucket may demand that for the files.
     key = secrets.token_bytes(encrypted_bodies.KEY_BYTES)
-    archive = receive_body(request, key=key)
+    archive = receive_body(request, key=key, is_kept=False)
     try:
         files = []
         for member in _members(request, archive, key):
@@ -76,7 +76,7 @@ def _members(
 
 
 def _read_staged(body: blobs.StagedBody) -> Iterator[bytes]:
-    if isinstance(body, SpooledBody):
+    if isinstance(body, NewBody):
         yield from body.read()
         return
     if body.temporary is None:
@@ -91,6 +91,10 @@ def _store_member(put: S3Request, member: archives.Member, algorithms: list[str]
     sealing = encryption.for_new_object(put.headers, put.bucket, put.caller.owner)
     headers = new_object_headers(put, sealing)
     body = new_bodies.receive(
-        member.chunks, expected_bytes=member.size_bytes, algorithms=algorithms, key=sealing.data_key
+        member.chunks,
+        put.bucket,
+        expected_bytes=member.size_bytes,
+        algorithms=algorithms,
+        key=sealing.data_key,
     )
     object_writes.put_object(bucket=put.bucket, key=member.key, body=body, headers=headers)

@@ -207,7 +207,11 @@ def _store_copy(
         chunks = body_reads.open_body(source, key=source_key)
         algorithms = [algorithm] if algorithm else list(source.checksums)
         body = new_bodies.receive(
-            chunks, expected_bytes=source.size_bytes, algorithms=algorithms, key=sealing.data_key
+            chunks,
+            bucket,
+            expected_bytes=source.size_bytes,
+            algorithms=algorithms,
+            key=sealing.data_key,
         )
         return object_writes.put_object(
             bucket=bucket, key=key, body=body, headers=headers, condition=condition

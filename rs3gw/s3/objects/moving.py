@@ -121,7 +121,10 @@ def move_object(
     with suppress(_AlreadyCopied):
         if sealing.data_key:
             body = new_bodies.receive(
-                body_reads.open_body(entry), expected_bytes=entry.size_bytes, key=sealing.data_key
+                body_reads.open_body(entry),
+                target,
+                expected_bytes=entry.size_bytes,
+                key=sealing.data_key,
             )
             headers = replace(headers, encryption=sealing.description, imported={})
             object_writes.put_object(

@@ -119,7 +119,7 @@ def put_part(request: S3Request) -> HttpResponse:
     part_checksums.check_part_algorithm(request.headers, algorithm)
     sealed = upload.headers.get("encryption", {})
     key = encryption.part_key(sealed, request.headers)
-    body = receive_body(request, key=key, algorithm=algorithm, is_forwarded=True)
+    body = receive_body(request, key=key, algorithm=algorithm)
     part = part_writes.put_part(upload, part_number, body).info
     response = S3Response()
     response["ETag"] = f'"{part.etag}"'
@@ -145,7 +145,9 @@ def copy_part(request: S3Request) -> HttpResponse:
     sealed = upload.headers.get("encryption", {})
     key = encryption.part_key(sealed, request.headers)
     chunks = body_reads.open_body(source, start, length, key=source_key)
-    body = new_bodies.receive(chunks, algorithms=algorithms, key=key, expected_bytes=length)
+    body = new_bodies.receive(
+        chunks, request.bucket, algorithms=algorithms, key=key, expected_bytes=length
+    )
     part = part_writes.put_part(upload, part_number, body)
     request.stored_bytes = length
     result = xml.tags(LastModified=iso_date(part.uploaded_at), ETag=f'"{part.info.etag}"')

@@ -59,7 +59,7 @@ def put_object(request: S3Request) -> HttpResponse:
     bucket_consistency.preflight(bucket)
     if condition is not None:
         precheck_condition(request, condition)
-    body = receive_body(request, key=sealing.data_key, is_forwarded=True)
+    body = receive_body(request, key=sealing.data_key)
     entry = object_writes.put_object(
         bucket=bucket, key=request.target.key, body=body, headers=headers, condition=condition
     )

@@ -29,6 +29,23 @@ def encode(k: int, stripe: bytes, numbers: Collection[int]) -> dict[int, Block]:
     return _encode(k, stripe, numbers)
 
 
+def encode_checked(k: int, stripe: bytes, numbers: Collection[int]) -> dict[int, Block]:
+    """Like `encode`, but raise `CodeBroken` unless the parity among these gives the stripe back."""
+    size_bytes = -(-len(stripe) // k)
+    padded = memoryview(stripe.ljust(k * size_bytes, b"\0"))
+    blocks: dict[int, Block] = {n: padded[n * size_bytes : (n + 1) * size_bytes] for n in range(k)}
+    parity = [number for number in numbers if number >= k]
+    blocks |= encode(k, stripe, parity) if parity else {}
+    for first in range(0, len(parity), k):
+        chosen = [*parity[first : first + k], *range(k)][:k]
+        if decode(k, {number: blocks[number] for number in chosen}, len(stripe)) != stripe:
+            raise CodeBroken(
+                "The parity that was just computed does not give the data back. Test the memory "
+                "of this machine."
+            )
+    return {number: blocks[number] for number in numbers}
+
+
 def decode(k: int, blocks: Mapping[int, Block], stripe_bytes: int) -> bytes:
     """Return a stripe from the blocks of at least k pieces, by their numbers."""
     self_test()

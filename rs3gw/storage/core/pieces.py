@@ -7,7 +7,7 @@ piece is a whole copy: its number only tells the copies of one node apart.
 import re
 import struct
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from rs3gw.storage.core.block_sums import crc
@@ -18,8 +18,8 @@ PARITY_MAX = 8
 # Smaller bodies are kept as whole copies: pieces would save little, and cost k seeks to read.
 CODED_BYTES_MIN = 512 * 1024
 BLOCK_BYTES = 256 * 1024
-MAGIC = b"rs3gwp1\n"
-HEADER = struct.Struct("<8sQ")
+MAGIC = int.from_bytes(b"rs3gwp1\n", "little")
+HEADER = struct.Struct("<QQ")
 SUM_BYTES = 8
 _FILE_NAME = re.compile(r"[0-9a-f]{64}(\.1\.[1-9][0-9]?|\.[2-4]\.(1[01]|[0-9]))?")
 Block = bytes | memoryview
@@ -117,49 +117,70 @@ def stripes_of(file_name: str, body_bytes: int) -> Stripes:
     return Stripes(piece_of(file_name).k, body_bytes)
 
 
-def cut_into_stripes(k: int, chunks: Iterable[bytes]) -> Iterator[bytes]:
-    parts, missing_bytes = list[memoryview](), k * BLOCK_BYTES
-    for chunk in chunks:
-        rest = memoryview(chunk)
-        while len(rest) >= missing_bytes:
-            yield b"".join([*parts, rest[:missing_bytes]])
-            parts, rest, missing_bytes = [], rest[missing_bytes:], k * BLOCK_BYTES
-        parts.append(rest)
-        missing_bytes -= len(rest)
-    if last := b"".join(parts):
-        yield last
+def seed_of(file_name: str, body_bytes: int) -> int:
+    """Return the value with which the checksums of a piece begin, if its header is plain."""
+    return crc(f"{file_name} {body_bytes} ".encode())
 
 
-def block_sum(file_name: str, body_bytes: int, stripe: int, block: Block) -> bytes:
-    """It covers the name and the position too, so a block of another piece or place is damage."""
-    place = crc(f"{file_name} {body_bytes} {stripe}\n".encode())
-    return crc(block, place).to_bytes(SUM_BYTES, "little")
+def header_for(file_name: str, body_bytes: int, seed: int) -> bytes:
+    """Return the header of a piece whose checksums began with this seed.
+
+    A writer that streams knows the name only at the end. The header then ties its seed to the name.
+    """
+    return HEADER.pack(MAGIC ^ seed ^ seed_of(file_name, body_bytes), body_bytes)
 
 
-def split_blocks(file_name: str, body_bytes: int, stripes: range, data: bytes) -> list[Block]:
+def seed_in(header: bytes, file_name: str, body_bytes: int) -> int:
+    first_word: int = HEADER.unpack(header.ljust(HEADER.size))[0]
+    return first_word ^ MAGIC ^ seed_of(file_name, body_bytes)
+
+
+def block_sum(seed: int, stripe: int, block: Block) -> bytes:
+    """The sum covers seed and position, so a block of another piece or place counts as damage."""
+    return crc(block, crc(b"%d\n" % stripe, seed)).to_bytes(SUM_BYTES, "little")
+
+
+def split_blocks(
+    file_name: str, body_bytes: int, stripes: range, data: bytes, seed: int | None = None
+) -> list[Block]:
     """Return the blocks in a part of a piece's file; raises `PieceDamaged`.
 
     The sums of a whole copy are not in its file, so its node has to check them.
+
+    Args:
+        seed: That of the file's header; by default, that of a plain header.
     """
     layout, blocks = stripes_of(file_name, body_bytes), list[Block]()
     first = layout.file_offset(stripes.start)
     if len(data) != layout.file_offset(stripes.stop) - first:
         raise PieceDamaged("it has the wrong size")
+    seed = seed_of(file_name, body_bytes) if seed is None else seed
     for stripe in stripes:
         start = layout.file_offset(stripe) - first
         end = start + layout.block_bytes(stripe)
         block, stored_sum = memoryview(data)[start:end], data[end : end + SUM_BYTES]
-        if layout.k > 1 and stored_sum != block_sum(file_name, body_bytes, stripe, block):
+        if layout.k > 1 and stored_sum != block_sum(seed, stripe, block):
             raise PieceDamaged(f"its block {stripe} does not match its checksum")
         blocks.append(block)
     return blocks
 
 
+def with_plain_sums(
+    file_name: str, body_bytes: int, stripes: range, blocks: Iterable[Block]
+) -> bytes:
+    """Return checked blocks as a file with a plain header has them; that is how nodes send them."""
+    if not is_coded(file_name):
+        return b"".join(blocks)
+    seed = seed_of(file_name, body_bytes)
+    pairs = zip(stripes, blocks, strict=True)
+    return b"".join(part for n, block in pairs for part in (block, block_sum(seed, n, block)))
+
+
 def body_size(file_name: str, header: bytes, file_bytes: int) -> int:
     """Return the size of the body by the header of a coded piece; raises `PieceDamaged`."""
-    magic, body_bytes = HEADER.unpack(header.ljust(HEADER.size))
-    if magic != MAGIC or not body_bytes:
+    body_bytes: int = HEADER.unpack(header.ljust(HEADER.size))[1]
+    if not body_bytes:
         raise PieceDamaged("its header is damaged")
     if stripes_of(file_name, body_bytes).file_bytes != file_bytes:
         raise PieceDamaged("it has the wrong size")
-    return int(body_bytes)
+    return body_bytes

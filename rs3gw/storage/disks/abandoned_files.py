@@ -6,6 +6,7 @@ files of a crashed process are known at once, also beside other processes and co
 
 import atexit
 import os
+import re
 import secrets
 from contextlib import suppress
 from functools import cache, partial
@@ -20,11 +21,16 @@ from rs3gw.storage.disks.waiting_deletes import GRACE_SECONDS_MAX
 
 # Any process may go on with these, also after a restart.
 _RESUMABLE = "pieces-"
+_NEW_NAME = re.compile(r"new-[0-9a-f]{16}-[0-9a-f]{16}")
 
 
 def new_name() -> str:
     """Return a name for a temporary file of this process."""
     return f"new-{_own_token(os.getpid(), settings.RS3GW_DATA_DIR)}-{secrets.token_hex(8)}"
+
+
+def is_new_name(name: str) -> bool:
+    return _NEW_NAME.fullmatch(name) is not None
 
 
 @cache
@@ -37,7 +43,7 @@ def _own_token(*_: object) -> str:
     return token
 
 
-def _has_live_writer(name: str) -> bool:
+def has_live_writer(name: str) -> bool:
     lock = NamedLock(LOCK_NAME, name.rpartition("-")[0])
     is_free = lock.acquire()
     lock.release()
@@ -55,7 +61,7 @@ def delete(folder: Folder, *, partial_before: float, others_before: float) -> No
     """Delete the files of dead processes, and those last written before these Unix times."""
     for name in folder.list_names("incoming"):
         path, is_resumable = folder.incoming / name, name.startswith(_RESUMABLE)
-        if is_resumable or _has_live_writer(name):
+        if is_resumable or has_live_writer(name):
             if not (status := folder.stat(path, Wait.BRIEFLY)):
                 continue
             is_old = status.st_mtime < (partial_before if is_resumable else others_before)

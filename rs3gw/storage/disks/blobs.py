@@ -186,12 +186,14 @@ def stage_raw(
     expected_bytes: int = 0,
     folders: Sequence[Folder] | None = None,
     stays_cached: bool = False,
+    sink: Sink | None = None,
 ) -> StagedBody:
     """Receive a body as a node stores it, encrypted or not; nothing but its name is computed.
 
     Args:
         folders: Where to write it, the best first; by default, on any disk that has room.
         stays_cached: Keep a large body in the page cache, because it is about to be read.
+        sink: As in `stage`.
 
     Raises:
         EntityTooLarge: No body of RS3GW_OBJECT_SIZE_MAX is so large, even when it is encrypted.
@@ -203,6 +205,8 @@ def stage_raw(
             folders or folders_for_writing(), expected_bytes, stays_cached=stays_cached
         )
 
+    if sink:
+        return _stage_as_stored(chunks, partial(_stage_in_sink, sink, expected_bytes))
     return _stage_as_stored(chunks, partial(_stage_file, new_file))
 
 
@@ -403,22 +407,22 @@ def _write_errors_as_full() -> Iterator[None]:
 
 def move_into_place(folder: Folder, temporary: Path, sha256: str) -> int:
     """Rename a synced file durably, without recording its disk; return its size in bytes."""
-    target = folder.file_name(sha256)
-    directory = target.rpartition("/")[0]
-
-    def move() -> int:
-        size_bytes = temporary.stat().st_size
-        folder.create_in(directory, partial(os.replace, temporary, target))
-        sync_directory(directory)
-        return size_bytes
-
     try:
-        return folder.run(move)
+        return folder.run(partial(move_here, folder, temporary, sha256))
     except FileNotFoundError:
         raise
     except OSError as error:
         folder.report_write_error(error)
         raise
+
+
+def move_here(folder: Folder, temporary: Path, sha256: str) -> int:
+    """Like `move_into_place`, for a caller that is in `Folder.run` already."""
+    target, size_bytes = folder.file_name(sha256), temporary.stat().st_size
+    directory = target.rpartition("/")[0]
+    folder.create_in(directory, partial(os.replace, temporary, target))
+    sync_directory(directory)
+    return size_bytes
 
 
 def file_path(sha256: str) -> Path:

@@ -262,6 +262,12 @@ def record(disk_id: str, sha256: str, size_bytes: int) -> str:
     return before
 
 
+def record_all(files: Sequence[tuple[str, str, int]]) -> None:
+    """Like `record`, for the name, disk and size of several files in one transaction."""
+    if files:
+        _commit(files[0][1], _UPSERT, sorted(files))
+
+
 def record_if_present(folder: Folder, sha256: str) -> None:
     with BodyLock(folder, sha256):
         if status := folder.stat(folder.file_name(sha256)):

@@ -55,8 +55,12 @@ def has_free_inodes(directory: Path | str, reserves: float = 1) -> bool:
     return not status.f_files or status.f_favail > reserves * reserve
 
 
-def require_space(directory: str, size_bytes: int = 0) -> None:
-    """Raise `OSError` unless so many more bytes leave the reserve of a directory's disk free."""
+def require_space(directory: str, size_bytes: int = 0, kept_share: float = 0.0) -> None:
+    """Raise `OSError` unless so many more bytes leave the reserve of a directory's disk free.
+
+    Args:
+        kept_share: A further part of the disk that must stay free.
+    """
     disk = shutil.disk_usage(directory)
     spare_bytes = disk.free - reserve_bytes(disk.total)
     is_tight = disk.free - size_bytes < INDEX_FRACTION * disk.total
@@ -67,7 +71,7 @@ def require_space(directory: str, size_bytes: int = 0) -> None:
     # Half of them, so that the disk counts as full before uploads are refused.
     if not has_free_inodes(directory, 0.5):
         raise OSError(errno.ENOSPC, "the disk of this node has no inodes left")
-    if spare_bytes < size_bytes:
+    if spare_bytes < size_bytes + kept_share * disk.total:
         raise OSError(errno.EFBIG, "no disk of this node has room for a body of this size")
 
 

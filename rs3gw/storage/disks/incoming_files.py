@@ -4,7 +4,7 @@ import contextlib
 import errno
 import os
 import secrets
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
@@ -26,8 +26,6 @@ CHECK_BYTES = 256 * 1024
 _NEW_FILE = os.O_RDWR | os.O_CREAT | os.O_EXCL
 _INSIDE = BlockSums(0, ())
 Chunk = bytes | bytearray | memoryview
-# Called with a growing file and its size. It is open, and can be read, at least at the first call.
-OnWrite = Callable[[BodyFile, int], None]
 
 
 def folders_for_writing(name: str = "") -> list[Folder]:
@@ -85,7 +83,6 @@ class IncomingFile:
         self,
         folders: Sequence[Folder],
         expected_bytes: int = 0,
-        on_write: OnWrite | None = None,
         *,
         stays_cached: bool = True,
         is_coded: bool = False,
@@ -93,7 +90,6 @@ class IncomingFile:
         self._is_coded = is_coded
         self._stays_cached = stays_cached
         self._folders = folders
-        self._on_write = on_write
         self.expected_bytes = expected_bytes
         self._file: BodyFile | None = None
         self._buffer: list[Chunk] = []
@@ -109,40 +105,19 @@ class IncomingFile:
         self._buffered_bytes += len(chunk)
         self.size_bytes += len(chunk)
         # `finish` writes a body that comes in one piece, so one call to its disk is enough.
-        if len(chunk) == self.size_bytes == self.expected_bytes and self._on_write is None:
+        if len(chunk) == self.size_bytes == self.expected_bytes:
             return
         if self._buffered_bytes > self._buffer_bytes_max or crowd.is_present():
-            self.flush()
-
-    def flush(self) -> None:
-        """Write what is buffered, without a sync."""
-        if self._buffer:
-            self._report_write(self._flush(None))
+            self._flush(None)
 
     def finish(self) -> tuple[Folder, Path]:
         """Sync and close the file; return where it is."""
         file = self._flush(_INSIDE if self._is_coded else self._summing.result())
-        self._report_write(file)
         return file.folder, Path(file.name)
-
-    def read_back(self) -> Iterator[bytes]:
-        """Yield all that `write` was given, even if it has failed; any thread may do that."""
-        unwritten, end = list(self._buffer), self.size_bytes - self._buffered_bytes
-        if self._file is not None:
-            folder = self._file.folder
-            with folder.run(partial(BodyFile, folder, self._file.name)) as file:
-                step = crowd.piece_bytes(BUFFER_BYTES)
-                for start in range(0, end, step):
-                    yield file.run(partial(os.pread, file.fileno(), min(step, end - start), start))
-        yield from map(bytes, unwritten)
 
     def discard(self) -> None:
         if self._file is not None:
             self._file.folder.run_later(partial(_remove, self._file))
-
-    def _report_write(self, file: BodyFile) -> None:
-        if self._on_write is not None:
-            self._on_write(file, self.size_bytes)
 
     def _flush(self, sums: BlockSums | None) -> BodyFile:
         file = self._write_buffer(sums)

@@ -13,10 +13,11 @@ import fcntl
 import hashlib
 import os
 import struct
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
+from typing import Protocol
 
 from rs3gw.common import clock
 from rs3gw.storage.core.block_sums import BlockHasher
@@ -35,6 +36,16 @@ RECORDS_MAX = 2**20
 _RECORD = struct.Struct("<QQ")
 
 
+class Destination(Protocol):
+    """Takes a complete body in another form. Its file is then deleted without a sync."""
+
+    @property
+    def is_stored(self) -> Callable[[Body], bool]: ...
+
+    def store(self, body: Body, chunks: Iterable[bytes]) -> None:
+        """Raise `BodyMismatch` if the bytes have another hash."""
+
+
 def missing_ranges(bodies: Iterable[Body]) -> dict[str, list[ByteRange]]:
     """Return what is missing of those bodies of which spans are here."""
     by_name, found = {_file_name(body): body for body in bodies}, set[str]()
@@ -49,7 +60,9 @@ def missing_ranges(bodies: Iterable[Body]) -> dict[str, list[ByteRange]]:
     return missing
 
 
-def write_span(body: Body, start: int, chunks: Iterable[bytes]) -> None:
+def write_span(
+    body: Body, start: int, chunks: Iterable[bytes], destination: Destination | None = None
+) -> None:
     """Write bytes from `start` on, which must end within the body; do nothing if it is complete.
 
     If `chunks` raises an error, the bytes so far are kept.
@@ -58,20 +71,20 @@ def write_span(body: Body, start: int, chunks: Iterable[bytes]) -> None:
         BodyBusy: The body is being checked.
         StorageFull: The disk is full or fails.
     """
-    with _locked_file(body, fcntl.LOCK_SH, LOCK_SECONDS_MAX) as file:
+    with _locked_file(body, fcntl.LOCK_SH, LOCK_SECONDS_MAX, destination) as file:
         if file is None:
             return
         end = start
         try:
             for chunk in chunks:
-                file.run(partial(_write_at, file, end, chunk))
+                file.run(partial(_write_at, file, end, chunk, is_kept=destination is None))
                 end += len(chunk)
         finally:
             if end > start and not file.has_timed_out:
                 file.run(partial(_record, file, start, end))
 
 
-def finish(body: Body, *, waits: bool = True) -> bool:
+def finish(body: Body, destination: Destination | None = None, *, waits: bool = True) -> bool:
     """Check and install a body if all its spans are here; return whether this node has it now.
 
     Raises:
@@ -81,22 +94,39 @@ def finish(body: Body, *, waits: bool = True) -> bool:
         BodyStoreDown: It belongs to an S3 endpoint that does not take it; the spans are kept.
     """
     if _find(body) is None:
-        return _is_installed(*body)
-    with _locked_file(body, fcntl.LOCK_EX, LOCK_SECONDS_MAX if waits else 0.0) as file:
+        return _is_installed(body, destination)
+    with _locked_file(body, fcntl.LOCK_EX, LOCK_SECONDS_MAX if waits else 0.0, destination) as file:
         if file is None:
             return True
         if file.run(partial(_read_gaps, file.folder, body)):
             return False
-        _install(file, body)
+        if destination is None:
+            _install(file, body)
+        else:
+            _pass_on(file, body, destination)
         return True
+
+
+def _read(file: BodyFile, size_bytes: int) -> Iterator[bytes]:
+    for start in range(0, size_bytes, READ_BYTES):
+        length = min(READ_BYTES, size_bytes - start)
+        yield file.run(partial(os.pread, file.fileno(), length, start))
+
+
+def _pass_on(file: BodyFile, body: Body, destination: Destination) -> None:
+    """The spans are kept if the destination is full or fails."""
+    try:
+        destination.store(body, _read(file, body[1]))
+    except BodyMismatch:
+        file.run(_path(file.folder, body).unlink)
+        raise
+    file.run(_path(file.folder, body).unlink)
 
 
 def _install(file: BodyFile, body: Body) -> None:
     (sha256, size_bytes), path = body, _path(file.folder, body)
     digest, summing = hashlib.sha256(), BlockHasher()
-    for start in range(0, size_bytes, READ_BYTES):
-        length = min(READ_BYTES, size_bytes - start)
-        chunk = file.run(partial(os.pread, file.fileno(), length, start))
+    for chunk in _read(file, size_bytes):
         digest.update(chunk)
         summing.update(chunk)
     if digest.hexdigest() != sha256:
@@ -113,11 +143,13 @@ def _install(file: BodyFile, body: Body) -> None:
 
 
 @contextmanager
-def _locked_file(body: Body, kind: int, seconds_max: float) -> Iterator[BodyFile | None]:
+def _locked_file(
+    body: Body, kind: int, seconds_max: float, destination: Destination | None
+) -> Iterator[BodyFile | None]:
     """Yield the file of a body's spans; None if the body is installed already."""
     file = None
     try:
-        file = _wait_for_lock(body, kind, seconds_max)
+        file = _wait_for_lock(body, kind, seconds_max, destination)
         yield file
     except (ConnectionError, TimeoutError):
         raise
@@ -136,14 +168,18 @@ def _locked_file(body: Body, kind: int, seconds_max: float) -> Iterator[BodyFile
                 file.run(file.close_now)
 
 
-def _is_installed(sha256: str, size_bytes: int) -> bool:
+def _is_installed(body: Body, destination: Destination | None) -> bool:
     """The disk that the table names is asked, and no other disk of bodies."""
-    return blobs.confirmed_size(sha256) == size_bytes
+    if destination is not None:
+        return _find(body) is None and destination.is_stored(body)
+    return blobs.confirmed_size(body[0]) == body[1]
 
 
-def _wait_for_lock(body: Body, kind: int, seconds_max: float) -> BodyFile | None:
+def _wait_for_lock(
+    body: Body, kind: int, seconds_max: float, destination: Destination | None
+) -> BodyFile | None:
     deadline = clock.monotonic() + seconds_max
-    while not _is_installed(*body):
+    while not _is_installed(body, destination):
         if file := _open_on_any_disk(body, kind):
             return file
         if clock.monotonic() >= deadline:
@@ -207,10 +243,11 @@ def _open(folder: Folder, body: Body, kind: int) -> BodyFile | None:
     return None
 
 
-def _write_at(file: BodyFile, start: int, chunk: bytes) -> None:
+def _write_at(file: BodyFile, start: int, chunk: bytes, *, is_kept: bool) -> None:
     file.seek(start)
     write_all(file, chunk)
-    writeback.start_writeback(file.fileno(), start, start + len(chunk))
+    if is_kept:
+        writeback.start_writeback(file.fileno(), start, start + len(chunk))
 
 
 def _record(file: BodyFile, start: int, end: int) -> None:

@@ -1,0 +1,138 @@
+"""Asks the other members to write, discard or keep files. It is the client of `own_files`."""
+
+import logging
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from concurrent.futures import Future
+from contextlib import suppress
+from functools import partial
+
+from cluster import selectors as cluster_selectors
+from cluster import transport
+from cluster.core.node import NodeInfo
+from cluster.errors import ConnectionWasClosed, PeerError, PeerRefused, PeerUnreachable
+from cluster.rpc import call, call_many, peer_threads, start_calls
+from replication.bodies import write_room
+from replication.bodies.body_endpoints import BLOB_PATH, WANTED_BODIES, OfferedBodies
+from replication.bodies.core import holdings
+from replication.bodies.core.holdings import Holding, Report
+from replication.bodies.placing import file_endpoints, own_files
+from replication.bodies.placing.file_endpoints import KEEP_FILES, WRITE_FILES, SegmentWrite
+from replication.bodies.placing.own_files import Result
+from rs3gw.common import database, identity
+from rs3gw.common.releases import Level, fallback_for
+from rs3gw.storage.core.pieces import Piece
+from rs3gw.storage.disks.body_locations import Body
+from rs3gw.storage.disks.segment_writes import TemporaryFile
+from rs3gw.storage.errors import StorageError
+
+logger = logging.getLogger(__name__)
+# The files that each node has of each body.
+Found = dict[str, dict[str, Holding]]
+Read = Callable[[], Iterable[bytes]]
+
+
+def start_write(node_id: str, request: SegmentWrite) -> Future[Result]:
+    """Send a segment in a thread of that member. After a failure, the result has no files."""
+
+    def write(client: transport.PeerClient) -> Result:
+        answer = call(client, WRITE_FILES, request)
+        files = {Piece.parse(piece): TemporaryFile(*f) for piece, f in answer["files"].items()}
+        return Result(files, answer["full_disks"], holdings.from_report(answer["holding"])[1])
+
+    return _start(node_id, "repair" if request.is_background else "write", write)
+
+
+def _start(
+    node_id: str, queue: str, work: Callable[[transport.PeerClient], Result]
+) -> Future[Result]:
+    future: Future[Result] = Future()
+
+    def run() -> None:
+        result = Result()
+        try:
+            result = work(_client(node_id))
+        except (PeerError, StorageError) as error:
+            logger.debug("%s has not taken its files: %s", node_id, error)
+        except Exception:
+            logger.exception("files were not sent to %s", node_id)
+        future.set_result(result)
+
+    if not peer_threads.threads.submit((node_id, WRITE_FILES.path, queue), run):
+        future.set_result(Result())
+    return future
+
+
+def _client(node_id: str) -> transport.PeerClient:
+    node = cluster_selectors.member(node_id)
+    if node is None:
+        raise PeerUnreachable(f"{node_id} is no longer a member.")
+    database.release_connections()
+    # Files say nothing about this node's database.
+    return transport.PeerClient(
+        node.address, node_id=node_id, level=node.level, waits_for_sync=False
+    )
+
+
+def discard(node_id: str, files: Iterable[TemporaryFile]) -> None:
+    """Do not wait. A member that does not hear of it deletes the files when they are old."""
+    if node := cluster_selectors.member(node_id):
+        start_calls(file_endpoints.DISCARD_FILES, [(node, [(f.disk, f.name) for f in files])])
+
+
+def keep(
+    hashes: Sequence[str],
+    node_ids: Collection[str],
+    until: Callable[[Found], bool] = lambda _: False,
+) -> Found:
+    """Have this node and these members keep their files of up to 200 bodies for a new object.
+
+    Args:
+        until: Ends the wait for further members.
+    """
+    own = {identity.load().node_id: own_files.keep(hashes)}
+    nodes = [n for n in cluster_selectors.routable() if n.node_id in node_ids and not n.is_self]
+
+    def found_by(answers: Mapping[str, Mapping[str, Report]]) -> Found:
+        theirs = {
+            node: {name: holdings.from_report(report)[1] for name, report in answer.items()}
+            for node, answer in answers.items()
+        }
+        by_node = (own | theirs).items()
+        return {name: {n: held[name] for n, held in by_node if held.get(name)} for name in hashes}
+
+    database.release_connections()
+    older = _keep_at_0_4_0([node for node in nodes if node.level < Level.V0_5_0], hashes)
+    replies = call_many(
+        [node for node in nodes if node.level >= Level.V0_5_0],
+        KEEP_FILES,
+        list(hashes),
+        until=lambda answers: until(found_by({**older, **answers})),
+    )
+    return found_by({**older, **replies.answers})
+
+
+@fallback_for(Level.V0_4_0)
+def _keep_at_0_4_0(
+    nodes: Sequence[NodeInfo], hashes: Sequence[str]
+) -> dict[str, Mapping[str, Report]]:
+    offer = OfferedBodies(bodies=[(name, 0) for name in hashes], take=list(hashes))
+    answers = call_many(nodes, WANTED_BODIES, offer).answers if nodes else {}
+    return {n: dict.fromkeys({*hashes} - {*one["wanted"]}, 1) for n, one in answers.items()}
+
+
+@fallback_for(Level.V0_4_0)
+def start_copy_to_0_4_0(node_id: str, body: Body, read: Read) -> Future[Result]:
+    """That release takes only a first whole copy, in one request, and hashes it itself."""
+
+    def put(client: transport.PeerClient) -> Result:
+        send = partial(client.send_stream, "PUT", BLOB_PATH + body[0])
+        try:
+            with suppress(ConnectionWasClosed):
+                send(read(), body[1])
+                return Result(holding=holdings.ONE_COPY)
+            send(read(), body[1])
+        except PeerRefused as error:
+            return Result(full_disks=int(write_room.is_refusal(error)))
+        return Result(holding=holdings.ONE_COPY)
+
+    return _start(node_id, "write", put)

@@ -1,0 +1,192 @@
+"""Moves the synced files of a body into place, and records them in the table.
+
+The same bytes may be here already, or arrive at the same moment, and on other disks. The rows of a
+body then change in one transaction, so that its files never lie closer together than before.
+"""
+
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from itertools import count
+from pathlib import Path
+
+from django.conf import settings
+
+from rs3gw.common import database
+from rs3gw.common.named_locks import NamedLock
+from rs3gw.storage import commit
+from rs3gw.storage.core.disk_states import DiskUse
+from rs3gw.storage.core.pieces import WHOLE, Piece
+from rs3gw.storage.disks import (
+    blobs,
+    body_locations,
+    disk_devices,
+    disk_totals,
+    parallel_disks,
+    segment_writes,
+)
+from rs3gw.storage.disks.body_folders import Folder
+from rs3gw.storage.disks.incoming_files import no_disk_error
+from rs3gw.storage.disks.segment_writes import Purpose, TemporaryFile, Terms
+
+_Arrivals = Mapping[Piece, tuple[Folder, Path]]
+
+
+class NewFiles:
+    """Files of one body and one size.
+
+    Attributes:
+        folders: Those that are in place. A copy may have got another number than it came with.
+        has_older_files: Whether the node had files of this body before.
+        error: Why a file is not in place.
+    """
+
+    def __init__(self, sha256: str, file_bytes: int, terms: Terms) -> None:
+        self._sha256, self._file_bytes, self._terms = sha256, file_bytes, terms
+        self.folders: dict[Piece, Folder] = {}
+        self.has_older_files = self._lacks_rows = False
+        self.error: OSError | None = None
+
+    def install(self, files: Mapping[Piece, TemporaryFile]) -> None:
+        """Move files into place, or else delete them. Call one of the methods for rows afterwards.
+
+        Raises:
+            OSError: Another process is busy with this body.
+            BodyStoreDown: It belongs to an S3 endpoint that has not confirmed it.
+        """
+        try:
+            self._install(self._on_working_disks(files))
+        finally:
+            if self.has_older_files or len(self.folders) < len(files):
+                segment_writes.discard(files.values())
+
+    def record_in_transaction(self) -> None:
+        """Add the rows to the caller's transaction, which saves a commit. `record` must follow."""
+        rows = self._rows() if self._lacks_rows else []
+        added = [body_locations.record_first(disk, name, size) for name, disk, size in rows]
+        if added and all(added):
+            database.thread_connection().on_commit(self._mark_recorded)
+
+    def record(self) -> None:
+        """Leave no file without a row, which only the scrub would find."""
+        if self._lacks_rows:
+            commit.run(self._record_alone)
+        if self._lacks_rows:
+            # The same bytes have arrived twice at once.
+            with self._exclusively(self.folders):
+                names = {p.file_name(self._sha256): folder for p, folder in self.folders.items()}
+                if all(folder.stat(folder.file_name(name)) for name, folder in names.items()):
+                    self._replace_rows()
+            self._mark_recorded()
+
+    def _record_alone(self) -> None:
+        self.record_in_transaction()
+        disk_totals.note_change(next(iter(self.folders.values())).id)
+
+    def _mark_recorded(self) -> None:
+        self._lacks_rows = False
+
+    def _rows(self) -> list[tuple[str, str, int]]:
+        files = sorted(self.folders.items())
+        return [(p.file_name(self._sha256), folder.id, self._file_bytes) for p, folder in files]
+
+    def _on_working_disks(self, files: Mapping[Piece, TemporaryFile]) -> _Arrivals:
+        """A disk may have been drained, or have failed, while the body arrived."""
+        arrivals = {}
+        for piece, file in files.items():
+            folder = body_locations.folder_of(file.disk)
+            is_drained = folder and folder.disk and folder.disk.use == DiskUse.DRAINED
+            if folder and folder.is_working and not is_drained:
+                arrivals[piece] = folder, Path(file.path_in(folder))
+            else:
+                self.error = no_disk_error()
+        return arrivals
+
+    def _install(self, arrivals: _Arrivals) -> None:
+        if settings.RS3GW_BODY_ENDPOINT is not None and list(arrivals) == [WHOLE]:
+            blobs.install_file(*arrivals[WHOLE], self._sha256)
+            self.folders = {WHOLE: arrivals[WHOLE][0]}
+            return
+        older = self._recorded()
+        self.has_older_files = bool(older)
+        arrivals = self._beside_older(arrivals, older)
+        if not older:
+            self._move(arrivals)
+            self._lacks_rows = bool(self.folders)
+            return
+        with self._exclusively({piece: folder for piece, (folder, _) in arrivals.items()}):
+            self._move(arrivals)
+            self._replace_rows()
+
+    def _recorded(self) -> dict[Piece, str]:
+        return body_locations.files_of([self._sha256]).get(self._sha256, {})
+
+    def _beside_older(self, arrivals: _Arrivals, older: Mapping[Piece, str]) -> _Arrivals:
+        """Return the files to install, by the names that they get."""
+        k, working = min(arrivals, default=WHOLE).k, body_locations.working_ids() if older else ()
+        older = {piece: disk for piece, disk in older.items() if piece.k == k and disk in working}
+        if self._terms.purpose is Purpose.REPAIR:
+            return arrivals
+        if k == 1:
+            if WHOLE in older and not blobs.is_on_disk(self._sha256):
+                del older[WHOLE]
+            return _number_copies(list(arrivals.values()), older, self._terms.apart_from)
+        if older.keys() <= arrivals.keys():
+            return arrivals
+        # A piece that moved could end up beside one that stays.
+        return {p: one for p, one in arrivals.items() if older.get(p, one[0].id) == one[0].id}
+
+    def _move(self, arrivals: _Arrivals) -> None:
+        jobs = {
+            piece: (folder, partial(blobs.move_here, folder, path, piece.file_name(self._sha256)))
+            for piece, (folder, path) in arrivals.items()
+        }
+        for piece, result in parallel_disks.run(jobs, may_lose=self._terms.may_lose).items():
+            if not isinstance(result, OSError):
+                self.folders[piece] = jobs[piece][0]
+                continue
+            self.error = result
+            if not isinstance(result, FileNotFoundError):
+                jobs[piece][0].report_write_error(result)
+
+    @contextmanager
+    def _exclusively(self, folders: Mapping[Piece, Folder]) -> Iterator[None]:
+        """Hold the locks of these files. Afterwards, delete the files that they have replaced."""
+        lock = NamedLock(body_locations.LOCK_NAME, f"files {self._sha256}")
+        database.release_connections()
+        with ExitStack() as locks:
+            if not lock.acquire(body_locations.LOCK_SECONDS_MAX):
+                raise body_locations.BodyLocked
+            locks.callback(lock.release)
+            before = self._recorded()
+            for piece, folder in folders.items():
+                locks.enter_context(body_locations.BodyLock(folder, piece.file_name(self._sha256)))
+            yield
+            for piece in (p for p in self.folders if before.get(p, folders[p].id) != folders[p].id):
+                if former := body_locations.folder_of(before[piece]):
+                    body_locations.delete_spare_copy(former, piece.file_name(self._sha256))
+
+    def _replace_rows(self) -> None:
+        body_locations.record_all(self._rows())
+
+
+def _number_copies(
+    arrivals: Collection[tuple[Folder, Path]],
+    older: Mapping[Piece, str],
+    staying: Collection[Piece],
+) -> _Arrivals:
+    """A new copy replaces the one on its device, or else one elsewhere; only then it adds one."""
+    device_of = disk_devices.by_disk() if older else {}
+    numbered, others = dict[Piece, tuple[Folder, Path]](), []
+    for arrival in arrivals:
+        device = disk_devices.device_of(arrival[0]) if older else None
+        if same := [piece for piece, disk in older.items() if device_of.get(disk) == device]:
+            numbered[min(same)] = arrival
+        else:
+            others.append(arrival)
+    free = (p for n in count() if (p := Piece(1, n)) not in numbered and p not in staying)
+    numbered |= dict(zip(free, others, strict=False))
+    if numbered and WHOLE not in older and WHOLE not in numbered:
+        # Reads and other nodes ask for the first copy.
+        numbered[WHOLE] = numbered.pop(min(numbered))
+    return numbered

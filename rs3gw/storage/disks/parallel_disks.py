@@ -1,0 +1,109 @@
+"""Does work on several disks at once, and goes on without one that is far behind the others."""
+
+import queue
+from collections.abc import Callable, Collection, Mapping
+from functools import partial
+from typing import TypeVar
+
+from django.conf import settings
+
+from rs3gw.common import clock
+from rs3gw.storage.core.disk_states import DiskState
+from rs3gw.storage.disks import disk_priority
+from rs3gw.storage.disks.body_folders import BYTES_PER_SECOND_MIN, SLOW_SECONDS, Folder, Wait
+from rs3gw.storage.disks.disk_threads import DiskTimeout, threads_of
+
+Key = TypeVar("Key")
+T = TypeVar("T")
+Jobs = Mapping[Key, tuple[Folder, Callable[[], T]]]
+# Once the others are done, a disk gets so many times as long again. Load makes all of them slow.
+BEHIND_FACTOR = 2
+# It gets `SLOW_SECONDS` on top of that, or this much if it is known to be slow.
+KNOWN_SLOW_SECONDS = 0.25
+
+
+def run(
+    jobs: Jobs[Key, T], *, size_bytes: int = 0, may_lose: int = 0, has_other_disk: bool = False
+) -> dict[Key, T | OSError]:
+    """Return the result or the error of each job. Work that has timed out may still be done later.
+
+    Args:
+        size_bytes: How much each writes or syncs.
+        may_lose: So many jobs may fail or be left behind, but never the majority.
+        has_other_disk: The caller can repeat a single job elsewhere, so it waits only briefly.
+    """
+    are_threaded = len(jobs) > 1 and all(folder.disk for folder, _ in jobs.values())
+    if are_threaded and not disk_priority.is_background.get():
+        return _run_in_threads(jobs, size_bytes / BYTES_PER_SECOND_MIN, may_lose)
+    results: dict[Key, T | OSError] = {}
+    for key, (folder, work) in jobs.items():
+        try:
+            wait = Wait.BRIEFLY if has_other_disk else Wait.IF_FEW
+            results[key] = folder.run(work, size_bytes=size_bytes, wait=wait)
+        except OSError as error:
+            results[key] = error
+    return results
+
+
+def _run_in_threads(
+    jobs: Jobs[Key, T], expected_seconds: float, may_lose: int
+) -> dict[Key, T | OSError]:
+    finished: queue.SimpleQueue[tuple[Key, T | Exception]] = queue.SimpleQueue()
+    folders, began_at = {key: folder for key, (folder, _) in jobs.items()}, clock.monotonic()
+    results: dict[Key, T | OSError] = dict.fromkeys(_far_behind(folders, may_lose), DiskTimeout())
+
+    for key in [key for key in jobs if key not in results]:
+        try:
+            report = partial(_run_and_report, key, jobs[key][1], finished)
+            threads_of(folders[key].id).submit(report, expected_seconds)
+        except DiskTimeout as error:
+            results[key] = error
+    while late := [folders[key] for key in jobs if key not in results]:
+        lost = len(late) + sum(isinstance(one, OSError) for one in results.values())
+        seconds = expected_seconds + settings.RS3GW_DISK_TIMEOUT_SECONDS
+        if lost <= min(may_lose, len(jobs) // 2):
+            behind_seconds = BEHIND_FACTOR * (clock.monotonic() - began_at)
+            seconds = min(seconds, behind_seconds + _grace_seconds(late, expected_seconds))
+        try:
+            key, result = finished.get(timeout=seconds)
+        except queue.Empty:
+            break
+        if isinstance(result, Exception) and not isinstance(result, OSError):
+            raise result
+        results[key] = result
+        if (waited_seconds := clock.monotonic() - began_at) >= disk_priority.WAIT_SECONDS_MIN:
+            disk_priority.note_wait(folders[key].id, waited_seconds)
+    results = {key: results.get(key, DiskTimeout()) for key in jobs}
+    for key in (key for key in jobs if isinstance(results[key], DiskTimeout)):
+        _report_late(folders[key])
+    return results
+
+
+def _run_and_report(
+    key: Key, work: Callable[[], T], finished: "queue.SimpleQueue[tuple[Key, T | Exception]]"
+) -> None:
+    try:
+        finished.put((key, work()))
+    except Exception as error:  # noqa: BLE001  (the caller gets it)
+        finished.put((key, error))
+
+
+def _far_behind(folders: Mapping[Key, Folder], may_lose: int) -> list[Key]:
+    """Return the jobs that are not worth starting, because their disks are stuck with others."""
+    late_seconds = {key: threads_of(folder.id).late_seconds() for key, folder in folders.items()}
+    usual_seconds = sorted(late_seconds.values())[(len(folders) - 1) // 2]
+    limit_seconds = SLOW_SECONDS + (1 + BEHIND_FACTOR) * usual_seconds
+    return [key for key, seconds in late_seconds.items() if seconds > limit_seconds][:may_lose]
+
+
+def _grace_seconds(late: Collection[Folder], expected_seconds: float) -> float:
+    are_known = all(one.disk and one.disk.state == DiskState.SLOW for one in late)
+    return KNOWN_SLOW_SECONDS if are_known else SLOW_SECONDS + expected_seconds
+
+
+def _report_late(folder: Folder) -> None:
+    timeout_seconds = settings.RS3GW_DISK_TIMEOUT_SECONDS
+    if threads_of(folder.id).late_seconds() >= timeout_seconds:
+        folder.report(DiskState.HANGING, f"It has not answered for {timeout_seconds:g} s.")
+    else:
+        folder.report(DiskState.SLOW, "A write took much longer than on the other disks.")
