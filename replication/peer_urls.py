@@ -3,11 +3,11 @@
 from django.urls import path
 
 from cluster.peer.serving import routes
-from replication.bodies import awaited_objects, copy_proofs
+from replication.bodies import awaited_objects, checked_codes, copy_proofs
 from replication.bodies.census import deleted_bodies, table_reports
-from replication.bodies.placing import checked_codes, own_files
+from replication.bodies.placing import own_files
 from replication.bodies.sources import member_disks, piece_places
-from replication.bodies.steps import piece_proofs
+from replication.bodies.steps import file_proofs
 from replication.clocks import peer_clocks
 from replication.log import peer_views as log
 from replication.log.visibility import peer_views as visibility
@@ -43,7 +43,7 @@ urlpatterns = [
         own_files.handle_write_request,
         piece_places.handle_list_request,
         piece_places.handle_read_request,
-        piece_proofs.handle_check_request,
+        file_proofs.handle_check_request,
         table_reports.handle_table_request,
     ),
     *routes(body_answers.handle_search),

@@ -1,6 +1,6 @@
 """The queue of this node's work on bodies: at most one item for each, the least protected first.
 
-The census adds, changes and removes items as `body_steps.decide` says. Errors and jobs `request`
+The census adds, changes and removes items as `body_steps` decides. Errors and jobs `request`
 them. Whoever carries an item out calls `finish` or `postpone`.
 """
 

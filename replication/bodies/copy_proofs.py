@@ -1,8 +1,8 @@
 """Members read their copies of bodies before another node lets its own go."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle, NodeInfo
@@ -10,7 +10,6 @@ from cluster.errors import PeerError
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, call, json_of
 from replication.bodies import body_queue, body_requests
-from replication.bodies.body_endpoints import OfferedBodies
 from replication.bodies.body_requests import BodyInventory
 from replication.models import DropMark, HealingItem, ItemKind
 from rs3gw.common import clock
@@ -27,6 +26,13 @@ FILES_MAX = BODIES_MAX * (pieces.K_MAX + pieces.PARITY_MAX)
 SECONDS_PER_BODY = 0.2
 
 
+class ProofRequest(TypedDict):
+    """The names and sizes of files. With `only_look`, another node reads them."""
+
+    bodies: list[tuple[str, int]]
+    only_look: NotRequired[bool]
+
+
 class ProvenBodies(TypedDict):
     intact: list[str]
     needed: list[str]
@@ -38,40 +44,45 @@ class ProvenBodies(TypedDict):
 PROVE_BODIES = Endpoint(
     "POST",
     "/_cluster/blobs/prove",
-    request=json_of(OfferedBodies),
+    request=json_of(ProofRequest),
     answer=json_of(ProvenBodies),
     timeout_seconds=10.0,
 )
 
 
-def ask_targets(targets: Mapping[Body, Collection[str]]) -> dict[str, BodyInventory]:
+def ask_targets(
+    targets: Mapping[Body, Collection[str]], *, reads: bool = True
+) -> dict[str, BodyInventory]:
     """Ask some members for each body; one that does not answer is left out."""
     answers = {}
     for node in body_requests.reachable_peers():
         if bodies := [body for body, names in targets.items() if node.node_id in names]:
             with suppress(PeerError):
-                answers[node.node_id] = _ask(node, bodies)
+                answers[node.node_id] = _ask(node, bodies, reads=reads)
     return answers
 
 
-def _ask(node: NodeInfo, bodies: Sequence[Body]) -> BodyInventory:
+def _ask(node: NodeInfo, bodies: Sequence[Body], *, reads: bool) -> BodyInventory:
     reading_seconds = sum(SECONDS_PER_BODY + size / BYTES_PER_SECOND_MIN for _, size in bodies)
     seconds = PROVE_BODIES.timeout_seconds + reading_seconds
-    answer = call(node, PROVE_BODIES, OfferedBodies(bodies=list(bodies)), timeout_seconds=seconds)
+    request = ProofRequest(bodies=list(bodies), only_look=not reads)
+    answer = call(node, PROVE_BODIES, request, timeout_seconds=seconds)
     return BodyInventory(held=frozenset(answer["needed"]), present=frozenset(answer["intact"]))
 
 
 @serve(PROVE_BODIES)
-def handle_proof_request(_: Caller, request: OfferedBodies) -> ProvenBodies:
-    return prove(dict(one for one in request["bodies"][:FILES_MAX] if pieces.is_file_name(one[0])))
+def handle_proof_request(_: Caller, request: ProofRequest) -> ProvenBodies:
+    sizes = dict(one for one in request["bodies"][:FILES_MAX] if pieces.is_file_name(one[0]))
+    return prove(sizes, reads=not request.get("only_look"))
 
 
-def prove(sizes: Mapping[str, int]) -> ProvenBodies:
-    """Read some of this node's files, given with their sizes."""
+def prove(sizes: Mapping[str, int], *, reads: bool = True) -> ProvenBodies:
+    """Read some of this node's files, given with their sizes; or else only look for them."""
     is_leaving = cluster_selectors.read_fresh_snapshot().own.lifecycle == Lifecycle.LEAVING
     # Before the disk, or a copy could count that was marked, dropped and unmarked in between.
     doubtful = sizes.keys() if is_leaving else doubtful_among(list(sizes))
-    intact = _intact_among({name: size for name, size in sizes.items() if name not in doubtful})
+    staying = {name: size for name, size in sizes.items() if name not in doubtful}
+    intact = _intact_among(staying, _is_intact if reads else _is_in_place)
     return ProvenBodies(intact=intact, needed=list(filter(body_references.is_referenced, intact)))
 
 
@@ -85,7 +96,7 @@ def doubtful_among(names: Sequence[str]) -> set[str]:
     return marked.union(name for name in names if pieces.hash_of(name) in suspects)
 
 
-def _intact_among(sizes: Mapping[str, int]) -> list[str]:
+def _intact_among(sizes: Mapping[str, int], is_intact: Callable[[str, int], bool]) -> list[str]:
     """After one slow read, the other files of that disk wait for the next request."""
     disks, slow, devices = dict[str, str](), set[str | None](), disk_devices.by_disk()
     for names in body_queue.batches(list(sizes)):
@@ -93,11 +104,18 @@ def _intact_among(sizes: Mapping[str, int]) -> list[str]:
     intact = {}
     for name in (name for name in sizes if disks.get(name) not in slow):
         due_at = clock.monotonic() + SLOW_SECONDS + sizes[name] / BYTES_PER_SECOND_MIN
-        if _is_intact(name, sizes[name]):
+        if is_intact(name, sizes[name]):
             intact[pieces.hash_of(name), devices.get(disks.get(name, ""))] = name
         if clock.monotonic() >= due_at:
             slow.add(disks.get(name))
     return list(intact.values())
+
+
+def _is_in_place(name: str, size_bytes: int) -> bool:
+    with suppress(OSError, StorageError):
+        has_size = body_locations.confirm(name, searches=False) == size_bytes
+        return has_size and body_locations.locate(name).is_working
+    return False
 
 
 def _is_intact(sha256: str, size_bytes: int) -> bool:

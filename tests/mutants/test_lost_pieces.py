@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 
 from replication.bodies.core import holdings
-from replication.bodies.core.piece_steps import PieceWork
+from replication.bodies.core.body_steps import Decision
 from tests.simulation.bodies.with_pieces.piece_keeper import PieceKeeper
 from tests.simulation.bodies.with_pieces.piece_schedules import (
     run_one_full_disk,
@@ -58,8 +58,8 @@ def readable_is_enough(work, confirmed):
     return bool(found) and len(found) >= found[0].k
 
 
-def no_stopgap(work, to_make=PieceWork.to_make.func):
-    return [] if work.is_stopgap else to_make(work)
+def no_stopgap(work, to_make=Decision.to_make.func):
+    return [] if work.wanted.is_stopgap else to_make(work)
 
 
 def only_disks_count(group, live, *_):
@@ -69,9 +69,9 @@ def only_disks_count(group, live, *_):
 @pytest.mark.parametrize(
     ("fault", "run", "law"),
     [
-        ((PieceWork, "is_proven_by", readable_is_enough), run_rival_forms, "lowered"),
-        ((PieceWork, "to_make", property(no_stopgap)), run_one_full_disk, "unprotected"),
-        ((PieceWork, "to_move", None), run_schedule, "misplaced"),
+        ((Decision, "is_proven_by", readable_is_enough), run_rival_forms, "lowered"),
+        ((Decision, "to_make", property(no_stopgap)), run_one_full_disk, "unprotected"),
+        ((Decision, "to_move", None), run_schedule, "misplaced"),
         ((holdings, "copies_in", only_disks_count), run_schedule, "too good"),
     ],
 )

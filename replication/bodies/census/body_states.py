@@ -1,4 +1,4 @@
-"""Reads all that `body_steps.decide` needs to know, for many bodies at once."""
+"""Reads all that a `Decision` needs to know, for many bodies at once."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -11,26 +11,26 @@ from cluster.core.node import Lifecycle
 from cluster.core.placement import Member
 from replication.bodies import body_holders, body_queue, indexed_sizes, member_room, tiered_bodies
 from replication.bodies.census import member_tables
-from replication.bodies.core import body_facts, body_steps, holdings
+from replication.bodies.core import body_facts, holdings
 from replication.bodies.core.body_facts import (
     BodyState,
     MemberState,
     OwnFile,
-    PieceState,
     Place,
     RegionState,
     Step,
     Use,
 )
 from replication.bodies.core.body_placement import Plan
+from replication.bodies.core.body_steps import Decision
 from replication.bodies.core.holdings import Holding
-from replication.bodies.core.piece_steps import is_to_be_coded, wants_several_files
 from replication.models import OPEN_STATES, HealingItem, HealingJob, JobKind
 from rs3gw.common import clock, database
 from rs3gw.common.prepared_query import prepared
+from rs3gw.common.releases import Level
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.core.disk_states import DiskUse
-from rs3gw.storage.core.pieces import WHOLE, Piece, piece_of
+from rs3gw.storage.core.pieces import CODED_BYTES_MIN, WHOLE, Piece, piece_of
 from rs3gw.storage.disks import body_locations, disk_devices, disk_list
 from rs3gw.storage.disks.blobs import EMPTY_SHA256
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
@@ -104,12 +104,10 @@ class Known:
 
     sha256: str
     state: BodyState
-    disk: str
     is_marked: bool
     has_object: bool
     count: Count | None
     item: Item | None
-    held: dict[str, Holding]
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,6 +165,7 @@ def _region_state(plan: Plan) -> RegionState:
         node_copies=plan.pieces.node_copies,
         k=plan.pieces.scheme.k if plan.pieces.scheme else 1,
         devices=member_room.own_devices(),
+        all_take_pieces=not cluster_selectors.nodes_below(Level.V0_5_0),
     )
 
 
@@ -174,103 +173,94 @@ def read(names: Sequence[str], view: View, reported: Reported | None = None) -> 
     # A damaged row of the index may name anything.
     batches = body_queue.batches([name for name in names if is_hash(name) and name != EMPTY_SHA256])
     rows = {row[0]: row for some in batches for row in database.fetch_for_each(_FACTS, some, ())}
-    found = [_known(row, view, (reported or {}).get(name, {})) for name, row in rows.items()]
+    disks: dict[str, dict[Piece, str]] = {}
+    for some in body_queue.batches([name for name, row in rows.items() if row[-1]]):
+        disks |= body_locations.files_of(some)
+    found = [
+        _known(row, view, (reported or {}).get(name, {}), disks.get(name))
+        for name, row in rows.items()
+    ]
     unsized = [one for one in found if one.state.use is not Use.UNUSED and not one.state.size_bytes]
     sizes = indexed_sizes.read([one.sha256 for one in unsized])
     for one in unsized:
-        size_bytes = sizes.get(one.sha256, 0)
-        is_small = 0 < size_bytes <= settings.RS3GW_INLINE_BODY_MAX_BYTES
-        one.state = replace(one.state, size_bytes=size_bytes, is_small=is_small)
-    with_pieces = [one for one in found if rows[one.sha256][-1] or _needs_pieces(one, view.region)]
-    files: dict[str, dict[Piece, str]] = {}
-    for some in body_queue.batches([one.sha256 for one in with_pieces]):
-        files |= body_locations.files_of(some)
-    for one in with_pieces:
-        _add_pieces(one, files.get(one.sha256, {}), view)
+        one.state.size_bytes = sizes.get(one.sha256, 0)
+        one.state.is_small = 0 < one.state.size_bytes <= settings.RS3GW_INLINE_BODY_MAX_BYTES
+    if (plan := view.plan.pieces) and view.region.k > 1:
+        for one in (one for one in found if one.state.size_bytes >= CODED_BYTES_MIN):
+            one.state.slots = plan.slots(one.sha256)
     return found
 
 
-def _needs_pieces(body: Known, region: RegionState) -> bool:
-    state = body.state
-    if state.is_small or state.place is Place.DATABASE:
-        return False
-    return wants_several_files(state, region) or not holdings.are_plain(body.held)
-
-
-def _add_pieces(body: Known, disks: Mapping[Piece, str], view: View) -> None:
-    state, own, plan = body.state, view.region.own, view.plan.pieces
-    files = {
-        piece: OwnFile(disk, view.devices.get(disk, -1), view.places.get(disk, Place.REPLACED_DISK))
-        for piece, disk in disks.items()
-    }
-    asked = body.item.disk if body.item and state.requested else ""
-    damaged = _damaged_pieces(body, files)
-    if damaged:
-        # Only a check replaces these files, and it asks backups and other regions too.
-        state.requested, asked = Step.CHECK, files[min(damaged)].disk
-    suspect = asked if state.requested is Step.CHECK else None
-    counted = {
-        piece: file.device
-        for piece, file in files.items()
-        if file.place in body_facts.COUNTED_PLACES and file.disk != suspect and piece not in damaged
-    }
-    held = body.held | {own: holdings.holding_of(counted)}
-    body.held = {node: holding for node, holding in held.items() if holding}
-    state.nodes = _with_first_copy(body.held)
-    slots = plan.slots(body.sha256) if plan and is_to_be_coded(state, view.region) else ()
-    state.pieces = PieceState(held=body.held, files=files, slots=slots, requested_disk=asked)
-
-
-def _damaged_pieces(body: Known, files: Mapping[Piece, OwnFile]) -> set[Piece]:
-    """Return the files on working disks that the last check found damaged."""
-    if not (body.item and body.item.damaged_files):
-        return set()
-    named = files.keys() & map(piece_of, body.item.damaged_files.split())
-    return {piece for piece in named if files[piece].place in body_facts.COUNTED_PLACES}
-
-
-def _with_first_copy(held: Mapping[str, Holding]) -> frozenset[str]:
-    return frozenset(node for node, holding in held.items() if WHOLE in holding[0])
-
-
-def _known(row: Sequence[Any], view: View, reported: Mapping[str, holdings.Report]) -> Known:
+def _known(
+    row: Sequence[Any],
+    view: View,
+    reported: Mapping[str, holdings.Report],
+    disks: Mapping[Piece, str] | None,
+) -> Known:
+    """`disks` has all files of the body here; None if there is at most the first copy of `row`."""
     sha256, object_bytes, has_upload, is_kept, is_marked, has_classes = row[:6]
     inline_bytes, disk, file_bytes, counted_bytes = row[6:10]
     count = None if counted_bytes is None else Count(*row[9:18])
     item = None if row[18] is None else Item(*row[18:-1])
     has_object = object_bytes is not None
     is_named = has_object or has_upload
-    place = Place.NOWHERE if inline_bytes is None else Place.DATABASE
-    if disk is not None:
-        place = view.places.get(disk, Place.REPLACED_DISK)
+    use = Use.NEEDED if is_named else Use.KEPT if is_kept else Use.UNUSED
+    if is_named and has_classes and not tiered_bodies.is_needed_on_disk(sha256):
+        use = Use.KEPT
     held, reported_bytes = count.held if count else {}, 0
     for node, report in reported.items():
         size_bytes, held[node] = holdings.from_report(report)
         reported_bytes = max(reported_bytes, size_bytes)
-    is_suspect = item is not None and item.kind == Step.CHECK
-    is_here = place in body_facts.COUNTED_PLACES and not is_suspect
-    held[view.region.own] = holdings.ONE_COPY if is_here else ()
-    held = {node: holding for node, holding in held.items() if holding}
-    use = Use.NEEDED if is_named else Use.KEPT if is_kept else Use.UNUSED
-    if is_named and has_classes and not tiered_bodies.is_needed_on_disk(sha256):
-        use = Use.KEPT
     size_bytes = file_bytes or inline_bytes or reported_bytes or counted_bytes or 0
     is_file = has_object and object_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES
-    if not size_bytes and is_file and not row[-1]:
+    if not size_bytes and is_file and disks is None:
         # Near enough until a member reports it: encryption adds little.
         size_bytes = object_bytes
+    files = _own_files({WHOLE: disk} if disks is None and disk is not None else disks or {}, view)
+    if not files and inline_bytes is not None:
+        files = {WHOLE: OwnFile(DATA_DIRECTORY_ID, -1, Place.DATABASE)}
     state = BodyState(
         size_bytes=size_bytes,
         use=use,
-        place=place,
-        nodes=_with_first_copy(held),
+        held=held,
+        files=files,
         order=view.plan.holders(sha256, 0),
         was_protected=count is not None and _was_protected(count),
-        requested=Step(item.kind) if item and item.is_requested else None,
     )
-    return Known(
-        sha256, state, disk or DATA_DIRECTORY_ID, bool(is_marked), has_object, count, item, held
-    )
+    suspects = _apply_request(state, item) if item else ()
+    devices = {
+        piece: file.device
+        for piece, file in files.items()
+        if file.place in body_facts.COUNTED_PLACES and piece not in suspects
+    }
+    held[view.region.own] = holdings.holding_of(devices)
+    state.held = {node: holding for node, holding in held.items() if holding}
+    return Known(sha256, state, bool(is_marked), has_object, count, item)
+
+
+def _own_files(disks: Mapping[Piece, str], view: View) -> dict[Piece, OwnFile]:
+    return {
+        piece: OwnFile(disk, view.devices.get(disk, -1), view.places.get(disk, Place.REPLACED_DISK))
+        for piece, disk in disks.items()
+    }
+
+
+def _apply_request(state: BodyState, item: Item) -> set[Piece]:
+    """Add what an item asks for to a state; return the files that do not count until a check."""
+    if item.is_requested:
+        state.requested, state.requested_disk = Step(item.kind), item.disk
+    working = {
+        p: file for p, file in state.files.items() if file.place in body_facts.COUNTED_PLACES
+    }
+    damaged = working.keys() & map(piece_of, (item.damaged_files or "").split())
+    if damaged:
+        # Only a check replaces these files, and it asks backups and other regions too.
+        state.requested, state.requested_disk = Step.CHECK, working[min(damaged)].disk
+    if item.kind == Step.CHECK and len(state.files) == 1:
+        state.requested_disk = next(iter(state.files.values())).disk
+    if state.requested is not Step.CHECK:
+        return set()
+    return damaged | {p for p, file in working.items() if file.disk == state.requested_disk}
 
 
 def _was_protected(count: Count) -> bool:
@@ -278,12 +268,12 @@ def _was_protected(count: Count) -> bool:
     return bool(count.was_protected or is_old)
 
 
-def still_wanted(items: Sequence[HealingItem], view: View) -> dict[HealingItem, BodyState]:
+def still_wanted(items: Sequence[HealingItem], view: View) -> dict[HealingItem, Decision]:
     """Return the items whose step is right even now, and leave the others to the census."""
     states = {one.sha256: one.state for one in read([item.sha256 for item in items], view)}
     body_queue.finish([item for item in items if item.sha256 not in states])
-    found = {item: states[item.sha256] for item in items if item.sha256 in states}
-    stale = {i for i, state in found.items() if body_steps.decide(state, view.region) != i.kind}
+    found = {i: Decision(states[i.sha256], view.region) for i in items if i.sha256 in states}
+    stale = {item for item, decision in found.items() if decision.step != item.kind}
     body_queue.postpone(stale, STALE_SECONDS)
     body_queue.note_changes(item.sha256 for item in stale)
-    return {item: state for item, state in found.items() if item not in stale}
+    return {item: decision for item, decision in found.items() if item not in stale}

@@ -10,23 +10,34 @@ from typing import Any
 
 from django.conf import settings
 
-from replication.bodies import body_queue
+from replication.bodies import body_queue, checked_codes
 from replication.bodies.body_queue import NO_JOB
 from replication.bodies.census import body_states, deleted_bodies, member_tables
 from replication.bodies.census.body_states import Count, Known, Reported, View
-from replication.bodies.core import body_steps, holdings
-from replication.bodies.core.body_facts import COUNTED_PLACES, Place, Step, Use
+from replication.bodies.core import holdings
+from replication.bodies.core.body_facts import (
+    COUNTED_PLACES,
+    BodyState,
+    Place,
+    RegionState,
+    Step,
+    Use,
+)
 from replication.bodies.core.body_placement import Load
-from replication.bodies.core.piece_steps import PieceWork, strength
+from replication.bodies.core.body_steps import Decision
+from replication.bodies.core.present_files import strength
 from replication.models import BodyReport, JobKind
 from rs3gw.common import clock, database
 from rs3gw.storage import commit
 from rs3gw.storage.core import pieces
+from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
 
 # A member that is further behind reads the whole table.
 REPORTED_CHANGES_MAX = 250_000
 # The write itself is probably still bringing a new body, its entry, or the report of its copies.
 HEAD_START_SECONDS = 10.0
+# For so long a node leaves it to another to code a body, or to read its pieces back.
+OTHERS_TURN_SECONDS = 30.0
 
 _SAVE_COUNT = (
     f"INSERT INTO replication_regionbody (sha256, {', '.join(Count._fields)}) "  # noqa: S608
@@ -87,12 +98,20 @@ def look_at(
         changes = _Changes(view)
         for body in body_states.read(names, view, reported):
             if wanted := _request_for(body, requested):
-                body.state.requested = wanted
-                if body.state.pieces:
-                    body.state.pieces.requested_disk = disk
-            changes.count(body)
-            changes.queue(body, jobs[body.sha256])
+                body.state.requested, body.state.requested_disk = wanted, disk
+            decision = _decide(body.state, view.region)
+            changes.count(body, decision)
+            changes.queue(body, decision, jobs[body.sha256])
         changes.save()
+
+
+def _decide(state: BodyState, region: RegionState) -> Decision:
+    """Note in the state if the body is protected for the first time."""
+    decision = Decision(state, region)
+    if state.was_protected or not decision.wanted.is_protected:
+        return decision
+    state.was_protected = True
+    return decision if decision.is_settled else Decision(state, region)
 
 
 def _request_for(body: Known, by_job: Step | None) -> Step | None:
@@ -120,10 +139,8 @@ class _Changes:
         self._reports_loss = False
         self._deleted_ms: dict[str, int] = {}
 
-    def count(self, body: Known) -> None:
-        if not body.state.was_protected and body_steps.is_protected(body.state, self._region):
-            body.state.was_protected = True
-        old, new = body.count, self._new_count(body)
+    def count(self, body: Known, decision: Decision) -> None:
+        old, new = body.count, self._new_count(body, decision)
         if new == old:
             return
         if new is None:
@@ -142,109 +159,108 @@ class _Changes:
         if had != has:
             self._report[body.sha256] = holdings.to_report(body.state.size_bytes, has)
             if holdings.pieces_in(had) - holdings.pieces_in(has) and body.state.use is Use.NEEDED:
-                self._reports_loss |= not body_steps.is_protected(body.state, self._region)
+                self._reports_loss |= not decision.wanted.is_protected
 
-    def _new_count(self, body: Known) -> Count | None:
+    def _new_count(self, body: Known, decision: Decision) -> Count | None:
         state, old = body.state, body.count
         is_needed = state.use is Use.NEEDED
-        is_inline = (state.is_small or state.place is Place.DATABASE) and not state.pieces
-        if (is_inline and state.nodes <= {self._region.own}) or not (is_needed or body.held):
+        if (state.is_inline and state.nodes <= {self._region.own}) or not (is_needed or state.held):
             return None
-        (nodes, files), since_ms = holdings.to_row(body.held, self._region.up), self._now_ms
-        if old and old.is_needed == is_needed:
-            wanted = body_steps.wanted_copies(state, self._region)
-            was_short = not old.is_settled if state.pieces else len(old.nodes.split()) < wanted
-            if state.pieces and not body_steps.is_protected(state, self._region):
-                was_short = strength(old.held, self._region.up, self._region) < wanted
-            stays_short = nodes == old.nodes or was_short
-            since_ms = old.since_ms if stays_short else since_ms
-        is_settled = body_steps.is_settled(state, self._region)
+        (nodes, files), since_ms = holdings.to_row(state.held, self._region.up), self._now_ms
+        is_same_need = old and old.is_needed == is_needed
+        if old and is_same_need and (nodes == old.nodes or self._was_short(old, decision)):
+            since_ms = old.since_ms
         return Count(
             size_bytes=state.size_bytes,
             nodes=nodes,
             is_needed=is_needed,
-            is_settled=is_settled,
-            has_right_count=is_settled or body_steps.has_right_count(state, self._region),
+            is_settled=decision.is_settled,
+            has_right_count=decision.has_right_count,
             was_protected=state.was_protected,
             since_ms=since_ms,
             had_object=body.has_object or bool(old and old.had_object),
             holdings=files,
         )
 
-    def queue(self, body: Known, for_job: int) -> None:
-        step, item = self._step(body), body.item
-        if body.state.pieces and step not in (Step.KEEP, Step.WATCH):
-            body.disk = PieceWork(body.state, self._region).disk_for(step)
-        job = self._job(body, step, for_job)
+    def _was_short(self, old: Count, decision: Decision) -> bool:
+        wanted = decision.wanted
+        if wanted.is_plain:
+            return len(old.nodes.split()) < wanted.copy_count
+        if wanted.is_protected:
+            return not old.is_settled
+        return strength(old.held, self._region.up, self._region) < wanted.copy_count
+
+    def queue(self, body: Known, decision: Decision, for_job: int) -> None:
+        step, item = decision.step_with_mark() if body.is_marked else decision.step, body.item
+        if body.is_marked and not decision.present.here:
+            self._rows[UNMARK].append((body.sha256, f"{body.sha256}z"))
+        job = self._job(body, decision, step, for_job)
         is_queued = step not in (Step.KEEP, Step.WATCH) and (step is not Step.WAIT or job != NO_JOB)
         for ended in {for_job, item.job if item else NO_JOB} - {NO_JOB, job if is_queued else 0}:
             self._done[ended] = self._done[ended].plus(Load(1, body.state.size_bytes))
         if not item and not is_queued:
             return
-        disk = body.disk if step.value in body_queue.DISK_KINDS else ""
+        disk = _disk_for(decision, step) if step.value in body_queue.DISK_KINDS else ""
         is_requested = step is body.state.requested
-        copies = min(body_queue.COPIES_MAX, body_steps.live_copies(body.state, self._region))
+        copies = min(body_queue.COPIES_MAX, decision.present.live_copies)
         if is_requested and step in (Step.FETCH, Step.CHECK):
             # Known damage comes before everything else.
             copies = 0
         if item and is_queued and item.kind == step:
-            self._update_item(body, (item.disk if step is Step.FETCH else disk, job, copies))
+            fields = item.disk if step is Step.FETCH else disk, job, copies
+            self._update_item(body, decision, fields)
             return
         if item:
             self._delete_item(body, step)
         if is_queued:
-            due_at = self._now + timedelta(seconds=self._delay_seconds(body, step, job))
+            due_at = self._now + timedelta(seconds=_delay_seconds(body, decision, step, job))
             what = body.sha256, body.state.size_bytes, step.value, is_requested
             damaged = item.damaged_files if item and step is Step.CHECK else None
             self._rows[_INSERT_ITEM].append((*what, disk, job, copies, due_at, self._now, damaged))
 
-    def _step(self, body: Known) -> Step:
-        step = body_steps.decide(body.state, self._region)
-        files = body.state.pieces.files.values() if body.state.pieces else [body.state]
-        if body.is_marked and not any(one.place in COUNTED_PLACES for one in files):
-            self._rows[UNMARK].append((body.sha256, f"{body.sha256}z"))
-        elif body.is_marked and step not in (Step.CHECK, Step.SEND):
-            # A drop is under way, or has crashed. Only that step may remove its mark.
-            return Step.DROP
-        return step
-
-    def _job(self, body: Known, step: Step, for_job: int) -> int:
+    def _job(self, body: Known, decision: Decision, step: Step, for_job: int) -> int:
         before = body.item.job if body.item else NO_JOB
         if body.item and body.item.kind == Step.MOVE and step is not Step.MOVE:
             # The job of a move may have been cancelled.
             before = NO_JOB
         if step in (Step.DELETE, Step.CHECK):
             return before if body.item and body.item.kind == step else NO_JOB
-        if before and before not in self._running_jobs and self._is_other_work(body, step):
+        if (
+            before
+            and before not in self._running_jobs
+            and self._is_other_work(body, decision, step)
+        ):
             before = NO_JOB
         if step is body.state.requested is Step.FETCH and body.state.place is Place.NOWHERE:
             return before
         if step is Step.SEND:
             return self._view.jobs.get((JobKind.DRAIN, ""), before)
         kind = JobKind.UNLOAD if step is Step.MOVE else JobKind.REFILL
-        return self._view.jobs.get((kind, body.disk)) or for_job or before
+        return self._view.jobs.get((kind, _disk_for(decision, step))) or for_job or before
 
-    def _is_other_work(self, body: Known, step: Step) -> bool:
+    def _is_other_work(self, body: Known, decision: Decision, step: Step) -> bool:
         """Return whether a step is not what a person has paused or cancelled with its job."""
         assert body.item is not None
-        has_lost_copy = body_steps.live_copies(body.state, self._region) < body.item.live_copies
-        is_at_risk = has_lost_copy and not body_steps.is_protected(body.state, self._region)
+        has_lost_copy = decision.present.live_copies < body.item.live_copies
+        is_at_risk = has_lost_copy and not decision.wanted.is_protected
         return step is Step.FETCH and (body.item.kind != step or is_at_risk)
 
     @cached_property
     def _running_jobs(self) -> list[int]:
         return body_queue.running_jobs()
 
-    def _update_item(self, body: Known, fields: tuple[str, int, int]) -> None:
+    def _update_item(self, body: Known, decision: Decision, fields: tuple[str, int, int]) -> None:
         item = body.item
         assert item is not None
         if fields != (item.disk, item.job, item.live_copies):
             self._rows[_UPDATE_ITEM].append((*fields, *item[:3]))
-        has_other_files = body.count and not body.held.items() <= body.count.held.items()
+        has_other_files = body.count and not body.state.held.items() <= body.count.held.items()
         if has_other_files or (item.damaged_files and body.state.use is Use.UNUSED):
             self._rows[_RETRY_ITEM].append((self._now, item.id))
-        is_untried = body.state.pieces and item.kind == Step.FETCH and not item.disk
-        if is_untried and (fields[2] < item.live_copies or not self._is_stopgap(body)):
+        if item.kind != Step.FETCH or item.disk or decision.wanted.is_plain:
+            return
+        waits = decision.wanted.is_stopgap or decision.is_left_to_another
+        if not waits or fields[2] < item.live_copies:
             soon = self._now + timedelta(seconds=HEAD_START_SECONDS)
             self._rows[_END_WAIT].append((self._now, item.id, soon))
 
@@ -255,22 +271,6 @@ class _Changes:
             self._rows[_REPAIRED].append((self._now, body.sha256))
         elif body.item.kind == Step.FETCH and step is not Step.CHECK:
             self._rows[_NOT_NEEDED].append((body.sha256,))
-
-    def _delay_seconds(self, body: Known, step: Step, job: int) -> float:
-        if step is Step.DELETE:
-            return min(HEAD_START_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
-        if step is Step.FETCH and self._is_stopgap(body):
-            return float(settings.RS3GW_REBUILD_AFTER_SECONDS)
-        is_new = not body.state.was_protected and body.state.place is Place.NOWHERE
-        if body.state.pieces and not body.state.requested:
-            since_ms = body.count.since_ms if body.count else self._now_ms
-            is_new = self._now_ms - since_ms < 1000 * HEAD_START_SECONDS
-        if step is Step.FETCH and is_new and job == NO_JOB:
-            return min(HEAD_START_SECONDS, settings.RS3GW_HEAL_INTERVAL_SECONDS)
-        return 0.0
-
-    def _is_stopgap(self, body: Known) -> bool:
-        return bool(body.state.pieces) and PieceWork(body.state, self._region).is_stopgap
 
     def save(self) -> None:
         for nodes, load in self._groups.items():
@@ -298,3 +298,24 @@ class _Changes:
             has_readers = len(self._region.members) > 1 or self._view.plan.given_up
             kept = REPORTED_CHANGES_MAX if has_readers else 0
             database.execute(_TRIM_REPORTS, (position - kept,))
+
+
+def _disk_for(decision: Decision, step: Step) -> str:
+    return decision.disk_for(step) or DATA_DIRECTORY_ID
+
+
+def _delay_seconds(body: Known, decision: Decision, step: Step, job: int) -> float:
+    state = body.state
+    if step is Step.DELETE:
+        return min(HEAD_START_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
+    if step is Step.FETCH and decision.wanted.is_stopgap:
+        return float(settings.RS3GW_REBUILD_AFTER_SECONDS)
+    if decision.is_left_to_another and not body.is_marked:
+        is_read_back = step is Step.DROP and checked_codes.among([body.sha256])
+        return 0.0 if is_read_back else OTHERS_TURN_SECONDS
+    is_new = not state.was_protected and state.place is Place.NOWHERE
+    if not decision.wanted.is_plain and not state.requested:
+        is_new = not body.count or clock.now_ms() - body.count.since_ms < 1000 * HEAD_START_SECONDS
+    if step is Step.FETCH and is_new and job == NO_JOB:
+        return min(HEAD_START_SECONDS, settings.RS3GW_HEAL_INTERVAL_SECONDS)
+    return 0.0

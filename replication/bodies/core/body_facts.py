@@ -6,9 +6,9 @@ from enum import Enum, StrEnum, auto
 from functools import cached_property
 from typing import NamedTuple
 
-from replication.bodies.core.holdings import Holdings
+from replication.bodies.core.holdings import Holdings, are_plain
 from replication.bodies.core.node_room import Room
-from rs3gw.storage.core.pieces import Piece
+from rs3gw.storage.core.pieces import WHOLE, Piece
 
 
 class Step(StrEnum):
@@ -48,7 +48,6 @@ class Place(Enum):
 
 
 COUNTED_PLACES = (Place.DATABASE, Place.DISK, Place.DRAINING_DISK)
-FAILED_PLACES = (Place.FAILED_DISK, Place.REPLACED_DISK)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,6 +70,7 @@ class RegionState:
     Attributes:
         copies: With `node_copies` and `k`, as in `PiecePlan`; 0 until a person has set them.
         devices: The room on each file system of this node that takes writes.
+        all_take_pieces: False while a member of 0.4.0 insists on making those of its slots itself.
     """
 
     own: str
@@ -80,6 +80,7 @@ class RegionState:
     node_copies: int = 0
     k: int = 1
     devices: Mapping[int, Room] = field(default_factory=dict)
+    all_take_pieces: bool = True
 
     @cached_property
     def up(self) -> frozenset[str]:
@@ -92,42 +93,47 @@ class OwnFile(NamedTuple):
     place: Place
 
 
-@dataclass(slots=True, kw_only=True)
-class PieceState:
-    """The files of a body that has, or should have, others than one whole copy on some nodes.
-
-    Attributes:
-        held: What the tables have on working disks, for this node too.
-        files: This node's, also on failed disks.
-        slots: The node for each piece; empty if the body is to be kept as copies.
-        requested_disk: The disk for which a step was requested.
-    """
-
-    held: Holdings
-    files: Mapping[Piece, OwnFile]
-    slots: Sequence[str] = ()
-    requested_disk: str = ""
-
-
-# Not frozen: the census makes several for each write.
+# Not frozen: the census makes one for each write.
 @dataclass(slots=True, kw_only=True)
 class BodyState:
     """What a node knows about a body.
 
     Attributes:
-        nodes: Those whose tables have a first whole copy on a working disk, this one included.
+        held: What the tables have on working disks, for this node too.
+        files: This node's, also on failed disks.
         order: The members that take bodies: its holders in the map, then their stand-ins.
+        slots: The node for each piece; empty if the body is to be kept as copies.
         is_small: Whether it belongs in the database of every node.
         was_protected: Whether it has had all its copies, so that a new one is a rebuild or a move.
-        requested: What an error or a job has asked for.
+        requested: What an error or a job has asked for, for the file on `requested_disk`.
     """
 
     size_bytes: int
     use: Use
-    place: Place
-    nodes: frozenset[str]
+    held: Holdings
+    files: Mapping[Piece, OwnFile]
     order: Sequence[str]
+    slots: Sequence[str] = ()
     is_small: bool = False
     was_protected: bool = False
     requested: Step | None = None
-    pieces: PieceState | None = None
+    requested_disk: str = ""
+
+    @property
+    def nodes(self) -> frozenset[str]:
+        """The nodes that have a first whole copy on a working disk."""
+        return frozenset([node for node, holding in self.held.items() if WHOLE in holding[0]])
+
+    @property
+    def place(self) -> Place:
+        """Where this node has its first whole copy."""
+        return self.files[WHOLE].place if WHOLE in self.files else Place.NOWHERE
+
+    @property
+    def has_only_first_copies(self) -> bool:
+        return self.files.keys() <= {WHOLE} and are_plain(self.held)
+
+    @property
+    def is_inline(self) -> bool:
+        """Whether this node has it in its database, or should have."""
+        return (self.is_small or self.place is Place.DATABASE) and self.files.keys() <= {WHOLE}

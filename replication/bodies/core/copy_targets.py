@@ -26,18 +26,18 @@ def targets(body: BodyState, region: RegionState, *, only_up: bool = False) -> l
     A holder that is down is waited for, unless `only_up`. There are fewer nodes than wanted if too
     few have room.
     """
-    members, holders = region.members, holders_of(body, region)
+    members, holders, having = region.members, holders_of(body, region), body.nodes
 
     def can_keep(node: str) -> bool:
         state = members[node]
+        if only_up and not state.is_up:
+            return False
+        if node in having:
+            return True
         # Two nodes must never each wait for the other. At worst both fetch, and one drops.
         is_exact = node == region.own or only_up
         room_bytes = room_for(body, state.room) if is_exact else state.room.certain_bytes
         has_room = body.size_bytes <= room_bytes
-        if only_up and not state.is_up:
-            return False
-        if node in body.nodes:
-            return True
         if node in holders:
             return has_room or not state.is_known or state.is_under_maintenance
         return has_room and state.is_up and (state.is_known or only_up)
@@ -48,7 +48,7 @@ def targets(body: BodyState, region: RegionState, *, only_up: bool = False) -> l
     stand_ins = list(filter(can_keep, body.order[len(holders) :]))
     while stand_ins and len(chosen) < len(holders):
         zones = {members[node].zone for node in chosen}
-        best = min(stand_ins, key=lambda n: (members[n].zone in zones, n not in body.nodes))
+        best = min(stand_ins, key=lambda n: (members[n].zone in zones, n not in having))
         stand_ins.remove(best)
         chosen.append(best)
     return chosen

@@ -4,7 +4,7 @@ A write and the queue choose them by the same functions, so that the queue finds
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import accumulate, count, islice
 
@@ -105,10 +105,14 @@ class StandIns:
     zones: Mapping[str, str]
     node_copies: int
 
-    def present(self, files: Files, held: Holdings) -> Files:
-        """Return the set in which a piece that its node lacks belongs to another that has it."""
+    def present(self, files: Files, held: Holdings, only: Collection[str] | None = None) -> Files:
+        """Return the set in which a piece that its node lacks belongs to another that has it.
+
+        Args:
+            only: The nodes that may be stood in for; None for all.
+        """
         for node, missing in missing_from(files, held).items():
-            for piece in missing:
+            for piece in missing if only is None or node in only else ():
                 having = (
                     other
                     for other in self.candidates

@@ -8,7 +8,6 @@ from cluster.core.placement import SHARDS
 from replication.bodies.core.body_facts import (
     BodyState,
     MemberState,
-    Place,
     RegionState,
     Use,
 )
@@ -67,9 +66,7 @@ def _shares(plan: Plan, copies: int, with_room: frozenset[str]) -> Mapping[str, 
     sample = _SAMPLE if copies < len(with_room) else _SAMPLE[:1]
     shares: dict[str, float] = defaultdict(float)
     for order, shards in Counter(tuple(plan.holders(shard, 0)) for shard in sample).items():
-        body = BodyState(
-            size_bytes=1, use=Use.NEEDED, place=Place.NOWHERE, nodes=frozenset(), order=order
-        )
+        body = BodyState(size_bytes=1, use=Use.NEEDED, held={}, files={}, order=order)
         for name in targets(body, region):
             shares[name] += shards / len(sample)
     return shares

@@ -8,11 +8,12 @@ from functools import partial
 
 from cluster import selectors as cluster_selectors
 from cluster.rpc import peer_threads
+from replication.bodies import checked_codes
 from replication.bodies.core import holdings
 from replication.bodies.core.body_spans import Span
 from replication.bodies.core.write_plans import Obstacles, WritePlanner
 from replication.bodies.errors import TransferInterrupted
-from replication.bodies.placing import checked_codes, member_files, planners
+from replication.bodies.placing import member_files, planners
 from replication.bodies.placing.file_endpoints import KEPT_BODIES_MAX
 from replication.bodies.placing.file_stream import BYTES_PER_SECOND_MIN
 from replication.bodies.placing.member_files import Found

@@ -94,9 +94,12 @@ def _from_pieces(span: Span, _: _Search) -> Iterable[bytes]:
         return ()
     own = body_locations.files_of([span.sha256]).get(span.sha256, {})
     own.pop(WHOLE, None)
-    return piece_reads.read(
-        span, piece_places.in_folders(own) + piece_places.by_census(span.sha256)
-    )
+    found = piece_places.in_folders(own) + piece_places.by_census(span.sha256)
+    has_pieces = any(one.piece.k > 1 for one in found)
+    if has_pieces and not are_enough(one.piece for one in found):
+        # The members report the pieces of a new body a moment after its write.
+        found = list({*found, *piece_places.by_asking(span.sha256)})
+    return piece_reads.read(span, found)
 
 
 def _from_any_pieces(span: Span, search: _Search) -> Iterator[bytes]:

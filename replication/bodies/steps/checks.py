@@ -10,7 +10,7 @@ from django.db.models import F
 
 from replication.bodies import body_queue, body_requests, indexed_sizes, outside_copies
 from replication.bodies.sources import piece_places, piece_reads
-from replication.bodies.steps import piece_making, piece_proofs
+from replication.bodies.steps import file_proofs, piece_making
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind, RegionBody
 from rs3gw.common import clock, stopping
 from rs3gw.storage import commit
@@ -66,7 +66,7 @@ def _check(name: str, item: HealingItem) -> str:
     file, inline = body_upkeep.verify_file(name), body_upkeep.verify_inline(name)
     if file and not file.problem and pieces.is_coded(name):
         body = item.sha256, _body_size(name, item.size_bytes)
-        if piece_proofs.is_miscoded(body, pieces.piece_of(name)):
+        if file_proofs.is_miscoded(body, pieces.piece_of(name)):
             file = replace(file, problem="it is not the piece that its body gives")
     for reading in (file, inline):
         if reading and reading.problem:
@@ -92,7 +92,7 @@ def _rewrite(name: str, item: HealingItem) -> bool:
         return False
     body = item.sha256, _body_size(name, item.size_bytes)
     with suppress(StorageError):
-        piece_making.rewrite(body, pieces.piece_of(name), body_locations.locate(name))
+        piece_making.rewrite(body, pieces.piece_of(name))
         return True
     return False
 

@@ -9,9 +9,8 @@ from itertools import accumulate
 from cluster.rpc import peer_threads
 from replication.bodies import body_queue, indexed_sizes, member_room
 from replication.bodies.census import body_states
-from replication.bodies.core import body_steps
-from replication.bodies.core.body_facts import BodyState, RegionState
-from replication.bodies.core.piece_steps import PieceWork
+from replication.bodies.core.body_facts import RegionState
+from replication.bodies.core.body_steps import Decision
 from replication.bodies.steps import piece_making
 from replication.bodies.steps.batch_pacing import Batch, first_to_prove
 from replication.bodies.steps.body_locks import body_locks
@@ -28,12 +27,12 @@ UNDROPPED_ROOM_SHARE = 0.125
 DROP_WAIT_SECONDS = 1.0
 
 
-def is_needed(body: BodyState, region: RegionState) -> bool:
-    """A lost body is first searched for as a whole, like any other."""
-    if not body.pieces or not body_steps.live_copies(body, region):
+def is_needed(decision: Decision, region: RegionState) -> bool:
+    """A lost body is first searched for as a whole, and a single copy is fetched as it is."""
+    if decision.wanted.is_plain or not decision.present.live_copies:
         return False
-    is_only_copy = not body.pieces.files and PieceWork(body, region).to_make == [WHOLE]
-    return not (is_only_copy and body.nodes & region.up)
+    is_only_copy = not decision.body.files and decision.to_make == [WHOLE]
+    return not (is_only_copy and decision.body.nodes & region.up)
 
 
 def next_items(turn: int) -> list[HealingItem]:
@@ -54,11 +53,11 @@ def has_overdue_writes() -> bool:
     ).exists()
 
 
-def _waits_for_drops(job: int, works: Collection[PieceWork]) -> bool:
+def _waits_for_drops(job: int, decisions: Collection[Decision]) -> bool:
     """Coding frees no room until the copies are dropped, so it must not run far ahead of that."""
     drops = HealingItem.objects.filter(kind=ItemKind.DROP, attempts=0, job=job).order_by()
     sizes = drops.values_list("size_bytes", flat=True)[:UNDROPPED_BODIES_MAX]
-    if not job or not works or not all(work.spare for work in works):
+    if not job or not decisions or not all(one.spare for one in decisions):
         return False
     return len(sizes) == UNDROPPED_BODIES_MAX or sum(sizes) > _undropped_bytes_max()
 
@@ -72,19 +71,17 @@ def run(items: Sequence[HealingItem], finish: Callable[[Sequence[HealingItem]], 
     batch = Batch(first_to_prove(items[: max(1, fitting)]), gives_way=False)
     with body_locks(batch.items) as ours:
         view = body_states.current_view()
-        states = body_states.still_wanted(ours, view)
-        works = {
-            i: PieceWork(s, view.region) for i, s in states.items() if is_needed(s, view.region)
-        }
-        body_queue.assign_disks(dict.fromkeys(states.keys() - works.keys(), ""))
-        if _waits_for_drops(items[0].job, works.values()):
+        wanted = body_states.still_wanted(ours, view)
+        decisions = {item: one for item, one in wanted.items() if is_needed(one, view.region)}
+        body_queue.assign_disks(dict.fromkeys(wanted.keys() - decisions.keys(), ""))
+        if _waits_for_drops(items[0].job, decisions.values()):
             peer_threads.release_database()
             clock.sleep(DROP_WAIT_SECONDS)
             return
-        indexed_sizes.correct(works)
+        indexed_sizes.correct(decisions)
 
         def make(item: HealingItem, paced: Paced) -> None:
-            piece_making.make((item.sha256, item.size_bytes), works[item], paced)
+            piece_making.make((item.sha256, item.size_bytes), decisions[item], paced)
 
-        problems = batch.run_side_by_side(list(works), make, finish)
+        problems = batch.run_side_by_side(list(decisions), make, finish)
     body_queue.record_failures(problems, gives_up=False)

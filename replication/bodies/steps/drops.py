@@ -3,19 +3,17 @@
 from collections.abc import Sequence
 from contextlib import suppress
 
-from replication.bodies import body_queue, copy_proofs, indexed_sizes
+from replication.bodies import body_queue, checked_codes, indexed_sizes
 from replication.bodies.census import body_states, recording
 from replication.bodies.census.body_states import Known
-from replication.bodies.core import body_steps, copy_targets
 from replication.bodies.core.body_facts import RegionState
-from replication.bodies.core.piece_steps import PieceWork
-from replication.bodies.steps import piece_proofs
+from replication.bodies.core.body_steps import Decision
+from replication.bodies.steps import file_proofs
 from replication.bodies.steps.batch_pacing import first_to_prove
 from replication.bodies.steps.body_locks import body_locks
 from replication.models import DropMark, HealingItem
 from rs3gw.common import clock, database
 from rs3gw.storage import commit
-from rs3gw.storage.core.pieces import WHOLE
 from rs3gw.storage.disks import body_locations, body_upkeep, collector_lock
 from rs3gw.storage.errors import StorageError
 
@@ -54,34 +52,26 @@ def run(items: Sequence[HealingItem]) -> None:
 
 
 def _spare_files(body: Known, region: RegionState) -> list[str]:
-    spare = PieceWork(body.state, region).spare if body.state.pieces else [WHOLE]
-    return [piece.file_name(body.sha256) for piece in spare]
+    return [piece.file_name(body.sha256) for piece in Decision(body.state, region).spare]
 
 
 def _drop_marked(items: Sequence[HealingItem], marked: set[str], *, marked_at: float) -> None:
-    view = body_states.current_view()
-    states = body_states.still_wanted(items, view)
-    indexed_sizes.correct(states)
-    bodies = {(item.sha256, item.size_bytes): state for item, state in states.items()}
-    answers = copy_proofs.ask_targets(
-        {b: copy_targets.targets(one, view.region) for b, one in bodies.items() if not one.pieces}
-    )
-    works = {body: PieceWork(one, view.region) for body, one in bodies.items() if one.pieces}
-    proven = piece_proofs.confirm(works) if works else {}
+    decisions = body_states.still_wanted(items, body_states.current_view())
+    indexed_sizes.correct(decisions)
+    proven = file_proofs.confirm({(i.sha256, i.size_bytes): one for i, one in decisions.items()})
     # The members may have changed during a long read.
-    view, by_hash = body_states.current_view(), {item.sha256: item for item in states}
+    view, by_hash = body_states.current_view(), {item.sha256: item for item in decisions}
     problems = {}
     for body in body_states.read(list(by_hash), view):
         item, names = by_hash[body.sha256], _spare_files(body, view.region)
-        confirmed = proven.get((item.sha256, item.size_bytes)) or {
-            node: {WHOLE} for node, answer in answers.items() if body.sha256 in answer.held
-        }
+        confirmed = proven.get((item.sha256, item.size_bytes), {})
         is_marked = body.is_marked and marked.issuperset(names)
-        if not (is_marked and body_steps.may_drop(body.state, view.region, confirmed)):
+        if not (is_marked and Decision(body.state, view.region).may_drop(confirmed)):
             problems[item] = NOT_PROVEN
         elif not all([_drop_file(name, marked_at) for name in names]):  # noqa: C419  (each is tried)
             problems[item] = NOT_DELETED
-    body_queue.finish(states.keys() - problems.keys(), "dropped")
+    checked_codes.forget([item.sha256 for item, one in decisions.items() if one.gives_up_form])
+    body_queue.finish(decisions.keys() - problems.keys(), "dropped")
     body_queue.record_failures(problems)
 
 

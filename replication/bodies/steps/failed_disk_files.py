@@ -28,7 +28,8 @@ def forget_small(items: Collection[HealingItem]) -> None:
 
 def forget(items: Sequence[HealingItem]) -> None:
     batch = Batch(items)
-    states = body_states.still_wanted(batch.items, body_states.current_view())
+    decisions = body_states.still_wanted(batch.items, body_states.current_view())
+    states = {item: decision.body for item, decision in decisions.items()}
     by_disk: dict[str, list[str]] = defaultdict(list)
     for files in body_locations.file_names([item.sha256 for item in states]).values():
         for name, disk in files.items():

@@ -22,10 +22,12 @@ from replication.bodies import (
     tiered_bodies,
 )
 from replication.bodies.census import body_states
-from replication.bodies.core import body_steps
 from replication.bodies.core.body_facts import BodyState, Place, RegionState
 from replication.bodies.core.body_spans import Span
+from replication.bodies.core.body_steps import Decision
+from replication.bodies.core.present_files import strength
 from replication.bodies.errors import TransferInterrupted
+from replication.bodies.placing import arriving_bodies
 from replication.bodies.sources import member_disks, piece_places, piece_reads
 from replication.bodies.sources.member_disks import MemberDisk
 from replication.bodies.sources.source_order import Source
@@ -43,6 +45,7 @@ from replication.bodies.transfers.region_pulls import RegionPull
 from replication.models import DamagedBody, HealingItem, StorageClass
 from rs3gw.common import clock
 from rs3gw.storage import commit
+from rs3gw.storage.core.pieces import are_enough
 from rs3gw.storage.disks import body_locations
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import BodyMismatch, StorageError
@@ -52,6 +55,7 @@ OTHER_SOURCES = "other"
 # A large region has more disks than one node can keep busy.
 BATCHES_MAX = 32
 SLOT_WAIT_SECONDS = 10.0
+UNREPORTED_SECONDS = 10.0
 # By the number of copies, so that no batch waits for a less urgent one.
 _slots = [threading.BoundedSemaphore(BATCHES_MAX) for _ in range(body_queue.COPIES_MAX + 1)]
 
@@ -73,12 +77,13 @@ def run(items: Sequence[HealingItem]) -> None:
 
 def _run_batch(items: Sequence[HealingItem]) -> None:
     batch, view = Batch(items), body_states.current_view()
-    states = body_states.still_wanted(batch.items if items[0].disk else items, view)
-    computed = {
-        item: coding.WORKER for item, one in states.items() if coding.is_needed(one, view.region)
-    }
-    body_queue.assign_disks(computed)
-    states = {item: one for item, one in states.items() if item not in computed}
+    decisions = body_states.still_wanted(batch.items if items[0].disk else items, view)
+    computed = [item for item, one in decisions.items() if coding.is_needed(one, view.region)]
+    body_queue.assign_disks(dict.fromkeys(computed, coding.WORKER))
+    unreported = [item for item, one in decisions.items() if _awaits_reports(item.sha256, one)]
+    body_queue.postpone(unreported, UNREPORTED_SECONDS)
+    passed_on = {*computed, *unreported}
+    states = {item: one.body for item, one in decisions.items() if item not in passed_on}
     peers = body_requests.reachable_peers()
     disks = member_disks.locate({item.sha256: one.nodes for item, one in states.items()}, peers)
     best = {i: next((disk.key for disk in disks[i.sha256]), OTHER_SOURCES) for i in states}
@@ -87,6 +92,15 @@ def _run_batch(items: Sequence[HealingItem]) -> None:
         indexed_sizes.correct(ours)
         with fetch_room.reserve(ours) as fitting:
             _Fetch(batch, fitting, peers, disks).run(view.region)
+
+
+def _awaits_reports(sha256: str, decision: Decision) -> bool:
+    """Return whether a new body only looks lost, because busy members report their pieces late."""
+    body = decision.body
+    if body.was_protected or body.requested or not body.slots or not decision.present.is_lost:
+        return False
+    at_members = [one.piece for one in piece_places.by_asking(sha256)]
+    return bool(at_members) and are_enough([*decision.present.here, *at_members])
 
 
 def _finish(items: Collection[HealingItem], counter: str = "fetched") -> None:
@@ -132,7 +146,9 @@ class _Fetch:
                 if self.problems and not self._batch.is_halted():
                     attempt()
         if not self._batch.is_halted():
-            counted = {i for i in self.problems if body_steps.live_copies(self._states[i], region)}
+            counted = {
+                i for i in self.problems if strength(self._states[i].held, region.up, region)
+            }
             body_queue.record_failures({i: self.problems.pop(i) for i in counted}, gives_up=False)
             body_queue.record_failures(self.problems)
 
@@ -178,15 +194,20 @@ class _Fetch:
             span = Span(sha256, size_bytes, start, length)
             return piece_reads.read(span, own + piece_places.by_asking(sha256))
 
-        states = ((item, self._states[item].pieces) for item in self.problems)
-        self._from_reader([item for item, one in states if one and (one.files or one.held)], read)
+        coded = [item for item in self.problems if not self._states[item].has_only_first_copies]
+        self._from_reader(
+            coded, read, lambda body, chunks: span_streams.store_whole(body[0], chunks)
+        )
 
     def from_storage_classes(self) -> None:
         if StorageClass.objects.exists():
-            self._from_reader(list(self.problems), tiered_bodies.read)
+            self._from_reader(list(self.problems), tiered_bodies.read, arriving_bodies.restore)
 
     def _from_reader(
-        self, items: Sequence[HealingItem], read: Callable[[str, int, int, int], Iterator[bytes]]
+        self,
+        items: Sequence[HealingItem],
+        read: Callable[[str, int, int, int], Iterator[bytes]],
+        store: Callable[[Body, Iterable[bytes]], object],
     ) -> None:
         for item in items:
             if self._batch.is_halted():
@@ -194,7 +215,7 @@ class _Fetch:
             chunks = read(item.sha256, item.size_bytes, 0, item.size_bytes)
             try:
                 paced = self._batch.pace.paced(chunks, self._batch.is_halted)
-                span_streams.store_whole(item.sha256, paced)
+                store((item.sha256, item.size_bytes), paced)
             except BodyMismatch:
                 continue
             except StorageError as error:

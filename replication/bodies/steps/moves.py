@@ -13,9 +13,9 @@ from typing import NamedTuple
 
 from replication.bodies import body_queue
 from replication.bodies.census import body_states
-from replication.bodies.core.body_facts import BodyState, Place, RegionState, Step
+from replication.bodies.core.body_facts import Place, Step
+from replication.bodies.core.body_steps import Decision
 from replication.bodies.core.node_room import CLIENT_SHARE, CLIENT_SHARE_BESIDE_PIECES
-from replication.bodies.core.piece_steps import PieceWork
 from replication.bodies.steps.batch_pacing import Batch
 from replication.bodies.steps.body_locks import body_locks
 from replication.bodies.transfers.body_transfers import Paced
@@ -65,16 +65,20 @@ def run(items: Sequence[HealingItem]) -> None:
         return
     batch = Batch(items)
     with body_locks(batch.items) as ours:
-        states = body_states.still_wanted(ours, view)
+        decisions = body_states.still_wanted(ours, view)
         files = {
             item: file
-            for item, state in states.items()
-            if is_asked or state.requested is not Step.MOVE
-            if (file := _file_to_move(item, state, view.region))
+            for item, decision in decisions.items()
+            if is_asked or decision.body.requested is not Step.MOVE
+            if (file := _file_to_move(item, decision))
         }
-        body_queue.finish(states.keys() - files.keys())
+        body_queue.finish(decisions.keys() - files.keys())
         # A piece that shares its disk may have that job too, and goes to any other disk.
-        targets = {i: target_id for i, s in states.items() if s.requested or not s.pieces}
+        targets = {
+            item: target_id
+            for item, decision in decisions.items()
+            if decision.body.requested or decision.wanted.is_plain
+        }
         problems = batch.run_side_by_side(
             list(files),
             lambda item, paced: _move(source, targets.get(item, ""), files[item], paced),
@@ -101,13 +105,12 @@ class _File(NamedTuple):
     client_share: float = CLIENT_SHARE
 
 
-def _file_to_move(item: HealingItem, state: BodyState, region: RegionState) -> _File | None:
-    if not state.pieces:
+def _file_to_move(item: HealingItem, decision: Decision) -> _File | None:
+    if decision.wanted.is_plain:
         return _File(item.sha256, item.size_bytes)
-    work = PieceWork(state, region)
-    if (piece := work.to_move) is None or work.files[piece].disk != item.disk:
+    if (piece := decision.to_move) is None or decision.body.files[piece].disk != item.disk:
         return None
-    free, _ = work.devices_for(piece)
+    free, _ = decision.devices_for(piece)
     # Its job counts the bytes of files.
     item.size_bytes = Stripes(piece.k, item.size_bytes).file_bytes
     share = CLIENT_SHARE if piece.k == 1 else CLIENT_SHARE_BESIDE_PIECES

@@ -5,10 +5,10 @@ from dataclasses import replace
 
 from replication.bodies import body_queue, body_requests, copy_proofs, indexed_sizes
 from replication.bodies.census import body_states
-from replication.bodies.core import body_steps, copy_targets
+from replication.bodies.core import copy_targets
 from replication.bodies.core.body_facts import BodyState, RegionState
-from replication.bodies.core.piece_steps import PieceWork
-from replication.bodies.steps import piece_proofs
+from replication.bodies.core.body_steps import Decision
+from replication.bodies.steps import file_proofs
 from replication.bodies.steps.batch_pacing import Batch, error_text, first_to_prove
 from replication.models import HealingItem
 from rs3gw.storage.disks.body_locations import Body
@@ -19,10 +19,10 @@ NO_PIECES = "the nodes that stay do not have all its pieces yet. They must be up
 def run(items: Sequence[HealingItem]) -> None:
     """An item is finished when all of its targets have read their copies."""
     batch, view = Batch(first_to_prove(items)), body_states.current_view()
-    states = body_states.still_wanted(batch.items, view)
-    indexed_sizes.correct(states)
-    _await_pieces({item: PieceWork(one, view.region) for item, one in states.items() if one.pieces})
-    states = {item: one for item, one in states.items() if not one.pieces}
+    decisions = body_states.still_wanted(batch.items, view)
+    indexed_sizes.correct(decisions)
+    _await_pieces({item: one for item, one in decisions.items() if not one.wanted.is_plain})
+    states = {item: one.body for item, one in decisions.items() if one.wanted.is_plain}
     by_body = {(item.sha256, item.size_bytes): item for item in states}
     targets = _targets({body: states[item] for body, item in by_body.items()}, view.region)
     lacking, answering = _unproven(targets)
@@ -37,7 +37,7 @@ def run(items: Sequence[HealingItem]) -> None:
     problems = {}
     for body, item in by_body.items():
         copies = len(targets[body]) - len(lacking[body])
-        if copies < (wanted := body_steps.wanted_copies(states[item], view.region)):
+        if copies < (wanted := decisions[item].wanted.copy_count):
             problems[item] = (
                 f"it is on {copies} of the {wanted} nodes that it must be on; "
                 f"{len(targets[body])} can be reached and have room.{''.join(refusals)}"
@@ -47,13 +47,14 @@ def run(items: Sequence[HealingItem]) -> None:
         body_queue.record_failures(problems, gives_up=False)
 
 
-def _await_pieces(works: Mapping[HealingItem, PieceWork]) -> None:
+def _await_pieces(decisions: Mapping[HealingItem, Decision]) -> None:
     """The nodes that stay make their pieces themselves."""
-    ready = {(item.sha256, item.size_bytes): one for item, one in works.items() if one.is_complete}
-    confirmed = piece_proofs.confirm(ready) if ready else {}
-    done = {item for item in works if confirmed.get((item.sha256, item.size_bytes))}
+    confirmed = file_proofs.confirm(
+        {(i.sha256, i.size_bytes): one for i, one in decisions.items() if one.wanted.are_present}
+    )
+    done = {item for item in decisions if (item.sha256, item.size_bytes) in confirmed}
     body_queue.finish(done)
-    body_queue.record_failures(dict.fromkeys(works.keys() - done, NO_PIECES), gives_up=False)
+    body_queue.record_failures(dict.fromkeys(decisions.keys() - done, NO_PIECES), gives_up=False)
 
 
 def _targets(states: Mapping[Body, BodyState], region: RegionState) -> dict[Body, list[str]]:

@@ -61,7 +61,8 @@ def _with_asked(found: Tally, names: Sequence[str]) -> Tally | None:
     for one in bodies:
         load = Load(1, one.state.size_bytes)
         first_copies = {name for name in present if one.sha256 in present[name]}
-        nodes = asked[one.sha256] = holdings.group_of(one.held).difference(one.held) | first_copies
+        other_files = holdings.group_of(one.state.held).difference(one.state.held)
+        nodes = asked[one.sha256] = other_files | first_copies
         groups[nodes] = groups[nodes].plus(load)
         if one.count and one.count.is_needed:
             before = frozenset(one.count.nodes.split())

@@ -5,8 +5,18 @@ from dataclasses import dataclass
 from itertools import count
 
 from replication.bodies.core import body_facts, body_steps, copy_tally, copy_targets
-from replication.bodies.core.body_facts import BodyState, MemberState, Place, RegionState, Step, Use
+from replication.bodies.core.body_facts import (
+    BodyState,
+    MemberState,
+    OwnFile,
+    Place,
+    RegionState,
+    Step,
+    Use,
+)
 from replication.bodies.core.body_placement import Load
+from replication.bodies.core.body_steps import Decision
+from replication.bodies.core.holdings import ONE_COPY
 from replication.bodies.core.node_room import UNREPORTED_SHARE, Room
 from rs3gw.storage.core.pieces import WHOLE
 
@@ -108,17 +118,18 @@ class Keeper:
         region = RegionState(own=self.name, members=members, factor=self.region.factor)
         place = self.rows[body].place if body in self.rows else Place.NOWHERE
         nodes = self._nodes_with(body)
+        nodes = nodes if place in body_facts.COUNTED_PLACES else nodes - {self.name}
         must_send = self.is_leaving and body not in self.sent
         state = BodyState(
             size_bytes=self.region.sizes[body],
             use=Use.NEEDED if body in self.region.needed else Use.UNUSED,
-            place=place,
-            nodes=nodes if place in body_facts.COUNTED_PLACES else nodes - {self.name},
+            held=dict.fromkeys(nodes, ONE_COPY),
+            files={} if place is Place.NOWHERE else {WHOLE: OwnFile("", 0, place)},
             order=self.plan.holders(body, 0),
             was_protected=body in self.protected,
             requested=self.requests.get(body, Step.SEND if must_send else None),
         )
-        if body_steps.is_protected(state, region):
+        if Decision(state, region).wanted.is_protected:
             self.protected.add(body)
         return state, region
 
@@ -187,7 +198,7 @@ class Keeper:
         self.marks.add(body)
         yield
         confirmed = yield from self._ask(body, copy_targets.targets(*self.view(body)))
-        if body_steps.may_drop(*self.view(body), {node: [WHOLE] for node in confirmed}):
+        if Decision(*self.view(body)).may_drop({node: [WHOLE] for node in confirmed}):
             yield
             self.region.check_protection(self, body, losses)
             self.files.pop(body, None)
@@ -206,7 +217,7 @@ class Keeper:
                 node.confirm(body)
             yield
         confirmed = yield from self._ask(body, targets)
-        if len(confirmed) >= body_steps.wanted_copies(*view):
+        if len(confirmed) >= Decision(*view).wanted.copy_count:
             self.sent[body] = losses
 
     def _ask(self, body, names):

@@ -4,7 +4,7 @@ import hashlib
 from collections import Counter
 
 from replication.bodies.core.body_facts import Place
-from replication.log.core.body_copies import choose_keepers
+from replication.bodies.core.file_sets import spread_over_zones
 from tests.simulation.bodies.keeper import Keeper
 from tests.simulation.bodies.layouts import plan_of
 
@@ -50,7 +50,7 @@ class KeeperRegion:
         body = hashlib.sha256(f"{len(self.sizes)} {size_bytes}".encode()).hexdigest()
         order = map(self.nodes.get, writer.plan.holders(body, 0))
         zones = {n.name: n.zone for n in order if n.is_up and size_bytes <= n.room().free_bytes}
-        keepers = choose_keepers(list(zones), zones, self.factor)
+        keepers = spread_over_zones(list(zones), zones, self.factor)
         if has_room := len(keepers) == self.factor:
             self.sizes[body] = size_bytes
             self.needed.append(body)

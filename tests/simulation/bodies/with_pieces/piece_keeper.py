@@ -2,6 +2,7 @@
 
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
+from functools import partial
 
 from replication.bodies.core import body_steps, copy_tally, copy_targets, holdings
 from replication.bodies.core.body_facts import (
@@ -9,15 +10,14 @@ from replication.bodies.core.body_facts import (
     BodyState,
     MemberState,
     OwnFile,
-    PieceState,
     Place,
     RegionState,
     Step,
     Use,
 )
 from replication.bodies.core.body_placement import Load, NodeView
+from replication.bodies.core.body_steps import Decision
 from replication.bodies.core.node_room import UNREPORTED_SHARE, Room
-from replication.bodies.core.piece_steps import PieceWork, wants_several_files
 from rs3gw.storage.core.pieces import CODED_BYTES_MIN, WHOLE
 from tests.simulation.bodies.layouts import UNIT_BYTES
 from tests.simulation.bodies.with_pieces.true_protection import Found
@@ -200,19 +200,17 @@ class PieceKeeper:
         state = BodyState(
             size_bytes=self.region.sizes[body],
             use=Use.NEEDED if body in self.region.needed else Use.UNUSED,
-            place=rows[WHOLE].place if WHOLE in rows else Place.NOWHERE,
-            nodes=frozenset(name for name in held if WHOLE in held[name][0]),
+            held=held,
+            files={piece: OwnFile(str(d.number), d.number, d.place) for piece, d in rows.items()},
             order=self.plan.holders(body, 0),
+            slots=self.plan.pieces.slots(body)
+            if self.region.sizes[body] >= CODED_BYTES_MIN
+            else (),
             was_protected=body in self.protected,
             requested=step,
+            requested_disk=str(disk.number) if disk else "",
         )
-        slots = self.plan.pieces.slots(body) if state.size_bytes >= CODED_BYTES_MIN else ()
-        wants_more = wants_several_files(state, region)
-        if wants_more or rows.keys() - {WHOLE} or not holdings.are_plain(held):
-            files = {piece: OwnFile(str(d.number), d.number, d.place) for piece, d in rows.items()}
-            asked = str(disk.number) if disk else ""
-            state.pieces = PieceState(held=held, files=files, slots=slots, requested_disk=asked)
-        if body not in self.protected and body_steps.is_protected(state, region):
+        if body not in self.protected and Decision(state, region).wanted.is_protected:
             self.protected.add(body)
         return state, region
 
@@ -256,13 +254,13 @@ class PieceKeeper:
             self.requests.pop(body, None)
 
     def _disks_for_new(self, state, region):
-        if not state.pieces or not body_steps.live_copies(state, region):
+        work = Decision(state, region)
+        if work.wanted.is_plain or not work.present.live_copies:
             fits = state.size_bytes <= copy_targets.room_for(state, self.room())
             disks = self.disks_with_room(state.size_bytes)
             return {WHOLE: disks[0]} if fits and disks else {}
-        work = PieceWork(state, region)
         k, choices = work.to_make[0].k, work.devices_for(work.to_make[0])
-        roomy = self.disks_with_room(state.size_bytes // k, lambda room: work.room_bytes(k, room))
+        roomy = self.disks_with_room(state.size_bytes // k, partial(work.room.usable_bytes, k))
         disks = [disk for devices in choices for disk in roomy if disk.number in devices]
         return dict(zip(work.to_make, disks, strict=False))
 
@@ -276,8 +274,7 @@ class PieceKeeper:
 
     def _move(self, body, state, region):
         began, piece, devices = self.region.moment(body), WHOLE, region.devices
-        if state.pieces:
-            work = PieceWork(state, region)
+        if not (work := Decision(state, region)).wanted.is_plain:
             piece, devices = work.to_move, next(filter(None, work.devices_for(work.to_move)))
         self.requests.pop(body, None)
         roomy = self.disks_with_room(state.size_bytes // piece.k, lambda room: room.rebuild_bytes)
@@ -306,7 +303,7 @@ class PieceKeeper:
         yield
         confirmed = yield from self._ask(body, _wanted(*self.view(body)))
         spare = _spare(*(view := self.view(body)))
-        if spare <= self.marks[body] and body_steps.may_drop(*view, confirmed):
+        if spare <= self.marks[body] and Decision(*view).may_drop(confirmed):
             for piece in sorted(spare):
                 yield
                 if disk := self.rows[body].get(piece):
@@ -319,14 +316,14 @@ class PieceKeeper:
 
     def _send(self, body, state, region):
         began, wanted = self.region.moment(body), _wanted(state, region, only_up=True)
-        for node in () if state.pieces else map(self.region.nodes.get, wanted):
+        work = Decision(state, region)
+        for node in map(self.region.nodes.get, wanted) if work.wanted.is_plain else ():
             if node.is_up and not node.read(body, WHOLE) and self.read(body, WHOLE):
                 node.receive(body)
             yield
         confirmed = yield from self._ask(body, wanted)
-        copies = sum(map(len, confirmed.values()))
-        is_proven = copies >= body_steps.wanted_copies(state, region)
-        if PieceWork(state, region).is_proven_by(confirmed) if state.pieces else is_proven:
+        has_copies = sum(map(len, confirmed.values())) >= work.wanted.copy_count
+        if has_copies if work.wanted.is_plain else work.is_proven_by(confirmed):
             self.sent[body] = began, region
 
     def _ask(self, body, wanted):
@@ -351,10 +348,10 @@ class PieceKeeper:
 
 
 def _spare(state, region):
-    return set(PieceWork(state, region).spare) if state.pieces else {WHOLE}
+    return set(Decision(state, region).spare)
 
 
 def _wanted(state, region, **options):
-    if state.pieces:
-        return PieceWork(state, region).wanted
+    if not (wanted := Decision(state, region).wanted).is_plain:
+        return wanted.files
     return {name: [WHOLE] for name in copy_targets.targets(state, region, **options)}

@@ -200,7 +200,7 @@ class PieceRegion:
             else:
                 assert self._has_final_form(body, plan), f"misplaced: {self.describe(body)}"
                 for node in self.up:
-                    is_settled = body_steps.is_settled(*node.view(body))
+                    is_settled = body_steps.Decision(*node.view(body)).is_settled
                     is_counted = is_settled and not node.tally(body).short.bodies
                     assert is_counted, f"miscounted: by {node.name}, {self.describe(body)}"
         assert not any(node.marks or node.is_leaving for node in self.up), "busy: a step never ends"
@@ -212,8 +212,10 @@ class PieceRegion:
         if not are_apart or protection(files, wanted) != wanted:
             return False
         if scheme and self.sizes[body] >= CODED_BYTES_MIN:
-            slots = [((scheme.k, n), name) for n, name in enumerate(plan.pieces.slots(body))]
-            return sorted((file.piece, file.node) for file in files) == slots
+            has_all = sorted(f.piece for f in files) == [
+                (scheme.k, n) for n in range(scheme.pieces)
+            ]
+            return has_all and sorted(f.node for f in files) == sorted(plan.pieces.slots(body))
         holders = set(plan.holders(body, plan.pieces.factor))
         are_copies = [file.piece.k for file in files] == [1] * plan.pieces.copies
         return are_copies and {file.node for file in files} == holders

@@ -5,7 +5,6 @@ from replication.bodies.core.body_facts import (
     BodyState,
     MemberState,
     OwnFile,
-    PieceState,
     Place,
     RegionState,
     Step,
@@ -21,11 +20,11 @@ def view(own, text, *, use=Use.NEEDED, leaving="", place=Place.DISK):
     body = BodyState(
         size_bytes=2**20,
         use=use,
-        place=Place.NOWHERE,
-        nodes=frozenset(),
+        held=held,
+        files=files,
         order="ab",
         requested=Step.SEND if own == leaving else None,
-        pieces=PieceState(held=held, files=files, slots="aabb"),
+        slots="aabb",
     )
     members = {
         n: MemberState(zone=n, room=UNLIMITED, is_leaving=n == leaving, working_disks=2)
@@ -50,8 +49,8 @@ def test_last_piece_delays_a_leave_only_if_an_object_needs_it():
 
 def test_piece_that_cannot_leave_a_draining_disk_is_looked_at_again():
     held = "a=2.0,2.1 b=2.2,2.3"
-    assert body_steps.is_settled(*view("a", held))
-    assert not body_steps.is_settled(*view("a", held, place=Place.DRAINING_DISK))
+    assert body_steps.Decision(*view("a", held)).is_settled
+    assert not body_steps.Decision(*view("a", held, place=Place.DRAINING_DISK)).is_settled
 
 
 def test_drain_does_not_wait_for_the_delete_of_an_unused_piece():

@@ -51,7 +51,8 @@ def among(hashes: Collection[str]) -> dict[str, int]:
 
 def forget(hashes: Collection[str]) -> None:
     """Call it when the other forms are gone: a check is good for one drop."""
-    CheckedCode.objects.filter(pk__in=hashes).delete()
+    if hashes:
+        commit.run(CheckedCode.objects.filter(pk__in=hashes).delete)
 
 
 @serve(PIECES_CHECKED)
