@@ -10,9 +10,7 @@ def _s3(names):
 
 
 REASONS = {
-    "The product fails it: a lone node accepts more than it has room to protect.": [
-        "step write_until_refused"
-    ],
+    "It takes a minute. `found` has it, and drawn lives do.": ["step write_until_refused"],
     "Only drawn lives come into the state that calls for it.": _rest(
         """conflicts/*/dismiss/ failures/retry
         quarantine/* held-changes/*/approve/ held-deletes/*/release/ encryption-keys/*/deletion/"""

@@ -54,7 +54,8 @@ def writable_bytes(plan: PiecePlan, machines: Sequence[Machine], large_share: fl
     """Like `storable_bytes`, but with failed disks, new bodies stay whole, in fewer copies."""
     count = max(1, min(plan.copies, sum(len(one.disks) for one in machines)))
     copies = Scheme(1, count, max(1, count + 1 - min(len(machines), nodes_for_write(plan))))
-    return max(_mixed_bytes(plan, copies, machines, share) for share in (0, large_share))
+    shares = (0, large_share) if any(lack(plan, is_coded=True)) else (large_share,)
+    return max(_mixed_bytes(plan, copies, machines, share) for share in shares)
 
 
 def _mixed_bytes(

@@ -29,7 +29,8 @@ def fill(life, percent):
 
 @step
 def write_until_refused(life):
-    """No episode draws it: a lone node accepts more than it has room to protect."""
+    """All that is accepted must come to have its protection."""
+    only_if(life.is_calm and not life.procedures and not life.state(Fillers))
     life.disturb()
     for number in range(FILL_BYTES_MAX // FILLER_BYTES):
         life.state(Fillers).append(place := Place("plain", f"filler/{number}"))
@@ -68,6 +69,11 @@ def a_well_filled_site_grows(lot):
         *["add_node east 32"] * 3, f"add_node east {lot.disks(2)}", "add_disk east-1 32"
     )
     return ["fill 60", growth, "recover", "put 1 plain a huge", "delete_fillers"]
+
+
+@episode(lambda one: one.protection and one.link == "none" and len(one.nodes()) == 1, weight=4)
+def a_burst_fills_the_disks(_lot):
+    return ["write_until_refused", "recover", "delete_fillers"]
 
 
 @required_step
