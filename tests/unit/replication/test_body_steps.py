@@ -10,10 +10,11 @@ from replication.bodies.core.body_facts import (
     Step,
     Use,
 )
-from replication.bodies.core.node_room import UNLIMITED
+from replication.bodies.core.node_room import UNLIMITED, Room
+from rs3gw.storage.core.pieces import Piece
 
 
-def view(own, text, *, use=Use.NEEDED, leaving="", place=Place.DISK):
+def view(own, text, *, use=Use.NEEDED, leaving="", place=Place.DISK, full="", old=False):
     """Three nodes have two disks each. The code is 2+2, and belongs on `a` and `b`."""
     held = holdings.from_row("", text)
     files = {p: OwnFile(str(n), n, place) for n, disk in enumerate(held.get(own, ())) for p in disk}
@@ -22,18 +23,70 @@ def view(own, text, *, use=Use.NEEDED, leaving="", place=Place.DISK):
         use=use,
         held=held,
         files=files,
-        order="ab",
+        order=[node for node in "abc" if node != leaving],
         requested=Step.SEND if own == leaving else None,
         slots="aabb",
     )
+    rooms = {n: Room(0, 2**30) if n in full else UNLIMITED for n in "abc"}
     members = {
-        n: MemberState(zone=n, room=UNLIMITED, is_leaving=n == leaving, working_disks=2)
+        n: MemberState(zone=n, room=rooms[n], is_leaving=n == leaving, working_disks=2)
         for n in "abc"
     }
-    devices = dict.fromkeys((0, 1), UNLIMITED)
+    devices = dict.fromkeys((0, 1), rooms[own])
     return body, RegionState(
-        own=own, members=members, factor=2, copies=3, node_copies=2, k=2, devices=devices
+        own=own,
+        members=members,
+        factor=2,
+        copies=3,
+        node_copies=2,
+        k=2,
+        devices=devices,
+        all_take_pieces=not old,
     )
+
+
+def decision(*words, **options):
+    return body_steps.Decision(*view(*words, **options))
+
+
+def test_pieces_may_have_any_numbers():
+    held = "a=2.1,2.3 b=2.0,2.2"
+    assert all(decision(own, held).step is Step.KEEP for own in "abc")
+
+
+def test_node_with_room_stands_in_for_a_full_one():
+    assert decision("c", "a=2.0,2.1 b=2.2", full="b").to_make == [Piece(2, 3)]
+    assert decision("c", "a=2.0,2.1 b=2.2").step is Step.WATCH
+    waiting = decision("c", "a=2.0,2.1 b=2.2 c=2.3", full="b")
+    assert (waiting.spare, waiting.is_settled, waiting.has_right_count) == ([], False, True)
+
+
+def test_node_does_not_stand_in_where_its_failure_would_lose_the_body():
+    assert not decision("a", "a=2.0,2.1 b=2.2", full="bc").to_make
+
+
+def test_piece_goes_home_when_its_node_has_room_again():
+    assert decision("b", "a=2.0,2.1 b=2.2 c=2.3").to_make == [Piece(2, 3)]
+    assert decision("c", "a=2.0,2.1 b=2.2 c=2.3").step is Step.WAIT
+    assert decision("c", "a=2.0,2.1 b=2.2,2.3 c=2.3").step is Step.DROP
+
+
+def test_first_node_codes_copies_for_all():
+    first, second = (decision(own, "a=1.0 b=1.0 c=1.0") for own in "ab")
+    assert first.to_make_for_others == {"b": [Piece(2, 2), Piece(2, 3)]}
+    assert (first.is_left_to_another, second.is_left_to_another) == (False, True)
+
+
+def test_each_node_codes_its_own_beside_a_member_of_0_4_0():
+    for one in (decision(own, "a=1.0 b=1.0 c=1.0", old=True) for own in "ab"):
+        assert (one.step, one.to_make_for_others, one.is_left_to_another) == (Step.FETCH, {}, False)
+
+
+def test_first_node_with_a_copy_reads_the_pieces_back():
+    held = "a=2.0,2.1 b=1.0+2.2,2.3 c=1.0"
+    first, second = (decision(own, held) for own in "bc")
+    assert first.step is second.step is Step.DROP
+    assert (first.is_left_to_another, second.is_left_to_another) == (False, True)
 
 
 def test_kept_body_moves_only_from_a_leaving_node():

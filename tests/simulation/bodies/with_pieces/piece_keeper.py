@@ -245,13 +245,24 @@ class PieceKeeper:
 
     def _fetch(self, body, state, region):
         disks = self._disks_for_new(state, region)
+        files = [(self, *file) for file in disks.items()]
+        for name, missing in Decision(state, region).to_make_for_others.items():
+            if (node := self.region.nodes.get(name)) and node.is_up:
+                files += [(node, *file) for file in node.disks_for_sent(body, missing).items()]
         yield
-        for piece, disk in disks.items() if self.region.read(body) else ():
-            self.store(body, piece, disk)
-            yield
-            self.record(body, piece, disk)
+        for node, piece, disk in files if self.region.read(body) else ():
+            if node.is_up and (node is self or piece not in node.rows[body]):
+                node.store(body, piece, disk)
+                yield
+                node.record(body, piece, disk)
         if state.requested is Step.FETCH and not self._suspect(body):
             self.requests.pop(body, None)
+
+    def disks_for_sent(self, body, missing):
+        k, rows = missing[0].k, self.rows[body].items()
+        taken = [disk for piece, disk in rows if piece.k == k]
+        roomy = self.disks_with_room(self.region.sizes[body] // k, lambda room: room.rebuild_bytes)
+        return dict(zip(missing, (disk for disk in roomy if disk not in taken), strict=False))
 
     def _disks_for_new(self, state, region):
         work = Decision(state, region)
