@@ -20,6 +20,10 @@ CONSTANTS = {
         "rs3gw.server.http_limits.ServerLimits.progress_timeout_seconds"
     ),
     "idle time of a connection": "rs3gw.server.http_limits.ServerLimits.idle_timeout_seconds",
+    "uploads of a web process that keep a segment in memory": (
+        "replication.bodies.placing.arriving_bodies.IN_MEMORY_MAX"
+    ),
+    "segment of an upload": "rs3gw.storage.core.file_segments.SEGMENT_BYTES",
     "length of a key": "rs3gw.s3.core.name_checks.KEY_BYTES_MAX",
     "metadata of an object": "rs3gw.s3.objects.headers.METADATA_BYTES_MAX",
     "tags of an object": "rs3gw.s3.core.xml.OBJECT_TAGS_MAX",
@@ -56,7 +60,7 @@ CONSTANTS = {
     "body of a request, except objects": "cluster.peer.auth.BODY_BYTES_MAX",
     "events of a batch": "replication.log.core.batch_encoding.EVENTS_MAX",
     "size of a batch, uncompressed": "replication.log.core.batch_encoding.DECODED_BYTES_MAX",
-    "new object that is sent to its holders with its event": (
+    "object that is read from a member in one frame": (
         "replication.bodies.body_endpoints.MODEST_BYTES_MAX"
     ),
     "streams from a process to one node": "cluster.rpc.member_streams.STREAMS_MAX",
