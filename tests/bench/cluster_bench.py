@@ -12,6 +12,7 @@ import os
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 from tests.bench import cluster_tables, private_network, report
 from tests.bench.cluster_loads import Loads, trickle_percent
@@ -51,8 +52,10 @@ def reason_to_leave_out(server, *, has_private_network):
 
 
 def _clusters(options, *, has_private_network):
-    kinds = {OURS: Rs3gw, "minio": Minio, "garage": Garage}
-    clusters = {BEFORE: Rs3gw(options.nodes, commit=options.before)} if options.before else {}
+    # As many as with MinIO's default code, and with the three copies of Garage.
+    ours = partial(Rs3gw, survives=min(2, options.nodes // 2))
+    kinds = {OURS: ours, "minio": Minio, "garage": Garage}
+    clusters = {BEFORE: ours(options.nodes, commit=options.before)} if options.before else {}
     for name in options.servers:
         reason = reason_to_leave_out(name, has_private_network=has_private_network)
         if reason:

@@ -10,7 +10,7 @@ from collections import defaultdict
 from dataclasses import dataclass
 
 from tests.bench import generator
-from tests.bench.clusters import KEYS
+from tests.bench.clusters import KEYS, QUIET_SECONDS
 from tests.bench.requests import BUCKET, LARGE_BYTES, SMALL_BYTES, request
 from tests.crash.client import Client
 
@@ -32,7 +32,7 @@ class Measurement:
     """The result of one load.
 
     Attributes:
-        rate: Requests a second, or MB/s for large objects.
+        rate: Requests a second, or MB/s for large objects, until all their work is done.
         processor_ms: Of all nodes for one request, with the work after the last response.
     """
 
@@ -99,10 +99,13 @@ class Loads:
         load = generator.Load(requests, seconds or self._seconds, repeats=is_read and self._rereads)
         before = sum(self._cluster.processor_seconds())
         result = generator.run_on(self._ports[: len(requests)], load)
+        count, later_seconds = sum(result.answers), 0.0
         if not is_read:
+            ended_at = time.monotonic()
             self._cluster.wait_until_quiet()
+            later_seconds = max(0.0, time.monotonic() - ended_at - QUIET_SECONDS)
         used_ms = 1000 * (sum(self._cluster.processor_seconds()) - before)
-        found = Measurement(result.per_second, used_ms / sum(result.answers))
+        found = Measurement(count / (count / result.per_second + later_seconds), used_ms / count)
         return None if result.failures else found, result.answers
 
     def _put(self, size_bytes, *, clients=None, seconds=None):

@@ -9,6 +9,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from functools import partial
 from pathlib import Path
 
 from tests.bench import private_network
@@ -25,7 +26,7 @@ KEYS = ("GK" + "0123456789ab" * 2, "0123456789abcdef" * 4)
 START_SECONDS, STOP_SECONDS = 90, 20
 # A cluster is quiet when its nodes use less than this share of a core each, for longer than rs3gw
 # defers a batch.
-QUIET_SHARE, QUIET_SECONDS, QUIET_WAIT_SECONDS_MAX = 0.1, 0.5, 5.0
+QUIET_SHARE, QUIET_SECONDS, QUIET_WAIT_SECONDS_MAX = 0.1, 0.5, 60.0
 
 
 def installed_version(package):
@@ -136,11 +137,12 @@ class Rs3gw(Cluster):
         nodes: How many; a single one runs without cluster mode.
         commit: Whose code they run instead of this checkout's.
         settings: Further RS3GW_* variables.
+        survives: So many nodes may fail; 0 sets no protection.
     """
 
-    def __init__(self, nodes, *, commit="", settings=None):
+    def __init__(self, nodes, *, commit="", settings=None, survives=0):
         super().__init__(nodes)
-        self._commit, self._settings = commit, settings or {}
+        self._commit, self._settings, self._survives = commit, settings or {}, survives
 
     def _start(self):
         manage = ROOT / "manage.py"
@@ -170,6 +172,15 @@ class Rs3gw(Cluster):
                 }
             command = [sys.executable, manage, "serve", "--init", "--worker"]
             self._launch(command, env | self._settings)
+        if self._survives:
+            goal = f"--disks {self._survives} --nodes {self._survives} --yes --wait"
+            protect = [sys.executable, manage, "protection", "set", *goal.split()]
+            run = partial(subprocess.run, protect, env=env, check=True, capture_output=True)
+            self._wait(self._all_nodes_are_ready, "all nodes have joined")
+            self._wait(run, "the protection is set")
+
+    def _all_nodes_are_ready(self):
+        return all(self._request(node, "HEAD").status < 500 for node in range(len(self.ports)))
 
 
 class Minio(Cluster):

@@ -106,7 +106,8 @@ def measure(region, count):
     total_bytes = count * OBJECT_BYTES
     region.first.shell("rs3gw protection set --disks 2 --yes --wait")
     writing = load.put_all(region.links("put", count), [OBJECT_BYTES] * count, CLIENTS)
-    coding = seconds_until(lambda: not region.has_whole_copies(), "all is coded")
+    is_done = not region.has_whole_copies()
+    coding = 0 if is_done else seconds_until(lambda: not region.has_whole_copies(), "all is coded")
     reading, stored = read_all(region.links("get", count)), region.pieces()
     piece_bytes = stored[0].stat().st_blocks * 512
     # So that no rebuild competes with the reads.
@@ -129,8 +130,7 @@ def measure(region, count):
 
     return {
         "bytes on disk for each byte": f"{piece_bytes * len(stored) / total_bytes:.2f}",
-        "writes, as answered": rate(total_bytes, writing),
-        "writes that can be kept up": rate(total_bytes, writing + coding),
+        "writes, until all work is done": rate(total_bytes, writing + coding),
         "reads": rate(total_bytes, reading),
         "reads with two dead disks": f"{rate(total_bytes, degraded)} ({reading / degraded:.2f})",
         "rebuild of both, in bytes written": rate(lost_bytes, rebuilding),
