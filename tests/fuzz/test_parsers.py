@@ -12,7 +12,9 @@ import pytest
 from rest_framework.exceptions import ParseError
 
 from cluster.core import gossip, token_states
+from cluster.rpc.body_formats import PARSE_ERRORS
 from replication.bodies.core import encrypted_streams
+from replication.bodies.placing.file_endpoints import WRITE_FILES, SegmentWrite
 from replication.log.core import batch_encoding
 from replication.log.writes import session_tokens
 from replication.regions.core import pairing_tokens
@@ -34,6 +36,9 @@ from rs3gw.s3.objects.core import archives, form_data, form_policy
 from rs3gw.s3.replication_rules.core import replication_xml
 from rs3gw.server.http_limits import ServerLimits
 from rs3gw.server.http_parser import RequestParser
+from rs3gw.storage.core.file_segments import Cutter
+from rs3gw.storage.core.pieces import WHOLE, Piece
+from rs3gw.storage.disks.segment_writes import TemporaryFile, Terms
 from tests.fuzz import documents
 from tests.fuzz.mutation import IS_LONG, RUNS, bounded, mutate
 
@@ -140,6 +145,14 @@ def pack():
     return buffer.getvalue()
 
 
+def last_segment(*files):
+    """Return a request of `files/write` that has every field."""
+    segment = Cutter(files, "no hash", 0).cut([b"some bytes"], "0" * 64)
+    begun = dict.fromkeys(files, TemporaryFile("disk", f"new-{0:016}-{0:016}"))
+    terms = Terms(name="no hash", file_bytes=10, apart_from=(Piece(2, 1),))
+    return WRITE_FILES.request.encode(SegmentWrite(segment, begun, terms))
+
+
 def new_id():
     return "new"
 
@@ -214,6 +227,8 @@ BODIES = {
         (encrypted_streams.BrokenStream,),
         FRAMES,
     ),
+    "copies": (WRITE_FILES.request.decode, PARSE_ERRORS, last_segment(WHOLE, Piece(1, 1))),
+    "pieces": (WRITE_FILES.request.decode, PARSE_ERRORS, last_segment(Piece(2, 0), Piece(2, 2))),
     "gossip": (as_json(gossip.message_from_json), (Rs3gwError, ValueError, RecursionError), GOSSIP),
     "pairing-token": (
         as_text(pairing_tokens.PairingToken.from_text),

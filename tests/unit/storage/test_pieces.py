@@ -9,6 +9,7 @@ from pyeclib.ec_iface import ECDriver
 from rs3gw.storage.core import erasure_code, pieces
 from rs3gw.storage.core.disk_choice import always_needed, order_for_writing
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
+from rs3gw.storage.core.file_segments import StripeBuffer
 from rs3gw.storage.core.pieces import BLOCK_BYTES, PARITY_MAX, Stripes
 
 HASH = "ab" * 32
@@ -52,7 +53,10 @@ def test_slices_of_data_blocks_give_any_range(k):
     rng = random.Random(k)
     body = rng.randbytes(2 * k * BLOCK_BYTES + 5)
     chunks = (body[n : n + 300_001] for n in range(0, len(body), 300_001))
-    blocks = [erasure_code.encode(k, one, range(k)) for one in pieces.cut_into_stripes(k, chunks)]
+    blocks = [
+        erasure_code.encode(k, stripe, range(k))
+        for stripe in StripeBuffer(k).take(chunks, is_last=True)
+    ]
     layout, edges = Stripes(k, len(body)), [0, 1, BLOCK_BYTES, k * BLOCK_BYTES + 1]
     for start, end in combinations([*edges, len(body) - 3, len(body)], 2):
         stripes = layout.covering(start, end - start)
@@ -67,7 +71,7 @@ def test_slices_of_data_blocks_give_any_range(k):
 )
 def test_block_of_another_piece_or_position_is_damage(name, stripe):
     block, body_bytes = bytes(BLOCK_BYTES), 4 * BLOCK_BYTES
-    data = block + pieces.block_sum(f"{HASH}.2.0", body_bytes, 0, block)
+    data = block + pieces.block_sum(pieces.seed_of(f"{HASH}.2.0", body_bytes), 0, block)
     assert pieces.split_blocks(f"{HASH}.2.0", body_bytes, range(1), data) == [block]
     with pytest.raises(pieces.PieceDamaged):
         pieces.split_blocks(name, body_bytes, range(stripe, stripe + 1), data)

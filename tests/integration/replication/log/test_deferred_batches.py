@@ -9,12 +9,9 @@ import pytest
 from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.rpc import peer_threads
-from replication.bodies.transfers import body_offers
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log.core.batch_encoding import ItemResult, decode_batch, encode_results
-from replication.log.core.body_copies import BodyCopies
 from replication.log.core.consistency_and_quorum_sizes import AckTracker
-from replication.log.core.durability import CopyRule
 from replication.log.sending import deferral, link_breakers
 from replication.log.writes import quorum_writes
 from replication.log.writes.quorum_writes import PendingWrite, Pusher
@@ -53,16 +50,14 @@ class Members:
         headers = {"x-rs3gw-defer": "1"} if self.agrees and batch.asks_to_defer else {}
         return transport.PeerResponse(200, headers, encode_results(results))
 
-    def write(self, needed=2, outcome="reached", **more):
+    def write(self, needed=2):
         event = ReplicationEvent(
             kind=EventKind.DELETE_OBJECT, bucket="b", key="k", actor=256, seq=next(self._numbers)
         )
-        write = PendingWrite(
-            event, None, [AckTracker(needed=needed, members=["own", *PEERS])], **more
-        )
+        write = PendingWrite(event, None, [AckTracker(needed=needed, members=["own", *PEERS])])
         write.confirm("own")
         self._pusher.push(write, PEERS)
-        assert write.wait(WAIT_SECONDS * patience()) == outcome
+        assert write.wait(WAIT_SECONDS * patience()) == "reached"
         return event.seq
 
     def have(self, seq):
@@ -141,23 +136,3 @@ def test_other_member_takes_over_at_once_from_one_that_refuses(members, refusing
     members.write()
     members.codes[refusing] = "applied"
     assert members.have(members.write(needed=3))
-
-
-@pytest.mark.parametrize(("code", "outcome"), [("applied", "reached"), ("need_body", "impossible")])
-def test_other_member_is_offered_a_body_once_and_only_if_it_asks(
-    members, monkeypatch, code, outcome
-):
-    offered_to = []
-
-    def offer(client, *_, **__):
-        offered_to.append(client.name)
-        members.codes[client.name] = code
-
-    monkeypatch.setattr(body_offers, "send_for_write", offer)
-    members.codes["east-3"] = "need_body"
-    rule = CopyRule(copies=1, needs_two_zones=False)
-    body = BodyCopies(
-        size_bytes=10**5, rule=rule, candidates=["own"], zones={}, asked=set(), stored={"own"}
-    )
-    members.write(needed=3, outcome=outcome, copies={"0" * 64: body})
-    assert offered_to == ["east-3"]

@@ -19,7 +19,7 @@ PEER = 512
 BODIES = {hashlib.sha256(data).hexdigest(): data for data in (b"a" * 50_000, b"b" * 50_000)}
 
 
-def push(bucket, attached):
+def push(bucket, attached, *, are_placed=False):
     """Apply two objects and a delete; return their codes and the reported frontiers."""
     events = [
         ReplicationEvent(
@@ -42,6 +42,7 @@ def push(bucket, attached):
         cluster_id="c",
         events=tuple(events),
         attached_bodies=attached,
+        are_placed=are_placed,
     )
     frontiers, sender = {}, Sender(node_id="node-2", region="us-east-1")
     results = apply_batch(batch, sender, on_frontiers=frontiers.update)
@@ -51,6 +52,10 @@ def push(bucket, attached):
 def test_attached_bodies_are_stored_with_their_events(bucket):
     assert push(bucket, BODIES) == (["applied"] * 3, {PEER: 3})
     assert all(map(body_locations.confirm, BODIES))
+
+
+def test_holder_confirms_an_entry_whose_body_was_placed_on_others(bucket):
+    assert push(bucket, {}, are_placed=True) == (["applied"] * 3, {PEER: 3})
 
 
 def test_changed_body_is_not_confirmed(bucket):

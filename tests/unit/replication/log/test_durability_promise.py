@@ -9,7 +9,7 @@ import pytest
 from cluster.core.config import ReplicationMode
 from cluster.core.placement import Member
 from replication.bodies.core.body_placement import Plan
-from replication.log.core.body_copies import BodyCopies
+from replication.bodies.core.write_plans import missing_copies
 from replication.log.core.durability import Layout, advice, copy_rule, promise
 
 QUORUM = ReplicationMode.QUORUM
@@ -24,15 +24,8 @@ def layout_of(zones, factor):
     return Layout(members=len(members), plan=Plan(members=members), replication_factor=factor)
 
 
-def body_in(layout, mode=QUORUM, asked="", stored=""):
-    return BodyCopies(
-        size_bytes=1,
-        rule=copy_rule(mode, layout),
-        candidates=[member.node_id for member in layout.storing],
-        zones={member.node_id: member.failure_domain for member in layout.plan.members},
-        asked=set(asked),
-        stored=set(stored),
-    )
+def is_acknowledged(layout, mode, holders):
+    return not missing_copies(copy_rule(mode, layout), layout.plan.zones, holders)
 
 
 def test_promise_is_what_the_manual_says():
@@ -51,24 +44,24 @@ def test_promise_is_what_the_manual_says():
 def test_no_promised_loss_destroys_or_refuses_a_write(mode, zones):
     for factor in range(5):
         layout = layout_of(zones, factor)
-        found, body = promise(mode, layout), body_in(layout, mode)
-        nodes = set(body.zones)
+        found, zone_of = promise(mode, layout), layout.plan.zones
+        nodes, storing = set(zone_of), {member.node_id for member in layout.storing}
         groups = [set(g) for size in range(len(nodes) + 1) for g in combinations(nodes, size)]
         placed = [set(layout.plan.holders(f"{shard:03x}", factor)) for shard in range(30)]
         for lost in groups:
-            is_zone = len({body.zones[one] for one in lost}) == 1
+            is_zone = len({zone_of[one] for one in lost}) == 1
             if len(lost) <= found.nodes_without_data_loss or (
                 is_zone and found.zone_without_data_loss
             ):
                 assert len(lost) < found.acknowledged_entries
-                assert body.missing(lost)
+                assert not is_acknowledged(layout, mode, lost)
                 assert all(holders - lost for holders in placed)
             if len(lost) <= found.nodes_without_refusing_writes or (
                 is_zone and found.zone_without_refusing_writes
             ):
                 assert len(nodes - lost) >= found.acknowledged_entries
                 for writer in nodes - lost:
-                    assert not body.missing({writer, *body.candidates} - lost)
+                    assert is_acknowledged(layout, mode, {writer, *storing} - lost)
 
 
 @pytest.mark.parametrize(
@@ -83,23 +76,3 @@ def test_promise_about_a_zone(zones, expected):
 def test_advice_names_the_factor_that_matches_the_majority():
     assert "--nodes 2" in advice(QUORUM, layout_of("-----", 2))
     assert not advice(QUORUM, layout_of("-----", 3))
-
-
-def test_copy_counts_only_with_the_entry_and_entry_only_with_the_copy():
-    body = body_in(layout_of("-----", 3), asked="12", stored="012")
-    assert body.state(confirmed=set("0134"), failed=set()) == "pending"
-    assert body.state(confirmed=set("012"), failed=set()) == "reached"
-    assert body.state(confirmed=set("01"), failed=set("234")) == "impossible"
-
-
-def test_one_member_that_has_answered_replaces_a_failed_holder():
-    body = body_in(layout_of("-----", 3), asked="12", stored="0")
-    assert body.ask_substitutes(confirmed=set("034"), given_up=set()) == []
-    assert body.ask_substitutes(confirmed=set("04"), given_up={"1"}) == ["4"]
-    assert body.ask_substitutes(confirmed=set("034"), given_up={"1"}) == []
-    assert body.ask_substitutes(confirmed=set("034"), given_up=set("14")) == ["3"]
-
-
-def test_substitute_is_in_another_zone_if_the_copies_share_one():
-    body = body_in(layout_of("aabbc", 2), asked="2", stored="0")
-    assert body.ask_substitutes(confirmed=set("0134"), given_up={"2"}) == ["3"]

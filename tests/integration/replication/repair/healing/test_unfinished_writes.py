@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from replication.log.receiving import wanted_bodies
+from replication.bodies.placing import own_files
 from replication.log.writes import object_writes
 from rs3gw.common import clock
 from rs3gw.storage.disks import blobs
@@ -53,7 +53,7 @@ def test_body_waits_for_the_event_that_a_running_member_has(
         region.settle()
     object_writes.delete_object(bucket=bucket, key="a")
     region.settle()
-    other.referenced = wanted_bodies.lasting_copies([name])
+    other.referenced = own_files.lasting_among([name])
     assert stays()
     other.referenced, other.is_down = set(), True
     assert stays()

@@ -1,0 +1,184 @@
+"""What a node does with the files that another member sends it."""
+
+import io
+import os
+from datetime import timedelta
+from types import SimpleNamespace
+
+import pytest
+from django.test import Client
+
+from cluster import selectors as cluster_selectors
+from cluster.request_signing import UNSIGNED_BODY
+from replication.bodies.body_endpoints import FORWARDED_BODY_PATH, STORE_BODY
+from replication.bodies.placing.file_endpoints import WRITE_FILES, SegmentWrite
+from replication.models import DropMark
+from rs3gw.common import clock
+from rs3gw.storage.core.file_segments import Cutter
+from rs3gw.storage.core.pieces import WHOLE, Piece, Stripes
+from rs3gw.storage.disks import blobs, body_locations, piece_files
+from rs3gw.storage.disks.body_folders import Wait, data_folder
+from rs3gw.storage.disks.segment_writes import TemporaryFile, Terms
+from tests.collector import collect
+from tests.integration.cluster.peer_caller import PeerCaller
+from tests.integration.replication.placing.members import (
+    MIB,
+    Upload,
+    eventually,
+    in_chunks,
+    name_of,
+    temporary_files,
+)
+
+
+@pytest.fixture
+def caller(region, settings):
+    settings.ROOT_URLCONF = "rs3gw.peer_urls"
+    return PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
+
+
+class Writer:
+    """Sends one file of a body of three segments, whose hash it learns at the end."""
+
+    def __init__(self, caller, piece=WHOLE):
+        self.data, self.files, self._caller = os.urandom(3 * MIB), None, caller
+        cutter, (first, second, last) = Cutter([piece], "no hash", 0), in_chunks(self.data)
+        self.name = piece.file_name(name_of(self.data))
+        self.segments = [cutter.cut([first]), cutter.cut([second])]
+        self.segments.append(cutter.cut([last], name_of(self.data)))
+
+    def encoded(self, number):
+        write = SegmentWrite(self.segments[number], self.files, Terms(name="no hash", file_bytes=0))
+        return WRITE_FILES.request.encode(write)
+
+    def send(self, *numbers):
+        for number in numbers:
+            answer = self._caller.send("POST", WRITE_FILES.path, self.encoded(number)).json()
+            self.files = {Piece.parse(p): TemporaryFile(*f) for p, f in answer["files"].items()}
+        return answer
+
+
+def test_copy_is_stored_with_its_last_segment(caller):
+    writer = Writer(caller)
+    assert not writer.send(0, 1)["holding"]
+    assert writer.send(2)["holding"]
+    assert blobs.file_path(writer.name).read_bytes() == writer.data
+    assert body_locations.recorded_size(writer.name) == len(writer.data)
+
+
+def test_piece_that_began_without_its_hash_reads_back(caller):
+    writer = Writer(caller, Piece(2, 0))
+    writer.send(0, 1, 2)
+    layout = Stripes(2, len(writer.data))
+    blocks = piece_files.read_blocks(
+        data_folder(), writer.name, len(writer.data), layout.all, Wait.FULLY
+    )
+    assert blocks[0] == writer.data[: len(blocks[0])]
+
+
+def test_segment_that_has_changed_on_its_way_is_refused(caller):
+    encoded, before = Writer(caller).encoded(0), temporary_files()
+    changed = encoded[:-1] + bytes([encoded[-1] ^ 1])
+    assert caller.send("POST", WRITE_FILES.path, changed).status_code == 400
+    assert temporary_files() == before
+
+
+def test_discarded_file_is_deleted_and_never_completed(caller):
+    writer, before = Writer(caller), temporary_files()
+    writer.send(0, 1)
+    caller.post("files/discard", list(writer.files.values()))
+    eventually(lambda: temporary_files() == before)
+    assert not writer.send(2)["holding"]
+    assert not blobs.is_on_disk(writer.name)
+
+
+def test_only_temporary_files_can_be_discarded(caller):
+    assert caller.post("files/discard", [["", "../index"]]).status_code == 400
+
+
+def test_full_disk_takes_no_file_and_says_so(caller, fill_disk):
+    fill_disk()
+    assert Writer(caller).send(0) == {"files": {}, "full_disks": 1, "holding": 0}
+
+
+def installed_body():
+    body = blobs.stage([os.urandom(50_000)])
+    body.install()
+    return body.sha256_hex
+
+
+def test_write_counts_on_no_copy_that_is_marked_or_only_in_the_table(caller):
+    kept, marked, gone = names = [installed_body() for _ in range(3)]
+    DropMark.objects.create(sha256=marked, marked_at=clock.utcnow())
+    blobs.file_path(gone).unlink()
+    assert caller.post("files/keep", names).json().keys() == {kept}
+
+
+@pytest.mark.parametrize(("down_for_seconds", "stays"), [(0, True), (3600, False)])
+def test_unused_file_waits_for_a_node_that_failed_as_it_arrived(
+    db, monkeypatch, down_for_seconds, stays
+):
+    name, seen_at = installed_body(), clock.utcnow() - timedelta(seconds=down_for_seconds)
+    writer = SimpleNamespace(is_routable=False, last_seen=seen_at)
+    monkeypatch.setattr(cluster_selectors, "registered_peers", lambda: [writer])
+    collect(now=clock.now() + 86_400, grace_seconds=60)
+    assert blobs.file_path(name).exists() == stays
+
+
+# The requests of release 0.4.0
+
+
+def test_holder_stores_a_modest_body_and_answers_its_hash(caller):
+    data = os.urandom(50_000)
+
+    assert name_of(data).encode() in caller.send("POST", STORE_BODY.path, data).content
+    assert blobs.file_path(name_of(data)).read_bytes() == data
+
+
+def forward(caller, stream):
+    headers = caller.headers("PUT", FORWARDED_BODY_PATH, body_sha256=UNSIGNED_BODY)
+    return Client().generic("PUT", FORWARDED_BODY_PATH, headers=headers, **{"wsgi.input": stream})
+
+
+def test_holder_names_a_forwarded_body_by_its_own_hash(caller):
+    data = os.urandom(3 * MIB)
+
+    assert forward(caller, io.BytesIO(data)).status_code == 200
+    assert blobs.file_path(name_of(data)).read_bytes() == data
+
+
+def test_holder_discards_a_stream_that_is_cut_off(caller):
+    def disconnect():
+        raise ConnectionResetError
+
+    data, before = os.urandom(4 * MIB), set(data_folder().incoming.glob("*"))
+
+    assert forward(caller, Upload(data, disconnect)).status_code == 400
+    assert not body_locations.confirm(name_of(data[: 3 * MIB]))
+    assert set(data_folder().incoming.glob("*")) == before
+
+
+def test_holder_keeps_most_threads_free_of_forwarded_bodies(caller, settings):
+    statuses = []
+
+    def forward_another():
+        statuses.append(forward(caller, Upload(bytes(3 * MIB), forward_another)).status_code)
+
+    forward_another()
+
+    assert statuses == [429] + [200] * (settings.RS3GW_PEER_THREADS // 4)
+
+
+def test_holder_wants_a_part_again_that_it_is_about_to_delete(caller):
+    data = os.urandom(MIB)
+    name = name_of(data)
+    blobs.stage([data]).install()
+    offer = {"bodies": [[name, MIB]], "take": [name]}
+    assert caller.post("blobs/wanted", offer).json()["wanted"] == []
+
+    trashed = data_folder().trash_path(name)
+    trashed.parent.mkdir(exist_ok=True)
+    blobs.file_path(name).replace(trashed)
+
+    assert caller.post("blobs/wanted", offer).json()["wanted"] == [name]
+    trashed.unlink()

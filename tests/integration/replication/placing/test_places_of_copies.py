@@ -1,0 +1,182 @@
+"""Where a new body is stored, among three members that are full, far, down or hung."""
+
+import errno
+import os
+import time
+from dataclasses import replace
+
+import pytest
+
+from cluster import round_trips
+from cluster.core.placement import Member
+from replication.bodies.core.node_room import Room
+from replication.bodies.errors import TooFewHolders
+from replication.bodies.placing import placer, stored_bodies
+from replication.log.writes import new_bodies
+from rs3gw.common import clock
+from rs3gw.storage.disks.body_folders import data_folder
+from rs3gw.storage.errors import RegionFull
+from tests.integration.replication.placing.members import (
+    ASYNC,
+    MIB,
+    PEERS,
+    QUORUM,
+    eventually,
+    in_chunks,
+    name_of,
+    receive,
+)
+from tests.servers import patience
+
+NO_ROOM = Room(0, 2**40)
+each_kind = pytest.mark.parametrize(
+    ("size_bytes", "is_signed"),
+    [(50_000, False), (5 * MIB, False), (5 * MIB, True)],
+    ids=["in memory", "spooled", "streamed"],
+)
+
+
+@each_kind
+def test_node_that_is_no_holder_keeps_no_file(members, size_bytes, is_signed):
+    assert members.write(QUORUM, size_bytes, is_signed=is_signed) == {"first", "second"}
+
+
+@each_kind
+@pytest.mark.parametrize("state", ["full", "down", "hung"])
+def test_next_member_stands_in_for_a_holder(members, short_waits, state, size_bytes, is_signed):
+    getattr(members, state).add("first")
+    assert members.write(QUORUM, size_bytes, is_signed=is_signed) == {"second", "third"}
+
+
+def test_later_writes_do_not_wait_for_a_hung_member(members, short_waits):
+    members.hung = {"first"}
+    assert [members.write(QUORUM) for _ in range(3)] == [{"second", "third"}] * 3
+    assert members.asked["first"] == 1
+
+
+def test_stand_in_comes_from_a_zone_without_a_copy(members):
+    zones = {"first": "x", "second": "y", "third": "y", members.own: "x"}
+    members.plan = replace(members.plan, members=tuple(Member(n, 1, z) for n, z in zones.items()))
+    for members.down in ({"first"}, {"second"}):
+        for _ in range(8):
+            body = receive([os.urandom(50_000)])
+            body.install()
+            assert {zones[name] for name in body.stored} == {"x", "y"}
+
+
+def test_copy_that_goes_while_another_member_is_slow_is_made_again(members, monkeypatch):
+    monkeypatch.setattr(placer, "RENEW_SECONDS", 0.2)
+    request = members.request
+
+    def first_forgets_while_second_is_slow(name, *arguments, **options):
+        if name == "second" and not members.asked[name]:
+            eventually(lambda: members.files)
+            members.files.clear()
+            time.sleep(0.3)
+        return request(name, *arguments, **options)
+
+    members.request = first_forgets_while_second_is_slow
+    assert members.write(QUORUM) == {"first", "second"}
+
+
+def test_asynchronous_part_goes_to_its_holders_at_once(members, monkeypatch):
+    started = []
+    monkeypatch.setattr(stored_bodies.peer_threads, "start", lambda _, work: started.append(work))
+    body = receive([members.new_data(50_000)], ASYNC)
+    assert new_bodies.place(body) == {members.own}
+    started.pop()()
+    assert members.files_of(body.sha256_hex).keys() == {"first", "second", members.own}
+
+
+def test_writer_stands_in_if_no_other_member_is_left(members):
+    members.down = {"first", "third"}
+    assert members.write(QUORUM) == {"second", members.own}
+
+
+@each_kind
+@pytest.mark.parametrize("state", ["down", "hung"])
+def test_quorum_write_with_one_copy_is_refused_in_time(
+    members, short_waits, state, size_bytes, is_signed
+):
+    getattr(members, state).update(PEERS)
+    began_at = clock.monotonic()
+    with pytest.raises(TooFewHolders, match="Nothing was stored"):
+        members.write(QUORUM, size_bytes, is_signed=is_signed)
+    assert clock.monotonic() - began_at < 5 * patience()
+
+
+@each_kind
+@pytest.mark.parametrize("mode", [ASYNC, QUORUM])
+def test_write_is_refused_if_the_last_reported_room_is_gone(members, mode, size_bytes, is_signed):
+    members.rooms, members.full = dict.fromkeys(PEERS, Room(9 * MIB, 2**40)), set(PEERS)
+    with pytest.raises(RegionFull, match="room for 1 of 2 copies"):
+        members.write(mode, size_bytes, is_signed=is_signed)
+
+
+@pytest.mark.parametrize("room", [Room(MIB, 2**40), Room(0, 0)], ids=["down", "without disks"])
+def test_async_write_needs_no_working_holder(members, room):
+    members.rooms, members.down = dict.fromkeys(PEERS, room), set(PEERS)
+    assert members.write(ASYNC) == {members.own}
+
+
+@each_kind
+def test_async_writer_asks_no_member(members, size_bytes, is_signed):
+    assert members.write(ASYNC, size_bytes, is_signed=is_signed) == {members.own}
+    assert not members.asked
+
+
+def test_distant_holders_get_one_request_each(members, monkeypatch):
+    monkeypatch.setattr(round_trips, "least_seconds_to", lambda _: 0.08)
+    members.write(QUORUM)
+    assert members.asked == {"first": 1, "second": 1}
+
+
+def test_writer_short_of_room_makes_no_spare_copy(members):
+    members.rooms[members.own] = Room(MIB, 2**40)
+    assert members.write(ASYNC) == {"first", "second"}
+
+
+@each_kind
+def test_failed_sync_sends_the_body_to_others(members, monkeypatch, size_bytes, is_signed):
+    def fail(_):
+        raise OSError(errno.EIO, "it fails")
+
+    data_folder().incoming.mkdir(exist_ok=True)
+    monkeypatch.setattr(os, "fsync", fail)
+    assert members.write(ASYNC, size_bytes, is_signed=is_signed) == {"first", "second"}
+
+
+@pytest.mark.parametrize("mode", [ASYNC, QUORUM])
+def test_upload_goes_on_at_a_member_when_the_disk_fills_up(members, fill_disk, mode):
+    data = members.new_data(9 * MIB)
+
+    def upload():
+        yield from in_chunks(data)[:4]
+        fill_disk()
+        yield from in_chunks(data)[4:]
+
+    body = receive(upload(), mode)
+    body.install()
+    assert members.own not in body.stored
+    assert len(body.stored) >= 2
+    assert members.read(name_of(data), len(data)) == data
+
+
+@each_kind
+def test_member_of_0_4_0_gets_its_copy(members, size_bytes, is_signed):
+    members.run_0_4_0("first")
+    assert members.write(QUORUM, size_bytes, is_signed=is_signed) == {"first", "second"}
+
+
+@pytest.mark.parametrize("state", ["full", "down", "hung"])
+def test_next_member_stands_in_for_one_of_0_4_0(members, short_waits, state):
+    members.run_0_4_0("first")
+    getattr(members, state).add("first")
+    assert members.write(QUORUM) == {"second", "third"}
+
+
+def test_full_node_among_members_of_0_4_0_passes_a_modest_body_on(members, fill_disk):
+    for name in PEERS:
+        members.run_0_4_0(name)
+    fill_disk()
+    assert members.write(QUORUM, MIB) == {"first", "second"}
