@@ -10,6 +10,7 @@ from django.db import OperationalError
 from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
 
+from replication.bodies.errors import TooFewHolders
 from replication.log.core.backpressure import decide_backpressure
 from replication.log.errors import BacklogTooLong, WriteIndeterminate, WriteRefused
 from replication.log.writes import member_backlog, quorum_reads, session_tokens
@@ -264,7 +265,7 @@ def _error_response(request: S3Request, error: Rs3gwError) -> HttpResponse:
     response["Content-Type"] = "application/xml"
     if isinstance(error, WriteIndeterminate):
         response["x-rs3gw-write-outcome"] = error.outcome()
-    if isinstance(error, WriteRefused):
+    if isinstance(error, WriteRefused | TooFewHolders):
         response["x-rs3gw-write-outcome"] = "none"
     for name, value in getattr(error, "headers", {}).items():
         response[name] = value
