@@ -312,17 +312,24 @@ class _Spool:
 
     def read(self) -> Iterator[bytes]:
         """After a failed write or sync, the file may have other bytes than it was given."""
-        total, descriptor = 0, self.file.fileno()
+        total = 0
         try:
             for start in range(0, self._size_bytes, SPOOL_READ_BYTES):
                 size_bytes = min(SPOOL_READ_BYTES, self._size_bytes - start)
-                chunk = self.file.run(partial(os.pread, descriptor, size_bytes, start))
+                chunk = self.file.run(partial(self._read_at, start, size_bytes))
                 total = block_sums.crc(chunk, total)
                 yield chunk
         except OSError as error:
             raise BodyMissing from error
         if total != self._sum:
             raise BodyMissing
+
+    def _read_at(self, start: int, size_bytes: int) -> bytes:
+        """A transfer to an overdue member may outlast the write, which closes the file."""
+        try:
+            return os.pread(self.file.fileno(), size_bytes, start)
+        except ValueError as error:
+            raise BodyMissing from error
 
 
 class NewBody(StagedBody):

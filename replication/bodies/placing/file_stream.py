@@ -90,6 +90,8 @@ class FileStream:
         self._cutter = Cutter({p for own in files.values() for p in own}, name, expected_bytes)
         self._own, self._may_give_up = identity.load().node_id, may_give_up
         self.k = self._cutter.k
+        # No file is in place before this time.
+        self.ended_at = clock.monotonic()
 
     def file_count(self, without: Collection[str] = ()) -> int:
         """Return how many files have taken every segment so far."""
@@ -119,6 +121,7 @@ class FileStream:
         """Send the last bytes, and wait until the nodes have their files in place."""
         segment = self._cutter.cut(chunks, sha256)
         self._wait(lambda _: 0, segment.size_bytes)
+        self.ended_at = clock.monotonic()
         self._write(segment)
         self._wait(lambda _: 0, segment.size_bytes + min(segment.offset, UNSYNCED_BYTES_MAX))
 

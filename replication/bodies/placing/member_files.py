@@ -1,6 +1,7 @@
 """Asks the other members to write, discard or keep files. It is the client of `own_files`."""
 
 import logging
+import math
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
@@ -10,7 +11,7 @@ from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.errors import ConnectionWasClosed, PeerError, PeerRefused, PeerUnreachable
-from cluster.rpc import call, call_many, peer_threads, start_calls
+from cluster.rpc import call, peer_threads, start_calls
 from replication.bodies import write_room
 from replication.bodies.body_endpoints import BLOB_PATH, WANTED_BODIES, OfferedBodies
 from replication.bodies.core import holdings
@@ -83,6 +84,7 @@ def keep(
     hashes: Sequence[str],
     node_ids: Collection[str],
     until: Callable[[Found], bool] = lambda _: False,
+    seconds_max: float = math.inf,
 ) -> Found:
     """Have this node and these members keep their files of up to 200 bodies for a new object.
 
@@ -101,22 +103,24 @@ def keep(
         return {name: {n: held[name] for n, held in by_node if held.get(name)} for name in hashes}
 
     database.release_connections()
-    older = _keep_at_0_4_0([node for node in nodes if node.level < Level.V0_5_0], hashes)
-    replies = call_many(
-        [node for node in nodes if node.level >= Level.V0_5_0],
-        KEEP_FILES,
-        list(hashes),
-        until=lambda answers: until(found_by({**older, **answers})),
+    if until(found_by({})):
+        return found_by({})
+    older = _keep_at_0_4_0([n for n in nodes if n.level < Level.V0_5_0], hashes, seconds_max)
+    request = list(hashes)
+    calls = start_calls(KEEP_FILES, [(n, request) for n in nodes if n.level >= Level.V0_5_0])
+    replies = calls.wait(
+        until=lambda answers: until(found_by({**older, **answers})), seconds_max=seconds_max
     )
     return found_by({**older, **replies.answers})
 
 
 @fallback_for(Level.V0_4_0)
 def _keep_at_0_4_0(
-    nodes: Sequence[NodeInfo], hashes: Sequence[str]
+    nodes: Sequence[NodeInfo], hashes: Sequence[str], seconds_max: float
 ) -> dict[str, Mapping[str, Report]]:
     offer = OfferedBodies(bodies=[(name, 0) for name in hashes], take=list(hashes))
-    answers = call_many(nodes, WANTED_BODIES, offer).answers if nodes else {}
+    calls = start_calls(WANTED_BODIES, [(node, offer) for node in nodes])
+    answers = calls.wait(seconds_max=seconds_max).answers
     return {n: dict.fromkeys({*hashes} - {*one["wanted"]}, 1) for n, one in answers.items()}
 
 

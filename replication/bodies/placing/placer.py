@@ -186,6 +186,9 @@ class Placer:
 
     def learn(self, stream: FileStream) -> None:
         """Take note of what a stream has stored, and of the nodes that have lost files."""
+        if not self.stored:
+            # The first node may have had its files long before the last one answered.
+            self._renewed_at = stream.ended_at
         for share in stream.shares:
             if share.is_overdue:
                 self._give_up(share.node_id)
@@ -197,8 +200,6 @@ class Placer:
         self, node: str, k: int, wanted: int, result: Result, share: Share | None = None
     ) -> None:
         if result.holding:
-            if not self.stored:
-                self._renewed_at = clock.monotonic()
             self.stored[node] = result.holding
         if result.new_files:
             self._own_files.append(result.new_files)

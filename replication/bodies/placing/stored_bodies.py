@@ -15,7 +15,7 @@ from replication.bodies.core.write_plans import Obstacles, WritePlanner
 from replication.bodies.errors import TransferInterrupted
 from replication.bodies.placing import member_files, planners
 from replication.bodies.placing.file_endpoints import KEPT_BODIES_MAX
-from replication.bodies.placing.file_stream import BYTES_PER_SECOND_MIN
+from replication.bodies.placing.file_stream import BYTES_PER_SECOND_MIN, overdue_seconds
 from replication.bodies.placing.member_files import Found
 from replication.bodies.placing.placer import Placer
 from replication.bodies.placing.planners import Need
@@ -54,7 +54,9 @@ def make_safe(bodies: Sequence[Body], need: Need) -> None:
         def are_safe(found: Found, plans: dict[str, WritePlanner] = plans) -> bool:
             return all(planner.is_safe(found[name]) for name, planner in plans.items())
 
-        found = member_files.keep(list(plans), need.reachable, until=are_safe)
+        # By then, others could have stood in for a holder that hangs.
+        seconds_max = overdue_seconds(sum(size_bytes for _, size_bytes in some))
+        found = member_files.keep(list(plans), need.reachable, are_safe, seconds_max)
         for body in (body for body in some if not plans[body[0]].is_safe(found[body[0]])):
             placer = Placer(need, found[body[0]])
             try:
