@@ -42,6 +42,10 @@ IN_MEMORY_MAX = 24
 SPOOL_READ_BYTES = 2**20
 # Equal bodies whose hash is not known yet are told by their first bytes.
 NAMING_BYTES = 16 * 1024
+NO_STAND_IN_OF_0_4_0 = (
+    "This node's disks cannot take the body, and nodes of release 0.4.0 cannot stand in for it. "
+    "Nothing was stored. Retry on another node, or finish the upgrade."
+)
 _in_memory: "WeakSet[Arrival]" = WeakSet()
 process_state.on_reset(_in_memory.clear)
 
@@ -231,6 +235,8 @@ class Arrival:
         planner = self._planner(self._sha256 or "0" * 64)
         # It raises the error for a full region.
         self.placer.next_files(planner)
+        if planners.has_member_of_0_4_0() and not self._place_for_spool(planner):
+            return StorageFull(NO_STAND_IN_OF_0_4_0)
         return self.placer.refusal(planner)
 
     def place(self, sha256: str) -> None:

@@ -15,7 +15,7 @@ from replication.bodies.placing import placer, stored_bodies
 from replication.log.writes import new_bodies
 from rs3gw.common import clock
 from rs3gw.storage.disks.body_folders import data_folder
-from rs3gw.storage.errors import RegionFull
+from rs3gw.storage.errors import RegionFull, StorageFull
 from tests.integration.replication.placing.members import (
     ASYNC,
     MIB,
@@ -175,8 +175,10 @@ def test_next_member_stands_in_for_one_of_0_4_0(members, short_waits, state):
     assert members.write(QUORUM) == {"second", "third"}
 
 
-def test_full_node_among_members_of_0_4_0_passes_a_modest_body_on(members, fill_disk):
+def test_full_node_among_members_of_0_4_0_passes_on_only_modest_bodies(members, fill_disk):
     for name in PEERS:
         members.run_0_4_0(name)
     fill_disk()
     assert members.write(QUORUM, MIB) == {"first", "second"}
+    with pytest.raises(StorageFull, match="finish the upgrade"):
+        members.write(QUORUM, 5 * MIB)
