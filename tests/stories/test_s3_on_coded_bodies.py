@@ -6,8 +6,6 @@ import pytest
 
 from cluster import selectors as cluster_selectors
 from cluster.core import announced_levels
-from replication.log.sending import pushed_progress
-from replication.log.writes import quorum_writes
 from replication.repair.healing import lost_objects, unreadable_bodies
 from replication.repair.protection import protection_goal
 from rs3gw.common import clock
@@ -32,15 +30,7 @@ LOCKING = (
     "</ObjectLockConfiguration>"
 )
 each_layout = pytest.mark.parametrize("disks", [(4,), (2, 2, 2)], ids=["1 node", "3 nodes"])
-
-
-@pytest.fixture(autouse=True)
-def pushes_in_this_thread(monkeypatch):
-    def submit(pusher, write, **_):
-        pusher._deliver([write])
-
-    monkeypatch.setattr(quorum_writes.PeerPusher, "submit", submit)
-    monkeypatch.setattr(pushed_progress, "record", lambda *_: None)
+pytestmark = pytest.mark.usefixtures("pushes_in_this_thread")
 
 
 def copy(region, key, source=LARGE):

@@ -5,6 +5,7 @@ import random
 import secrets
 import zlib
 from collections import Counter
+from itertools import count
 from pathlib import Path
 
 from replication.bodies.core.schemes import Goal
@@ -15,7 +16,7 @@ from rs3gw.storage.disks import disk_probes
 from rs3gw.storage.disks.shared_space import Space
 from tests.simulation.regions.body_life.storage_nodes import StorageNode, hash_of
 from tests.simulation.regions.mirror_life.scheduled_nodes import TICK_SECONDS
-from tests.simulation.regions.sites import SECRET, US, key_of
+from tests.simulation.regions.sites import EU, SECRET, US, key_of
 
 SMALL_BYTES, LARGE_BYTES = 40_000, 1_200_001
 
@@ -26,11 +27,20 @@ def own_file_system(path):
 
 
 class DiskRegion:
-    def __init__(self, disk_counts, line, directory, cleanup):
+    def __init__(self, disk_counts, line, directory, cleanup, name=US):
         self._line, self._directory, self._cleanup = line, directory, cleanup
         self._secret, self.nodes, self.objects = secrets.token_hex(32), [], {}
+        self._name, self.key_numbers = name, count()
         for disk_count in disk_counts:
             self.join(disk_count)
+        if name == US:
+            self._create_bucket()
+
+    def empty_neighbour(self, *disk_counts):
+        """Start a second region on the same line. Its workers run only in its own `wait`."""
+        return DiskRegion(disk_counts, self._line, self._directory / EU, self._cleanup, EU)
+
+    def _create_bucket(self):
         self.nodes[0].api("POST", "s3-users/", {"user_id": "alice"})
         key = {"owner": "alice", "access_key_id": key_of("alice"), "secret_key": SECRET}
         self.nodes[0].api("POST", "access-keys/", key)
@@ -48,7 +58,7 @@ class DiskRegion:
 
     def join(self, disk_count):
         number = len(self.nodes) + 1
-        node = StorageNode(US, number, self._secret, self._directory / str(number), self.up)
+        node = StorageNode(self._name, number, self._secret, self._directory / str(number), self.up)
         node.disks = [Path(f"{node.directory}-disk-{n}") for n in range(disk_count)]
         node.settings["RS3GW_BODY_DIRS"] = list(map(str, node.disks))
         self._cleanup.callback(node.database.close)
@@ -142,9 +152,14 @@ class DiskRegion:
 
     def files(self, key):
         """Return the copies and pieces of an object, in the order of their names."""
-        sha256 = hash_of(self.objects[key])
+        return self.files_with(hash_of(self.objects[key]))
+
+    def files_with(self, sha256):
         found = (path for disk in self.disks for path in disk.glob(f"*/*/{sha256[:2]}/{sha256}*"))
         return sorted(found, key=lambda path: path.name)
+
+    def temporary_files(self):
+        return [path for disk in self.disks for path in disk.glob("*/incoming/*")]
 
     def form(self, key):
         """Return how many files an object has with each k."""

@@ -14,10 +14,13 @@ from pathlib import Path
 from django.db import connection
 
 from replication.repair.healing import disk_workers
+from rs3gw.common import clock
 from rs3gw.storage import commit
+from rs3gw.storage.disks.disk_threads import DiskThreads
 from tests.simulation.regions.body_life.storage_nodes import Crash
 
 BODY_FOLDERS = frozenset(("blobs", "pieces", "incoming", "trash"))
+DISK_SECONDS_MAX = 30
 
 
 class PowerLost(Exception):
@@ -35,7 +38,11 @@ class Power:
             patch.setattr(os, name, self._watched(name, getattr(os, name)))
         for kind, step in disk_workers.STEPS.items():
             patch.setitem(disk_workers.STEPS, kind, self.counting()(step))
-        run = commit.run
+        run, submit, self._disk_calls = commit.run, DiskThreads.submit, []
+
+        def submit_and_remember(*arguments):
+            self._disk_calls.append(call := submit(*arguments))
+            return call
 
         def run_or_crash(change, **options):
             if not connection.in_atomic_block:
@@ -43,6 +50,7 @@ class Power:
             return run(change, **options)
 
         patch.setattr(commit, "run", run_or_crash)
+        patch.setattr(DiskThreads, "submit", submit_and_remember)
 
     @contextlib.contextmanager
     def counting(self):
@@ -63,27 +71,33 @@ class Power:
             with self._lock:
                 if BODY_FOLDERS.intersection(path.parts):
                     self._use(PowerLost)
+                is_replacing = name in ("replace", "rename") and Path(rest[0]).exists()
                 call(first, *rest, **named)
-                self._note(name, path, *rest)
+                self._note(name, path, *rest, is_replacing=is_replacing)
 
         return watched
 
-    def _note(self, name, path, target=None):
+    def _note(self, name, path, target=None, *, is_replacing):
         if name == "fsync":
             self._synced.add(path)
             self._unsynced_names = {one for one in self._unsynced_names if one.parent != path}
         elif name == "mkdir" and {"blobs", "pieces"}.intersection(path.parts):
             self._unsynced_names.add(path)
         elif name in ("replace", "rename") and path.parent.name == "incoming":
-            self._unsynced_names.add(Path(target))
+            # A name that was there before stays, with its former file or its new one.
+            if not is_replacing:
+                self._unsynced_names.add(Path(target))
             if path not in self._synced:
                 self._unsynced_bytes.add(Path(target))
 
     def cut_during(self, work, calls):
         """Cut after so many calls, or else when `work` ends; return whether it was cut short."""
-        self.calls_left = calls
+        self.calls_left, began_at = calls, clock.monotonic()
         with contextlib.suppress(Crash, PowerLost):
             work()
+        # A write may have left some of its disks behind. They must not go on after the cut.
+        while self._disk_calls:
+            assert self._disk_calls.pop().wait(DISK_SECONDS_MAX + clock.monotonic() - began_at)
         with self._lock:
             was_cut, self.calls_left = self.calls_left < 0, math.inf
             self._lose_unsynced()
