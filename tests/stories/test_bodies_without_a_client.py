@@ -1,6 +1,5 @@
 """The bodies of a mirror and of a restore are stored as pieces while they arrive."""
 
-from pathlib import Path
 
 import pytest
 
@@ -19,12 +18,11 @@ from tests.simulation.regions.sites import EU
 
 
 def require_written_once(touches, writes):
-    """Each final piece was named once, and no other file of these bodies ever."""
+    """No other files were written than those that are now the final pieces."""
     assert [write for write in writes if not write.is_final()] == []
-    hashes = tuple(write.sha256 for write in writes)
-    named = [Path(path) for action, path in touches if action == "name"]
-    pieces = [path for write in writes for path in write.files()]
-    assert sorted(path for path in named if path.name.startswith(hashes)) == sorted(pieces)
+    pieces = {str(path) for write in writes for path in write.files()}
+    assert {path for action, path in touches if action == "name"} == pieces
+    assert len({path for action, path in touches if action == "write"}) == len(pieces)
 
 
 @pytest.mark.parametrize("disks", [LONE_NODE, THREE_NODES], ids=["1 node", "3 nodes"])

@@ -4,8 +4,10 @@ The nodes share one thread here. So one piece of work runs whole between two ste
 """
 
 import contextvars
+import os
 import threading
-from itertools import count
+from itertools import count, product
+from types import SimpleNamespace
 
 import pytest
 from django.conf import settings
@@ -47,10 +49,9 @@ def interleave(outer, inner, step):
 
 
 @each_layout
-@pytest.mark.parametrize("kind", SIZES)
-def test_equal_body_arrives_at_each_step_of_a_write(region, kind):
+def test_equal_body_arrives_at_each_step_of_a_write(region):
     writes = []
-    for node in region.up[:2]:
+    for kind, node in product(SIZES, region.up[:2]):
         for step in count():
             first = Write(region, kind)
             second = Write(region, kind, node=node, like=first)
@@ -77,8 +78,28 @@ def test_stored_body_arrives_again_at_each_node_and_stays_as_it_is(region):
     region.require_readable()
 
 
-def deleted_and_due(region, kind):
-    """Return a write like one whose object is gone, and whose files the next tick will take."""
+@pytest.fixture
+def slow_trash(monkeypatch):
+    """Gives files in the trash the simulated time of their last change, so that they wait there."""
+    stat, changed_at = os.stat, {}
+
+    def simulated_stat(path, **named):
+        status = stat(path, **named)
+        if "/trash/" not in str(path):
+            return status
+        fields = {name: getattr(status, name) for name in dir(status) if name.startswith("st_")}
+        fields["st_ctime"] = changed_at.setdefault((str(path), status.st_ctime_ns), clock.now())
+        return SimpleNamespace(**fields)
+
+    monkeypatch.setattr(os, "stat", simulated_stat)
+
+
+def is_trashed(write):
+    return any(any(disk.glob(f"*/trash/{write.sha256}*")) for disk in write.region.disks)
+
+
+def like_a_deleted_one(region, kind):
+    """Return a write like one whose object is gone, and whose files wait to be deleted."""
     former = Write(region, kind).send().publish()
     region.wait()
     former.delete()
@@ -87,20 +108,22 @@ def deleted_and_due(region, kind):
 
 
 @each_layout
-def test_body_arrives_again_at_each_stage_of_its_deletion(region):
-    stages = [[Write(region, kind).send().publish() for kind in SIZES] for _ in range(8)]
+def test_body_arrives_again_at_each_stage_of_its_deletion(region, slow_trash):
+    stages = [[Write(region, kind).send().publish() for kind in SIZES] for _ in range(3)]
     region.wait()
     for former in (write for stage in stages for write in stage):
         former.delete()
+    region.wait(2)
     writes, found = [], set()
     for number, stage in enumerate(stages):
         for former in stage:
-            in_trash = [p for disk in region.disks for p in disk.glob(f"*/trash/{former.sha256}*")]
-            found.add("stored" if former.files() else "in the trash" if in_trash else "gone")
+            found.add(
+                "stored" if former.files() else "in the trash" if is_trashed(former) else "gone"
+            )
             again = Write(region, former.kind, node=region.up[-1], like=former).send()
             assert again.is_final(), (number, again)
             writes.append(again.publish())
-        clock.sleep(settings.RS3GW_BLOB_GRACE_SECONDS * (number % 2))
+        clock.sleep(settings.RS3GW_BLOB_GRACE_SECONDS)
         region.wait(2)
     assert found == {"stored", "in the trash", "gone"}
     pass_grace_periods(region)
@@ -110,13 +133,15 @@ def test_body_arrives_again_at_each_stage_of_its_deletion(region):
 
 @each_layout
 @pytest.mark.parametrize("is_in_trash", [False, True], ids=["stored", "in the trash"])
-def test_deletion_goes_on_at_each_step_of_a_write_of_the_same_bytes(region, is_in_trash):
+def test_deletion_goes_on_at_each_step_of_a_write_of_the_same_bytes(
+    region, slow_trash, is_in_trash
+):
     writes = []
     for step in count():
-        again = deleted_and_due(region, "small")
+        again = like_a_deleted_one(region, "small")
         if is_in_trash:
             clock.sleep(settings.RS3GW_BLOB_GRACE_SECONDS)
-            region.wait_for(lambda again=again: not again.files())
+            region.wait_for(lambda again=again: is_trashed(again))
         clock.sleep(settings.RS3GW_BLOB_GRACE_SECONDS)
         if not interleave(again.send, lambda: run_deletes(region), step):
             break
