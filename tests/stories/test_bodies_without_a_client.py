@@ -1,6 +1,5 @@
 """The bodies of a mirror and of a restore are stored as pieces while they arrive."""
 
-
 import pytest
 
 from rs3gw.backup import scheduling

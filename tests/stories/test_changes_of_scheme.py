@@ -1,9 +1,5 @@
 """A change of scheme begins only when it fits. The disks here are small, and files fill them."""
 
-import shutil
-from collections import defaultdict
-from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
@@ -17,36 +13,28 @@ from replication.models import ItemKind
 from replication.repair.healing import disk_workers, healing_jobs
 from replication.repair.placement import scheme_changes
 from replication.repair.protection import goal_changes
-from rs3gw.storage.disks import disk_probes, disk_reserve
+from rs3gw.storage.disks import disk_probes
 from tests.simulation.regions.body_life import storage_nodes
 from tests.simulation.regions.body_life.disk_region import own_file_system
+from tests.simulation.regions.body_life.small_disks import MB, use_small_disks
 from tests.simulation.regions.sites import US
 
-MB = 10**6
 LARGE_BYTES, SMALL_BYTES = 600_000, 500_000
 SMALL_DISK = "2-disk-0"
 
 
 @pytest.fixture
-def sizes():
+def sizes(monkeypatch):
     """The bytes of each disk, by the name of its folder."""
-    return defaultdict(lambda: 6 * MB)
+    return use_small_disks(monkeypatch)
 
 
 @pytest.fixture
 def filled(region_with_disks, monkeypatch, sizes):
     """Starts a region with some objects."""
 
-    def disk_usage(path):
-        disk = next((p for p in (Path(path), *Path(path).parents) if "-disk-" in p.name), None)
-        if disk is None:
-            return large_disk(path)
-        used = sum(file.stat().st_size for file in disk.glob("*/[bp]*/??/*"))
-        return SimpleNamespace(total=sizes[disk.name], used=used, free=sizes[disk.name] - used)
-
     def start(*disks, count=12, size_bytes=LARGE_BYTES, goal=None):
         region = region_with_disks(*disks)
-        assert shutil.disk_usage is disk_usage
         for _ in range(count):
             region.put(size_bytes)
         if goal:
@@ -55,10 +43,7 @@ def filled(region_with_disks, monkeypatch, sizes):
         settle(region)
         return region
 
-    large_disk = storage_nodes.disk_usage
-    monkeypatch.setattr(storage_nodes, "disk_usage", disk_usage)
     monkeypatch.setattr(scheme_changes, "CHECKED_BYTES_MIN", 1)
-    monkeypatch.setattr(disk_reserve, "FULL_BYTES", 1000)
     # In this one thread, coding would wait for drops that cannot run meanwhile.
     monkeypatch.setattr(coding, "UNDROPPED_ROOM_SHARE", 1000)
     return start

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from replication.bodies.steps import piece_making
+from rs3gw.storage.core import erasure_code
 from tests.simulation.regions.body_life.piece_damage import flip, put_coded
 
 FORMAT_PAGE = Path(__file__).parents[2] / "docs/internals/piece-format.md"
@@ -72,15 +72,21 @@ def test_too_few_pieces_give_an_error_and_stay(region):
 
 
 @pytest.mark.parametrize("number", [0, 3], ids=["data", "parity"])
-def test_whole_copies_stay_while_a_piece_is_wrong_despite_its_sums(region, monkeypatch, number):
-    compute, faults = piece_making.compute, [number]
+def test_whole_copies_stay_while_a_piece_is_wrong_despite_its_sums(
+    region_with_disks, monkeypatch, number
+):
+    """The block goes wrong after the check in memory, so only reading it back can show that."""
+    encode, faults = erasure_code.encode_checked, [number]
 
-    def compute_wrongly(*arguments):
-        for blocks in compute(*arguments):
-            yield blocks | {faults.pop(): bytes(len(blocks[number]))} if faults else blocks
+    def encode_wrongly(*arguments):
+        blocks = encode(*arguments)
+        return blocks | {faults.pop(): bytes(len(blocks[number]))} if faults else blocks
 
-    monkeypatch.setattr(piece_making, "compute", compute_wrongly)
-    [key] = put_coded(region)
+    region = region_with_disks(4)
+    key = region.put()
+    monkeypatch.setattr(erasure_code, "encode_checked", encode_wrongly)
+    region.protect(disks=2)
+    region.wait_for_forms(large={2: 4}, small={})
     assert [name[64:68] for name in region.up[0].files("quarantine")] == [f".2.{number}"]
     with region.without(*(path.parents[3] for path in region.files(key)[1:3])):
         region.require_readable()

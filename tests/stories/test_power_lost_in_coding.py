@@ -99,7 +99,7 @@ def test_repair_keeps_the_last_pieces_and_goes_on(new_life, disks):
     assert calls > 8
 
 
-def test_write_to_a_lone_node_is_absent_or_on_two_disks(new_life):
+def test_write_to_a_lone_node_is_absent_or_on_three_disks(new_life):
     life, statuses = new_life((4,), COPIES), {}
 
     @life.power.counting()
@@ -111,7 +111,7 @@ def test_write_to_a_lone_node_is_absent_or_on_two_disks(new_life):
         was_cut = life.power.cut_during(partial(put, key, text), calls)
         if statuses.get(key) == 200 or life.region.s3("HEAD", key).status != 404:
             life.region.objects[key] = text.encode()
-            assert life.disks_to_lose(key) == 2, f"at call {calls}"
+            assert life.disks_to_lose(key) == 3, f"at call {calls}"
         if not was_cut:
             break
     assert calls > 8 and statuses[key] == 200
