@@ -7,7 +7,9 @@ import os
 from itertools import count
 
 import pytest
+from django.conf import settings
 
+from rs3gw.common import clock
 from rs3gw.storage.disks import blobs
 from tests.simulation.regions.body_life.client_writes import (
     SIZES,
@@ -58,8 +60,12 @@ def test_object_is_whole_or_absent_and_leftovers_are_collected(region, power):
     # Only a scrub finds a file that has its name, but not yet its row.
     for node in region.up:
         node.api("POST", "cluster/healing/jobs/", {"kind": "scrub"})
-    pass_grace_periods(region)
-    assert [write for write in absent if write.files()] == []
+    for _ in range(8):
+        if not (left := [write for write in absent if write.files()]):
+            break
+        clock.sleep(settings.RS3GW_BLOB_GRACE_SECONDS)
+        region.wait(4)
+    assert left == []
     wait_until_final(region, whole)
     region.require_readable()
 

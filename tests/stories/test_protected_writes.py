@@ -21,8 +21,10 @@ def test_answered_write_survives_a_further_disk(region_with_disks, unnoticed, la
     region = lone_node(region_with_disks, 4, 2)
     region.pull(*region.disks[:unnoticed])
     region.put_some()
-    assert [region.form(key) for key in region.objects] == [large, small] * 3
-    assert all(len(disks_with(region, key)) == len(region.files(key)) for key in region.objects)
+    for key, form in zip(region.objects, [large, small] * 3, strict=True):
+        # The write that finds the disks dead has stored some pieces by then.
+        assert region.form(key).items() >= form.items()
+        assert len(disks_with(region, key)) == sum(form.values())
     region.pull(region.disks[0])
     region.require_readable()
 
