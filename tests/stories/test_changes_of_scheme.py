@@ -1,6 +1,5 @@
 """A change of scheme begins only when it fits. The disks here are small, and files fill them."""
 
-
 import pytest
 
 from cluster.core.node import LABEL_DISKS
