@@ -60,7 +60,10 @@ def test_backlog_of_coding_is_counted_and_raises_no_alarm_at_first(region_with_d
     region.wait(2)
     with monkeypatch.context() as patch:
         patch.setattr(disk_workers, "work_on", lambda *_, **__: None)
-        region.put_some(2)
+        # Only beside dead disks does a write leave whole copies to the queue.
+        with region.without(*region.disks[:2]):
+            on(node, disk_probes.check_all)
+            region.put_some(2)
         region.wait()
         clock.sleep(60)
         found = node.api("GET", "protection")
