@@ -16,6 +16,7 @@ LINT_ENV := env RS3GW_SECRET_KEY=for-static-checks-only-0123456789abcdef RS3GW_D
 # The tiers of tests. The first is `testpaths` in pyproject.toml; tests/slow_suites.py lists the slow suites.
 IN_PROCESS := $(addprefix tests/,simulation mutants project fuzz integration property/cluster property/replication) \
 	$(addprefix tests/stories/test_,day_costs_its_changes.py many_buckets.py power_lost_in_coding.py trickle.py team_life.py) \
+	$(addprefix tests/stories/test_,bytes_written_once.py stored_copies_are_coded_once.py wrong_parity.py) \
 	--ignore-glob="tests/integration/s3/test_*.py"
 CI_SUITES := $(addprefix tests/,probe/one_node probe/shared_cluster probe/two_sites browser/short clients/from_pypi clients/from_elsewhere)
 # CI repeats these on PostgreSQL.
@@ -134,7 +135,7 @@ fuzz-api: setup .venv-schema/.installed ## fuzz the REST API from its OpenAPI sc
 crash: setup apt ## kill a node under load and in each operation, then check its data; SEED=n replays one
 	$(BIN)/python -m tests.crash.points $(if $(SEED),--seed $(SEED))
 	$(BIN)/python -m tests.crash.copies $(if $(SEED),--seed $(SEED))
-	EVERY_CUT=1 $(PYTEST) tests/stories/test_power_lost_in_coding.py
+	EVERY_CUT=1 $(PYTEST) tests/stories/test_power_lost_in_coding.py tests/stories/test_power_lost_in_writes.py
 	$(BIN)/python -m tests.crash.transfers $(if $(SEED),--seed $(SEED))
 	$(BIN)/python -m tests.crash.run --kills 200 --prove $(if $(SEED),--seed $(SEED))
 	$(BIN)/python -m tests.crash.run --kills 50 --database postgres $(if $(SEED),--seed $(SEED))

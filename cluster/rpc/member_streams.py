@@ -32,7 +32,7 @@ LIFETIME_SECONDS = 60.0
 OPEN_SECONDS_MAX = 2.0
 RETRY_SECONDS = 5.0
 # From one process to one member.
-STREAMS_MAX = 8
+STREAMS_MAX = 16
 RECEIVE_BYTES = 120 * 1024
 REQUESTS = Counter(
     "rs3gw_member_requests_total",

@@ -119,9 +119,9 @@ class RegionFull(StorageFull):
     )
 
     @classmethod
-    def of(cls, *, needed: int, with_room: int) -> "RegionFull":
+    def of(cls, *, needed: int, with_room: int, files: str = "copies") -> "RegionFull":
         return cls(
-            f"This region is full: there is room for {with_room} of {needed} copies of this "
+            f"This region is full: there is room for {with_room} of {needed} {files} of this "
             f"object. {cls._ADVICE}"
         )
 

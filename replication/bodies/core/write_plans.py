@@ -43,10 +43,10 @@ class Obstacles:
 
 
 class NoRoom(Exception):
-    """The region has room for only `fitting` of the `needed` files of a body."""
+    """The region has room for only `fitting` of the `needed` copies or pieces of a body."""
 
-    def __init__(self, *, fitting: int, needed: int) -> None:
-        self.fitting, self.needed = fitting, needed
+    def __init__(self, *, fitting: int, needed: int, files: str = "copies") -> None:
+        self.fitting, self.needed, self.files = fitting, needed, files
 
 
 def code_for(plan: Plan, size_bytes: int) -> int:
@@ -174,7 +174,9 @@ class WritePlanner:
             assert self.plan.pieces is not None and self.plan.pieces.scheme is not None
             scheme = self.plan.pieces.scheme
             fitting = sum(min(scheme.per_node, self._with_room(n, self.k)) for n in self._order)
-            raise NoRoom(fitting=min(fitting, scheme.pieces - 1), needed=scheme.pieces)
+            raise NoRoom(
+                fitting=min(fitting, scheme.pieces - 1), needed=scheme.pieces, files="pieces"
+            )
 
     def _require_room_for_copies(self, stored: Holdings) -> None:
         order, pieces = self._order, self.plan.pieces

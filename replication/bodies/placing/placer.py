@@ -81,7 +81,9 @@ class Placer:
         try:
             return planner.next_files(self.stored)
         except NoRoom as error:
-            raise RegionFull.of(needed=error.needed, with_room=error.fitting) from None
+            raise RegionFull.of(
+                needed=error.needed, with_room=error.fitting, files=error.files
+            ) from None
 
     def _may_keep_here(self, planner: WritePlanner) -> bool:
         if self.need.waits or not planner.takes_copy(self.own) or planner.is_alone:
