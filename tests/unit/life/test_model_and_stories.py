@@ -54,7 +54,7 @@ def test_drawn_and_written_stories_are_text_with_known_steps():
         for name, *words in map(str.split, story.lines):
             inspect.signature(feature_kit.STEPS[name]).bind(None, *words)
     taken = {line.split()[0] for story in drawn for line in story.lines}
-    assert feature_kit.STEPS.keys() - taken == {"install", "write_until_refused"}
+    assert feature_kit.STEPS.keys() - taken == {"install"}
     assert {len(story.installation.nodes()) for story in drawn} == {1, 2, 3, 4, 5}
 
 
