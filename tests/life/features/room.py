@@ -31,6 +31,7 @@ def fill(life, percent):
 def write_until_refused(life):
     """All that is accepted must come to have its protection."""
     only_if(life.is_calm and not life.procedures and not life.state(Fillers))
+    only_if(life.main.admin.get("overview")["storage"]["free_bytes"] < FILL_BYTES_MAX)
     life.disturb()
     for number in range(FILL_BYTES_MAX // FILLER_BYTES):
         life.state(Fillers).append(place := Place("plain", f"filler/{number}"))
