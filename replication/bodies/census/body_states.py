@@ -24,13 +24,14 @@ from replication.bodies.core.body_facts import (
 from replication.bodies.core.body_placement import Plan
 from replication.bodies.core.body_steps import Decision
 from replication.bodies.core.holdings import Holding
+from replication.bodies.core.write_plans import code_for
 from replication.models import OPEN_STATES, HealingItem, HealingJob, JobKind
 from rs3gw.common import clock, database
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.releases import Level
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.core.disk_states import DiskUse
-from rs3gw.storage.core.pieces import CODED_BYTES_MIN, WHOLE, Piece, piece_of
+from rs3gw.storage.core.pieces import WHOLE, Piece, piece_of
 from rs3gw.storage.disks import body_locations, disk_devices, disk_list
 from rs3gw.storage.disks.blobs import EMPTY_SHA256
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
@@ -185,9 +186,9 @@ def read(names: Sequence[str], view: View, reported: Reported | None = None) -> 
     for one in unsized:
         one.state.size_bytes = sizes.get(one.sha256, 0)
         one.state.is_small = 0 < one.state.size_bytes <= settings.RS3GW_INLINE_BODY_MAX_BYTES
-    if (plan := view.plan.pieces) and view.region.k > 1:
-        for one in (one for one in found if one.state.size_bytes >= CODED_BYTES_MIN):
-            one.state.slots = plan.slots(one.sha256)
+    for one in found:
+        if view.plan.pieces and code_for(view.plan, one.state.size_bytes) > 1:
+            one.state.slots = view.plan.pieces.slots(one.sha256)
     return found
 
 
