@@ -7,6 +7,7 @@ import shutil
 import pytest
 from hypothesis import HealthCheck, settings
 
+from rs3gw.common import clock
 from tests import background_calls
 from tests.cache_checks import checked_caches  # noqa: F401  (a fixture)
 from tests.environment import DATA_DIR
@@ -85,6 +86,13 @@ def _fresh_node(request):
         (DATA_DIR / name).unlink(missing_ok=True)
     for name in ("blobs", "pieces", "trash", "incoming", "s3-unneeded", "s3-deleting"):
         shutil.rmtree(DATA_DIR / name, ignore_errors=True)
+
+
+@pytest.fixture
+def lasting_caches(monkeypatch):
+    """Let no cache expire, so that a count of queries does not depend on the machine's speed."""
+    now = clock.monotonic()
+    monkeypatch.setattr(clock, "monotonic", lambda: now)
 
 
 @pytest.fixture

@@ -198,6 +198,7 @@ def test_alert_rules_are_previewed_edited_and_reset_to_defaults(console, later):
     assert selectors.get_rule("Disk75").title == "A disk fills up"
 
 
+@pytest.mark.usefixtures("lasting_caches")
 def test_firing_alerts_are_shown_with_constant_query_count(console, later):
     later(600, disk=95.0)
     assert "The disk of node-1 is 95 % full" in console.get("/admin/").content.decode()

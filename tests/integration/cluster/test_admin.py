@@ -19,6 +19,7 @@ def browser(client):
     return client
 
 
+@pytest.mark.usefixtures("lasting_caches")
 def test_node_list_uses_constant_number_of_queries(seeded, browser):
     seeded(*[f"node-{number}" for number in range(2, 12)])
     Node.objects.filter(node_id="node-3").update(liveness="failed")
@@ -46,6 +47,7 @@ def test_node_page_is_read_only_and_shows_history(seeded, browser, row_of):
     assert browser.get(reverse("admin:cluster_node_add")).status_code == 403
 
 
+@pytest.mark.usefixtures("lasting_caches")
 def test_state_history_has_its_own_list_page(seeded, browser):
     seeded("node-2")
 

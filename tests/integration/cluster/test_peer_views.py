@@ -184,6 +184,7 @@ def test_failed_node_with_new_disk_rejoins_only_with_higher_incarnation(caller, 
     assert state_of("node-2") is NodeState.ACTIVE
 
 
+@pytest.mark.usefixtures("lasting_caches")
 def test_heartbeat_between_synced_nodes_runs_no_queries(caller, active):
     caller.post("join", {"record": record("node-2", 3).to_json()})
     selectors.read_fresh_snapshot()
@@ -195,6 +196,7 @@ def test_heartbeat_between_synced_nodes_runs_no_queries(caller, active):
     assert len(queries) == 0
 
 
+@pytest.mark.usefixtures("lasting_caches")
 def test_gossip_between_synced_nodes_runs_no_queries(caller, active):
     caller.post("join", {"record": record("node-2", 3).to_json()})
     digest = selectors.read_fresh_snapshot().table.digest()

@@ -10,13 +10,9 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from cluster import selectors as cluster_selectors
-from replication.log.sending import throttling
-from replication.log.writes import member_backlog
 from replication.models import Lane
 from replication.regions.connections import region_writes
 from replication.regions.rules import rule_writes
-from rs3gw.common import cache
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 
@@ -112,14 +108,8 @@ def test_csp_of_every_page_forbids_external_and_inline_scripts(console):
         "admin:replication_registerrevision_changelist",
     ],
 )
-def test_number_of_queries_does_not_grow_with_the_rows(
-    console, make_events, park, region, name, monkeypatch
-):
-    # A slow machine would read these again in one of the two.
-    monkeypatch.setattr(cluster_selectors, "SNAPSHOT_SECONDS", 3600)
-    monkeypatch.setattr(throttling.cached_limits, "seconds", 3600)
-    monkeypatch.setattr(member_backlog.cached, "seconds", 3600)
-    monkeypatch.setattr(cache, "FRESH_SECONDS", 3600)
+@pytest.mark.usefixtures("lasting_caches")
+def test_number_of_queries_does_not_grow_with_the_rows(console, make_events, park, region, name):
     url = reverse(name)
     park(make_events(1))
     queries_of(console, url)

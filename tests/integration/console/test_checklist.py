@@ -140,6 +140,7 @@ def test_operator_sees_the_checklist_and_cannot_dismiss(client, node):
     assert client.post("/admin/checklist/dismiss/", {"item": "tls"}).status_code == 403
 
 
+@pytest.mark.usefixtures("lasting_caches")
 def test_checklist_takes_few_queries(bucket, region):
     copies = remote_copies.summary()
     with CaptureQueriesContext(connection) as captured:

@@ -99,8 +99,8 @@ def test_disk_space_is_not_reported_with_s3_body_store(members, console, setting
     assert console.get(reverse("admin:nodes")).status_code == 200
 
 
-def test_query_count_does_not_grow_with_nodes(members, console, monkeypatch):
-    monkeypatch.setattr(cluster, "SNAPSHOT_SECONDS", 60.0)
+@pytest.mark.usefixtures("lasting_caches")
+def test_query_count_does_not_grow_with_nodes(members, console):
     url = reverse("admin:nodes")
     console.get(url)
     counts = []

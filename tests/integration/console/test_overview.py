@@ -3,7 +3,6 @@
 import re
 from dataclasses import replace
 from datetime import timedelta
-from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -15,7 +14,6 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from cluster import selectors as cluster_selectors
 from cluster.models import Node
 from replication.log.core.link_report_format import ReportedLink
 from replication.log.sending import throttling
@@ -215,11 +213,9 @@ def test_rest_returns_link_history_of_last_hour(console, lane, make_events):
     assert console.get("/api/cluster/history/?seconds=1").status_code == 400
 
 
-def test_query_count_does_not_grow_with_links(console, region, make_events, park, monkeypatch):
+@pytest.mark.usefixtures("lasting_caches")
+def test_query_count_does_not_grow_with_links(console, region, make_events, park):
     """The map becomes a matrix on the way, and the table shows the worst links only."""
-    monkeypatch.setattr(cluster_selectors, "SNAPSHOT_SECONDS", 3600)
-    # No cache expires, however slow the machine is.
-    monkeypatch.setattr(clock, "monotonic", partial(float, clock.monotonic()))
 
     def cost():
         console.get("/admin/")

@@ -57,6 +57,7 @@ def test_backlog_is_that_of_slowest_member(bucket):
     assert member_backlog.read_backlog() == Backlog()
 
 
+@pytest.mark.usefixtures("lasting_caches")
 def test_backlog_is_queried_at_most_once_a_second(django_assert_num_queries):
     member_backlog.current()
     with django_assert_num_queries(0):

@@ -42,6 +42,7 @@ def lanes(settings):
     }
 
 
+@pytest.mark.usefixtures("lasting_caches")
 def test_lane_overview_counts_pending_events_in_few_queries(lanes, django_assert_max_num_queries):
     with django_assert_max_num_queries(7):
         found = {status.lane.destination: status for status in selectors.lanes_overview()}

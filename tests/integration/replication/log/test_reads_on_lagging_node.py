@@ -56,6 +56,7 @@ def lookup_count(what, outcome):
     return REGISTRY.get_sample_value("rs3gw_missing_asked_total", labels) or 0
 
 
+@pytest.mark.usefixtures("lasting_caches")
 def test_up_to_date_node_does_not_query_peers(region, others, bucket, django_assert_num_queries):
     is_up_to_date()
     assert read_repair.fetch_missing_key(bucket, "k") is False

@@ -149,6 +149,7 @@ def test_replica_matches_source_in_any_arrival_order(node):
             assert state_after(logged, records, at_once) == expected, (seed, at_once)
 
 
+@pytest.mark.usefixtures("lasting_caches")
 def test_new_objects_of_a_batch_are_written_together(node, django_assert_max_num_queries):
     bucket = bucket_writes.create_bucket(name="photos")
     for number in range(100):

@@ -45,6 +45,7 @@ def test_bucket_usage_is_shown_by_rest_and_metrics(bucket, put_object, console):
     assert 'rs3gw_bucket_size_bytes{bucket="photos"} 30.0' in metrics
 
 
+@pytest.mark.usefixtures("lasting_caches")
 def test_page_query_count_is_constant(
     bucket, region, put_object, console, django_assert_max_num_queries
 ):

@@ -52,6 +52,7 @@ def url_of(action, *args):
     return reverse(f"admin:{NAME}_{action}", args=args)
 
 
+@pytest.mark.usefixtures("lasting_caches")
 def test_rule_list_shows_status_and_pauses_rules(console, rule, put_object, bucket):
     ensure_lanes()
     put_object(bucket, "logs/a")
@@ -64,8 +65,7 @@ def test_rule_list_shows_status_and_pauses_rules(console, rule, put_object, buck
         with CaptureQueriesContext(connection) as queries:
             page = console.get(url_of("changelist")).content.decode()
         query_counts.append(len(queries))
-    # A cache may expire in between, but no rule costs a query.
-    assert query_counts[1] - query_counts[0] < 6
+    assert query_counts[1] == query_counts[0]
     assert "The key starts with “logs/”" in page
     assert "Copying, " in page
     told = console.post(url_of("steer", rule.pk, "pause"), follow=True).content.decode()

@@ -90,6 +90,7 @@ def queries_of(client, url):
     return len(captured), answer.content.decode()
 
 
+@pytest.mark.usefixtures("lasting_caches")
 def test_query_count_does_not_grow_with_events(console, make_events, park, monkeypatch):
     addresses = (
         "/admin/events/",

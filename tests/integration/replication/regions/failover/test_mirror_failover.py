@@ -199,6 +199,7 @@ def test_promoting_second_standby_needs_force_and_reports_conflict(pair):
     assert (mirror_reports.split_brain_warnings(), pair.writable(WEST)) == ([], set())
 
 
+@pytest.mark.usefixtures("lasting_caches")
 def test_failover_plan_query_count_is_independent_of_bucket_count(pair):
     def cost():
         with pair.at(WEST), CaptureQueriesContext(connection) as queries:

@@ -1,5 +1,7 @@
 """The rules of a mirror, and the buckets that they cannot copy."""
 
+import pytest
+
 from replication.regions.mirrors import mirror_rules
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
@@ -143,6 +145,7 @@ def test_new_main_region_mirrors_its_buckets_back(regions):
     assert (us.get("photos/a"), us.get("later/a")) == ("", "")
 
 
+@pytest.mark.usefixtures("lasting_caches")
 def test_mirror_rules_are_created_in_batches_and_idle_check_is_cheap(
     regions, django_assert_max_num_queries
 ):
