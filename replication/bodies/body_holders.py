@@ -117,6 +117,13 @@ def current_plan() -> Plan:
     return known[2]
 
 
+def plan_if_alone(node_id: str, goal: Goal, piece_map: StoredMap | None) -> Plan:
+    """Return the plan of this node's disks alone, without a table of members."""
+    own = NodeView(node_id=node_id, disks=disk_labels.parse(conf.disks_label()))
+    factor = settings.RS3GW_REPLICATION_FACTOR
+    return PlanInputs((own,), StoredMap(), factor, goal, piece_map or StoredMap()).plan()
+
+
 def replication_factor(plan: Plan | None = None) -> int:
     """Return how many members get a whole copy of a body; 0 for all."""
     plan = plan or current_plan()
@@ -164,15 +171,15 @@ def current_inputs() -> PlanInputs:
         if node.is_counted or (node.node_id in stored.sizes and node.lifecycle != Lifecycle.LEFT)
     )
     goal, stored_pieces = protection_goal(), stored_piece_map() or StoredMap()
-    if stored_pieces.admitted and not all_heed_admissions():
+    if stored_pieces.admitted and has_member_of_0_4_0():
         stored_pieces = replace(stored_pieces, admitted=None)
     return PlanInputs(nodes, stored, settings.RS3GW_REPLICATION_FACTOR, goal, stored_pieces)
 
 
 @fallback_for(Level.V0_4_0)
-def all_heed_admissions() -> bool:
-    """0.4.0 begins every change at once, and all nodes must want the same files."""
-    return not cluster_selectors.nodes_below(Level.V0_5_0)
+def has_member_of_0_4_0() -> bool:
+    """That release begins each change of the protection at once, and makes its own pieces."""
+    return bool(cluster_selectors.nodes_below(Level.V0_5_0))
 
 
 def _view_of(node: NodeInfo, snapshot: Snapshot, maintained: Collection[str]) -> NodeView:

@@ -33,7 +33,7 @@ from replication.bodies.body_endpoints import (
 )
 from replication.bodies.core import body_spans, encrypted_streams
 from replication.bodies.core.encrypted_streams import BrokenStream
-from replication.bodies.placing import arriving_bodies, own_files
+from replication.bodies.placing import arriving_bodies, file_stream, own_files, stored_bodies
 from replication.bodies.transfers import span_streams
 from replication.bodies.transfers.stream_encoding import link_keys
 from replication.log.core.batch_encoding import (
@@ -93,11 +93,6 @@ _RANGE = re.compile(r"^bytes=([0-9]{1,18})-([0-9]{1,18})$")
 _apply_slots = threading.BoundedSemaphore(settings.RS3GW_APPLY_QUEUE_MAX)
 # A forwarded body takes as long as its client, so only a few threads may receive one.
 _forward_slots = threading.BoundedSemaphore(settings.RS3GW_PEER_THREADS // 4)
-_FROM_REGION = span_streams.FinalForm(
-    applies=arriving_bodies.has_final_form_at_once,
-    stage=partial(arriving_bodies.receive_stored, is_accepted=False),
-    is_stored=lambda body: not wanted_bodies.from_region(dict([body])),
-)
 
 
 class NotFound(RequestRefused):
@@ -234,7 +229,9 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
             n for n, size in sizes.items() if n in lacking or wanted_bodies.from_member(n, size)
         ]
     else:
-        wanted = list(lacking.union(wanted_bodies.from_region(sizes)))
+        # A member that hangs must not hold up the other region. At worst, a body comes twice.
+        absent = stored_bodies.absent_from_region(sizes.items(), file_stream.OVERDUE_SECONDS)
+        wanted = list(lacking.union(name for name, _ in absent))
     for sha256 in set(sizes).difference(wanted, must_take):
         # The upload may take hours, and until it ends nothing keeps the collector away.
         blobs.reset_age(sha256)
@@ -355,7 +352,7 @@ def spans(request: SignedRequest) -> HttpResponseBase:
             write_room.require_room(max(new))
         keys = [] if sender.is_member() else list(link_keys(sender.region))
         chunks = iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
-        final = None if sender.is_member() else _FROM_REGION
+        final = None if sender.is_member() else arriving_bodies.PUSHED_BY_REGION
         return _storing_response(partial(span_streams.store, named, chunks, keys, final))
     if sender.is_member() and request.method == "GET":
         content = span_streams.encode(named, span_streams.read_locally, None)

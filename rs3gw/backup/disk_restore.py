@@ -1,7 +1,7 @@
-"""Puts the bodies of a backup on this node's disks, while the database is being replaced."""
+"""Prepares this node's disks for a restore, and finds the files that they still have."""
 
 import os
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
@@ -13,10 +13,10 @@ from replication.repair.protection import protection_goal
 from rs3gw.common import node_confirmation
 from rs3gw.storage.core import pieces
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
-from rs3gw.storage.disks import blobs, body_locations, body_upkeep, disk_list, disk_probes
+from rs3gw.storage.core.pieces import Piece
+from rs3gw.storage.disks import body_locations, body_upkeep, disk_list, disk_probes
 from rs3gw.storage.disks.body_folders import Folder, disk_folder, working_folders
-from rs3gw.storage.disks.incoming_files import folders_for_writing
-from rs3gw.storage.errors import DiskError, StorageFull
+from rs3gw.storage.errors import DiskError
 
 
 @contextmanager
@@ -99,13 +99,21 @@ class SurvivingFiles:
     def can_read(self, sha256: str) -> bool:
         if _is_intact(body_locations.search_unindexed(sha256), sha256):
             return True
-        if self._prefix != sha256[:2]:
-            self._prefix, self._pieces = sha256[:2], _list_pieces(sha256[:2])
-        found = self._pieces.get(sha256, {})
-        # Without a goal, nothing repairs pieces. The cache does not know the restored rows yet.
-        if not found or protection_goal.GOALS.read(protection_goal.NAME) is None:
+        found = self._pieces_of(sha256)
+        # Without a goal, nothing repairs pieces.
+        if not found or protection_goal.read_uncached() is None:
             return False
         return sha256 in body_search.readable_from(n for n in found if _is_intact(found[n], n))
+
+    def disks_of(self, sha256: str) -> dict[Piece, str]:
+        """Return where files of a body lie, intact or not."""
+        found = {**self._pieces_of(sha256), sha256: body_locations.search_unindexed(sha256)}
+        return {pieces.piece_of(name): folder.id for name, folder in found.items() if folder}
+
+    def _pieces_of(self, sha256: str) -> dict[str, Folder]:
+        if self._prefix != sha256[:2]:
+            self._prefix, self._pieces = sha256[:2], _list_pieces(sha256[:2])
+        return self._pieces.get(sha256, {})
 
 
 def _list_pieces(prefix: str) -> dict[str, dict[str, Folder]]:
@@ -120,21 +128,3 @@ def _list_pieces(prefix: str) -> dict[str, dict[str, Folder]]:
 def _is_intact(folder: Folder | None, name: str) -> bool:
     reading = None if folder is None else body_upkeep.verify_in_folder(folder, name)
     return reading is not None and not reading.problem
-
-
-def stage(sha256: str, chunks: Iterable[bytes]) -> blobs.StagedBody:
-    """Receive a body, if possible on the disk that has a damaged file of it."""
-    folders, holder = folders_for_writing(sha256), body_locations.search_unindexed(sha256)
-    if holder is not None:
-        folders.sort(key=lambda folder: folder.id != holder.id)
-    return blobs.stage_raw(chunks, folders=folders)
-
-
-def install(body: blobs.StagedBody) -> None:
-    """Like `StagedBody.install`, without a row: the backup's tables are not migrated yet."""
-    if body.temporary is not None and body.folder is not None:
-        try:
-            blobs.move_into_place(body.folder, body.temporary, body.sha256_hex)
-        except OSError as error:
-            body.discard()
-            raise StorageFull.because("The body cannot be moved into place", error) from error

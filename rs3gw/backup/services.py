@@ -41,12 +41,13 @@ from rs3gw.backup.core.backup_format import (
     read,
 )
 from rs3gw.backup.core.backup_names import SUFFIX
+from rs3gw.backup.restored_bodies import RestoredBodies
 from rs3gw.common import clock, connection_guard, data_location, identity, ids, node_confirmation
 from rs3gw.common.identity import Identity
 from rs3gw.common.private_file import sync_directory, write_durably
 from rs3gw.s3.tiers import reading
 from rs3gw.s3.tiers.errors import EndpointFailed
-from rs3gw.storage import clock_shards, rows
+from rs3gw.storage import clock_shards
 from rs3gw.storage.core import body_name_set, pieces
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.disks import (
@@ -59,7 +60,7 @@ from rs3gw.storage.disks import (
     s3_bodies,
 )
 from rs3gw.storage.disks.body_folders import DIRECTORIES, PREFIXES, Wait, data_folder
-from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable
+from rs3gw.storage.errors import DiskUnavailable
 from rs3gw.storage.models import ClockShard
 
 READ_BYTES = 1024 * 1024
@@ -335,7 +336,7 @@ class _Restorer(Consumer):
     loader: tables.Loader
 
     def __init__(self, stack: ExitStack) -> None:
-        self._stack, self._files = stack, disk_restore.SurvivingFiles()
+        self._stack = stack
         self.garbage: dict[str, float] = {}
 
     def on_manifest(self, manifest: Mapping[str, Any]) -> None:
@@ -345,6 +346,7 @@ class _Restorer(Consumer):
         if has_index(manifest) and not manifest["has_bodies"]:
             disk_restore.require_surviving_disks(str(manifest["node_id"]), manifest["disks"])
         self._stack.enter_context(disk_restore.prepared_disks(str(manifest["node_id"])))
+        self._bodies = RestoredBodies(str(manifest["node_id"]))
         models = tables.migrate_to_backup_schema(manifest["tables"])
         self._stack.enter_context(transaction.atomic())
         self.loader = tables.Loader(has_index=has_index(manifest), models_of=models)
@@ -358,27 +360,10 @@ class _Restorer(Consumer):
 
     def on_body(self, sha256: str, chunks: Iterable[bytes]) -> None:
         # Stored before 807d75d1: a backup may have the files of deleted objects too.
-        if not body_references.is_referenced(sha256) or self._files.can_read(sha256):
+        if body_references.is_referenced(sha256) and not self._bodies.is_on_disks(sha256):
+            self._bodies.store(sha256, chunks)
+        else:
             deque(chunks, maxlen=0)
-            return
-        body = disk_restore.stage(sha256, chunks)
-        if body.inline is not None:
-            rows.upsert_inline(sha256, body.inline)
-        # The original may still use its S3 body store, so nothing is written there yet.
-        if (
-            body.inline is None
-            and settings.RS3GW_BODY_STORE == "s3"
-            and _is_in_s3_body_store(sha256)
-        ):
-            body.discard()
-        disk_restore.install(body)
-
-
-def _is_in_s3_body_store(sha256: str) -> bool:
-    try:
-        return s3_bodies.is_intact(sha256)
-    except BodyStoreDown:
-        return False
 
 
 def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:

@@ -6,7 +6,6 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from django.conf import settings
 
-from replication.bodies.transfers.transfer_locks import LARGE_BODY_BYTES_MIN
 from replication.log.writes import new_bodies
 from rs3gw.common import crowd
 from rs3gw.s3 import ignored_headers, quota_checks
@@ -17,6 +16,7 @@ from rs3gw.storage.core import checksums
 from rs3gw.storage.disks import blobs
 
 READ_BYTES = 256 * 1024
+LARGE_BODY_BYTES_MIN = 4 * 2**20
 DOCUMENT_BYTES_MAX = 2 * 2**20
 CHECKSUM_PREFIX = "x-amz-checksum-"
 CHECKSUM_HEADERS = {f"{CHECKSUM_PREFIX}{name}": name for name in checksums.ALGORITHMS}

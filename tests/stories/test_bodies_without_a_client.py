@@ -1,10 +1,14 @@
-"""The bodies of a mirror and of a restore are stored as pieces while they arrive."""
+"""The bodies of a mirror and of a restore get their final form while they arrive."""
 
+import io
+import shutil
 from pathlib import Path
 
 import pytest
 
-from rs3gw.backup import scheduling
+from replication.bodies import member_room
+from replication.bodies.core.node_room import Room
+from rs3gw.backup import scheduling, services
 from rs3gw.backup.region import object_restore, trial_restore
 from rs3gw.backup.scheduled_run import Run
 from tests.simulation.regions.body_life.client_writes import (
@@ -13,9 +17,9 @@ from tests.simulation.regions.body_life.client_writes import (
     each_layout,
     one_of_each,
 )
-from tests.simulation.regions.body_life.coded_regions import pass_grace_periods
+from tests.simulation.regions.body_life.coded_regions import pass_grace_periods, replace_by_one_node
 from tests.simulation.regions.body_life.file_watch import watched_files
-from tests.simulation.regions.sites import EU
+from tests.simulation.regions.sites import BACKUP_KEY, EU
 
 
 def require_written_once(touches, writes):
@@ -30,10 +34,8 @@ def require_written_once(touches, writes):
     assert not any(Path(path).exists() for path in gathered)
 
 
-@pytest.mark.parametrize("disks", [LONE_NODE, THREE_NODES], ids=["1 node", "3 nodes"])
-def test_mirror_stores_older_and_new_bodies_as_pieces(region, disks):
-    standby = region.empty_neighbour(*disks)
-    standby.protect(disks=2)
+def mirror_to(standby, region):
+    """Return writes from before and after the mirror began, and the touches at the standby."""
     standby.wait(3)
     token = region.up[0].api("POST", "mirrors/invite")["token"]
 
@@ -53,11 +55,52 @@ def test_mirror_stores_older_and_new_bodies_as_pieces(region, disks):
         wait_until_mirrored()
     for write in writes:
         write.region = standby
-    require_written_once([touch for touch in touches if f"/{EU}/" in touch.path], writes)
     region.stop(region.up[0])
     standby.objects = region.objects
+    return writes, [touch for touch in touches if f"/{EU}/" in touch.path]
+
+
+@pytest.mark.parametrize("disks", [LONE_NODE, THREE_NODES], ids=["1 node", "3 nodes"])
+def test_mirror_stores_older_and_new_bodies_as_pieces(region, disks):
+    standby = region.empty_neighbour(*disks)
+    standby.protect(disks=2)
+    writes, touches = mirror_to(standby, region)
+    require_written_once(touches, writes)
     with standby.without(*standby.disks[:2]):
         standby.require_readable()
+
+
+def test_mirror_stores_copies_only_on_their_holders(region):
+    standby = region.empty_neighbour(1, 1, 1, 1)
+    standby.protect(disks=1, nodes=1, copies_only=True)
+    writes, touches = mirror_to(standby, region)
+    assert {len(write.files()) for write in writes} == {2}
+    named = {path for action, path in touches if action == "name"}
+    assert named == {str(path) for write in writes for path in write.files()}
+    standby.require_readable()
+
+
+@pytest.mark.parametrize("has_room", [True, False])
+def test_backup_file_is_restored_as_pieces_if_all_of_them_fit(region, has_room, monkeypatch):
+    writes = [write.send().publish() for write in one_of_each(region)]
+    with region.up[0].entered():
+        services.create(backup := io.BytesIO(), BACKUP_KEY, has_bodies=True, has_index=True)
+    node = replace_by_one_node(region)
+    for disk in node.disks:
+        shutil.rmtree(disk)
+    with watched_files() as touches, monkeypatch.context() as patch:
+        if not has_room:
+            patch.setattr(member_room, "room_on", lambda _: Room(2**20, 2**30))
+        node.restore(backup.getvalue())
+        node.start()
+    if has_room:
+        region.wait(3)
+        require_written_once(touches, writes)
+        with region.without(*region.disks[:2]):
+            region.require_readable()
+    else:
+        assert {len(write.files()) for write in writes} == {1}
+        region.require_readable()
 
 
 @each_layout

@@ -71,6 +71,19 @@ def test_async_write_keeps_a_copy_on_its_node_and_ends_as_pieces(region):
     region.require_readable()
 
 
+def test_async_copies_are_written_once_on_their_holders(region_with_disks):
+    region = region_with_disks(1, 1, 1)
+    writes = one_of_each(region)
+    with watched_files() as touches:
+        for write in writes:
+            write.send().publish()
+        region.wait(3)
+    written, named = ({one.path for one in touches if one.action == a} for a in ("write", "name"))
+    assert len(written) == len({path for path in named if "/trash/" not in path})
+    assert {write.survives("node") for write in writes} == {1}
+    assert not region.temporary_files()
+
+
 @three_nodes
 def test_async_write_is_answered_while_all_other_nodes_are_down(region):
     first, *others = region.nodes

@@ -149,9 +149,9 @@ def test_higher_replication_factor_waits_for_room(filled, sizes, settings):
 
 @pytest.mark.parametrize("is_upgrade", [False, True])
 def test_disks_that_turn_out_to_be_one_keep_their_code(filled, monkeypatch, is_upgrade):
-    monkeypatch.setattr(body_holders, "all_heed_admissions", lambda: not is_upgrade)
+    monkeypatch.setattr(body_holders, "has_member_of_0_4_0", lambda: is_upgrade)
     region = filled(4, goal={"disks": 2})
-    monkeypatch.setattr(body_holders, "all_heed_admissions", lambda: True)
+    monkeypatch.setattr(body_holders, "has_member_of_0_4_0", lambda: False)
     monkeypatch.setattr(
         disk_probes, "space_at", lambda p: own_file_system(str(p).replace("-disk-3", "-disk-2"))
     )
@@ -165,7 +165,7 @@ def test_disks_that_turn_out_to_be_one_keep_their_code(filled, monkeypatch, is_u
 
 @pytest.mark.parametrize(("goal", "form"), [({}, {2: 4}), ({"nodes": 0}, {4: 6})])
 def test_region_that_an_unchecked_change_has_filled_gets_out(filled, monkeypatch, goal, form):
-    monkeypatch.setattr(body_holders, "all_heed_admissions", lambda: False)
+    monkeypatch.setattr(body_holders, "has_member_of_0_4_0", lambda: True)
     region = filled(5, count=14, goal={"disks": 2})
     region.join(1)
     region.wait(6)
@@ -177,7 +177,7 @@ def test_region_that_an_unchecked_change_has_filled_gets_out(filled, monkeypatch
         assert failed_disks_survived(region) >= 2
         return all(region.form(key) == form for key in region.objects)
 
-    monkeypatch.setattr(body_holders, "all_heed_admissions", lambda: True)
+    monkeypatch.setattr(body_holders, "has_member_of_0_4_0", lambda: False)
     for node in region.nodes:
         region.start(node)
     region.wait_for(is_out, ticks=60)
@@ -187,12 +187,12 @@ def test_region_that_an_unchecked_change_has_filled_gets_out(filled, monkeypatch
 
 
 def test_full_region_that_has_reached_its_protection_keeps_it(filled, monkeypatch, sizes):
-    monkeypatch.setattr(body_holders, "all_heed_admissions", lambda: False)
+    monkeypatch.setattr(body_holders, "has_member_of_0_4_0", lambda: True)
     region = filled(5, 1, count=8, goal={"disks": 2})
     region.put(LARGE_BYTES)
     region.wait(2)
     before = all_files(region)
-    monkeypatch.setattr(body_holders, "all_heed_admissions", lambda: True)
+    monkeypatch.setattr(body_holders, "has_member_of_0_4_0", lambda: False)
     for node in region.nodes:
         region.start(node)
     region.wait(3)

@@ -28,7 +28,6 @@ from replication.bodies.core.write_plans import code_for
 from replication.models import OPEN_STATES, HealingItem, HealingJob, JobKind
 from rs3gw.common import clock, database
 from rs3gw.common.prepared_query import prepared
-from rs3gw.common.releases import Level
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.core.pieces import WHOLE, Piece, piece_of
@@ -166,7 +165,7 @@ def _region_state(plan: Plan) -> RegionState:
         node_copies=plan.pieces.node_copies,
         k=plan.pieces.scheme.k if plan.pieces.scheme else 1,
         devices=member_room.own_devices(),
-        all_take_pieces=not cluster_selectors.nodes_below(Level.V0_5_0),
+        all_take_pieces=not body_holders.has_member_of_0_4_0(),
     )
 
 

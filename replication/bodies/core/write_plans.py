@@ -90,7 +90,7 @@ class WritePlanner:
                 self._require_room_for_pieces(stored)
             if self.is_safe(stored):
                 return {}
-        copies = self._copies(stored)
+        copies = self.copies(stored)
         if not file_sets.are_held(copies, stored) or not self._is_whole(copies):
             self._require_room_for_copies(stored)
         return copies if file_sets.missing_from(copies, stored) else {}
@@ -148,7 +148,9 @@ class WritePlanner:
 
         return stand_ins.planned(stand_ins.present(seated, stored), stored, fitting)
 
-    def _copies(self, stored: Holdings) -> Files:
+    def copies(self, stored: Holdings) -> Files:
+        """Return the body's set of whole copies, as far as the obstacles allow."""
+
         def fitting(node: str) -> int:
             return max(self._usable(node, 1), disks_with_code(stored.get(node, ()), 1))
 

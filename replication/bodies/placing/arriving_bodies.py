@@ -19,7 +19,7 @@ from replication.bodies import awaited_objects, body_holders, body_reads, write_
 from replication.bodies.core import file_sets, holdings, write_plans
 from replication.bodies.core.file_sets import Files
 from replication.bodies.core.write_plans import CopyRule, WritePlanner
-from replication.bodies.placing import planners
+from replication.bodies.placing import planners, stored_bodies
 from replication.bodies.placing.file_stream import FileStream
 from replication.bodies.placing.placer import ROUNDS_MAX, Placer
 from replication.bodies.placing.planners import Need
@@ -79,35 +79,61 @@ def receive(
 
 
 def receive_stored(body: Body, chunks: Iterable[bytes], *, is_accepted: bool) -> StagedBody:
-    """Like `blobs.stage_raw`, for a body from another region or a backup; check its hash."""
-    if not has_final_form_at_once(body[1]):
-        return blobs.stage_raw(chunks, expected_bytes=body[1])
-    need = partial(planners.need_without_client, is_accepted=is_accepted)
+    """Like `blobs.stage_raw`, for a body from another region or a backup; check its hash.
+
+    Its size is 0 if that is not known.
+    """
     stage = partial(blobs.stage_raw, chunks, expected_bytes=body[1])
+    if (body[1] and body_reads.is_inline(body[1])) or _has_one_place():
+        return stage()
+    need = partial(planners.need_without_client, is_accepted=is_accepted)
     return Arrival(need, body[1], body[0]).stage(stage)
 
 
-def restore(body: Body, chunks: Iterable[bytes]) -> None:
+def restore(body: Body, chunks: Iterable[bytes], *, is_accepted: bool = True) -> None:
     """Store a body from a backup or a storage class; raises `BodyMismatch` or `StorageError`."""
-    staged = receive_stored(body, chunks, is_accepted=True)
+    staged = receive_stored(body, chunks, is_accepted=is_accepted)
     span_streams.install(span_streams.checked(body[0], staged))
 
 
-def has_final_form_at_once(size_bytes: int) -> bool:
-    """Return False for a body without a client that is simply stored here, and copied later."""
-    if body_reads.is_inline(size_bytes) or _has_one_place():
+def restore_absent(bodies: Collection[Body], *, is_accepted: bool = True) -> None:
+    """Bring the large bodies of a version back from wherever it was moved, for a new version."""
+    for sha256, _ in bodies:
+        blobs.reset_age(sha256)
+    large = [body for body in bodies if not body_reads.is_inline(body[1])]
+    for body in stored_bodies.absent_from_region(large):
+        restore(body, body_reads.read_body_range(*body, 0, body[1]), is_accepted=is_accepted)
+
+
+def _needs_placer(body: Body) -> bool:
+    return not body_reads.is_inline(body[1]) and not _has_one_place()
+
+
+def _needs_placer_before_event(body: Body) -> bool:
+    """If a whole copy belongs here, it comes first, as with an `async` write."""
+    if not _needs_placer(body):
         return False
-    return planners.code_for(size_bytes) > 1 or _is_only_taker()
+    is_one_copy = planners.copies_of(body).get(identity.load().node_id) == [WHOLE]
+    return planners.code_for(body[1]) > 1 or not is_one_copy
+
+
+def _is_in_region(body: Body) -> bool:
+    return not stored_bodies.absent_from_region([body])
+
+
+# For the bodies that another region sends before their events, and for lost ones that it returns.
+PUSHED_BY_REGION = span_streams.FinalForm(
+    _needs_placer_before_event, partial(receive_stored, is_accepted=False), _is_in_region
+)
+PULLED_FROM_REGION = span_streams.FinalForm(
+    _needs_placer, partial(receive_stored, is_accepted=True), _is_in_region
+)
 
 
 def _has_one_place() -> bool:
     plan = body_holders.current_plan().pieces
     has_choice = plan and plan.copies > 1 and plan.disk_counts.get(identity.load().node_id, 0) > 1
-    return not has_choice and _is_only_taker()
-
-
-def _is_only_taker() -> bool:
-    return write_room.taker_ids() in ([], [identity.load().node_id])
+    return not has_choice and write_room.taker_ids() in ([], [identity.load().node_id])
 
 
 class Arrival:
@@ -222,7 +248,7 @@ class Arrival:
         if self not in _in_memory or files == write_plans.only_here(self.placer.own):
             return False
         is_certain = bool(self._sha256) or not planner.depends_on_hash()
-        return is_certain and not planners.has_member_of_0_4_0()
+        return is_certain and not body_holders.has_member_of_0_4_0()
 
     def _place_for_spool(self, planner: WritePlanner) -> Files:
         """Return this node, or else the member with the most room."""
@@ -235,7 +261,7 @@ class Arrival:
         planner = self._planner(self._sha256 or "0" * 64)
         # It raises the error for a full region.
         self.placer.next_files(planner)
-        if planners.has_member_of_0_4_0() and not self._place_for_spool(planner):
+        if body_holders.has_member_of_0_4_0() and not self._place_for_spool(planner):
             return StorageFull(NO_STAND_IN_OF_0_4_0)
         return self.placer.refusal(planner)
 

@@ -30,6 +30,8 @@ OVERDUE_SECONDS = 2.0
 OVERDUE_BYTES_PER_SECOND = 8 * 2**20
 # A node that the write cannot do without gets the write's timeout, plus the time of its bytes.
 BYTES_PER_SECOND_MIN = 2**20
+# The longest wait for one segment if no client waits. A silent member fails much earlier.
+PATIENT_SECONDS_MAX = 900.0
 # How many segments are under way to a member. A longer line needs more to stay busy.
 SEGMENTS_UNDER_WAY, SEGMENTS_UNDER_WAY_IF_FAR = 2, 8
 NEAR_SECONDS_MAX = 0.015
@@ -71,7 +73,8 @@ class FileStream:
     Args:
         terms: For each node. All have the same `name`.
         is_named: That name is the body's hash.
-        may_give_up: Says whether the write can do without these nodes.
+        may_give_up: Says whether the write can do without these nodes. None to wait for all,
+            also on a narrow or broken line.
     """
 
     def __init__(
@@ -81,7 +84,7 @@ class FileStream:
         *,
         expected_bytes: int,
         is_named: bool,
-        may_give_up: Callable[[Collection[str]], bool],
+        may_give_up: Callable[[Collection[str]], bool] | None,
     ) -> None:
         self.shares = [Share(node, terms[node], own, own) for node, own in files.items()]
         for share in self.shares:
@@ -89,7 +92,7 @@ class FileStream:
         name = self.shares[0].terms.name if is_named else secrets.token_hex(8)
         self._cutter = Cutter({p for own in files.values() for p in own}, name, expected_bytes)
         self._own, self._may_give_up = identity.load().node_id, may_give_up
-        self.k = self._cutter.k
+        self.k, self._is_line_narrow = self._cutter.k, False
         # No file is in place before this time.
         self.ended_at = clock.monotonic()
 
@@ -115,7 +118,9 @@ class FileStream:
         """Return when the nodes have created their files, and are not far behind with the rest."""
         segment = self._cutter.cut(chunks)
         self._write(segment)
-        self._wait(_under_way_max if segment.offset else lambda _: 0, segment.size_bytes)
+        began_at = clock.monotonic()
+        self._wait(self._under_way_max if segment.offset else lambda _: 0, segment.size_bytes)
+        self._is_line_narrow = clock.monotonic() - began_at > OVERDUE_SECONDS
 
     def finish(self, chunks: Sequence[Block], sha256: str) -> None:
         """Send the last bytes, and wait until the nodes have their files in place."""
@@ -144,7 +149,9 @@ class FileStream:
             if share.node_id == self._own:
                 own = share, request
             else:
-                share.under_way.append(member_files.start_write(share.node_id, request))
+                is_patient = self._may_give_up is None
+                sent = member_files.start_write(share.node_id, request, is_patient=is_patient)
+                share.under_way.append(sent)
         if own:
             began_at = clock.monotonic()
             own[0].take(own_files.write(own[1]))
@@ -154,13 +161,13 @@ class FileStream:
         """Wait until no node has more segments under way than it is allowed."""
         for share in self.shares:
             share.patience_seconds += size_bytes * len(share.pieces) / OVERDUE_BYTES_PER_SECOND
-        seconds_max = seconds_max_for(size_bytes)
+        seconds_max = seconds_max_for(size_bytes) if self._may_give_up else PATIENT_SECONDS_MAX
         late = self._behind(allowed)
         while late:
             database.release_connections()
             began_at, patience = clock.monotonic(), min(one.patience_seconds for one in late)
             has_answer = _wait_for_any(late, min(patience, seconds_max))
-            if not has_answer and not self._may_give_up([share.node_id for share in late]):
+            if not has_answer and not self._can_do_without(late):
                 has_answer = _wait_for_any(late, seconds_max - patience)
             if not has_answer:
                 for share in late:
@@ -172,6 +179,14 @@ class FileStream:
             if not late and len(self.shares) > 1:
                 for share in last:
                     share.patience_seconds -= waited_seconds
+
+    def _can_do_without(self, shares: Sequence[Share]) -> bool:
+        return bool(self._may_give_up and self._may_give_up([share.node_id for share in shares]))
+
+    def _under_way_max(self, node_id: str) -> int:
+        """That is while the next segment arrives, which is then sent too."""
+        needs_more = not self._is_line_narrow and not is_near(node_id)
+        return (SEGMENTS_UNDER_WAY_IF_FAR if needs_more else SEGMENTS_UNDER_WAY) - 1
 
     def _behind(self, allowed: Callable[[str], int]) -> list[Share]:
         for share in self.shares:
@@ -210,11 +225,6 @@ def seconds_max_for(size_bytes: int) -> float:
 def _wait_for_any(shares: Sequence[Share], seconds: float) -> bool:
     oldest = [share.under_way[0] for share in shares]
     return bool(wait(oldest, max(0.0, seconds), FIRST_COMPLETED).done)
-
-
-def _under_way_max(node_id: str) -> int:
-    """That is while the next segment arrives, which is then sent too."""
-    return (SEGMENTS_UNDER_WAY if is_near(node_id) else SEGMENTS_UNDER_WAY_IF_FAR) - 1
 
 
 def is_near(node_id: str) -> bool:

@@ -17,9 +17,14 @@ from replication.bodies.body_endpoints import BLOB_PATH, WANTED_BODIES, OfferedB
 from replication.bodies.core import holdings
 from replication.bodies.core.holdings import Holding, Report
 from replication.bodies.placing import file_endpoints, own_files
-from replication.bodies.placing.file_endpoints import KEEP_FILES, WRITE_FILES, SegmentWrite
+from replication.bodies.placing.file_endpoints import (
+    KEEP_FILES,
+    WRITE_FILES,
+    SegmentWrite,
+    WriteAnswer,
+)
 from replication.bodies.placing.own_files import Result
-from rs3gw.common import database, identity
+from rs3gw.common import clock, database, identity, stopping
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage.core.pieces import Piece
 from rs3gw.storage.disks.body_locations import Body
@@ -27,20 +32,37 @@ from rs3gw.storage.disks.segment_writes import TemporaryFile
 from rs3gw.storage.errors import StorageError
 
 logger = logging.getLogger(__name__)
+RESEND_SECONDS_MAX = 60.0
+RESEND_PAUSE_SECONDS = 1.0
 # The files that each node has of each body.
 Found = dict[str, dict[str, Holding]]
 Read = Callable[[], Iterable[bytes]]
 
 
-def start_write(node_id: str, request: SegmentWrite) -> Future[Result]:
-    """Send a segment in a thread of that member. After a failure, the result has no files."""
+def start_write(node_id: str, request: SegmentWrite, *, is_patient: bool) -> Future[Result]:
+    """Send a segment in a thread of that member. After a failure, the result has no files.
+
+    Args:
+        is_patient: Outlast a broken line, so that the segments before it need not be sent again.
+    """
 
     def write(client: transport.PeerClient) -> Result:
-        answer = call(client, WRITE_FILES, request)
+        seconds_max = RESEND_SECONDS_MAX if is_patient and request.files else 0.0
+        answer = _call_until_answered(client, request, clock.monotonic() + seconds_max)
         files = {Piece.parse(piece): TemporaryFile(*f) for piece, f in answer["files"].items()}
         return Result(files, answer["full_disks"], holdings.from_report(answer["holding"])[1])
 
     return _start(node_id, "repair" if request.is_background else "write", write)
+
+
+def _call_until_answered(
+    client: transport.PeerClient, request: SegmentWrite, deadline: float
+) -> WriteAnswer:
+    while clock.monotonic() < deadline and not stopping.is_stopping():
+        with suppress(PeerUnreachable):
+            return call(client, WRITE_FILES, request)
+        clock.sleep(RESEND_PAUSE_SECONDS)
+    return call(client, WRITE_FILES, request)
 
 
 def _start(
@@ -54,6 +76,7 @@ def _start(
             result = work(_client(node_id))
         except (PeerError, StorageError) as error:
             logger.debug("%s has not taken its files: %s", node_id, error)
+            result.unreachable = error if isinstance(error, PeerUnreachable) else None
         except Exception:
             logger.exception("files were not sent to %s", node_id)
         future.set_result(result)
@@ -91,17 +114,10 @@ def keep(
     Args:
         until: Ends the wait for further members.
     """
-    own = {identity.load().node_id: own_files.keep(hashes)}
+    own = own_files.keep(hashes)
     nodes = [n for n in cluster_selectors.routable() if n.node_id in node_ids and not n.is_self]
 
-    def found_by(answers: Mapping[str, Mapping[str, Report]]) -> Found:
-        theirs = {
-            node: {name: holdings.from_report(report)[1] for name, report in answer.items()}
-            for node, answer in answers.items()
-        }
-        by_node = (own | theirs).items()
-        return {name: {n: held[name] for n, held in by_node if held.get(name)} for name in hashes}
-
+    found_by = partial(_by_body, hashes, own)
     database.release_connections()
     if until(found_by({})):
         return found_by({})
@@ -112,6 +128,23 @@ def keep(
         until=lambda answers: until(found_by({**older, **answers})), seconds_max=seconds_max
     )
     return found_by({**older, **replies.answers})
+
+
+def keep_at(node_id: str, hashes: Sequence[str]) -> Found:
+    """Like `keep`, for one member that must answer; raises `PeerError`."""
+    own = own_files.keep(hashes)
+    answer = call(_client(node_id), KEEP_FILES, list(hashes))
+    return _by_body(hashes, own, {node_id: answer})
+
+
+def _by_body(
+    hashes: Sequence[str], own: Mapping[str, Holding], answers: Mapping[str, Mapping[str, Report]]
+) -> Found:
+    by_node = {identity.load().node_id: own} | {
+        node: {name: holdings.from_report(report)[1] for name, report in answer.items()}
+        for node, answer in answers.items()
+    }
+    return {name: {n: one[name] for n, one in by_node.items() if one.get(name)} for name in hashes}
 
 
 @fallback_for(Level.V0_4_0)

@@ -4,6 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from cluster import selectors as cluster_selectors
+from cluster.errors import PeerUnreachable
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
 from replication.bodies import awaited_objects, copy_proofs
 from replication.bodies.core import holdings
@@ -30,6 +31,7 @@ class Result:
         holding: After the last segment, its files of the body.
         new_files: Those of this node, whose rows are left to the caller.
         error: Why this node has not written a file.
+        unreachable: Why a member has not answered.
     """
 
     files: Mapping[Piece, TemporaryFile] = field(default_factory=dict)
@@ -37,6 +39,7 @@ class Result:
     holding: Holding = ()
     new_files: NewFiles | None = None
     error: OSError | BodyStoreDown | None = None
+    unreachable: PeerUnreachable | None = None
 
 
 def write(request: SegmentWrite) -> Result:

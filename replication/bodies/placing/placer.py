@@ -127,6 +127,15 @@ class Placer:
             self._await_copy_to_0_4_0(node, copy, len(files[node]), planner)
         return file_sets.are_held(files, self.stored)
 
+    def store_exactly(self, files: Files, body: Body, chunks: Iterable[bytes]) -> None:
+        """Store these files in one round, without stand-ins; raises `PeerUnreachable`."""
+        stream = self.open_stream(files, self.planner(*body))
+        stream.send_all(chunks, body[0])
+        self.learn(stream)
+        for share in stream.shares:
+            if share.result.unreachable:
+                raise share.result.unreachable
+
     @fallback_for(Level.V0_4_0)
     def _await_copy_to_0_4_0(
         self, node: str, copy: Future[Result], wanted: int, planner: WritePlanner
@@ -182,7 +191,7 @@ class Placer:
             terms,
             expected_bytes=planner.size_bytes,
             is_named=is_named,
-            may_give_up=may_give_up,
+            may_give_up=None if self.need.is_patient else may_give_up,
         )
         return stream
 

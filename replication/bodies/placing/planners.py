@@ -9,11 +9,13 @@ from cluster.rpc import recent_failures
 from replication.bodies import body_holders, copy_counts, member_room, write_room
 from replication.bodies.core import write_plans
 from replication.bodies.core.body_placement import Plan
+from replication.bodies.core.file_sets import Files
+from replication.bodies.core.holdings import Holdings
 from replication.bodies.core.write_plans import CopyRule, NoRoom, Obstacles, WritePlanner
 from replication.bodies.placing.file_stream import is_near
 from rs3gw.common import clock, identity, process_state
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage.core import erasure_code
+from rs3gw.storage.disks.body_locations import Body
 
 # For so long, writes that can do without a member do not wait for it after it was overdue.
 OVERDUE_KEPT_SECONDS = 10.0
@@ -32,12 +34,14 @@ class Need:
         reachable: The members that may be asked now.
         waits: False if a copy on this node is enough, as long as the region has ample room.
         is_accepted: An object has the body already, so it is not refused for lack of room.
+        is_patient: No client waits, so a narrow or broken line is waited for.
     """
 
     rule: CopyRule
     reachable: Collection[str]
     waits: bool = True
     is_accepted: bool = False
+    is_patient: bool = False
 
 
 def need_without_client(*, is_accepted: bool, copies: int = 1) -> Need:
@@ -53,19 +57,23 @@ def need_without_client(*, is_accepted: bool, copies: int = 1) -> Need:
 def code_for(size_bytes: int) -> int:
     """Return the k with which a new body of this size is stored; 1 for whole copies."""
     k = write_plans.code_for(body_holders.current_plan(), size_bytes)
-    if k == 1 or has_member_of_0_4_0():
-        return 1
-    try:
-        erasure_code.self_test()
-    except erasure_code.CodeBroken:
-        return 1
-    return k
+    return k if k > 1 and not body_holders.has_member_of_0_4_0() and erasure_code.works() else 1
 
 
-@fallback_for(Level.V0_4_0)
-def has_member_of_0_4_0() -> bool:
-    """That release takes no pieces from others, and wants those of its own slots."""
-    return bool(cluster_selectors.nodes_below(Level.V0_5_0))
+def copies_of(body: Body, stored: Holdings | None = None) -> Files:
+    """Return where the map wants the whole copies of a body, whoever is down or full."""
+    plan = body_holders.current_plan()
+    planner = WritePlanner(
+        plan=plan,
+        own=identity.load().node_id,
+        name=body[0],
+        size_bytes=body[1],
+        k=1,
+        factor=body_holders.replication_factor(plan),
+        rule=CopyRule(0),
+        obstacles=Obstacles(),
+    )
+    return planner.copies(stored or {})
 
 
 def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> WritePlanner:

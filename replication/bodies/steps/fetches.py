@@ -232,7 +232,8 @@ class _Fetch:
         for source in region_bodies.find(_bodies_of(self.problems)):
             items = [item for item in self.problems if item.sha256 in source.present]
             if items and not self._batch.is_halted():
-                self._pull({RegionPull(source, _bodies_of(items)): items}, source.bytes_per_second)
+                pull = RegionPull(source, _bodies_of(items), arriving_bodies.PULLED_FROM_REGION)
+                self._pull({pull: items}, source.bytes_per_second)
 
     def _pull(
         self, pulls: Mapping[Pull, Sequence[HealingItem]], peer_bytes_per_second: float = math.inf

@@ -1,12 +1,11 @@
-"""Asks a peer which bodies it needs, and sends those."""
+"""Asks another region which bodies it needs, and sends those."""
 
 import contextlib
 import math
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 
-from cluster import selectors as cluster_selectors
 from cluster.errors import PeerError
 from cluster.rpc import call, peer_threads
 from cluster.transport import PeerClient
@@ -20,7 +19,6 @@ from replication.bodies.errors import TransferInterrupted
 from replication.bodies.transfers import bodies_under_way, transfer_runs
 from replication.bodies.transfers.body_transfers import Push, SentBytes
 from replication.bodies.transfers.stream_encoding import StreamEncoding
-from replication.bodies.transfers.transfer_locks import LARGE_BODY_BYTES_MIN, TransferLock
 from replication.bodies.transfers.transfer_runs import Pacing
 from rs3gw.common import clock
 from rs3gw.storage.disks.body_locations import Body
@@ -29,12 +27,6 @@ OFFERED_MAX = 1000
 OFFER_SECONDS = 30.0
 # A nearly full node deletes a file that nothing refers to after a minute.
 RENEW_SECONDS = 20.0
-# Each lock is an open file.
-LOCKS_MAX = 32
-# While another transfer of a body is under way: how often to ask the member, and the lowest
-# rate that is waited for.
-MEMBER_POLL_SECONDS = 1.0
-OTHER_TRANSFER_BYTES_PER_SECOND_MIN = 1024 * 1024
 
 
 def send_bodies(
@@ -53,16 +45,8 @@ def send_bodies(
     """
     files, sent = _distinct_files(offered), SentBytes()
     pacing = _renewing(client, files, pacing) if len(files) > 1 else pacing
-    locked = [body for body in files if _needs_lock(client, body)]
-    for group, other_bytes in _offers([body for body in files if not _needs_lock(client, body)]):
+    for group, other_bytes in _offers(files):
         sent = sent.plus(_push(client, group, pacing, coding, other_bytes))
-    for group in _groups(locked, LOCKS_MAX):
-        with contextlib.ExitStack() as locks:
-            ours = [body for body in group if _try_lock(client, body, locks)]
-            sent = sent.plus(_push(client, ours, pacing, coding))
-        for body in (body for body in group if body not in ours):
-            with _sole_transfer(client, body, pacing) as is_needed:
-                sent = sent.plus(_push(client, [body] if is_needed else [], pacing, coding))
     return sent
 
 
@@ -109,7 +93,7 @@ def _push(
     offered: Sequence[Body],
     pacing: Pacing,
     coding: StreamEncoding | None,
-    other_bytes: tuple[int, int] = (0, 0),
+    other_bytes: tuple[int, int],
 ) -> SentBytes:
     # What has no limit does not wait for what has one.
     peer, sent = (client.address, pacing.bytes_per_second() < math.inf), SentBytes()
@@ -157,46 +141,9 @@ def offer(
     return call(client, WANTED_BODIES, question)
 
 
-def lacks_body(client: PeerClient, sha256: str, size_bytes: int) -> bool:
-    """Return whether a member lacks a body, whether or not placement chose that member."""
-    return sha256 in offer(client, [(sha256, size_bytes)], [sha256])["wanted"]
-
-
 def _distinct_files(offered: Sequence[Body]) -> list[Body]:
     return [body for body in dict(offered).items() if not body_reads.is_inline(body[1])]
 
 
 def _groups(offered: Sequence[Body], count_max: int) -> list[Sequence[Body]]:
     return [offered[first : first + count_max] for first in range(0, len(offered), count_max)]
-
-
-def _needs_lock(client: PeerClient, body: Body) -> bool:
-    return body[1] >= LARGE_BODY_BYTES_MIN and cluster_selectors.member(client.name) is not None
-
-
-def _try_lock(client: PeerClient, body: Body, locks: contextlib.ExitStack) -> bool:
-    lock = TransferLock(client.name, body[0])
-    locks.callback(lock.release)
-    return lock.acquire()
-
-
-@contextlib.contextmanager
-def _sole_transfer(client: PeerClient, body: Body, pacing: Pacing) -> Iterator[bool]:
-    """Wait for this node's other transfer of a body to a member; yield if it is still missing."""
-    if not _needs_lock(client, body):
-        yield True
-        return
-    deadline = clock.monotonic() + body[1] / OTHER_TRANSFER_BYTES_PER_SECOND_MIN
-    lock = TransferLock(client.name, body[0])
-    try:
-        is_locked = False
-        # Asking also ends the wait for a member that has stopped answering.
-        is_missing = True
-        while is_missing and not is_locked and clock.monotonic() < deadline:
-            if pacing.must_end():
-                raise TransferInterrupted
-            is_locked = lock.acquire(MEMBER_POLL_SECONDS)
-            is_missing = lacks_body(client, *body)
-        yield is_missing
-    finally:
-        lock.release()

@@ -11,6 +11,7 @@ from replication.bodies.core.body_spans import Span, format_spans
 from replication.bodies.region_bodies import RegionCopies
 from replication.bodies.transfers import span_streams
 from replication.bodies.transfers.body_transfers import Paced, Pull
+from replication.bodies.transfers.span_streams import FinalForm
 from replication.bodies.transfers.stream_encoding import link_keys
 from rs3gw.common import clock
 from rs3gw.storage.disks.body_locations import Body
@@ -20,16 +21,16 @@ BUSY_SECONDS_MAX = 120.0
 
 
 class RegionPull(Pull):
-    def __init__(self, source: RegionCopies, wanted: Sequence[Body]) -> None:
+    def __init__(self, source: RegionCopies, wanted: Sequence[Body], final: FinalForm) -> None:
         super().__init__(source.client, wanted)
-        self._keys = list(link_keys(source.region))
+        self._keys, self._final = list(link_keys(source.region)), final
 
     def _get_spans(self, spans: Sequence[Span], paced: Paced) -> SpanResults:
         path = f"{region_bodies.PATH}?spans={format_spans(spans)}&paced=1"
         deadline = clock.monotonic() + BUSY_SECONDS_MAX
         while True:
             try:
-                return span_streams.store(spans, paced(self._get(path)), self._keys)
+                return span_streams.store(spans, paced(self._get(path)), self._keys, self._final)
             except PeerRefused as error:
                 if error.status != HTTPStatus.TOO_MANY_REQUESTS or clock.monotonic() > deadline:
                     raise

@@ -30,9 +30,9 @@ ReadSpan = Callable[[Span], Iterable[bytes]]
 
 @dataclass(frozen=True, slots=True)
 class FinalForm:
-    """Stores the bodies of some sizes as all their files, in place of one whole copy here."""
+    """Stores some bodies as all their files, in place of one whole copy here."""
 
-    applies: Callable[[int], bool]
+    applies: Callable[[Body], bool]
     stage: Callable[[Body, Iterable[bytes]], blobs.StagedBody]
     is_stored: Callable[[Body], bool]
 
@@ -118,7 +118,7 @@ def _store_span(
     span: Span, chunks: Iterable[bytes], arrived: list[blobs.StagedBody], final: FinalForm | None
 ) -> bool:
     """Return whether the body is complete now. Add it to `arrived` if it still needs a row."""
-    final = final if final and final.applies(span.size_bytes) else None
+    final = final if final and final.applies(span.body) else None
     if span.is_whole and final:
         final.store(span.body, chunks)
         return True

@@ -17,6 +17,7 @@ from django.conf import settings
 from django.db import OperationalError, transaction
 
 from replication.bodies import body_queue, body_reads
+from replication.bodies.placing import stored_bodies
 from replication.core.events import (
     MIRRORED,
     PLACED,
@@ -45,7 +46,6 @@ from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.notification_hooks import NOTIFY
 from replication.log.receiving import applied_events, future_changes, stand_ins, wanted_bodies
 from replication.log.receiving.attached_bodies import Arrivals
-from replication.log.receiving.body_receivers import found_at_members
 from replication.log.region_hooks import Gate
 from replication.log.sending.worker_wakeup import notifier
 from rs3gw.common import clock, database, hlc
@@ -242,8 +242,7 @@ def _validate_events(
     newest_hlc = future_changes.newest_hlc()
     # Those of another region wait until the gate has admitted their events.
     stored = files.store_all(batch.attached_bodies) if gate is None else None
-    bodies = chain.from_iterable(map(entry_conversion.event_bodies, batch.events))
-    elsewhere = set if gate is None else cache(partial(found_at_members, bodies))
+    absent = cache(partial(_absent_from_region, batch))
     for arrived in batch.events:
         result = _check_register_scope(arrived) if arrived.kind in REGISTER_KINDS else None
         event = arrived if result or gate is None else gate.admit(arrived)
@@ -253,7 +252,7 @@ def _validate_events(
         if event.hlc > newest_hlc or PLACED in event.payload:
             result = result or _check_clock_skew(event)
         if event.kind == EventKind.PUT_OBJECT:
-            result = result or _check_bodies(event, batch, stored, files, elsewhere)
+            result = result or _check_bodies(event, batch, stored, files, absent)
         if result is None:
             accepted.append(event)
         else:
@@ -290,13 +289,13 @@ def _check_bodies(
     batch: Batch,
     stored: set[str] | None,
     files: Arrivals,
-    elsewhere: Callable[[], set[str]],
+    absent: Callable[[], set[str]],
 ) -> ItemResult | None:
     """Return a refusal if a body is broken, or is not here and must be.
 
     Args:
         stored: The attached bodies of a member that are here now; None for another region.
-        elsewhere: Returns the bodies that other members have received in place of this node.
+        absent: Returns the large bodies of the batch that no node of this region has.
     """
     bodies_of = (
         entry_conversion.event_bodies if stored is None else entry_conversion.bodies_for_members
@@ -316,12 +315,18 @@ def _check_bodies(
         if body_reads.is_inline(size_bytes):
             is_missing = not body_reads.has_body(sha256)
         elif stored is None:
-            is_missing = bool(wanted_bodies.from_region({sha256: size_bytes}))
+            is_missing = sha256 in absent()
         else:
             is_missing = not batch.are_placed and wanted_bodies.from_member(sha256, size_bytes)
-        if is_missing and sha256 not in elsewhere():
+        if is_missing:
             return None if _is_obsolete(event) else _item_result(event, "need_body", sha256)
     return None
+
+
+def _absent_from_region(batch: Batch) -> set[str]:
+    bodies = chain.from_iterable(map(entry_conversion.event_bodies, batch.events))
+    large = {body for body in bodies if not body_reads.is_inline(body[1])}
+    return {name for name, _ in stored_bodies.absent_from_region(large)}
 
 
 def _is_obsolete(event: ReplicationEvent) -> bool:

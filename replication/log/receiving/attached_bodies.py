@@ -11,6 +11,7 @@ from replication.bodies.placing import arriving_bodies
 from replication.bodies.transfers import span_streams
 from replication.log.member_endpoints import EVENTS
 from rs3gw.common import database
+from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import StorageError
 
@@ -46,11 +47,14 @@ class Arrivals:
         if blobs.is_on_disk(sha256):
             return True
         write_room.require_room(len(data))
-        body = arriving_bodies.receive_stored((sha256, len(data)), [data], is_accepted=False)
-        return self._install(sha256, body)
+        body, final = (sha256, len(data)), arriving_bodies.PUSHED_BY_REGION
+        if final.applies(body):
+            return self._install(sha256, final.stage(body, [data]))
+        return self._install(sha256, blobs.stage_raw([data], expected_bytes=len(data)))
 
+    @fallback_for(Level.V0_4_0)
     def store_all(self, bodies: Mapping[str, bytes]) -> set[str]:
-        """Store bodies at once, so that the disk syncs them together; return those stored."""
+        """Store a member's bodies at once, so that they share syncs; return those stored."""
         if len(bodies) <= 1:
             return {sha256 for sha256, data in bodies.items() if self._try(sha256, data)}
         first, *others = bodies.items()

@@ -4,7 +4,7 @@ The node that gets an event takes its bodies too while it has ample room. Otherw
 to a member that will keep it, so an object may be larger than any node.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 
 from django.conf import settings
 
@@ -12,12 +12,10 @@ from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
 from cluster.peer.relaying import SKIP_SECONDS
 from cluster.rpc import call_many, recent_failures
-from replication.bodies import body_holders, body_queue, body_reads, write_room
+from replication.bodies import body_holders, write_room
 from replication.bodies.body_endpoints import WANTED_BODIES, OfferedBodies, WantedBodies
 from replication.bodies.core.file_sets import spread_over_zones
 from rs3gw.common import database, identity
-from rs3gw.storage.core.checksums import is_hash
-from rs3gw.storage.disks.body_locations import Body
 
 # Many offers are under way at once, and spare copies stay for a while.
 AMPLE_FACTOR = 10
@@ -79,16 +77,6 @@ def _choose_receivers(
             choices = (*begun, *{own}.intersection(keepers), *keepers, *with_room, own)
             receivers[name] = next(node for node in choices if node in answers)
     return receivers
-
-
-def found_at_members(bodies: Iterable[Body]) -> set[str]:
-    """Return those that are on the disk of another member, which keeps them for their event."""
-    sizes = {name: size for name, size in bodies if not body_reads.is_inline(size)}
-    found: set[str] = set()
-    for names in body_queue.batches(list(filter(is_hash, sizes))):
-        for answer in _offer_to_members({name: sizes[name] for name in names}).values():
-            found.update(set(names).difference(answer["wanted"]))
-    return found
 
 
 def _offer_to_members(sizes: Mapping[str, int]) -> dict[str, WantedBodies]:

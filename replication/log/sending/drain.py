@@ -27,7 +27,6 @@ from django.db import connection
 
 from cluster import transport as cluster_transport
 from cluster.services import LeaveProgress
-from replication.bodies import write_room
 from replication.bodies.errors import TransferInterrupted
 from replication.log import event_log
 from replication.log.core import bandwidth_shares, batch_results
@@ -222,7 +221,7 @@ class Batch:
     Attributes:
         retries: The retries among `parcels`, with their rows.
         for_streams: New events that are left to streams, with their streams.
-        with_bodies: Those of `parcels` that have bodies attached, with the streams for a retry.
+        with_bodies: Those of `parcels` that have large bodies, with the streams for a retry.
         end: The log position up to which the batch reaches.
         is_last: Whether nothing after it can be sent now.
     """
@@ -365,14 +364,13 @@ class BatchPipeline:
         return count if may_grow else min(count, planned)
 
     def _choose_attached(self, for_streams: ForStreams) -> ForStreams:
-        """Return the events whose modest bodies travel in the batch, which saves two round trips.
+        """Return the events with modest bodies that stay in the batch, which saves a stream's rows.
 
+        Another region gets their bodies attached, which also saves two round trips.
         There are none after a failure: a destination with a full disk must still get deletes.
         """
         modest = [one for one in for_streams if one[1].startswith(bandwidth_shares.MEDIUM)]
         bytes_max = ATTACHED_BYTES_MAX if self._is_to_region else BATCH_BODY_BYTES_MAX
-        if modest and not self._is_to_region:
-            bytes_max = min(bytes_max, write_room.free_bytes(self._lane.destination))
         is_possible = (
             0 < sum(parcel.event.body_size_bytes for parcel, _ in modest) <= bytes_max
             and not self._lane.attempts

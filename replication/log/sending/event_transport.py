@@ -6,7 +6,7 @@ Traffic to another region is compressed and encrypted as its rules ask.
 import hashlib
 import json
 import math
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import chain
@@ -22,10 +22,10 @@ from cluster.errors import BrokenAnswer, NodeLeaves
 from cluster.rpc import Peer, PeerGroup, call, call_with_headers, peer_threads
 from cluster.rpc.body_formats import PARSE_ERRORS
 from cluster.rpc.membership_endpoints import PING
-from replication.bodies import write_room
+from replication.bodies import body_reads, write_room
 from replication.bodies.body_endpoints import FRAMES_CONTENT_TYPE
 from replication.bodies.core.body_spans import Span
-from replication.bodies.placing import planners, stored_bodies
+from replication.bodies.placing import async_writes
 from replication.bodies.transfers import body_offers, span_streams
 from replication.bodies.transfers.body_transfers import SentBytes
 from replication.bodies.transfers.stream_encoding import StreamEncoding
@@ -47,6 +47,7 @@ from replication.log.sending import throttling
 from replication.log.sending.deferral import Deferral
 from rs3gw.common import identity, stopping
 from rs3gw.common.node_confirmation import NodeUnconfirmed
+from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.models import Bucket
 
@@ -72,17 +73,12 @@ class Destination:
 
 @dataclass(frozen=True, slots=True)
 class PackedBatch:
-    """An encoded batch; `plain_bytes` is its size before encoding. Large bodies are sent first.
-
-    Attributes:
-        coded_bodies: For a member: those that the region keeps as pieces. None is sent whole.
-    """
+    """An encoded batch; `plain_bytes` is its size before encoding. Large bodies are sent first."""
 
     data: bytes
     content_type: str
     plain_bytes: int
     large_bodies: Sequence[tuple[str, int]]
-    coded_bodies: Sequence[tuple[str, int]] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,19 +116,34 @@ class PeerSender:
             raise cluster_transport.PeerUnreachable("What was read back is not what was written.")
 
     def send(self, parcels: Sequence[OutgoingEvent]) -> tuple[int, list[ItemResult]]:
-        """Send the large bodies that the node wants, then the events in one batch."""
+        """Send the large bodies that the node needs, then the events in one batch."""
         return self.prepare(parcels)()
 
     def prepare(self, parcels: Sequence[OutgoingEvent], attached: Collection[str] = ()) -> Send:
-        """Encode a batch with the `attached` bodies, and return the function that sends it."""
+        """Encode a batch, and return the function that sends it.
+
+        Args:
+            attached: For another region: the bodies to put into the batch.
+        """
         events = [parcel.entry.event for parcel in parcels]
         if not events:
             return lambda: (0, [])
         records, is_stream = self.cached_bucket_records(events), self.deferral.begin_batch()
-        batch = pack_batch(
-            events, attached=attached, records=records, asks_to_defer=is_stream, is_for_member=True
+        pack = partial(
+            pack_batch, events, records=records, asks_to_defer=is_stream, is_for_member=True
         )
-        return partial(send_bodies_and_batch, self.client, batch, deferral=self.deferral)
+        bodies = chain.from_iterable(map(entry_conversion.bodies_for_members, events))
+        large = [body for body in bodies if not body_reads.is_inline(body[1])]
+        if not large or _needs_offers(self.client.name):
+            return partial(send_bodies_and_batch, self.client, pack(), deferral=self.deferral)
+
+        def send() -> tuple[int, list[ItemResult]]:
+            placed_bytes, are_placed = _place_bodies(self.client.name, large)
+            batch = replace(pack(are_placed=are_placed), large_bodies=())
+            sent_bytes, results = send_bodies_and_batch(self.client, batch, deferral=self.deferral)
+            return placed_bytes + sent_bytes, results
+
+        return send
 
     def cached_bucket_records(
         self, events: Iterable[ReplicationEvent]
@@ -157,14 +168,12 @@ def send_bodies_and_batch(
         PeerError: The peer did not accept the batch; its events may have been applied.
     """
     sent = SentBytes(len(batch.data), batch.plain_bytes)
-    if batch.coded_bodies:
-        _store_pieces_first(client.name, batch.coded_bodies)
     if batch.large_bodies:
         pacing = throttling.current_pacing()
         try:
             sent = sent.plus(body_offers.send_bodies(client, batch.large_bodies, pacing, coding))
         except cluster_transport.PeerRefused as error:
-            # A member that has just filled up takes the events without their bodies.
+            # A member of 0.4.0 that has just filled up takes the events without their bodies.
             if not write_room.is_refusal(error) or cluster_selectors.member(client.name) is None:
                 raise
     peer_threads.release_database()
@@ -176,19 +185,27 @@ def send_bodies_and_batch(
     return sent.wire_bytes, answer.results
 
 
-def _store_pieces_first(node_id: str, bodies: Sequence[tuple[str, int]]) -> None:
-    """Otherwise a member would replace an object with one that only this node can read."""
-    need, pacing = (
-        planners.need_without_client(is_accepted=True, copies=2),
-        throttling.current_pacing(),
-    )
-    stored_bodies.spread_own_copies(
-        bodies,
-        replace(need, reachable={*need.reachable, node_id}),
-        paced=lambda chunks: pacing.paced(chunks, stopping.is_stopping),
-        # It keeps the lane's lease. The transfer cannot be resumed, so it outlasts its turn.
-        on_wait=pacing.must_end,
-    )
+@fallback_for(Level.V0_4_0)
+def _needs_offers(node_id: str) -> bool:
+    """That release chooses the bodies that it wants, like another region."""
+    return node_id in cluster_selectors.nodes_below(Level.V0_5_0)
+
+
+def _place_bodies(node_id: str, bodies: Sequence[tuple[str, int]]) -> tuple[int, bool]:
+    """Return the bytes that were sent, and whether the member has all its copies now.
+
+    If its events came first, it would replace an object with one that only this node can read.
+    """
+    pacing, sizes = throttling.current_pacing(), list[int]()
+
+    def paced(chunks: Iterable[bytes]) -> Iterator[bytes]:
+        for chunk in pacing.paced(chunks, stopping.is_stopping):
+            sizes.append(len(chunk))
+            yield chunk
+
+    # `must_end` keeps the lane's lease. A body outlasts its turn, or it would have to begin again.
+    are_placed = async_writes.store_before_events(node_id, bodies, paced, on_wait=pacing.must_end)
+    return sum(sizes), are_placed
 
 
 def peer_clients(destination: Destination) -> Iterable[cluster_transport.PeerClient]:
@@ -268,8 +285,6 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
             unread.add(sha256)
     if unread:
         bodies |= rows.read_inline_bodies(sorted(unread))
-    coded = [body for body in large if is_for_member and planners.code_for(body[1]) > 1]
-    large = [body for body in large if body not in coded] if coded else large
     files = _read_files([body for body in large if body[0] in attached])
     large = [body for body in large if body[0] not in files]
     if records is None:
@@ -289,7 +304,7 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
     )
     plain = encode_batch(batch)
     if coding is None:
-        return PackedBatch(plain, BATCH_CONTENT_TYPE, len(plain), large, coded)
+        return PackedBatch(plain, BATCH_CONTENT_TYPE, len(plain), large)
     return PackedBatch(
         b"".join(coding.encode([plain], ABOUT_EVENTS)), CONTENT_TYPE, len(plain), large
     )

@@ -4,17 +4,13 @@ from collections.abc import Collection, Iterable
 from functools import partial
 
 from cluster.core.config import ReplicationMode
-from replication.bodies import body_reads
 from replication.bodies.core import holdings
-from replication.bodies.placing import arriving_bodies, planners, stored_bodies
+from replication.bodies.placing import arriving_bodies, async_writes, planners
 from replication.bodies.placing.arriving_bodies import NewBody
 from replication.bodies.placing.planners import Need
 from replication.log.writes import bucket_consistency, write_modes
 from rs3gw.common import identity
-from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.disks import blobs
 from rs3gw.storage.disks.blobs import StagedBody
-from rs3gw.storage.errors import StorageFull
 from rs3gw.storage.models import Bucket
 
 
@@ -56,16 +52,5 @@ def place(body: StagedBody) -> frozenset[str]:
         return frozenset([own] if body.inline is None else [])
     if body.stored == {own: holdings.ONE_COPY}:
         need = planners.need_without_client(is_accepted=True, copies=2)
-        stored_bodies.start_spreading((body.sha256_hex, body.stored_bytes), need)
+        async_writes.start_spreading((body.sha256_hex, body.stored_bytes), need)
     return frozenset(body.stored)
-
-
-def fetch_tiered_bodies(entry: Entry) -> None:
-    """Put the files of a moved version on the region's disks, before a new version shares them."""
-    try:
-        body_reads.fetch_tiered_bodies(entry)
-    except StorageFull:
-        for sha256, size_bytes in entry.bodies():
-            if not body_reads.is_inline(size_bytes) and not blobs.is_on_disk(sha256):
-                chunks = body_reads.read_body_range(sha256, size_bytes, 0, size_bytes)
-                receive(chunks, None, expected_bytes=size_bytes).install()

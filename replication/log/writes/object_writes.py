@@ -13,6 +13,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
 from replication.bodies import coded_counts
 from replication.bodies.core import holdings
+from replication.bodies.placing import arriving_bodies
 from replication.bodies.placing.arriving_bodies import NewBody
 from replication.core.events import PARTS_PLACED, ReplicationEvent
 from replication.log import bucket_state, event_log, notification_hooks, write_holds
@@ -22,7 +23,7 @@ from replication.log.errors import WriteIndeterminate
 from replication.log.sending import worker_wakeup
 from replication.log.status.selectors import importing_buckets
 from replication.log.visibility import change_notes
-from replication.log.writes import bucket_consistency, key_claims, new_bodies, write_modes
+from replication.log.writes import bucket_consistency, key_claims, write_modes
 from replication.models import AppliedActor
 from rs3gw.common import clock, identity, ids
 from rs3gw.common.errors import Rs3gwError
@@ -126,7 +127,7 @@ def copy_object(
         WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
     """
     if source.headers.tier:
-        new_bodies.fetch_tiered_bodies(source)
+        arriving_bodies.restore_absent(list(source.bodies()), is_accepted=False)
     # The copy is a local write, even if its source was imported.
     entry = _with_content_of(source, _new_entry(bucket, key, replace(headers, imported={})))
     make = partial(_new_version, entry, condition)

@@ -13,13 +13,12 @@ from django.conf import settings
 
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, json_of
-from replication.bodies import body_reads, coded_counts
+from replication.bodies.placing import arriving_bodies
 from replication.core.events import RESTORES, ReplicationEvent
 from replication.core.setting_table import SETTINGS, Standby
 from replication.log import entry_conversion, readable_versions, registers
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.errors import ControlError, WriteIndeterminate
-from replication.log.receiving import body_receivers
 from replication.log.writes import bucket_writes, write_modes
 from replication.regions.agreed import lost_changes, mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
@@ -173,9 +172,7 @@ def _obstacle(bucket: Bucket, kept: Entry) -> str:
     if s3_rules.current_rules().denies(bucket, bucket.owner, "s3:ReplicateObject", facts.key):
         return f"The policy of {bucket.name} denies s3:ReplicateObject."
     try:
-        lacking = [body for body in kept.bodies() if not body_reads.has_body(body[0])]
-        found = body_receivers.found_at_members(lacking) | coded_counts.lasting_among(lacking)
-        body_reads.fetch_tiered_bodies(kept, skipped=found)
+        arriving_bodies.restore_absent(list(kept.bodies()))
     except StorageError as error:
         return error.message
     return _key_obstacle(bucket, kept, facts)

@@ -29,10 +29,13 @@ GOALS = registers.Kind(
 )
 
 
-@cache.cached_until_changed
-def _read(name: str) -> Goal | None:
+def read_uncached(name: str = NAME) -> Goal | None:
+    """For a restore, whose rows the cache does not know yet."""
     found = GOALS.read(name)
     return found and Goal(disks=found.disks, nodes=found.nodes, copies_only=found.copies_only)
+
+
+_read = cache.cached_until_changed(read_uncached)
 
 
 def current() -> Goal | None:

@@ -8,7 +8,7 @@ from typing import Any
 
 from django.conf import settings
 
-from replication.bodies.transfers import span_streams
+from replication.bodies.placing import arriving_bodies
 from replication.models import BucketReplicationConfig
 from rs3gw.backup import body_inventory, services
 from rs3gw.backup.core.backup_format import Consumer, DamagedBackup
@@ -34,7 +34,8 @@ class _BodyReader(Consumer):
         if self._is_needed(sha256) and not (
             blobs.is_on_disk(sha256) or body_inventory.can_read_alone(sha256)
         ):
-            span_streams.store_whole(sha256, chunks)
+            # A backup names the size of a body only after its bytes.
+            arriving_bodies.restore((sha256, 0), chunks)
         deque(chunks, maxlen=0)
 
     def on_rows(self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:

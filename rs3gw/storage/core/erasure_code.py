@@ -71,6 +71,14 @@ def self_test() -> None:
         raise CodeBroken(_advice("computes wrong bytes"))
 
 
+def works() -> bool:
+    try:
+        self_test()
+    except CodeBroken:
+        return False
+    return True
+
+
 def _advice(problem: str) -> str:
     return f"The library for erasure coding {problem}. Install pyeclib from its wheel."
 

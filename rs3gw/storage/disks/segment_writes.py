@@ -85,10 +85,21 @@ class Written:
     error: OSError | None = None
 
 
-def begin(segment: Segment, files: Collection[Piece], terms: Terms) -> Written:
-    """Create these files with their first segment. Where a disk fails, the next one is tried."""
+def begin(
+    segment: Segment,
+    files: Collection[Piece],
+    terms: Terms,
+    recorded: Mapping[Piece, str] | None = None,
+) -> Written:
+    """Create these files with their first segment. Where a disk fails, the next one is tried.
+
+    Args:
+        recorded: The disks of the body's older files; by default, the table is asked.
+    """
     written, missing = Written(), list(files)
-    recorded = body_locations.files_of([terms.name]).get(terms.name, {}) if _has_choice() else {}
+    if recorded is None:
+        rows = body_locations.files_of([terms.name]) if _has_choice() else {}
+        recorded = rows.get(terms.name, {})
     devices = _devices_for(missing, terms, recorded)
     while missing and devices:
         places = _assign(missing, devices, recorded)

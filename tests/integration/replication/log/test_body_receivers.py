@@ -85,10 +85,3 @@ def test_interrupted_transfer_goes_on_where_its_bytes_are(members, member):
     answer = answer_to(parts(2))
     assert (answer["wanted"], answer["receivers"]) == ([begun], {begun: member})
     assert answer["missing_at"] == {member: {begun: [(5, GIB)]}}
-
-
-def test_event_counts_only_on_members_that_confirm_its_parts(members):
-    first, second, _ = parts(3)
-    members.stored |= {"node-2": {first}, "node-3": {second}}
-    members.down = {"node-3"}
-    assert body_receivers.found_at_members([*parts(3).items(), ("no hash", GIB)]) == {first}

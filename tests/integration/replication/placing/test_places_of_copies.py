@@ -11,7 +11,7 @@ from cluster import round_trips
 from cluster.core.placement import Member
 from replication.bodies.core.node_room import Room
 from replication.bodies.errors import TooFewHolders
-from replication.bodies.placing import placer, stored_bodies
+from replication.bodies.placing import async_writes, placer
 from replication.log.writes import new_bodies
 from rs3gw.common import clock
 from rs3gw.storage.disks.body_folders import data_folder
@@ -81,7 +81,7 @@ def test_copy_that_goes_while_another_member_is_slow_is_made_again(members, monk
 
 def test_asynchronous_part_goes_to_its_holders_at_once(members, monkeypatch):
     started = []
-    monkeypatch.setattr(stored_bodies.peer_threads, "start", lambda _, work: started.append(work))
+    monkeypatch.setattr(async_writes.peer_threads, "start", lambda _, work: started.append(work))
     body = receive([members.new_data(50_000)], ASYNC)
     assert new_bodies.place(body) == {members.own}
     started.pop()()

@@ -5,7 +5,7 @@ import os
 import pytest
 
 from replication.bodies.core.node_room import Room
-from replication.bodies.placing import planners, stored_bodies
+from replication.bodies.placing import async_writes, planners
 from rs3gw.storage.core.pieces import WHOLE
 from rs3gw.storage.errors import RegionFull, StorageError
 from tests.integration.replication.placing.members import (
@@ -98,9 +98,9 @@ def test_async_write_stays_here_until_its_lane_spreads_it(coding, monkeypatch, s
     name = store(data, ASYNC, expected_bytes=size_bytes)
     assert (codes_of(coding, name), coding.asked) == ({coding.own: [1]}, {})
 
-    monkeypatch.setattr(stored_bodies.peer_threads, "start", lambda _, work: work())
+    monkeypatch.setattr(async_writes.peer_threads, "start", lambda _, work: work())
     need = planners.need_without_client(is_accepted=True, copies=2)
-    stored_bodies.start_spreading((name, size_bytes), need)
+    async_writes.start_spreading((name, size_bytes), need)
     assert coding.read(name, size_bytes, without=[coding.own]) == data
 
 

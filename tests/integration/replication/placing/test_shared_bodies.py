@@ -8,6 +8,7 @@ from replication.log.errors import WriteIndeterminate
 from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import write_modes
 from rs3gw.common import clock
+from rs3gw.storage.core.pieces import WHOLE
 from rs3gw.storage.disks import blobs
 from tests.integration.replication.placing.members import PEERS, QUORUM, name_of
 
@@ -57,3 +58,11 @@ def test_two_copies_do_not_acknowledge_a_write(members, body, monkeypatch):
     with pytest.raises(WriteIndeterminate):
         write_modes.replicate_and_wait(event, shard=0, mode=QUORUM)
     assert members.files_of(body[0]).keys() == {"third", members.own}
+
+
+def test_region_lacks_only_the_bodies_that_no_running_member_keeps(members):
+    kept, away, unknown = [(name_of(b"%d" % number), 50_000) for number in range(3)]
+    members.files |= {("first", kept[0]): {WHOLE: b""}, ("second", away[0]): {WHOLE: b""}}
+    members.down = {"second"}
+    bodies = [kept, away, unknown, ("no hash", 50_000)]
+    assert stored_bodies.absent_from_region(bodies) == bodies[1:]
