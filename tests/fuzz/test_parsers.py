@@ -150,7 +150,7 @@ def last_segment(*files):
     segment = Cutter(files, "no hash", 0).cut([b"some bytes"], "0" * 64)
     begun = dict.fromkeys(files, TemporaryFile("disk", f"new-{0:016}-{0:016}"))
     terms = Terms(name="no hash", file_bytes=10, apart_from=(Piece(2, 1),))
-    return WRITE_FILES.request.encode(SegmentWrite(segment, begun, terms))
+    return WRITE_FILES.request.encode([SegmentWrite(segment, begun, terms)] * 2)
 
 
 def new_id():

@@ -15,23 +15,26 @@ from typing import TypeVar
 from django.conf import settings
 
 from cluster.rpc import peer_threads
-from replication.bodies import checked_codes, write_room
+from replication.bodies import body_holders, checked_codes, copy_counts, write_room
 from replication.bodies.core import holdings
 from replication.bodies.core.body_spans import Span
 from replication.bodies.core.file_sets import Files, are_held
 from replication.bodies.core.transfer_window import MEDIUM_BYTES_MAX
 from replication.bodies.errors import TransferInterrupted
 from replication.bodies.placing import member_files, planners, stored_bodies
+from replication.bodies.placing.file_endpoints import WRITES_MAX, SegmentWrite
 from replication.bodies.placing.file_stream import BYTES_PER_SECOND_MIN
 from replication.bodies.placing.placer import Placer, read_checked
 from replication.bodies.placing.planners import Need
 from replication.bodies.sources import own_copies
 from rs3gw.common import database, identity, stopping
 from rs3gw.common.named_locks import NamedLock
+from rs3gw.storage.core.file_segments import SEGMENT_BYTES, Cutter
 from rs3gw.storage.core.pieces import WHOLE
 from rs3gw.storage.disks import body_locations
 from rs3gw.storage.disks.body_folders import Wait
 from rs3gw.storage.disks.body_locations import LOCK_NAME, Body
+from rs3gw.storage.disks.segment_writes import Terms
 from rs3gw.storage.errors import BodyMissing, StorageError
 
 logger = logging.getLogger(__name__)
@@ -60,7 +63,9 @@ def store_before_events(
     for some in stored_bodies.batches(list(dict(bodies).items())):
         coded = [body for body in some if planners.code_for(body[1]) > 1]
         spreading = [start_spreading(body, need, paced) for body in coded if _is_here(body)]
-        copying = _start_copies(node_id, [body for body in some if body not in coded], need, paced)
+        due = _copies_due_at(node_id, [body for body in some if body not in coded])
+        sent = _send_fresh_copies(node_id, due, paced)
+        copying = _start_copies(node_id, [body for body in due if body not in sent], need, paced)
         are_sent = _results_of(copying, on_wait)
         is_complete = is_complete and all(are_sent)
         _results_of(spreading, on_wait)
@@ -79,12 +84,55 @@ def _results_of(started: Sequence[Future[T]], on_wait: Callable[[], object]) -> 
     return [one.result() for one in started]
 
 
-def _start_copies(
-    node_id: str, bodies: Sequence[Body], need: Need, paced: Paced
-) -> list[Future[bool]]:
+def _copies_due_at(node_id: str, bodies: Sequence[Body]) -> list[Body]:
     """A full member takes the event alone. The queue of the next one then fetches the body."""
     room_bytes = write_room.free_bytes(node_id)
-    due = [body for body in bodies if body[1] <= room_bytes and node_id in planners.copies_of(body)]
+    fitting = (body for body in bodies if body[1] <= room_bytes)
+    return [body for body in fitting if node_id in body_holders.holder_ids(body[0])]
+
+
+def _send_fresh_copies(node_id: str, bodies: Sequence[Body], paced: Paced) -> set[Body]:
+    """Send medium copies that the member probably lacks, without asking; return those it has.
+
+    Most `async` writes end here, with one request for their whole batch.
+    """
+    medium, plan = [b for b in bodies if b[1] <= MEDIUM_BYTES_MAX], body_holders.current_plan()
+    has_further_copies = plan.pieces and plan.pieces.copies > plan.pieces.factor
+    if not medium or has_further_copies or settings.RS3GW_BODY_ENDPOINT:
+        return set()
+    counted, sent = copy_counts.nodes_with([name for name, _ in medium]), set[Body]()
+    fresh = [b for b in medium if node_id not in holdings.nodes_in(counted.get(b[0], frozenset()))]
+    for some in _fitting_one_request(fresh):
+        writes = {body: write for body in some if (write := _whole_copy(body, paced))}
+        results = member_files.write_together(node_id, list(writes.values())) if writes else []
+        sent.update(body for body, result in zip(writes, results, strict=True) if result.holding)
+    return sent
+
+
+def _fitting_one_request(bodies: Sequence[Body]) -> Iterator[Sequence[Body]]:
+    first = total_bytes = 0
+    for number, (_, size_bytes) in enumerate(bodies):
+        if total_bytes + size_bytes > SEGMENT_BYTES or number - first == WRITES_MAX:
+            yield bodies[first:number]
+            first, total_bytes = number, 0
+        total_bytes += size_bytes
+    yield bodies[first:]
+
+
+def _whole_copy(body: Body, paced: Paced) -> SegmentWrite | None:
+    """Return None if this node cannot read a copy of its own."""
+    try:
+        chunks = list(paced(_read_own_copy(body)))
+    except StorageError:
+        return None
+    segment = Cutter([WHOLE], *body).cut(chunks, body[0])
+    return SegmentWrite(segment, None, Terms(name=body[0], file_bytes=body[1]))
+
+
+def _start_copies(
+    node_id: str, due: Sequence[Body], need: Need, paced: Paced
+) -> list[Future[bool]]:
+    """Ask the member which copies it lacks, and begin to send those."""
     if not due:
         return []
     found = member_files.keep_at(node_id, [name for name, _ in due])

@@ -2,7 +2,7 @@
 
 import json
 import struct
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, TypedDict
 
@@ -16,6 +16,7 @@ from rs3gw.storage.core.pieces import Block, Piece
 from rs3gw.storage.disks import abandoned_files
 from rs3gw.storage.disks.segment_writes import Purpose, TemporaryFile, Terms
 
+WRITES_MAX = 64
 _HEAD_LENGTH = struct.Struct("<I")
 
 
@@ -37,7 +38,11 @@ class WriteAnswer(TypedDict):
     holding: Report
 
 
-def _encode(write: SegmentWrite) -> bytes:
+def _encode(writes: Sequence[SegmentWrite]) -> bytes:
+    return b"".join([part for write in writes for part in _encode_one(write)])
+
+
+def _encode_one(write: SegmentWrite) -> list[Block]:
     segment, terms, ending = write.segment, write.terms, write.segment.ending
     # Whole copies share their bytes.
     sent = sorted(segment.data)[: 1 if min(segment.data).k == 1 else None]
@@ -58,7 +63,7 @@ def _encode(write: SegmentWrite) -> bytes:
     }
     text = json.dumps(head).encode()
     parts = (part for piece in sent for part in segment.data[piece])
-    return b"".join([_HEAD_LENGTH.pack(len(text)), text, *parts])
+    return [_HEAD_LENGTH.pack(len(text)), text, *parts]
 
 
 def _encode_ending(ending: Ending) -> dict[str, object]:
@@ -76,10 +81,21 @@ def _sum_of(parts: Any) -> int:
     return total
 
 
-def _decode(request: bytes) -> SegmentWrite:
+def _decode(request: bytes) -> Sequence[SegmentWrite]:
     """Raises `ValueError` also if the bytes do not have their sums."""
-    start = _HEAD_LENGTH.size + int.from_bytes(request[: _HEAD_LENGTH.size], "little")
-    head, rest = json.loads(request[_HEAD_LENGTH.size : start]), memoryview(request)[start:]
+    writes, rest = list[SegmentWrite](), memoryview(request)
+    while rest or not writes:
+        if len(writes) == WRITES_MAX:
+            raise ValueError(f"a request has at most {WRITES_MAX} segments")
+        start = _HEAD_LENGTH.size + int.from_bytes(rest[: _HEAD_LENGTH.size], "little")
+        head = json.loads(bytes(rest[_HEAD_LENGTH.size : start]))
+        end = start + int(head["size"]) * len(head["sums"])
+        writes.append(_decode_one(head, rest[start:end]))
+        rest = rest[end:]
+    return writes
+
+
+def _decode_one(head: Mapping[str, Any], rest: memoryview) -> SegmentWrite:
     offset, size_bytes, files = int(head["offset"]), int(head["size"]), head["files"]
     parts: list[Block] = [rest[n * size_bytes :][:size_bytes] for n in range(len(head["sums"]))]
     is_whole = offset >= 0 and len(rest) == size_bytes * len(parts)
@@ -126,11 +142,12 @@ def parse_file(fields: tuple[str, str]) -> TemporaryFile:
 #: Writes the next segment of this node's files of a body, each on another disk: a JSON head with
 #: its length, and then the bytes of each file. The head has their CRC-64. The first segment creates
 #: temporary `files`, which the later ones name. That with an `end` syncs, names and records them.
+#: Up to 64 segments of different bodies may follow each other, and each gets an answer.
 WRITE_FILES = Endpoint(
     "POST",
     "/_cluster/files/write",
     request=Format(_encode, _decode, "application/octet-stream"),
-    answer=json_of(WriteAnswer),
+    answer=json_of(list[WriteAnswer]),
     timeout_seconds=40.0,
     is_frequent=True,
 )

@@ -10,7 +10,13 @@ from functools import partial
 from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
-from cluster.errors import ConnectionWasClosed, PeerError, PeerRefused, PeerUnreachable
+from cluster.errors import (
+    BrokenAnswer,
+    ConnectionWasClosed,
+    PeerError,
+    PeerRefused,
+    PeerUnreachable,
+)
 from cluster.rpc import call, peer_threads, start_calls
 from replication.bodies import write_room
 from replication.bodies.body_endpoints import BLOB_PATH, WANTED_BODIES, OfferedBodies
@@ -47,22 +53,31 @@ def start_write(node_id: str, request: SegmentWrite, *, is_patient: bool) -> Fut
     """
 
     def write(client: transport.PeerClient) -> Result:
-        seconds_max = RESEND_SECONDS_MAX if is_patient and request.files else 0.0
-        answer = _call_until_answered(client, request, clock.monotonic() + seconds_max)
-        files = {Piece.parse(piece): TemporaryFile(*f) for piece, f in answer["files"].items()}
-        return Result(files, answer["full_disks"], holdings.from_report(answer["holding"])[1])
+        deadline = clock.monotonic() + (RESEND_SECONDS_MAX if is_patient and request.files else 0)
+        while clock.monotonic() < deadline and not stopping.is_stopping():
+            with suppress(PeerUnreachable):
+                return _write(client, [request])[0]
+            clock.sleep(RESEND_PAUSE_SECONDS)
+        return _write(client, [request])[0]
 
     return _start(node_id, "repair" if request.is_background else "write", write)
 
 
-def _call_until_answered(
-    client: transport.PeerClient, request: SegmentWrite, deadline: float
-) -> WriteAnswer:
-    while clock.monotonic() < deadline and not stopping.is_stopping():
-        with suppress(PeerUnreachable):
-            return call(client, WRITE_FILES, request)
-        clock.sleep(RESEND_PAUSE_SECONDS)
-    return call(client, WRITE_FILES, request)
+def write_together(node_id: str, requests: Sequence[SegmentWrite]) -> list[Result]:
+    """Send segments of several bodies in one request, from this thread; raises `PeerError`."""
+    return _write(_client(node_id), requests)
+
+
+def _write(client: transport.PeerClient, requests: Sequence[SegmentWrite]) -> list[Result]:
+    answers = call(client, WRITE_FILES, requests)
+    if len(answers) != len(requests):
+        raise BrokenAnswer
+    return list(map(_result_of, answers))
+
+
+def _result_of(answer: WriteAnswer) -> Result:
+    files = {Piece.parse(piece): TemporaryFile(*file) for piece, file in answer["files"].items()}
+    return Result(files, answer["full_disks"], holdings.from_report(answer["holding"])[1])
 
 
 def _start(

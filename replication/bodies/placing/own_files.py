@@ -2,10 +2,12 @@
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 
 from cluster import selectors as cluster_selectors
 from cluster.errors import PeerUnreachable
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
+from cluster.rpc import peer_threads
 from replication.bodies import awaited_objects, copy_proofs
 from replication.bodies.core import holdings
 from replication.bodies.core.holdings import Holding, Report
@@ -17,9 +19,11 @@ from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.core.pieces import Piece
 from rs3gw.storage.disks import blobs, body_locations, disk_devices, disk_priority, segment_writes
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, Folder
-from rs3gw.storage.disks.new_files import NewFiles
+from rs3gw.storage.disks.new_files import NewFiles, record_together
 from rs3gw.storage.disks.segment_writes import TemporaryFile
 from rs3gw.storage.errors import BodyStoreDown
+
+_THREADS = ("own", "WRITE", "files")
 
 
 @dataclass(slots=True)
@@ -101,17 +105,25 @@ def lasting_among(names: Collection[str]) -> set[str]:
 
 
 @serve(file_endpoints.WRITE_FILES)
-def handle_write_request(_: Caller, request: SegmentWrite) -> WriteAnswer:
+def handle_write_request(_: Caller, requests: Sequence[SegmentWrite]) -> list[WriteAnswer]:
+    """Several bodies are written side by side, so that they share their syncs and one commit."""
     if cluster_selectors.snapshot().is_closed_by_leave:
         raise RequestRefused("This node has handed over its files, and takes no more.")
-    with disk_priority.behind_clients(applies=request.is_background):
-        result = write(request)
-    if result.new_files is None:
-        database.answer_without_sync()
+    with disk_priority.behind_clients(applies=requests[0].is_background):
+        others = [peer_threads.start(_THREADS, partial(write, one)) for one in requests[1:]]
+        results = [write(requests[0])]
+    if others:
+        database.release_connections()
+        results += [one.result(file_endpoints.WRITE_FILES.timeout_seconds) for one in others]
+    if complete := [result.new_files for result in results if result.new_files]:
+        awaited_objects.expect([one.sha256 for one in complete])
+        record_together(complete)
     else:
-        assert request.segment.ending is not None
-        awaited_objects.expect([request.segment.ending.sha256])
-        result.new_files.record()
+        database.answer_without_sync()
+    return list(map(_answer_for, results))
+
+
+def _answer_for(result: Result) -> WriteAnswer:
     return WriteAnswer(
         files={str(piece): (file.disk, file.name) for piece, file in result.files.items()},
         full_disks=result.full_disks,

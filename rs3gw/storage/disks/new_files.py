@@ -42,7 +42,7 @@ class NewFiles:
     """
 
     def __init__(self, sha256: str, file_bytes: int, terms: Terms) -> None:
-        self._sha256, self._file_bytes, self._terms = sha256, file_bytes, terms
+        self.sha256, self._file_bytes, self._terms = sha256, file_bytes, terms
         self.folders: dict[Piece, Folder] = {}
         self.has_older_files = self._lacks_rows = False
         self.error: OSError | None = None
@@ -70,25 +70,27 @@ class NewFiles:
     def record(self) -> None:
         """Leave no file without a row, which only the scrub would find."""
         if self._lacks_rows:
-            commit.run(self._record_alone)
+            commit.run(self.record_without_object)
         if self._lacks_rows:
             # The same bytes have arrived twice at once.
             with self._exclusively(self.folders):
-                names = {p.file_name(self._sha256): folder for p, folder in self.folders.items()}
+                names = {p.file_name(self.sha256): folder for p, folder in self.folders.items()}
                 if all(folder.stat(folder.file_name(name)) for name, folder in names.items()):
                     self._replace_rows()
             self._mark_recorded()
 
-    def _record_alone(self) -> None:
-        self.record_in_transaction()
-        disk_totals.note_change(next(iter(self.folders.values())).id)
+    def record_without_object(self) -> None:
+        """Like `record_in_transaction`, if nothing else in it tells that a disk has changed."""
+        if self._lacks_rows:
+            self.record_in_transaction()
+            disk_totals.note_change(next(iter(self.folders.values())).id)
 
     def _mark_recorded(self) -> None:
         self._lacks_rows = False
 
     def _rows(self) -> list[tuple[str, str, int]]:
         files = sorted(self.folders.items())
-        return [(p.file_name(self._sha256), folder.id, self._file_bytes) for p, folder in files]
+        return [(p.file_name(self.sha256), folder.id, self._file_bytes) for p, folder in files]
 
     def _on_working_disks(self, files: Mapping[Piece, TemporaryFile]) -> _Arrivals:
         """A disk may have been drained, or have failed, while the body arrived."""
@@ -104,7 +106,7 @@ class NewFiles:
 
     def _install(self, arrivals: _Arrivals) -> None:
         if settings.RS3GW_BODY_ENDPOINT is not None and list(arrivals) == [WHOLE]:
-            blobs.install_file(*arrivals[WHOLE], self._sha256)
+            blobs.install_file(*arrivals[WHOLE], self.sha256)
             self.folders = {WHOLE: arrivals[WHOLE][0]}
             return
         older = self._recorded()
@@ -119,7 +121,7 @@ class NewFiles:
             self._replace_rows()
 
     def _recorded(self) -> dict[Piece, str]:
-        return body_locations.files_of([self._sha256]).get(self._sha256, {})
+        return body_locations.files_of([self.sha256]).get(self.sha256, {})
 
     def _beside_older(self, arrivals: _Arrivals, older: Mapping[Piece, str]) -> _Arrivals:
         """Return the files to install, by the names that they get."""
@@ -128,7 +130,7 @@ class NewFiles:
         if self._terms.purpose is Purpose.REPAIR:
             return arrivals
         if k == 1:
-            if WHOLE in older and not blobs.is_on_disk(self._sha256):
+            if WHOLE in older and not blobs.is_on_disk(self.sha256):
                 del older[WHOLE]
             return _number_copies(list(arrivals.values()), older, self._terms.apart_from)
         if older.keys() <= arrivals.keys():
@@ -138,7 +140,7 @@ class NewFiles:
 
     def _move(self, arrivals: _Arrivals) -> None:
         jobs = {
-            piece: (folder, partial(blobs.move_here, folder, path, piece.file_name(self._sha256)))
+            piece: (folder, partial(blobs.move_here, folder, path, piece.file_name(self.sha256)))
             for piece, (folder, path) in arrivals.items()
         }
         for piece, result in parallel_disks.run(jobs, may_lose=self._terms.may_lose).items():
@@ -152,7 +154,7 @@ class NewFiles:
     @contextmanager
     def _exclusively(self, folders: Mapping[Piece, Folder]) -> Iterator[None]:
         """Hold the locks of these files. Afterwards, delete the files that they have replaced."""
-        lock = NamedLock(body_locations.LOCK_NAME, f"files {self._sha256}")
+        lock = NamedLock(body_locations.LOCK_NAME, f"files {self.sha256}")
         database.release_connections()
         with ExitStack() as locks:
             if not lock.acquire(body_locations.LOCK_SECONDS_MAX):
@@ -160,14 +162,29 @@ class NewFiles:
             locks.callback(lock.release)
             before = self._recorded()
             for piece, folder in folders.items():
-                locks.enter_context(body_locations.BodyLock(folder, piece.file_name(self._sha256)))
+                locks.enter_context(body_locations.BodyLock(folder, piece.file_name(self.sha256)))
             yield
             for piece in (p for p in self.folders if before.get(p, folders[p].id) != folders[p].id):
                 if former := body_locations.folder_of(before[piece]):
-                    body_locations.delete_spare_copy(former, piece.file_name(self._sha256))
+                    body_locations.delete_spare_copy(former, piece.file_name(self.sha256))
 
     def _replace_rows(self) -> None:
         body_locations.record_all(self._rows())
+
+
+def record_together(bodies: Collection[NewFiles]) -> None:
+    """Like `NewFiles.record` for each, in one commit."""
+    # In one order, so that two requests cannot deadlock.
+    ordered = sorted(bodies, key=lambda files: files.sha256)
+
+    def record_all() -> None:
+        for files in ordered:
+            files.record_without_object()
+
+    if len(ordered) > 1:
+        commit.run(record_all)
+    for files in ordered:
+        files.record()
 
 
 def _number_copies(

@@ -138,7 +138,7 @@ class Members:
         is_old = self.nodes[name].level < Level.V0_5_0
         endpoints = {WANTED_BODIES.path: (WANTED_BODIES, self._wanted)}
         if not is_old:
-            endpoints[WRITE_FILES.path] = WRITE_FILES, self._write
+            endpoints[WRITE_FILES.path] = WRITE_FILES, self._write_all
             endpoints[DISCARD_FILES.path] = DISCARD_FILES, self._discard
             endpoints[KEEP_FILES.path] = KEEP_FILES, self._keep
         endpoint, handle = endpoints[path]
@@ -159,6 +159,9 @@ class Members:
             assert self.wake.wait(30)
         if name in self.down or name in self.hung:
             raise transport.PeerUnreachable
+
+    def _write_all(self, name, requests):
+        return [self._write(name, request) for request in requests]
 
     def _write(self, name, request):
         segment, files = request.segment, request.files

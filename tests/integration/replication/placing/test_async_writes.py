@@ -5,6 +5,7 @@ import time
 import pytest
 
 from cluster import transport
+from replication.bodies import copy_counts
 from replication.bodies.core.node_room import Room
 from replication.bodies.errors import TransferInterrupted
 from replication.bodies.placing import async_writes, member_files
@@ -36,18 +37,26 @@ def bring(name, *bodies, paced=iter):
 
 
 @each_size
-def test_each_holder_gets_its_copy_once_and_another_member_is_not_asked(members, size_bytes):
+def test_holders_get_their_copies_and_another_member_is_not_asked(members, size_bytes):
     body = written(members, size_bytes)
     for count, name in enumerate(PEERS[:2], 1):
-        assert bring(name, body, body) and bring(name, body)
+        assert bring(name, body, body)
         assert members.received_bytes == dict.fromkeys(PEERS[:count], body[1])
     assert bring("third", body) and not members.asked["third"]
     assert name_of(members.read(*body, without=[members.own])) == body[0]
 
 
-def test_batch_of_many_bodies_arrives(members):
-    bodies = [written(members, 40_000) for _ in range(20)] + [written(members, 3 * MIB)]
-    assert bring("first", *bodies)
+@each_size
+def test_copy_of_an_object_sends_no_bytes_again(members, size_bytes, monkeypatch):
+    body = written(members, size_bytes)
+    bring("first", body)
+    monkeypatch.setattr(copy_counts, "nodes_with", lambda _: {body[0]: frozenset(["first"])})
+    assert bring("first", body) and members.received_bytes["first"] == body[1]
+
+
+def test_medium_bodies_share_requests(members):
+    bodies = [written(members, 40_000) for _ in range(70)]
+    assert bring("first", *bodies) and members.asked["first"] == 2
     assert all("first" in members.files_of(name) for name, _ in bodies)
 
 
@@ -87,7 +96,7 @@ def test_copy_goes_on_where_the_line_was_cut(members, monkeypatch):
 
 def test_narrow_line_is_waited_for(members, short_waits, settings):
     settings.RS3GW_WRITE_TIMEOUT_SECONDS = 0.1
-    body, request = written(members, 50_000), members.request
+    body, request = written(members, 2 * MIB), members.request
     members.request = lambda *words, **options: time.sleep(0.6) or request(*words, **options)
     assert bring("first", body)
 

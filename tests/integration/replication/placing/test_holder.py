@@ -49,11 +49,11 @@ class Writer:
 
     def encoded(self, number):
         write = SegmentWrite(self.segments[number], self.files, Terms(name="no hash", file_bytes=0))
-        return WRITE_FILES.request.encode(write)
+        return WRITE_FILES.request.encode([write])
 
     def send(self, *numbers):
         for number in numbers:
-            answer = self._caller.send("POST", WRITE_FILES.path, self.encoded(number)).json()
+            [answer] = self._caller.send("POST", WRITE_FILES.path, self.encoded(number)).json()
             self.files = {Piece.parse(p): TemporaryFile(*f) for p, f in answer["files"].items()}
         return answer
 
@@ -64,6 +64,24 @@ def test_copy_is_stored_with_its_last_segment(caller):
     assert writer.send(2)["holding"]
     assert blobs.file_path(writer.name).read_bytes() == writer.data
     assert body_locations.recorded_size(writer.name) == len(writer.data)
+
+
+def test_bodies_of_one_request_are_stored_and_answered_in_their_order(caller):
+    bodies = [os.urandom(50_000 + number) for number in range(5)]
+    writes = [
+        SegmentWrite(
+            Cutter([WHOLE], name_of(data), 0).cut([data], name_of(data)),
+            None,
+            Terms(name=name_of(data), file_bytes=len(data) if data != bodies[3] else 2**60),
+        )
+        for data in bodies
+    ]
+    answers = caller.send("POST", WRITE_FILES.path, WRITE_FILES.request.encode(writes)).json()
+    assert [(bool(one["holding"]), one["full_disks"]) for one in answers] == [
+        (data != bodies[3], int(data == bodies[3])) for data in bodies
+    ]
+    sizes = [body_locations.recorded_size(name_of(data)) for data in bodies]
+    assert sizes == [50_000, 50_001, 50_002, None, 50_004]
 
 
 def test_piece_that_began_without_its_hash_reads_back(caller):
