@@ -250,6 +250,7 @@ def restore_site(life):
     if strangers or not second_site.has_mirror(life.installation):
         life.model.doubt(since=destination.period)
     _restore(node)
+    life.state(Restored).append(node)
     node.node_id, destination.period = node.get("cluster/status")["node_id"], None
 
     def confirm():
@@ -257,6 +258,18 @@ def restore_site(life):
         return all(second_site.take_over_and_invite(life, one, site) for one in strangers)
 
     life.begin_procedure(site, confirm)
+
+
+@advice("copies_missing")
+def add_room_for_the_restore(life, node):
+    """A site may have been restored onto disks that are too small for its backup."""
+    only_if(not life.procedures and node.site.nodes == [node] and node in life.state(Restored))
+    if any("there is room for only" in one["detail"] for one in node.get("overview")["findings"]):
+        disks.add_disk(life, node, 128)
+
+
+class Restored(list):
+    """The nodes that began with a restore."""
 
 
 @episode(has_backups, weight=4)
