@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from replication.bodies.core import holdings
 from replication.bodies.core.body_facts import BodyState, RegionState, Step
-from replication.bodies.core.node_room import CLIENT_SHARE, CLIENT_SHARE_BESIDE_PIECES, Room
+from replication.bodies.core.node_room import Room, client_share
 from replication.bodies.core.present_files import PresentFiles
 from rs3gw.storage.core.pieces import Piece
 
@@ -24,7 +24,7 @@ class FileRoom:
         """
         if not self._body.was_protected or self._body.requested is Step.FETCH:
             return 0.0
-        return CLIENT_SHARE if k == 1 else CLIENT_SHARE_BESIDE_PIECES
+        return client_share(k)
 
     def usable_bytes(self, k: int, room: Room) -> int:
         return max(0, room.free_bytes - int(self.kept_share(k) * room.total_bytes))

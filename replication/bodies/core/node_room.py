@@ -10,6 +10,11 @@ UNREPORTED_SHARE = 0.005
 UNREPORTED_BYTES_MIN = 128 * 1024
 
 
+def client_share(k: int) -> float:
+    """Return the part of a disk that the queue leaves to clients when it makes such a file."""
+    return CLIENT_SHARE if k == 1 else CLIENT_SHARE_BESIDE_PIECES
+
+
 @dataclass(frozen=True)
 class Room:
     """The space of one node; `free_bytes` is what it still takes, so without its reserve."""

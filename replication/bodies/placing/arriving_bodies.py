@@ -126,7 +126,10 @@ PUSHED_BY_REGION = span_streams.FinalForm(
     _needs_placer_before_event, partial(receive_stored, is_accepted=False), _is_in_region
 )
 PULLED_FROM_REGION = span_streams.FinalForm(
-    _needs_placer, partial(receive_stored, is_accepted=True), _is_in_region
+    _needs_placer,
+    partial(receive_stored, is_accepted=True),
+    # A member's copy does not count: the queue has just failed to get that.
+    lambda body: stored_bodies.is_here(*body),
 )
 
 

@@ -18,7 +18,7 @@ from cluster.rpc import peer_threads
 from replication.bodies import body_holders, checked_codes, copy_counts, write_room
 from replication.bodies.core import holdings
 from replication.bodies.core.body_spans import Span
-from replication.bodies.core.file_sets import Files, are_held
+from replication.bodies.core.file_sets import Files, missing_from
 from replication.bodies.core.transfer_window import MEDIUM_BYTES_MAX
 from replication.bodies.errors import TransferInterrupted
 from replication.bodies.placing import member_files, planners, stored_bodies
@@ -136,7 +136,7 @@ def _start_copies(
     if not due:
         return []
     found = member_files.keep_at(node_id, [name for name, _ in due])
-    lacking = [b for b in due if not are_held(_share_of(node_id, b, found[b[0]]), found[b[0]])]
+    lacking = [b for b in due if missing_from(_share_of(node_id, b, found[b[0]]), found[b[0]])]
 
     def send_each(share: Sequence[Body]) -> bool:
         placers = {body: Placer(replace(need, is_patient=True), found[body[0]]) for body in share}

@@ -129,6 +129,8 @@ class Placer:
 
     def store_exactly(self, files: Files, body: Body, chunks: Iterable[bytes]) -> None:
         """Store these files in one round, without stand-ins; raises `PeerUnreachable`."""
+        if not file_sets.missing_from(files, self.stored):
+            return
         stream = self.open_stream(files, self.planner(*body))
         stream.send_all(chunks, body[0])
         self.learn(stream)

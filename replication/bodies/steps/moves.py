@@ -15,7 +15,7 @@ from replication.bodies import body_queue
 from replication.bodies.census import body_states
 from replication.bodies.core.body_facts import Place, Step
 from replication.bodies.core.body_steps import Decision
-from replication.bodies.core.node_room import CLIENT_SHARE, CLIENT_SHARE_BESIDE_PIECES
+from replication.bodies.core.node_room import CLIENT_SHARE, client_share
 from replication.bodies.steps.batch_pacing import Batch
 from replication.bodies.steps.body_locks import body_locks
 from replication.bodies.transfers.body_transfers import Paced
@@ -113,8 +113,7 @@ def _file_to_move(item: HealingItem, decision: Decision) -> _File | None:
     free, _ = decision.devices_for(piece)
     # Its job counts the bytes of files.
     item.size_bytes = Stripes(piece.k, item.size_bytes).file_bytes
-    share = CLIENT_SHARE if piece.k == 1 else CLIENT_SHARE_BESIDE_PIECES
-    return _File(piece.file_name(item.sha256), item.size_bytes, free, share)
+    return _File(piece.file_name(item.sha256), item.size_bytes, free, client_share(piece.k))
 
 
 def _move(source: Folder, target_id: str, file: _File, paced: Paced) -> None:

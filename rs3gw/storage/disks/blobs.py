@@ -184,14 +184,12 @@ def stage_raw(
     chunks: Iterable[bytes],
     *,
     expected_bytes: int = 0,
-    folders: Sequence[Folder] | None = None,
     stays_cached: bool = False,
     sink: Sink | None = None,
 ) -> StagedBody:
     """Receive a body as a node stores it, encrypted or not; nothing but its name is computed.
 
     Args:
-        folders: Where to write it, the best first; by default, on any disk that has room.
         stays_cached: Keep a large body in the page cache, because it is about to be read.
         sink: As in `stage`.
 
@@ -201,9 +199,7 @@ def stage_raw(
     """
 
     def new_file() -> IncomingFile:
-        return IncomingFile(
-            folders or folders_for_writing(), expected_bytes, stays_cached=stays_cached
-        )
+        return IncomingFile(folders_for_writing(), expected_bytes, stays_cached=stays_cached)
 
     if sink:
         return _stage_as_stored(chunks, partial(_stage_in_sink, sink, expected_bytes))

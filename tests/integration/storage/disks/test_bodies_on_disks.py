@@ -7,6 +7,7 @@ import json
 import os
 import shutil
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 import pytest
 from django.db import connections
@@ -89,17 +90,21 @@ def test_same_bytes_from_many_writers_end_as_one_file(mounts):
 
 @pytest.mark.parametrize("first_copy", ["in place", "in the trash", "lost"])
 def test_bytes_that_arrive_on_the_disk_of_the_second_copy_can_be_used(mounts, first_copy):
+    def staged_in(folder):
+        with mock.patch.object(blobs, "folders_for_writing", lambda: [folder]):
+            return blobs.stage_raw([data])
+
     data, (first, second, _) = os.urandom(30_000), folders_for_writing()
     name = hashlib.sha256(data).hexdigest()
     for number, folder in enumerate((first, second)):
-        copy = blobs.stage_raw([data], folders=[folder])
+        copy = staged_in(folder)
         blobs.install_on_disk(folder, copy.temporary, Piece(1, number).file_name(name))
     if first_copy == "in the trash":
         unused_bodies.move_to_trash(first, name)
     elif first_copy == "lost":
         first.file_path(name).unlink()
 
-    blobs.stage_raw([data], folders=[second]).install()
+    staged_in(second).install()
 
     assert blobs.file_path(name).read_bytes() == data
     assert first_copy != "in place" or body_locations.locate(name).id == first.id
