@@ -34,7 +34,10 @@ def release() -> None:
 
 
 def release_after_bursts() -> None:
-    """Start a thread that releases memory in the first quiet interval after a busy one."""
+    """Start a thread that releases memory after each busy interval.
+
+    It does not wait for a quiet one, which a node with steady clients never has.
+    """
 
     def watch() -> None:
         was_busy, used_seconds = True, time.process_time()
@@ -42,7 +45,9 @@ def release_after_bursts() -> None:
             clock.sleep(CHECK_SECONDS)
             is_busy = time.process_time() - used_seconds > BURST_SECONDS
             if was_busy and not is_busy:
+                # This stops all threads for a moment.
                 gc.collect()
+            if was_busy:
                 release()
             was_busy, used_seconds = is_busy, time.process_time()
 
