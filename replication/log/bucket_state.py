@@ -302,6 +302,11 @@ def other_incarnations(incarnation: str) -> list[str]:
     return sorted(str(UUID(str(one))) for (one,) in found)
 
 
+def is_deleted(incarnation: str) -> bool:
+    generation = storage_selectors.find_exact_incarnation(incarnation)
+    return bool(generation and generation.delete_hlc and generation.state == BucketState.DELETED)
+
+
 def restore_bucket_names() -> None:
     """Restore the bucket names that releases before 1901a5e7 gave to copies from other regions."""
     own = settings.RS3GW_REGION

@@ -41,6 +41,7 @@ from replication.regions.gate.core.refusal import Refusal
 from replication.regions.gate.destination_buckets import Admitted
 from replication.regions.kept_back import delete_notices, marking
 from replication.regions.refusals import services as refusals
+from replication.regions.refusals.core import Detail
 from replication.regions.standby import held_changes, held_locks
 from rs3gw.common.crypto import named_keys
 from rs3gw.common.errors import SealError
@@ -335,8 +336,11 @@ class Gate:
             self._region, source, self._first.get(source.name)
         )
         if isinstance(decision, Refused):
-            if self._mirror and deleted_buckets.was_replaced_there(
-                self._mirror, source.incarnation
+            # Nobody should be asked to free a name for a bucket that no longer exists.
+            needs_no_name = source.is_deleted and decision.detail is Detail.NAME_TAKEN
+            if self._mirror and (
+                needs_no_name
+                or deleted_buckets.was_replaced_there(self._mirror, source.incarnation)
             ):
                 return Refusal("superseded")
             return Refusal("parked", Cause.NOT_ALLOWED, decision.reason, decision.detail)

@@ -47,6 +47,7 @@ class RegionSender(PeerSender):
         super().__init__(client)
         self._secret = destination.secret
         self._other_incarnations = cache(bucket_state.other_incarnations)
+        self._is_deleted = cache(bucket_state.is_deleted)
 
     def prepare(
         self, parcels: Sequence[OutgoingEvent], attached: Collection[str] = ()
@@ -88,6 +89,8 @@ class RegionSender(PeerSender):
                 same_as = list(map(passage.incarnation, self._other_incarnations(incarnation)))
                 there: dict[str, object] = {"name": passage.other_bucket, "same_as": same_as}
                 there |= {"is_mirrored": True} if rule.is_mirror else {}
+                if rule.is_mirror and self._is_deleted(incarnation):
+                    there["is_deleted"] = True
                 if not rule.is_mirror and rule.target_bucket == rule.bucket:
                     origins = mirror_terms.origins_with_bucket(incarnation)
                     there |= {"mirrored_with": origins} if origins else {}

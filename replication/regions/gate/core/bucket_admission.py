@@ -23,6 +23,7 @@ class Source:
         same_as: The other incarnations of its name and owner there. None if the request does
             not say.
         is_mirrored: Whether a mirror sends it, whose changes must not go into unrelated buckets.
+        is_deleted: Whether a mirror sends the last changes of a bucket that is gone there.
         mirrored_with: The origins whose mirrors with the sender have this bucket.
     """
 
@@ -32,6 +33,7 @@ class Source:
     home_region: str
     same_as: frozenset[str] | None = None
     is_mirrored: bool = False
+    is_deleted: bool = False
     mirrored_with: frozenset[str] = frozenset()
 
     @classmethod
@@ -45,6 +47,7 @@ class Source:
             home_region=str(record["region"]),
             same_as=None if same_as is None else frozenset(map(str, same_as)),
             is_mirrored=record.get("is_mirrored") is True,
+            is_deleted=record.get("is_deleted") is True,
             mirrored_with=frozenset(map(str, record.get("mirrored_with", ()))),
         )
 

@@ -4,6 +4,7 @@ import pytest
 
 from replication.log.core.batch_encoding import ItemResult
 from replication.regions.gate.batches import Gate
+from rs3gw.storage import selectors
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
@@ -63,3 +64,31 @@ def test_standby_keeps_no_copy_of_a_bucket_that_was_deleted_at_once(sites):
     repair(main, standby, rounds=2)
     assert standby.get("files", "bob") == 404
     assert "files" not in findings(main) + findings(standby)
+
+
+def test_changes_of_a_deleted_bucket_that_the_standby_never_had_are_not_refused(
+    regions, monkeypatch
+):
+    main, standby = regions
+    mirror(main, standby)
+    assert main.put("files") == main.put("files/a", "of alice") == 200
+    with main.entered():
+        deleted = str(selectors.find_bucket("files").incarnation)
+    admit = Gate.admit
+
+    def delay_the_deleted_bucket(gate, event):
+        if event.bucket_incarnation == deleted:
+            return ItemResult(actor=event.actor, seq=event.seq, code="retry", reason="busy")
+        return admit(gate, event)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Gate, "admit", delay_the_deleted_bucket)
+        work(main, standby)
+        assert main.delete("files/a") == main.delete("files") == 204
+        assert main.put("files", account="bob") == main.put("files/b", "b", account="bob") == 200
+        work(main, standby)
+        repair(main, standby)
+    assert "ListBucketResult" in str(standby.get("files", "bob"))
+    work(main, standby)
+    assert "name is taken" not in findings(standby) + findings(main)
+    assert standby.get("files/a", "bob") == 404
