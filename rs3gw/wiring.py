@@ -45,7 +45,7 @@ from replication.jobs import job_registers
 from replication.jobs.turns import JobHandler, Turn, kinds
 from replication.log import notification_hooks, region_hooks, registers, write_holds
 from replication.log.receiving import applier, body_receivers
-from replication.log.sending import drain, lane_routes
+from replication.log.sending import drain, event_transport, lane_routes
 from replication.log.status import link_reports, member_progress
 from replication.log.writes import bucket_consistency, bucket_writes, upload_sharing
 from replication.models import Comparison, CopyJob, CopyKind, JobKind
@@ -323,7 +323,7 @@ def _connect_log() -> None:
     region_bodies.find.connect(body_sources.find)
     region_bodies.read.connect(partner_reads.read)
     lane_routes.region_route.connect(region_routes.region_route)
-    lane_routes.is_bucket_pushed.connect(bucket_consistency.is_pushed)
+    event_transport.is_bucket_pushed.connect(bucket_consistency.is_pushed)
     applier.repair_damaged_rows.connect(index_repair.repair_rows)
     member_progress.tombstone_retention_reason.connect(comparison_jobs.tombstone_cleanup_blocker)
     post_save.connect(rule_owners.on_bucket_saved, sender=Bucket)

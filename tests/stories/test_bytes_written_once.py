@@ -2,6 +2,8 @@
 
 from itertools import combinations
 
+import pytest
+
 from rs3gw.common import clock
 from tests.simulation.regions.body_life.client_writes import (
     each_layout,
@@ -71,8 +73,11 @@ def test_async_write_keeps_a_copy_on_its_node_and_ends_as_pieces(region):
     region.require_readable()
 
 
-def test_async_copies_are_written_once_on_their_holders(region_with_disks):
+@pytest.mark.parametrize("mode", ["async", "quorum"])
+def test_copies_are_written_once_on_their_holders(region_with_disks, pushes_in_this_thread, mode):
     region = region_with_disks(1, 1, 1)
+    region.up[0].api("PUT", "buckets/docs/consistency", {"write": mode})
+    region.wait(2)
     writes = one_of_each(region)
     with watched_files() as touches:
         for write in writes:

@@ -47,12 +47,17 @@ T = TypeVar("T")
 
 
 def store_before_events(
-    node_id: str, bodies: Collection[Body], paced: Paced, on_wait: Callable[[], object]
+    node_id: str,
+    bodies: Collection[Body],
+    paced: Paced,
+    on_wait: Callable[[], object],
+    placed_by_writers: Collection[Body] = (),
 ) -> bool:
     """Store the files that a member needs; return False if it still lacks a copy.
 
     Args:
         on_wait: Called about once a second.
+        placed_by_writers: Those of `quorum` and `sync` writes, which the member probably has.
 
     Raises:
         PeerUnreachable: The member does not answer.
@@ -64,7 +69,7 @@ def store_before_events(
         coded = [body for body in some if planners.code_for(body[1]) > 1]
         spreading = [start_spreading(body, need, paced) for body in coded if _is_here(body)]
         due = _copies_due_at(node_id, [body for body in some if body not in coded])
-        sent = _send_fresh_copies(node_id, due, paced)
+        sent = _send_fresh_copies(node_id, [b for b in due if b not in placed_by_writers], paced)
         copying = _start_copies(node_id, [body for body in due if body not in sent], need, paced)
         are_sent = _results_of(copying, on_wait)
         is_complete = is_complete and all(are_sent)

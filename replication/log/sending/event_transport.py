@@ -8,7 +8,7 @@ import json
 import math
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cache, partial
 from itertools import chain
 from typing import Any
 
@@ -48,6 +48,7 @@ from replication.log.sending.deferral import Deferral
 from rs3gw.common import identity, stopping
 from rs3gw.common.node_confirmation import NodeUnconfirmed
 from rs3gw.common.releases import Level, fallback_for
+from rs3gw.common.slots import Slot
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.models import Bucket
 
@@ -57,6 +58,8 @@ MEMBERS_HEADER = "X-Rs3gw-Members"
 DEFER_HEADER = "X-Rs3gw-Defer"
 APPLIED_HEADER = "X-Rs3gw-Applied"
 PROMISE_HEADER = "X-Rs3gw-Promise"
+# Whether writers push their changes of the bucket with this name; its write mode decides it.
+is_bucket_pushed: Slot[[str], bool] = Slot()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -132,13 +135,11 @@ class PeerSender:
         pack = partial(
             pack_batch, events, records=records, asks_to_defer=is_stream, is_for_member=True
         )
-        bodies = chain.from_iterable(map(entry_conversion.bodies_for_members, events))
-        large = [body for body in bodies if not body_reads.is_inline(body[1])]
-        if not large or _needs_offers(self.client.name):
+        if not _large_bodies(events) or _needs_offers(self.client.name):
             return partial(send_bodies_and_batch, self.client, pack(), deferral=self.deferral)
 
         def send() -> tuple[int, list[ItemResult]]:
-            placed_bytes, are_placed = _place_bodies(self.client.name, large)
+            placed_bytes, are_placed = _place_bodies(self.client.name, events)
             batch = replace(pack(are_placed=are_placed), large_bodies=())
             sent_bytes, results = send_bodies_and_batch(self.client, batch, deferral=self.deferral)
             return placed_bytes + sent_bytes, results
@@ -191,7 +192,12 @@ def _needs_offers(node_id: str) -> bool:
     return node_id in cluster_selectors.nodes_below(Level.V0_5_0)
 
 
-def _place_bodies(node_id: str, bodies: Sequence[tuple[str, int]]) -> tuple[int, bool]:
+def _large_bodies(events: Iterable[ReplicationEvent]) -> list[tuple[str, int]]:
+    bodies = chain.from_iterable(map(entry_conversion.bodies_for_members, events))
+    return [body for body in bodies if not body_reads.is_inline(body[1])]
+
+
+def _place_bodies(node_id: str, events: Sequence[ReplicationEvent]) -> tuple[int, bool]:
     """Return the bytes that were sent, and whether the member has all its copies now.
 
     If its events came first, it would replace an object with one that only this node can read.
@@ -203,8 +209,16 @@ def _place_bodies(node_id: str, bodies: Sequence[tuple[str, int]]) -> tuple[int,
             sizes.append(len(chunk))
             yield chunk
 
-    # `must_end` keeps the lane's lease. A body outlasts its turn, or it would have to begin again.
-    are_placed = async_writes.store_before_events(node_id, bodies, paced, on_wait=pacing.must_end)
+    is_pushed = cache(is_bucket_pushed)
+    pushed = (e for e in events if e.origin_region == settings.RS3GW_REGION and is_pushed(e.bucket))
+    are_placed = async_writes.store_before_events(
+        node_id,
+        _large_bodies(events),
+        paced,
+        # It keeps the lane's lease. A body outlasts its turn, or it would have to begin again.
+        on_wait=pacing.must_end,
+        placed_by_writers=set(_large_bodies(pushed)),
+    )
     return sum(sizes), are_placed
 
 

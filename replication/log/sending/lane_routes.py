@@ -9,7 +9,7 @@ from cluster.conf import default_write_mode
 from cluster.core.config import ReplicationMode
 from replication.log.event_log import LogEntry
 from replication.log.senders import OutgoingEvent, Route
-from replication.log.sending.event_transport import PeerSender
+from replication.log.sending.event_transport import PeerSender, is_bucket_pushed
 from replication.log.status import member_progress
 from replication.models import DestinationKind, Lane
 from rs3gw.common import clock, identity
@@ -19,8 +19,6 @@ from rs3gw.common.slots import Slot
 PUSH_HEAD_START_SECONDS = 2.0
 # The route to the region of this name; rules and pairings decide it.
 region_route: Slot[[str], Route | None] = Slot()
-# Whether writers push their changes of the bucket with this name; its write mode decides it.
-is_bucket_pushed: Slot[[str], bool] = Slot()
 
 
 def route_of(lane: Lane) -> Route | None:
