@@ -10,7 +10,7 @@ import pytest
 from django.conf import settings
 
 from rs3gw.common import clock
-from rs3gw.storage.disks import blobs
+from rs3gw.storage.disks import blobs, unknown_files
 from tests.simulation.regions.body_life.client_writes import (
     SIZES,
     Write,
@@ -43,6 +43,15 @@ def cut_writes(region, power, kind, first_call):
             return
 
 
+def unlisted_files(region, write):
+    """A node keeps and lists a file that is newer than its index: that might be an old one."""
+    listed = set()
+    for node in region.up:
+        with node.entered():
+            listed.update(row.name for row in unknown_files.waiting())
+    return [path for path in write.files() if path.name not in listed]
+
+
 @each_layout
 def test_object_is_whole_or_absent_and_leftovers_are_collected(region, power):
     whole, absent = [], []
@@ -61,7 +70,7 @@ def test_object_is_whole_or_absent_and_leftovers_are_collected(region, power):
     for node in region.up:
         node.api("POST", "cluster/healing/jobs/", {"kind": "scrub"})
     for _ in range(8):
-        if not (left := [write for write in absent if write.files()]):
+        if not (left := [write for write in absent if unlisted_files(region, write)]):
             break
         clock.sleep(settings.RS3GW_BLOB_GRACE_SECONDS)
         region.wait(4)
