@@ -1,10 +1,7 @@
 """The memory of a burst goes back to the system."""
 
-import platform
 import subprocess
 import sys
-
-import pytest
 
 from tests.source_files import ROOT
 
@@ -25,7 +22,6 @@ while process.memory_info().rss > limit_bytes:
 """
 
 
-@pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="needs the GNU C library")
 def test_process_that_stays_busy_returns_the_memory_of_a_burst():
     command = [sys.executable, "-c", STAYS_BUSY_AFTER_A_BURST]
     subprocess.run(command, cwd=ROOT, check=True, timeout=60)
