@@ -55,7 +55,6 @@ def mirror_to(standby, region):
         wait_until_mirrored()
     for write in writes:
         write.region = standby
-    region.stop(region.up[0])
     standby.objects = region.objects
     return writes, [touch for touch in touches if f"/{EU}/" in touch.path]
 
@@ -65,6 +64,7 @@ def test_mirror_stores_older_and_new_bodies_as_pieces(region, disks):
     standby = region.empty_neighbour(*disks)
     standby.protect(disks=2)
     writes, touches = mirror_to(standby, region)
+    region.stop(region.up[0])
     require_written_once(touches, writes)
     with standby.without(*standby.disks[:2]):
         standby.require_readable()
@@ -74,10 +74,20 @@ def test_mirror_stores_copies_only_on_their_holders(region):
     standby = region.empty_neighbour(1, 1, 1, 1)
     standby.protect(disks=1, nodes=1, copies_only=True)
     writes, touches = mirror_to(standby, region)
+    region.stop(region.up[0])
     assert {len(write.files()) for write in writes} == {2}
     named = {path for action, path in touches if action == "name"}
     assert named == {str(path) for write in writes for path in write.files()}
     standby.require_readable()
+
+
+def test_mirror_has_all_copies_before_a_worker_of_the_standby_runs(region):
+    standby = region.empty_neighbour(1, 1)
+    standby.protect(disks=1, nodes=1, copies_only=True)
+    mirror_to(standby, region)
+    writes = [write.send().publish() for write in one_of_each(region)]
+    region.wait(3)
+    assert [len(standby.files_with(write.sha256)) for write in writes] == [2, 2, 2]
 
 
 @pytest.mark.parametrize("has_room", [True, False])

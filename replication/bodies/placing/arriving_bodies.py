@@ -109,21 +109,13 @@ def _needs_placer(body: Body) -> bool:
     return not body_reads.is_inline(body[1]) and not _has_one_place()
 
 
-def _needs_placer_before_event(body: Body) -> bool:
-    """If a whole copy belongs here, it comes first, as with an `async` write."""
-    if not _needs_placer(body):
-        return False
-    is_one_copy = planners.copies_of(body).get(identity.load().node_id) == [WHOLE]
-    return planners.code_for(body[1]) > 1 or not is_one_copy
-
-
 def _is_in_region(body: Body) -> bool:
     return not stored_bodies.absent_from_region([body])
 
 
 # For the bodies that another region sends before their events, and for lost ones that it returns.
 PUSHED_BY_REGION = span_streams.FinalForm(
-    _needs_placer_before_event, partial(receive_stored, is_accepted=False), _is_in_region
+    _needs_placer, partial(receive_stored, is_accepted=False), _is_in_region
 )
 PULLED_FROM_REGION = span_streams.FinalForm(
     _needs_placer,

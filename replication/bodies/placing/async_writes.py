@@ -51,13 +51,14 @@ def store_before_events(
     bodies: Collection[Body],
     paced: Paced,
     on_wait: Callable[[], object],
-    placed_by_writers: Collection[Body] = (),
+    placed_on_arrival: Collection[Body] = (),
 ) -> bool:
     """Store the files that a member needs; return False if it still lacks a copy.
 
     Args:
         on_wait: Called about once a second.
-        placed_by_writers: Those of `quorum` and `sync` writes, which the member probably has.
+        placed_on_arrival: Those that the member probably has: of other regions, and of `quorum`
+            and `sync` writes.
 
     Raises:
         PeerUnreachable: The member does not answer.
@@ -69,7 +70,7 @@ def store_before_events(
         coded = [body for body in some if planners.code_for(body[1]) > 1]
         spreading = [start_spreading(body, need, paced) for body in coded if _is_here(body)]
         due = _copies_due_at(node_id, [body for body in some if body not in coded])
-        sent = _send_fresh_copies(node_id, [b for b in due if b not in placed_by_writers], paced)
+        sent = _send_fresh_copies(node_id, [b for b in due if b not in placed_on_arrival], paced)
         copying = _start_copies(node_id, [body for body in due if body not in sent], need, paced)
         are_sent = _results_of(copying, on_wait)
         is_complete = is_complete and all(are_sent)

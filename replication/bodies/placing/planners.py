@@ -60,7 +60,7 @@ def code_for(size_bytes: int) -> int:
     return k if k > 1 and not body_holders.has_member_of_0_4_0() and erasure_code.works() else 1
 
 
-def copies_of(body: Body, stored: Holdings | None = None) -> Files:
+def copies_of(body: Body, stored: Holdings) -> Files:
     """Return where the map wants the whole copies of a body, whoever is down or full."""
     plan = body_holders.current_plan()
     planner = WritePlanner(
@@ -73,7 +73,7 @@ def copies_of(body: Body, stored: Holdings | None = None) -> Files:
         rule=CopyRule(0),
         obstacles=Obstacles(),
     )
-    return planner.copies(stored or {})
+    return planner.copies(stored)
 
 
 def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> WritePlanner:

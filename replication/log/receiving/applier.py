@@ -240,9 +240,6 @@ def _validate_events(
     accepted: list[ReplicationEvent] = []
     refused: dict[Dot, ItemResult] = {}
     newest_hlc = future_changes.newest_hlc()
-    # Those of another region wait until the gate has admitted their events.
-    stored = files.store_all(batch.attached_bodies) if gate is None else None
-    absent = cache(partial(_absent_from_region, batch))
     for arrived in batch.events:
         result = _check_register_scope(arrived) if arrived.kind in REGISTER_KINDS else None
         event = arrived if result or gate is None else gate.admit(arrived)
@@ -251,12 +248,12 @@ def _validate_events(
             continue
         if event.hlc > newest_hlc or PLACED in event.payload:
             result = result or _check_clock_skew(event)
-        if event.kind == EventKind.PUT_OBJECT:
-            result = result or _check_bodies(event, batch, stored, files, absent)
         if result is None:
             accepted.append(event)
         else:
             refused[event.actor, event.seq] = result
+    refused |= _store_and_check_bodies(accepted, batch, files, is_from_member=gate is None)
+    accepted = [event for event in accepted if (event.actor, event.seq) not in refused]
     if gate is not None:
         accepted, restored = gate.restore(accepted)
         refused |= {(result.actor, result.seq): result for result in restored}
@@ -284,37 +281,49 @@ def _check_register_scope(event: ReplicationEvent) -> ItemResult | None:
     return _item_result(event, "parked", reason_text(Cause.NEEDS_UPGRADE, message))
 
 
+def _store_and_check_bodies(
+    events: Sequence[ReplicationEvent], batch: Batch, files: Arrivals, *, is_from_member: bool
+) -> dict[Dot, ItemResult]:
+    """Store the bodies that are attached for these events; return the refusals of the events."""
+    puts = [event for event in events if event.kind == EventKind.PUT_OBJECT]
+    if not batch.attached_bodies:
+        stored = set[str]()
+    elif is_from_member:
+        stored = files.store_from_member(batch.attached_bodies)
+    else:
+        named = {name for event in puts for name, _ in entry_conversion.event_bodies(event)}
+        stored = files.store_from_region(
+            {name: data for name, data in batch.attached_bodies.items() if name in named}
+        )
+    absent = None if is_from_member else cache(partial(_absent_from_region, batch))
+    results = (_check_bodies(event, batch, stored, absent) for event in puts)
+    return {(result.actor, result.seq): result for result in results if result}
+
+
 def _check_bodies(
-    event: ReplicationEvent,
-    batch: Batch,
-    stored: set[str] | None,
-    files: Arrivals,
-    absent: Callable[[], set[str]],
+    event: ReplicationEvent, batch: Batch, stored: set[str], absent: Callable[[], set[str]] | None
 ) -> ItemResult | None:
     """Return a refusal if a body is broken, or is not here and must be.
 
     Args:
-        stored: The attached bodies of a member that are here now; None for another region.
-        absent: Returns the large bodies of the batch that no node of this region has.
+        stored: The attached bodies that are stored now.
+        absent: Returns the batch's large bodies that this region lacks; None for a member's batch.
     """
-    bodies_of = (
-        entry_conversion.event_bodies if stored is None else entry_conversion.bodies_for_members
-    )
+    bodies_of = entry_conversion.event_bodies if absent else entry_conversion.bodies_for_members
     for sha256, size_bytes in bodies_of(event):
         inline = batch.inline_bodies.get(sha256)
         if inline is not None:
             if not rows.matches_hash(sha256, inline):
                 return _item_result(event, "parked", reason_text(Cause.BODY_BROKEN, sha256))
             continue
-        if sha256 in batch.attached_bodies:
-            if stored is not None and sha256 not in stored:
-                # Even if placement chose others: the member counts a confirmation as a copy.
-                return _item_result(event, "need_body", sha256)
-            if stored is not None or files.store(sha256, batch.attached_bodies[sha256]):
-                continue
+        if sha256 in stored:
+            continue
+        if sha256 in batch.attached_bodies and not absent:
+            # Even if placement chose others: the member counts a confirmation as a copy.
+            return _item_result(event, "need_body", sha256)
         if body_reads.is_inline(size_bytes):
             is_missing = not body_reads.has_body(sha256)
-        elif stored is None:
+        elif absent:
             is_missing = sha256 in absent()
         else:
             is_missing = not batch.are_placed and wanted_bodies.from_member(sha256, size_bytes)

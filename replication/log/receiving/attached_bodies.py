@@ -1,6 +1,6 @@
 """Stores the bodies that arrive within a batch of events."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from concurrent.futures import wait
 from functools import partial
 from typing import Self
@@ -37,32 +37,26 @@ class Arrivals:
         for body in sorted(self._installed, key=lambda one: one.sha256_hex):
             body.record_disk()
 
-    def store(self, sha256: str, data: bytes) -> bool:
-        """Store a body of another region; return False if it has another hash.
+    def store_from_region(self, bodies: Mapping[str, bytes]) -> set[str]:
+        """Store the bodies of another region; return those that have their hash and are stored.
 
         Raises:
             StorageError: The region is full, or its disks fail.
         """
+        return _store_at_once(bodies, self._store_final_form)
+
+    def _store_final_form(self, sha256: str, data: bytes) -> bool:
         blobs.reset_age(sha256)
         if blobs.is_on_disk(sha256):
             return True
         write_room.require_room(len(data))
-        body, final = (sha256, len(data)), arriving_bodies.PUSHED_BY_REGION
-        if final.applies(body):
-            return self._install(sha256, final.stage(body, [data]))
-        return self._install(sha256, blobs.stage_raw([data], expected_bytes=len(data)))
+        body = sha256, len(data)
+        return self._install(sha256, arriving_bodies.PUSHED_BY_REGION.stage(body, [data]))
 
     @fallback_for(Level.V0_4_0)
-    def store_all(self, bodies: Mapping[str, bytes]) -> set[str]:
-        """Store a member's bodies at once, so that they share syncs; return those stored."""
-        if len(bodies) <= 1:
-            return {sha256 for sha256, data in bodies.items() if self._try(sha256, data)}
-        first, *others = bodies.items()
-        started = {peer_threads.start(_THREADS, partial(self._try, *one)): one[0] for one in others}
-        stored = {first[0]} if self._try(*first) else set()
-        database.release_connections()
-        done = wait(started, EVENTS.timeout_seconds).done
-        return stored | {started[one] for one in done if not one.exception() and one.result()}
+    def store_from_member(self, bodies: Mapping[str, bytes]) -> set[str]:
+        """Store a member's bodies as copies; return those that are stored."""
+        return _store_at_once(bodies, self._try)
 
     def _try(self, sha256: str, data: bytes) -> bool:
         """A full disk must not fail the deletes of the same batch."""
@@ -83,3 +77,12 @@ class Arrivals:
         if self._has_ended:
             body.ensure_recorded()
         return True
+
+
+def _store_at_once(bodies: Mapping[str, bytes], store: Callable[[str, bytes], bool]) -> set[str]:
+    """The bodies share their syncs, and wait for their holders together."""
+    if len(bodies) <= 1:
+        return {sha256 for sha256, data in bodies.items() if store(sha256, data)}
+    started = {peer_threads.start(_THREADS, partial(store, *one)): one[0] for one in bodies.items()}
+    database.release_connections()
+    return {started[one] for one in wait(started, EVENTS.timeout_seconds).done if one.result()}

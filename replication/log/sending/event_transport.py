@@ -210,14 +210,14 @@ def _place_bodies(node_id: str, events: Sequence[ReplicationEvent]) -> tuple[int
             yield chunk
 
     is_pushed = cache(is_bucket_pushed)
-    pushed = (e for e in events if e.origin_region == settings.RS3GW_REGION and is_pushed(e.bucket))
+    placed = (e for e in events if e.origin_region != settings.RS3GW_REGION or is_pushed(e.bucket))
     are_placed = async_writes.store_before_events(
         node_id,
         _large_bodies(events),
         paced,
         # It keeps the lane's lease. A body outlasts its turn, or it would have to begin again.
         on_wait=pacing.must_end,
-        placed_by_writers=set(_large_bodies(pushed)),
+        placed_on_arrival=set(_large_bodies(placed)),
     )
     return sum(sizes), are_placed
 
