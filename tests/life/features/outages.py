@@ -16,8 +16,17 @@ def lose_power(life, where):
 @step
 def lose_power_soon(life, node, syncs):
     """It fails in the middle of whatever the node does then."""
-    life.disturb((node, "power"), lambda: setattr(node.hardware, "syncs_left", 0))
-    node.hardware.syncs_left = syncs
+    hardware, boots = node.hardware, node.hardware.boots
+
+    def end():
+        has_failed = not hardware.syncs_left and hardware.boots == boots
+        hardware.syncs_left = 0
+        if has_failed and not life.world.takes_turns:
+            # A real process that was killed a moment ago still seems to run.
+            node.power_off()
+
+    life.disturb((node, "power"), end)
+    hardware.syncs_left = syncs
 
 
 @step

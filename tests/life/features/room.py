@@ -49,7 +49,7 @@ def delete_fillers(life):
         delete_object(life, life.main.admin, place)
 
 
-@advice("disk_used")
+@advice("disk_used", "region_full")
 def free_room(life, node):
     """Not before all is protected: the deletes would hide that it is not."""
     status = node.get("protection")
