@@ -309,7 +309,10 @@ def _check_bodies(
         stored: The attached bodies that are stored now.
         absent: Returns the batch's large bodies that this region lacks; None for a member's batch.
     """
-    bodies_of = entry_conversion.event_bodies if absent else entry_conversion.bodies_for_members
+    is_from_member = absent is None
+    bodies_of = (
+        entry_conversion.bodies_for_members if is_from_member else entry_conversion.event_bodies
+    )
     for sha256, size_bytes in bodies_of(event):
         inline = batch.inline_bodies.get(sha256)
         if inline is not None:
@@ -318,12 +321,12 @@ def _check_bodies(
             continue
         if sha256 in stored:
             continue
-        if sha256 in batch.attached_bodies and not absent:
+        if sha256 in batch.attached_bodies and is_from_member:
             # Even if placement chose others: the member counts a confirmation as a copy.
             return _item_result(event, "need_body", sha256)
         if body_reads.is_inline(size_bytes):
             is_missing = not body_reads.has_body(sha256)
-        elif absent:
+        elif absent is not None:
             is_missing = sha256 in absent()
         else:
             is_missing = not batch.are_placed and wanted_bodies.from_member(sha256, size_bytes)
