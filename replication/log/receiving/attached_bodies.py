@@ -56,7 +56,7 @@ class Arrivals:
     @fallback_for(Level.V0_4_0)
     def store_from_member(self, bodies: Mapping[str, bytes]) -> set[str]:
         """Store a member's bodies as copies; return those that are stored."""
-        return _store_at_once(bodies, self._try)
+        return _store_at_once(bodies, self._try, skips_failed=True)
 
     def _try(self, sha256: str, data: bytes) -> bool:
         """A full disk must not fail the deletes of the same batch."""
@@ -79,10 +79,15 @@ class Arrivals:
         return True
 
 
-def _store_at_once(bodies: Mapping[str, bytes], store: Callable[[str, bytes], bool]) -> set[str]:
+def _store_at_once(
+    bodies: Mapping[str, bytes], store: Callable[[str, bytes], bool], *, skips_failed: bool = False
+) -> set[str]:
     """The bodies share their syncs, and wait for their holders together."""
     if len(bodies) <= 1:
         return {sha256 for sha256, data in bodies.items() if store(sha256, data)}
     started = {peer_threads.start(_THREADS, partial(store, *one)): one[0] for one in bodies.items()}
     database.release_connections()
-    return {started[one] for one in wait(started, EVENTS.timeout_seconds).done if one.result()}
+    done = wait(started, EVENTS.timeout_seconds).done
+    if skips_failed:
+        done = {one for one in done if not one.exception()}
+    return {started[one] for one in done if one.result()}
