@@ -4,8 +4,8 @@ The last app calls `connect` when Django starts. No other module fills a slot or
 callbacks; `tests/project/test_wiring.py` checks that.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
-from functools import partial
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cache, partial
 
 from django.db.models.signals import post_save
 from prometheus_client.core import Metric
@@ -108,8 +108,8 @@ from replication.repair.protection import (
     shared_disks,
 )
 from rs3gw.alerts import alert_registers, measuring
-from rs3gw.backup.on_disks import index_changes
 from rs3gw.backup_status import backup_registers, index_copies, node_backups
+from rs3gw.common import database
 from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.crypto import named_keys
 from rs3gw.conditions.core.condition import Finding
@@ -332,10 +332,23 @@ def _connect_log() -> None:
 def _connect_backups() -> None:
     waiting_deletes.wake.connect(deletes.wake)
     backup_holds.holds_all_bodies.connect(node_backups.holds_all_bodies)
-    backup_holds.index_may_need.connect(index_changes.may_need_file)
+    database.write_journal.connect(_write_journal)
     backup_bodies.exist.connect(node_backups.has_sources)
     backup_bodies.find.connect(_find_in_backups)
     backup_bodies.read.connect(_read_from_backups)
+
+
+def _write_journal() -> None:
+    if index_copies.may_have_journal():
+        _journal_writer()()
+
+
+@cache
+def _journal_writer() -> Callable[[], None]:
+    # A node without a journal never loads its code.
+    from rs3gw.backup.journal import writing
+
+    return writing.write_pending
 
 
 def _why_disk_is_for_recovery(path: str) -> str:

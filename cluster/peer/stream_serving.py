@@ -113,8 +113,7 @@ def _receive(line: TakenConnection, frames: Frames, ends_at: float) -> Frame | N
 
 
 def _respond(request: SignedRequest, path: str) -> HttpResponseBase:
-    connection: Any = database.thread_connection()
-    connection.has_read = True
+    database.begin_answer()
     clock_jumps.check()
     try:
         response = _view_of(path)(request)
@@ -122,8 +121,7 @@ def _respond(request: SignedRequest, path: str) -> HttpResponseBase:
         if not error.retryable:
             raise
         return error_response(503, error)
-    if connection.has_read:
-        database.wait_for_sync()
+    database.wait_before_answer(is_read_of_client=False)
     return response
 
 

@@ -5,6 +5,7 @@ import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
+from rs3gw.common import database
 from rs3gw.common.logs import audit_trail
 
 # Not audited: these run as long as the node does, or start their own nodes.
@@ -40,3 +41,4 @@ def record_command(name: str, changes: list[audit_trail.Change]) -> None:
     who = os.environ.get("SUDO_USER") or system_user()
     # Only the command's name: what follows it may be a secret.
     services.record(services.Action(who=who, via="command", action=name, changes=changes))
+    database.wait_for_sync()

@@ -22,6 +22,7 @@ from replication.regions.mirrors import region_catch_up
 from replication.regions.sync_status import region_watch
 from replication.repair import writer_ids
 from rs3gw.backup import going_back, newer_index, unknown_report
+from rs3gw.backup.journal import opening
 from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.crypto import named_keys
 from rs3gw.common.node_confirmation import CannotConfirm, Mark
@@ -120,6 +121,7 @@ def confirm(*, author: str, is_forced: bool = False) -> None:
         )
     # A node that has not started since its restore has not noted that yet.
     unknown_report.record_start()
+    opening.give_up_backups()
     renew_shared_writer_id()
     if not _returns_to_running_region():
         region_instance.begin(author)

@@ -10,6 +10,8 @@ FOLDER = "index"
 STORE_ID = "00000000"
 # The name of an empty file, before a `serial`: backups up to that are out of date.
 ENDED = "ended-"
+# The name of a folder with segments, before the ID of their key.
+JOURNAL = "journal-"
 HEADS = "*.rs3gw-region"
 
 

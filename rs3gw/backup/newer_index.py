@@ -1,11 +1,11 @@
-"""Finds backups of the index on the disks that are newer than this node's database.
+"""Finds out whether the index on the disks is newer than this node's database.
 
-A node that went on with that database would replace them. So it does not start, unless it is
+A node that went on with that database would replace it. So it does not start, unless it is
 unconfirmed; then its confirmation warns.
 """
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from datetime import datetime
 from enum import StrEnum
@@ -16,8 +16,10 @@ from typing import NamedTuple
 from django.conf import settings
 from django.db import DatabaseError, OperationalError, connection
 
+from rs3gw.backup.core.journal_format import Span
 from rs3gw.backup.core.region_format import HeadName
 from rs3gw.backup.disk_layout import HEADS, STORE_ID, ended_serial, files_on
+from rs3gw.backup.journal import notes, segments
 from rs3gw.backup.packs.pack_store import key_id
 from rs3gw.backup_status import index_copies
 from rs3gw.common import clock, data_location, identity, node_confirmation
@@ -27,7 +29,7 @@ from rs3gw.storage.core.generations import Expected
 from rs3gw.storage.disks import disk_list, disk_probes, disk_stamps
 from rs3gw.storage.disks.body_folders import disk_folder
 from rs3gw.storage.errors import DiskError
-from rs3gw.storage.models import ClockShard, DiskStamp
+from rs3gw.storage.models import ClockShard, DiskStamp, JournalNote
 
 GUIDE = "docs/guide/recover-from-disks.md"
 
@@ -49,30 +51,50 @@ class Backup(NamedTuple):
     disk_id: str
     key_id: str
     has_stamp: bool
+    is_of_member: bool
+    last_record: Span | None = None
 
     def describe(self) -> str:
-        return f"from {clock.from_ms(1000 * self.serial):%F %T} UTC"
+        at_ms = max(1000 * self.serial, self.last_record.written_ms if self.last_record else 0)
+        return f"from {clock.from_ms(at_ms):%F %T} UTC"
 
 
 def refuse_start() -> None:
     """Raise `DiskError` if a recovery would give more than the database has; it changes neither."""
+    if reason := why_not_started():
+        raise DiskError(reason)
+
+
+def why_not_started() -> str:
     if settings.RS3GW_STAY_UNCONFIRMED or settings.IS_REHEARSAL or not own_paths():
-        return
+        return ""
     data_location.detect_copy()
     database = database_state()
     if database is Database.OWN and node_confirmation.has_unconfirmed_mark():
-        return
-    if newer := [one for one, known in _compare(database) if one.serial > known.highest]:
-        found = f"Its disks have a backup of its index {max(newer).describe()}."
-    elif database is not Database.OWN and index_copies.load().copies:
+        return ""
+    has_copies = bool(index_copies.load().copies)
+    newer = [
+        one
+        for one, known, lacks_records in _compare(database)
+        if one.serial > known.highest or (lacks_records and has_copies)
+        # A member that joins again takes its disks back once it has the index of the others.
+        if not one.is_of_member or disk_list.find(one.disk_id)
+    ]
+    if newer:
+        found = f"Its disks have a backup of its index {_describe_newest(newer)}."
+    elif database is not Database.OWN and has_copies:
         found = "It has kept a backup of its index on its disks: mount them."
     else:
-        return
-    raise DiskError(
+        return ""
+    return (
         f"This node does not start, because its database {database}. {found} Nothing on the disks "
         "was changed. If the right database is only not mounted or not named, correct that. "
         f"Otherwise, bring the node back with:\n  {recovery_command()}\nSee {GUIDE}."
     )
+
+
+def _describe_newest(backups: Iterable[Backup]) -> str:
+    return max(one.describe() for one in backups)
 
 
 def why_not_added(path: str) -> str:
@@ -101,6 +123,9 @@ def recovery_command() -> str:
         is_here = file.parent.resolve() == Path.cwd()
         return "rs3gw setup --recover" + f" --dir {shlex.quote(str(file.parent))}" * (not is_here)
     name, path = "RS3GW_DATA_DIR", settings.RS3GW_DATA_DIR
+    if str(path) in settings.RS3GW_BODY_DIRS and not settings.RS3GW_ENV_FILE:
+        disks = shlex.quote(",".join(settings.RS3GW_BODY_DIRS))
+        name = f"RS3GW_BODY_DIRS={disks} {name}"
     if settings.RS3GW_ENV_FILE:
         name, path = env_file.VARIABLE, file
     return f"{name}={shlex.quote(str(path))} rs3gw backup restore --from-disks"
@@ -108,15 +133,16 @@ def recovery_command() -> str:
 
 def find() -> list[Backup]:
     """Return the backups that are newer than the database."""
-    return [one for one, known in _compare(database_state()) if one.serial > known.issued]
+    compared = _compare(database_state())
+    return [one for one, known, lacks in compared if one.serial > known.issued or lacks]
 
 
 def warnings() -> Iterator[str]:
     if newer := find():
         yield (
-            f"Warning: the disks have a newer index, {max(newer).describe()}. Confirming the node "
-            "gives it up, with all changes that this database lacks. To use it instead, stop the "
-            f"node and run `{recovery_command()}`. See {GUIDE}."
+            f"Warning: the disks have a newer index, {_describe_newest(newer)}. Confirming the "
+            "node gives it up, with all changes that this database lacks. To use it instead, stop "
+            f"the node and run `{recovery_command()}`. See {GUIDE}."
         )
 
 
@@ -161,18 +187,38 @@ def _has_table(name: str) -> bool:
     return name in connection.introspection.table_names()
 
 
-def _compare(database: Database) -> Iterator[tuple[Backup, Expected]]:
-    """Yield each backup, with what the database knows of its disk."""
+def _compare(database: Database) -> Iterator[tuple[Backup, Expected, bool]]:
+    """Yield each backup, what the database knows of its disk, and whether it lacks records."""
+    # First, because a running node's database is never behind records that were read before.
+    backups = list(map(_with_last_record, _own_backups()))
+    has_notes = database is Database.OWN and _has_table(JournalNote._meta.db_table)
+    position = notes.last_position() if has_notes else 0
     has_rows = database is Database.OWN and _has_table(DiskStamp._meta.db_table)
     expected = disk_stamps.expectations() if has_rows else disk_stamps.Expectations()
-    for backup in _own_backups():
+    for backup in backups:
         known = expected[backup.disk_id]
         if database is Database.OWN and not backup.has_stamp and not known.highest:
             # Stored up to 6287348a: no stamps, and only the data directory counts the backups.
             state = index_copies.load()
             issued = 0 if backup.serial == state.newer_serial else state.serial
             known = Expected(issued=issued, noticed=max(state.serial, state.newer_serial))
-        yield backup, known
+        yield backup, known, _is_newer(backup.last_record, position, known)
+
+
+def _with_last_record(backup: Backup) -> Backup:
+    try:
+        records = segments.read_disk(backup.path, [backup.key_id]).records
+    except OSError:
+        return backup
+    spans = (one.span for one in records)
+    return backup._replace(last_record=max(spans, key=lambda one: one.last, default=None))
+
+
+def _is_newer(record: Span | None, position: int, known: Expected) -> bool:
+    if record is None:
+        return False
+    # A restored database has no position, but the time of its backup.
+    return record.last > position if position else record.written_ms // 1000 > known.issued
 
 
 def _newest_serial() -> int:
@@ -201,8 +247,10 @@ def _backups_on(path: str) -> list[Backup]:
             path=path,
             disk_id=file.parents[1].name.removeprefix("disk-"),
             key_id=name.key_id,
-            has_stamp=bool(disk_stamps.read_file(file.parents[1]).generation),
+            has_stamp=bool(stamp.generation),
+            is_of_member=bool(stamp.generation) and not stamp.is_alone,
         )
         for file in files_on(path, HEADS)
+        for stamp in [disk_stamps.read_file(file.parents[1])]
         for name in HeadName.among([file.name])
     ]

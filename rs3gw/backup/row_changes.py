@@ -80,7 +80,7 @@ def advance(name: str, token: str, position: int) -> str:
 
 def settled_marks(pause: Callable[[float], None]) -> Marks:
     marks = Marks(_last_id(_NOTES), dict(zip(TABLES, map(_last_id, _NAMES), strict=True)))
-    database.wait_for_sync()
+    database.wait_for_local_sync()
     # PostgreSQL commits rows in another order than that of their IDs.
     writers, deadline = _writers(), clock.monotonic() + WRITERS_SECONDS_MAX
     while writers := writers and writers & _writers():

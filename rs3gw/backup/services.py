@@ -41,6 +41,8 @@ from rs3gw.backup.core.backup_format import (
     read,
 )
 from rs3gw.backup.core.backup_names import SUFFIX
+from rs3gw.backup.journal import notes as journal_notes
+from rs3gw.backup.journal import opening
 from rs3gw.backup.restored_bodies import RestoredBodies
 from rs3gw.common import clock, connection_guard, data_location, identity, ids, node_confirmation
 from rs3gw.common.identity import Identity
@@ -330,7 +332,7 @@ def _read_records(file: IO[bytes], key: BackupKey, consumer: Consumer) -> Totals
     return read(backup_encryption.unseal(head, _chunks(file), key), consumer)
 
 
-class _Restorer(Consumer):
+class Restorer(Consumer):
     """Restores a backup into this node, in a transaction that ends with `stack`."""
 
     loader: tables.Loader
@@ -350,6 +352,7 @@ class _Restorer(Consumer):
         models = tables.migrate_to_backup_schema(manifest["tables"])
         self._stack.enter_context(transaction.atomic())
         self.loader = tables.Loader(has_index=has_index(manifest), models_of=models)
+        journal_notes.remove_triggers()
         self.loader.clear()
 
     def on_rows(self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
@@ -376,9 +379,26 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
 def restore_from(reader: Reader, *, is_replacing: bool) -> Summary:
     """Turn this node into the one in a backup; after an error, nothing has changed.
 
+    It is unconfirmed until a person or its region confirms it.
+    """
+    summary, garbage = replace_database(reader, is_replacing=is_replacing)
+    newer_index.note_restore(summary.manifest["created_at"] if has_index(summary.manifest) else "")
+    unknown_report.record_start()
+    location_fill.finish()
+    body_inventory.forget_garbage(garbage)
+    return summary
+
+
+def replace_database(
+    reader: Callable[[Restorer], Totals],
+    *,
+    is_replacing: bool,
+    reason: str = node_confirmation.RESTORED,
+) -> tuple[Summary, Mapping[str, float]]:
+    """Do the first part of `restore_from`; also return the garbage that the backup names.
+
     The node gets a new writer id: other nodes may know changes that it made after the backup, under
-    the numbers that it would use again. In a region it joins as with a new disk. It is
-    unconfirmed until a person or its region confirms it.
+    the numbers that it would use again. In a region it joins as with a new disk.
     """
     require_stopped()
     if identity.path().exists() and not is_replacing:
@@ -387,9 +407,9 @@ def restore_from(reader: Reader, *, is_replacing: bool) -> Summary:
             "its people, settings and objects with those of the backup."
         )
     try:
-        with _mark_node_unconfirmed(), ExitStack() as stack:
-            consumer = _Restorer(stack)
-            summary = summarize(reader, consumer)
+        with _mark_node_unconfirmed(reason), ExitStack() as stack:
+            consumer = Restorer(stack)
+            summary = summarize(lambda _: reader(consumer), consumer)
             consumer.loader.reset_sequences()
             node_id = str(consumer.manifest["node_id"])
             is_older = summary.manifest["tables"] != tables.last_migrations()
@@ -397,20 +417,17 @@ def restore_from(reader: Reader, *, is_replacing: bool) -> Summary:
                 _propose_new_identity(node_id)
     except DatabaseError as error:
         raise BackupError(f"The backup is inconsistent: {error}") from None
+    opening.resume_at_next_use()
     if is_older:
         _upgrade(node_id)
     restored_versions.forget()
     region_settings.adopt()
     identity.adopt_proposed()
     data_location.record()
-    newer_index.note_restore(summary.manifest["created_at"] if has_index(summary.manifest) else "")
     disk_restore.rewrite_markers(node_id)
     body_inventory.recover_from_trash()
-    unknown_report.record_start()
     clock_shards.shard_count.cache_clear()
-    location_fill.finish()
-    body_inventory.forget_garbage(consumer.garbage)
-    return summary
+    return summary, consumer.garbage
 
 
 def _propose_new_identity(node_id: str) -> None:
@@ -430,10 +447,10 @@ def _upgrade(node_id: str) -> None:
 
 
 @contextmanager
-def _mark_node_unconfirmed() -> Iterator[None]:
+def _mark_node_unconfirmed(reason: str) -> Iterator[None]:
     """Mark this node before its data changes; an error undoes the mark, a crash does not."""
     before = node_confirmation.unconfirmed_mark()
-    node_confirmation.mark_unconfirmed()
+    node_confirmation.mark_unconfirmed(reason=reason)
     try:
         yield
     except Exception:

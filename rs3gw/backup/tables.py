@@ -3,7 +3,7 @@
 import base64
 import json
 import uuid
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import date, datetime
 from functools import cache, partial
@@ -17,10 +17,12 @@ from django.core.management.color import no_style
 from django.db import DEFAULT_DB_ALIAS, connection, connections, models, transaction
 from django.db.migrations.executor import MigrationExecutor
 
+from rs3gw.backup.core import stream_batches
 from rs3gw.backup.core.backup_format import ROWS_BYTES, BackupDamaged, Writer
-from rs3gw.common import process_state
+from rs3gw.common import database, process_state
 
 CHUNK_ROWS = 1000
+DELETED_ROWS = 512
 LOAD_CACHE_KIB = 256 * 1024
 Model = type[models.Model]
 _PLAIN_FIELDS = (
@@ -40,6 +42,7 @@ _NOT_BACKED_UP = frozenset(
         "storage.bodylocation",
         "storage.diskstamp",
         "storage.disktotal",
+        "storage.journalnote",
         "storage.locationfill",
         "storage.rowchange",
         "storage.rowfollower",
@@ -111,14 +114,39 @@ _WITH_INDEX = frozenset(
         "notifications.notification",
     }
 )
+# Work on the files of one node, which begins anew after a restore.
+_WORK_ON_FILES = frozenset(
+    {
+        *(f"replication.{n}" for n in ("healingitem", "healingjob", "damagedbody", "dropmark")),
+        "replication.checkedcode",
+        "cluster.leaverun",
+    }
+)
+# These rows are of use only beside the node's own disks.
+_WITH_DISKS = frozenset(
+    f"storage.{name}" for name in ("multipartupload", "uploadpart", "diskstamp", "unknownfile")
+)
 
 
 def backed_up_models(*, has_index: bool, models_of: Apps = apps) -> dict[str, Model]:
     left_out = _NOT_BACKED_UP if has_index else _NOT_BACKED_UP | _WITH_INDEX
-    all_models = models_of.get_models(include_auto_created=True)
+    return _models_except(left_out, models_of)
+
+
+def regional_models() -> dict[str, Model]:
+    """Return the tables of a region's backup."""
+    return _models_except(_NOT_BACKED_UP | _WORK_ON_FILES | _WITH_DISKS)
+
+
+def journaled_models() -> dict[str, Model]:
+    """Return the tables that a node keeps on its own disks, in backups and in the journal."""
+    return _models_except((_NOT_BACKED_UP | _WORK_ON_FILES) - _WITH_DISKS)
+
+
+def _models_except(left_out: Collection[str], models_of: Apps = apps) -> dict[str, Model]:
     return {
         model._meta.label_lower: model
-        for model in all_models
+        for model in models_of.get_models(include_auto_created=True)
         if model._meta.managed and model._meta.label_lower not in left_out
     }
 
@@ -230,7 +258,13 @@ class Loader:
 
     def __init__(self, *, has_index: bool, models_of: Apps = apps) -> None:
         self._apps = models_of
-        self._tables = backed_up_models(has_index=has_index, models_of=models_of)
+        left_out = _NOT_BACKED_UP - _WITH_DISKS if has_index else _NOT_BACKED_UP | _WITH_INDEX
+        self._tables = _models_except(left_out, models_of)
+
+    def model(self, table: str) -> Model:
+        if table not in self._tables:
+            raise _unknown_table(table)
+        return self._tables[table]
 
     def clear(self) -> None:
         """Empty all tables of this node, also those that are not in the backup."""
@@ -246,10 +280,10 @@ class Loader:
         self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]
     ) -> None:
         """Insert rows unchanged; raises `BackupDamaged` for an unknown table or a wrong value."""
-        model = self._tables.get(table)
-        fields = {} if model is None else {f.attname: f for f in model._meta.concrete_fields}
-        if model is None or set(columns) != set(fields):
-            raise BackupDamaged(f"it has a table {table[:80]!r} that this release does not know")
+        model = self.model(table)
+        fields = {field.attname: field for field in model._meta.concrete_fields}
+        if set(columns) != set(fields):
+            raise _unknown_table(table)
         chosen = [fields[name] for name in columns]
         names = ", ".join(_quote_name(str(field.column)) for field in chosen)
         marks = ", ".join(["%s"] * len(chosen))
@@ -262,6 +296,13 @@ class Loader:
         with connection.cursor() as cursor:
             cursor.executemany(statement, values)
 
+    def delete_rows(self, table: str, keys: Iterable[Any]) -> None:
+        """Delete rows by their primary keys, and none that refer to them."""
+        meta = self.model(table)._meta
+        rows = f"{_quote_name(meta.db_table)} WHERE {_quote_name(str(meta.pk.column))} IN"
+        for some in stream_batches.by_count(keys, DELETED_ROWS):
+            database.execute(*database.where_in(f"DELETE FROM {rows}", (), some))  # noqa: S608
+
     def reset_sequences(self) -> None:
         """Let new rows get numbers after those that were restored."""
         statements = connection.ops.sequence_reset_sql(no_style(), list(self._tables.values()))
@@ -270,18 +311,22 @@ class Loader:
                 cursor.execute(statement)
 
 
+def _unknown_table(table: str) -> BackupDamaged:
+    return BackupDamaged(f"it has a table {table[:80]!r} that this release does not know")
+
+
 def _to_db_values(field: Any, values: Sequence[Any]) -> Sequence[Any]:
     """Convert a column. Most need nothing, and Django's way would be most of a restore's time."""
-    database = connections[DEFAULT_DB_ALIAS]
+    wrapper = connections[DEFAULT_DB_ALIAS]
     if isinstance(field, models.JSONField):
-        adapt = partial(database.ops.adapt_json_value, encoder=field.encoder)
+        adapt = partial(wrapper.ops.adapt_json_value, encoder=field.encoder)
         # In a column that is not nullable, None is JSON's null, not SQL's NULL.
         null, empty = None if field.null else adapt(None), adapt({})
         return [null if one is None else empty if one == {} else adapt(one) for one in values]
     plain = next((kind for fields, kind in _PLAIN_FIELDS if isinstance(field, fields)), None)
     if set(map(type, values)) == {plain}:
         return values
-    return [field.get_db_prep_save(field.to_python(one), database) for one in values]
+    return [field.get_db_prep_save(field.to_python(one), wrapper) for one in values]
 
 
 def _quote_name(name: str) -> str:

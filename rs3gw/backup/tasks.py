@@ -1,7 +1,6 @@
 """The background task that makes scheduled backups."""
 
 import math
-from dataclasses import replace
 
 from cluster import selectors as cluster
 from rs3gw.backup import backup_turns, restored_versions, row_changes
@@ -50,10 +49,11 @@ def back_up(**_: object) -> NextRun:
     "rs3gw.backup.tasks.back_up_index", Every(5.0, "back-up-index"), hangs_after_seconds=86_400
 )
 def back_up_index(**_: object) -> NextRun:
-    """Keep a backup of the index on the object disks of a lone node with protection."""
+    """Keep the index on the object disks, where the nodes alone have too few copies of it."""
     count, state = index_copies.wanted_count(), index_copies.load()
     if not count and not state.key_ids:
         return IDLE
+    from rs3gw.backup.journal import opening
     from rs3gw.backup.on_disks import copy_upkeep
 
     if count:
@@ -61,8 +61,9 @@ def back_up_index(**_: object) -> NextRun:
     elif index_copies.is_ended():
         copy_upkeep.end(state)
     else:
-        # The backups stay as they are, but no longer keep deleted files in the trash.
-        index_copies.save(replace(state, copies={}))
+        # The disks keep what they have.
+        opening.give_up_backups()
+        opening.end()
     # A disk fails without a commit.
     return AGAIN
 

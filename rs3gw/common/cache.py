@@ -46,7 +46,7 @@ class CachedByName(Generic[T]):
         # Other threads will answer from it without asking the database. Reads go on if the
         # disk fails.
         with suppress(OperationalError):
-            database.wait_for_sync()
+            database.wait_for_local_sync()
         if len(self._values) >= ENTRIES_MAX:
             self._values.clear()
         # Anonymous clients can ask for any name, so long ones are not cached.

@@ -16,11 +16,14 @@ from django.db import DEFAULT_DB_ALIAS, OperationalError, connections, transacti
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from rs3gw.common import traffic_tables
+from rs3gw.common.slots import Slot
 from rs3gw.common.sql_statements import only_reads
 
 Row = tuple[Any, ...]
 # The SQLite driver's error for invalid UTF-8.
 _INVALID_UTF8 = "Could not decode to UTF-8"
+# Returns when all commits are in the journal on the node's disks; at once if it keeps none.
+write_journal: Slot[[], None] = Slot()
 
 
 class _ThreadState(threading.local):
@@ -63,22 +66,51 @@ def release_while_waiting() -> None:
 
 
 def wait_for_sync() -> None:
-    """Wait until all that was read so far survives a loss of power.
+    """Wait until all that was read so far survives a loss of power, and that of the database.
 
-    Call it before anything leaves the node or is deleted because of what the database says: SQLite
-    shows commits of the data path a moment before they are synced.
+    Call it before anything leaves the node or is deleted because of what the database says.
 
     Raises:
         OperationalError: The disk fails.
     """
+    wait_for_local_sync()
+    write_journal()
+
+
+def wait_for_local_sync() -> None:
+    """Like `wait_for_sync`, without the journal: SQLite shows some commits before their sync."""
     wrapper: Any = _own.wrapper or thread_connection()
     if wrapper.vendor == "sqlite":
         wrapper.wait_for_sync()
 
 
+def begin_answer() -> None:
+    """Call it before the view of a request, and `wait_before_answer` after it."""
+    wrapper: Any = _own.wrapper or thread_connection()
+    wrapper.has_read = wrapper.may_have_written = True
+
+
 def answer_without_sync() -> None:
-    """Let the current response leave at once: nothing in it can be lost with the power."""
-    thread_connection().has_read = False  # type: ignore[attr-defined]
+    """Let the current response leave at once: nothing in it can be lost with the database."""
+    wrapper: Any = _own.wrapper or thread_connection()
+    wrapper.has_read = wrapper.may_have_written = False
+
+
+def wait_before_answer(*, is_read_of_client: bool) -> None:
+    """Wait until the current response may leave; raise `OperationalError` if it must not.
+
+    A client's read promises nothing. It waits for no journal, and goes on while the disk fails.
+    Other nodes could keep changes that this node then loses.
+    """
+    wrapper: Any = _own.wrapper or thread_connection()
+    if wrapper.has_read and wrapper.vendor == "sqlite":
+        try:
+            wrapper.wait_for_sync(may_repair=not is_read_of_client)
+        except OperationalError:
+            if not is_read_of_client:
+                raise
+    if not is_read_of_client and (wrapper.has_read or wrapper.may_have_written):
+        write_journal()
 
 
 def fetch_all(statement: str, parameters: Sequence[Any]) -> list[Row]:
@@ -96,12 +128,15 @@ def fetch_all(statement: str, parameters: Sequence[Any]) -> list[Row]:
 
 def fetch_where_in(statement: str, parameters: Sequence[Any], wanted: Sequence[Any]) -> list[Row]:
     """Return the rows of a query that ends in `IN`, for up to a few hundred `wanted` values."""
-    if not wanted:
-        return []
+    return fetch_all(*where_in(statement, parameters, wanted)) if wanted else []
+
+
+def where_in(statement: str, parameters: Sequence[Any], wanted: Sequence[Any]) -> tuple[str, Row]:
+    """Complete a query that ends in `IN`; return it with all its parameters."""
     # Pad to a power of two, so that the driver caches only a few distinct statements.
     spare = (1 << (len(wanted) - 1).bit_length()) - len(wanted)
     marks = ", ".join(["%s"] * (len(wanted) + spare))
-    return fetch_all(f"{statement} ({marks})", (*parameters, *wanted, *[wanted[0]] * spare))
+    return f"{statement} ({marks})", (*parameters, *wanted, *[wanted[0]] * spare)
 
 
 def fetch_for_each(statement: str, keys: Sequence[Any], parameters: Sequence[Any]) -> list[Row]:

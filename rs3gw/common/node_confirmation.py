@@ -29,6 +29,7 @@ from rs3gw.common.private_file import locked_directory, sync_directory, write_du
 logger = logging.getLogger(__name__)
 FILE_NAME = rehearsal_mark.UNCONFIRMED_FILE_NAME
 FRESH_SECONDS = 1.0
+RESTORED = "It was restored from a backup."
 HOW_TO_CONFIRM = "If it replaces the original, confirm it in the admin or with `rs3gw confirm`."
 EFFECT = "It serves reads, but does not replicate, expire or move objects, or send notifications."
 NOTHING_SENT = f"This node was restored or copied, and sends nothing. {HOW_TO_CONFIRM}"
@@ -126,7 +127,7 @@ def unconfirmed_mark() -> Mark | None:
 
 def mark_unconfirmed(
     cause: Cause = Cause.RESTORED,
-    reason: str = "It was restored from a backup.",
+    reason: str = RESTORED,
     *,
     shared_actor: int = 0,
 ) -> None:

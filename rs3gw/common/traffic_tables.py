@@ -17,7 +17,7 @@ _MODELS = {
     "storage": """
         bodylocation bucketusage clockshard endedupload inlinebody multipartupload objectversion
         disktotal partreference uploadpart usagechange usagestate usagesum versionattribute
-        diskstamp rowchange
+        diskstamp rowchange journalnote
     """,
     "replication": """
         appliedactor delivery dropmark healingcount healingjob indexchange indexsum indexsumstate

@@ -15,6 +15,7 @@ _EXISTING = {
     "sqlite": "SELECT name FROM sqlite_master WHERE type = 'trigger'",
     "postgresql": "SELECT tgname FROM pg_trigger WHERE pg_table_is_visible(tgrelid)",
 }
+_DROP = {"sqlite": "DROP TRIGGER {name}", "postgresql": "DROP FUNCTION {name} CASCADE"}
 _CREATE = {
     "sqlite": "CREATE TRIGGER IF NOT EXISTS {name} AFTER {event} ON {table} BEGIN {action}; END",
     "postgresql": (
@@ -42,12 +43,30 @@ def install(
     Raises:
         OperationalError: The node `is_serving`, and a table stays busy.
     """
-    existing = {name for (name,) in fetch_all(_EXISTING[connection.vendor], ())}
+    present = existing()
     for trigger in wanted:
         name = f"{trigger.table}_{trigger.purpose}_{trigger.event.split()[0]}"
-        if name not in existing:
+        if name not in present:
             with transaction.atomic(), connection.cursor() as cursor:
                 if is_serving:
                     table_locks.keep_writers_out(trigger.table)
                 cursor.execute(_CREATE[connection.vendor].format(name=name, **trigger._asdict()))
                 on_missing()
+
+
+def existing(purpose: str = "") -> set[str]:
+    """Return the names of all triggers, or of those with a purpose."""
+    names = (name for (name,) in fetch_all(_EXISTING[connection.vendor], ()))
+    return {name for name in names if not purpose or name.split("_")[-2:-1] == [purpose]}
+
+
+def remove(purpose: str) -> None:
+    """Drop the triggers with a purpose; raise `OperationalError` if a table stays busy."""
+    names, is_sqlite = sorted(existing(purpose)), connection.vendor == "sqlite"
+    # PostgreSQL keeps each table locked until the commit.
+    for some in [names] * bool(names) if is_sqlite else ([name] for name in names):
+        with transaction.atomic(), connection.cursor() as cursor:
+            if not is_sqlite:
+                cursor.execute(f"SET LOCAL lock_timeout = {table_locks.VACUUM_WAIT_MS}")
+            for name in some:
+                cursor.execute(_DROP[connection.vendor].format(name=name))

@@ -28,9 +28,9 @@ from replication.bodies import backup_bodies, region_bodies
 from replication.bodies.body_endpoints import BLOB_PATH, READ_BODY, READ_PIECE
 from replication.clocks.peer_clocks import CLOCK
 from replication.log.visibility import change_notes, latest_changes
-from rs3gw.common import clock
+from rs3gw.common import clock, database
 from rs3gw.common.background_tasks import clock_jumps
-from rs3gw.common.database import release_connections, thread_connection
+from rs3gw.common.database import release_connections
 from rs3gw.common.logs import request_ids, request_log
 from rs3gw.s3.core.errors import error_xml
 from rs3gw.s3.virtual_hosts import bucket_from_host
@@ -77,8 +77,7 @@ class LeanHandler:
 
     def __call__(self, environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
         """Answer one request."""
-        database: Any = thread_connection()
-        database.has_read = True
+        database.begin_answer()
         try:
             response = self._view(
                 SimpleNamespace(META=environ, method=environ["REQUEST_METHOD"])
@@ -90,11 +89,7 @@ class LeanHandler:
             raise
         body = _StreamedBody() if response.streaming else _BufferedBody([response.content])  # type: ignore[attr-defined]
         body.response, body.file_slice = response, getattr(response, "file_to_stream", None)
-        if (
-            database.has_read
-            and response.status_code < 500
-            and not _wait_until_durable(database, environ)
-        ):
+        if response.status_code < 500 and not _wait_until_durable(environ):
             body.close()
             return _disk_failure_response(start_response)
         try:
@@ -135,20 +130,15 @@ class _StreamedBody(_ResponseBody):
         return iter(self.response)
 
 
-def _wait_until_durable(database: Any, environ: dict[str, Any]) -> bool:
-    """Wait until the data in a response is on the disk; return whether it may be sent.
-
-    While the disk fails, clients can still read. Other nodes cannot: they would keep changes that
-    this node may lose.
-    """
-    if database.vendor != "sqlite":
-        return True
+def _wait_until_durable(environ: dict[str, Any]) -> bool:
+    """Wait until the data in a response is on the disks; return whether it may be sent."""
     is_read = environ["REQUEST_METHOD"] in ("GET", "HEAD")
-    may_go_on = is_read and not environ["PATH_INFO"].startswith(PEER_PREFIX)
     try:
-        database.wait_for_sync(may_repair=not may_go_on)
+        database.wait_before_answer(
+            is_read_of_client=is_read and not environ["PATH_INFO"].startswith(PEER_PREFIX)
+        )
     except OperationalError:
-        return may_go_on
+        return False
     return True
 
 
@@ -187,12 +177,13 @@ def s3_port_app() -> WsgiApp:
             set_urlconf(None)
             is_monitoring = _is_monitoring(environ["PATH_INFO"])
             if not is_monitoring:
+                database.begin_answer()
                 clock_jumps.check()
                 # If the database is down, the view says so. An open page must not cost renewals.
                 with suppress(OperationalError):
                     latest_changes.fetch_settings(is_read=False, renews=False)
             chunks: Iterable[bytes] = control(environ, start_response)
-            if is_monitoring or _wait_until_durable(thread_connection(), environ):
+            if is_monitoring or _wait_until_durable(environ):
                 return chunks
             chunks.close()  # type: ignore[attr-defined]
             return _disk_failure_response(start_response, is_s3=False)

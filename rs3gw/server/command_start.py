@@ -10,6 +10,7 @@ from contextlib import suppress
 from functools import partial
 from importlib import import_module
 from importlib.util import find_spec
+from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -17,7 +18,7 @@ from rs3gw.common import terminal
 from rs3gw.common.environment import folder_node, offline_commands, systemd_node
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.remote import catalog, help_page, routing
-from rs3gw.server import data_volume, free_memory, minio_command
+from rs3gw.server import data_volume, free_memory, index_drive, minio_command
 from rs3gw.server.devcluster import demo_node
 
 if TYPE_CHECKING:
@@ -29,6 +30,9 @@ NOT_RUNNING = "rs3gw: This node is not running. What it knows of other nodes may
 def run_on_machine(args: list[str]) -> None:
     """Run a command that `--url` does not send elsewhere."""
     args = routing.management_words(minio_command.translate(args))
+    if index_drive.RANGE.search(drives := os.environ.get("RS3GW_DATA_DIR", "")):
+        names = islice(index_drive.expanded(drives), minio_command.FOLDERS_MAX)
+        index_drive.use(list(map(Path, names)))
     if not offline_commands.is_offline(args):
         folder_node.use_node_settings(args[0])
     if _starts_node(args):

@@ -132,9 +132,13 @@ def _key_from_minio() -> tuple[str, str]:
 
 def _refuse_disks_of_lost_node() -> None:
     """With the key of these disks, `newer_index` has named a shorter command already."""
-    if not identity.path().exists() and (
-        reason := disk_layout.why_no_new_node(settings.RS3GW_BODY_DIRS)
-    ):
+    seeds = set(settings.RS3GW_CLUSTER_SEED_NODES) - {settings.RS3GW_CLUSTER_ADVERTISE_ADDR}
+    joins_others = join_grant.exists(settings.RS3GW_DATA_DIR) or (
+        cluster_conf.is_enabled() and seeds
+    )
+    if identity.path().exists() or joins_others:
+        return
+    if reason := disk_layout.why_no_new_node(settings.RS3GW_BODY_DIRS):
         raise DiskError(reason)
 
 

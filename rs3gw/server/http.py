@@ -176,6 +176,10 @@ class Listener(ListenerState):
         """Close the port in a process that did not call `start`."""
         self._socket.close()
 
+    def release(self) -> None:
+        """Free the port, even if another process that has it open hangs in the kernel."""
+        self._socket.shutdown(socket.SHUT_RDWR)
+
     def _close_unserved(self) -> None:
         """Close the connections that still waited for a thread when the last one ended."""
         if any(thread.is_alive() for thread in self._threads.copy()):
@@ -489,6 +493,10 @@ class HttpServer:
     def close(self) -> None:
         for listener in self.listeners:
             listener.close()
+
+    def release(self) -> None:
+        for listener in self.listeners:
+            listener.release()
 
     def retire(self) -> None:
         for listener in self.listeners:

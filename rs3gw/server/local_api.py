@@ -18,6 +18,7 @@ from django.urls import Resolver404, resolve
 
 from rs3gw.audit.command_recording import audit_command, record_command
 from rs3gw.audit.middleware import QUERY_PATHS, READS
+from rs3gw.common import database
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.management_command import AUTHOR
 from rs3gw.remote.client import ACCEPT, RemoteError, encode_body, error_from_response
@@ -58,6 +59,8 @@ class LocalApi:
             )
         try:
             response = self._respond_audited(request)
+            if method not in READS:
+                database.wait_for_sync()
         except DatabaseError as error:
             raise RemoteError(
                 f"The node's database cannot be used: {error}. `rs3gw check --upgrade` says more."
@@ -72,6 +75,7 @@ class LocalApi:
     def work(self, name: str, *job_id: int) -> None:
         with audit_command([self._command]):
             WORK[name](*job_id)
+        database.wait_for_sync()
 
     def _respond_audited(self, request: WSGIRequest) -> Any:
         is_query = request.method in READS or request.path.rstrip("/").endswith(QUERY_PATHS)

@@ -12,8 +12,9 @@ from typing import NoReturn
 
 from rs3gw.common.environment import env, env_file
 from rs3gw.common.errors import SettingError
-from rs3gw.server import data_volume, minio_root_key
+from rs3gw.server import data_volume, index_drive, minio_root_key
 from rs3gw.storage.core.bucket_name_rules import check_new_bucket_name
+from rs3gw.storage.core.pieces import PARITY_MAX
 
 FOLDERS_MAX = 256
 # Silo is a fork of MinIO.
@@ -29,7 +30,13 @@ _EQUIVALENTS = {
     **dict.fromkeys(_REGION_VARIABLES, "RS3GW_REGION"),
     "MINIO_API_CORS_ALLOW_ORIGIN": "RS3GW_CORS_ORIGINS",
 }
-_OTHERS_IN_USE = ("MINIO_ADDRESS", "MINIO_VOLUMES", "MINIO_DEFAULT_BUCKETS", "MINIO_DOMAIN")
+_OTHERS_IN_USE = (
+    "MINIO_ADDRESS",
+    "MINIO_VOLUMES",
+    "MINIO_DEFAULT_BUCKETS",
+    "MINIO_DOMAIN",
+    "MINIO_STORAGE_CLASS_STANDARD",
+)
 
 
 def translate(words: Sequence[str]) -> list[str]:
@@ -41,14 +48,13 @@ def translate(words: Sequence[str]) -> list[str]:
     for theirs, ours in _EQUIVALENTS.items():
         _set_default(ours, os.environ.get(theirs, ""))
     folders = _folders(options.folder or os.environ.get("MINIO_VOLUMES", "").split())
-    # A node keeps its index when the folders come in another order.
-    folder = next((one for one in folders if os.access(one / "identity.json", os.F_OK)), folders[0])
-    listed = list(filter(None, map(str.strip, os.environ.get("RS3GW_BODY_DIRS", "").split(","))))
-    data_volume.prepare(folder, disks=[*folders, *map(Path, listed)])
+    folder, with_old_index = index_drive.use(folders, options.failed_drive)
+    data_volume.prepare(folder, disks=[*folders, *map(Path, index_drive.listed_disks())])
     if len(folders) > 1:
-        os.environ["RS3GW_BODY_DIRS"] = ",".join([*map(os.path.abspath, folders), *listed])
         _say(f"Each folder is a disk, and {folder} also has the index.")
-    os.environ["RS3GW_DATA_DIR"] = str(folder)
+        _set_default("RS3GW_INIT_PROTECTION_DISKS", _parity())
+    for other in with_old_index:
+        _say(f"{other} has an older index, which is not used. You may delete its rs3gw.sqlite3*.")
     if address := options.address or os.environ.get("MINIO_ADDRESS"):
         os.environ["RS3GW_BIND_ADDR"] = f"0.0.0.0{address}" if address[0] == ":" else address  # noqa: S104
     if options.json:
@@ -59,7 +65,12 @@ def translate(words: Sequence[str]) -> list[str]:
     _ask_for_root_user(folder)
     for note in _notes(has_console=bool(options.console_address)):
         _say(note)
-    return ["serve", "--init", "--worker"]
+    return ["serve", "--init", "--worker", *["--on-drives"] * (len(folders) > 1)]
+
+
+def _parity() -> str:
+    found = re.fullmatch("EC:([0-9]{1,2})", os.environ.get("MINIO_STORAGE_CLASS_STANDARD", ""))
+    return str(min(int(found[1]), PARITY_MAX)) if found else ""
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -72,6 +83,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--certs-dir", "-S", help="needs RS3GW_TLS_CERT and RS3GW_TLS_KEY")
     parser.add_argument("--json", action="store_true", help="log as JSON")
     parser.add_argument("--quiet", "--anonymous", "--compat", action="store_true", help="no effect")
+    parser.add_argument("--failed-drive", default="", help=argparse.SUPPRESS)
     return parser
 
 
@@ -90,7 +102,7 @@ def _folders(words: Sequence[str]) -> list[Path]:
         _refuse("Name a folder, as in `rs3gw server /data`, or run `rs3gw serve`.")
     if any("://" in word for word in words):
         _refuse("Name folders, not other servers: further nodes join with `rs3gw setup`.")
-    names = list(islice(chain.from_iterable(map(_expanded, words)), FOLDERS_MAX + 1))
+    names = list(islice(chain.from_iterable(map(index_drive.expanded, words)), FOLDERS_MAX + 1))
     if len(names) > FOLDERS_MAX:
         _refuse(f"Name at most {FOLDERS_MAX} folders.")
     if any("..." in name or ("," in name and len(names) > 1) for name in names):
@@ -102,16 +114,6 @@ def _folders(words: Sequence[str]) -> list[Path]:
             "an empty volume, run MinIO beside it, and use Buckets > Move from MinIO in the admin."
         )
     return folders
-
-
-def _expanded(word: str) -> Iterator[str]:
-    """Yield the names that MinIO's ranges stand for, such as `disk{01...12}`."""
-    found = re.search(r"\{([0-9]{1,9})\.\.\.([0-9]{1,9})\}", word)
-    if found is None or int(found[1]) > int(found[2]):
-        yield word
-        return
-    for number in range(int(found[1]), int(found[2]) + 1):
-        yield from _expanded(word.replace(found[0], str(number).zfill(len(found[1])), 1))
 
 
 def _allow_what_minio_allows() -> None:

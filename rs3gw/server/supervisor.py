@@ -23,7 +23,8 @@ RESTART_SECONDS_MIN = 2.0
 # Tells a web process not to wait for its requests. A second SIGTERM cannot say that: systemd
 # signals all processes of a service, and then the supervisor does it again.
 FORCE_STOP = signal.SIGUSR1
-_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, FORCE_STOP)
+_RESTART = signal.SIGUSR2
+_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, FORCE_STOP, _RESTART)
 _PR_SET_PDEATHSIG, _PR_SET_NAME = 1, 15
 _libc = ctypes.CDLL(None)
 _is_stopping = shared_state.shared_integers()
@@ -51,6 +52,11 @@ def unblock_signals() -> None:
     signal.pthread_sigmask(signal.SIG_UNBLOCK, _SIGNALS)
 
 
+def ask_for_restart() -> None:
+    """Let the supervisor kill all its children, this one too, and return from `run`."""
+    os.kill(os.getppid(), _RESTART)
+
+
 def is_node_stopping() -> bool:
     """Return whether the supervisor was asked to stop, and not only one of its children."""
     return bool(_is_stopping[0])
@@ -72,17 +78,18 @@ class Supervisor:
     def __init__(self, children: Sequence[Child], *, on_hangup: Callable[[], None]) -> None:
         self._children = children
         self._on_hangup = on_hangup
+        self.must_restart = False
         self._signals, signalled = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         signal.set_wakeup_fd(signalled)
         for number in _SIGNALS:
             signal.signal(number, lambda *_: None)
 
     def run(self) -> None:
-        """Keep the children running until SIGTERM or SIGINT."""
+        """Keep the children running until SIGTERM or SIGINT, or until one asks for a restart."""
         # Otherwise the garbage collector of each child writes to the pages that they share.
         gc.freeze()
         free_memory.release()
-        while not is_node_stopping():
+        while not is_node_stopping() and not self.must_restart:
             for child in self._children:
                 if not child.pid and child.start_at <= clock.monotonic():
                     self._start(child)
@@ -134,6 +141,10 @@ class Supervisor:
             elif number == signal.SIGHUP:
                 self._on_hangup()
                 self._send(signal.SIGHUP)
+            elif number == _RESTART:
+                self.must_restart = not is_node_stopping()
+                for is_web in (True, False) if self.must_restart else ():
+                    self._send(signal.SIGKILL, is_web=is_web)
             elif is_node_stopping():
                 self._send(FORCE_STOP)
             else:
@@ -144,7 +155,7 @@ class Supervisor:
             while (ended := os.waitpid(-1, os.WNOHANG))[0]:
                 for child in [child for child in self._children if child.pid == ended[0]]:
                     child.pid, child.pipe = 0, None
-                    if not is_node_stopping():
+                    if not is_node_stopping() and not self.must_restart:
                         status = os.waitstatus_to_exitcode(ended[1])
                         logger.warning(
                             "process %r exited with status %d; restarting it", child.name, status

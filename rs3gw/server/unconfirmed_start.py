@@ -1,15 +1,18 @@
 """Detects at startup whether this node was restored or copied, and logs it."""
 
 import logging
+from contextlib import suppress
 from dataclasses import replace
 
 from django.conf import settings
-from django.db import connection
+from django.db import OperationalError, connection
 
 from cluster import conf as cluster_conf
 from cluster.core.readmission_votes import Occupant
 from cluster.services import member_table, readmission
 from rs3gw.backup import confirming, unknown_report
+from rs3gw.backup.journal import opening
+from rs3gw.backup_status import index_copies
 from rs3gw.common import data_location, identity, node_confirmation
 from rs3gw.common.environment import rehearsal_mark
 from rs3gw.common.node_confirmation import Cause
@@ -30,6 +33,9 @@ def detect_restore_or_copy() -> None:
             # A release before 1901a5e7 has restored it, and it has not run since.
             node_confirmation.mark_unconfirmed()
     data_location.record()
+    # Only a process that does not serve yet can tell that the journal's state is from before.
+    with suppress(OperationalError):
+        index_copies.may_have_journal()
     unseen_writes.record_start()
     unknown_report.record_start()
 
@@ -51,7 +57,10 @@ def prepare() -> None:
     # The members are asked again, and the node's row gets its new address in a moment.
     address = mark.original_address or former_address
     node_confirmation.save(replace(mark, obstacle="", original_address=address), is_update=True)
+    opening.give_up_backups()
     if _has_own_database():
+        # New notes would make an old database look as new as the journal on the disks.
+        opening.end()
         confirming.renew_shared_writer_id()
     logger.warning(
         "this node is unconfirmed. %s %s %s",

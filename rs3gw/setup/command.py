@@ -68,7 +68,7 @@ COLUMNS = 100
 @click.option(
     "--recover",
     is_flag=True,
-    help="Bring a lone node back from its disks. A new machine needs --disks and --key-file.",
+    help="Bring a node back from its disks. A new machine needs --disks and --key-file.",
 )
 @click.option(
     rehearsal_mark.FLAG,
@@ -105,7 +105,7 @@ def _recover(files: NodeFiles, choices: Choices, flags: dict[str, Any]) -> None:
     with locked_directory(files.settings.parent):
         setup_steps.recover(files, choices, key, allows_damage=flags["allow_damage"])
     _start_service(files, Outcome.RESTORED)
-    _say([setup_report.next_step(files, Outcome.RESTORED), setup_report.AFTER_RECOVERY])
+    _say([setup_report.next_step(files, Outcome.RESTORED), *setup_report.after_recovery(files)])
 
 
 def _set_up(files: NodeFiles, choices: Choices, flags: dict[str, Any]) -> None:
@@ -140,7 +140,7 @@ def _set_up(files: NodeFiles, choices: Choices, flags: dict[str, Any]) -> None:
         _say(setup_report.after_rehearsal(setup_steps.time_first_start(files)))
     _say([setup_report.next_step(files, outcome)])
     if backup and outcome is Outcome.RESTORED:
-        _say(setup_report.after_restore(backup, setup_steps.free_bytes(files)))
+        _say(setup_report.after_restore(files, backup))
 
 
 def main(argv: list[str]) -> int:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from rs3gw.common.environment import rehearsal_mark
 from rs3gw.common.units import format_bytes
-from rs3gw.setup import node_processes
+from rs3gw.setup import node_processes, setup_steps
 from rs3gw.setup.core.choices import DEFAULT_REGION, Choices
 from rs3gw.setup.found_backup import FROM_DISKS, FoundBackup
 from rs3gw.setup.node_files import NodeFiles
@@ -24,10 +24,6 @@ HEADLINES = {
     Outcome.CHANGED: "{node} in {region} has new settings.",
     Outcome.UNCHANGED: "{node} in {region} is set up already. Its settings are unchanged.",
 }
-AFTER_RECOVERY = (
-    "Then confirm it. Until you do, it does not back up its index:\n  rs3gw confirm\n"
-    "The files of objects that are newer than the index stay, as `rs3gw unknown-files` shows."
-)
 
 
 def summary(files: NodeFiles, outcome: Outcome) -> Iterator[str]:
@@ -85,11 +81,17 @@ def warnings(choices: Choices) -> Iterator[str]:
         yield f"This shell sets {', '.join(names)}. Setup ignored that; other commands do not."
 
 
-def after_restore(backup: FoundBackup, free_bytes: int) -> Iterator[str]:
+def after_recovery(files: NodeFiles) -> Iterator[str]:
+    if setup_steps.is_unconfirmed(files):
+        yield "Then confirm it. Until you do, its index is not on its disks:\n  rs3gw confirm"
+        yield "The files of objects that are newer than the index stay: see `rs3gw unknown-files`."
+
+
+def after_restore(files: NodeFiles, backup: FoundBackup) -> Iterator[str]:
     if FROM_DISKS in backup.options:
-        yield AFTER_RECOVERY
+        yield from after_recovery(files)
         return
-    body_bytes = backup.body_bytes
+    body_bytes, free_bytes = backup.body_bytes, setup_steps.free_bytes(files)
     yield (
         "If the old nodes are gone for good, confirm this one, and let others join:\n"
         "  rs3gw confirm\n  rs3gw join-token create"

@@ -120,6 +120,10 @@ def recover(files: NodeFiles, choices: Choices, key: str, *, allows_damage: bool
         files.draft.unlink(missing_ok=True)
 
 
+def is_unconfirmed(files: NodeFiles) -> bool:
+    return (_data_dir(files, files.values()) / rehearsal_mark.UNCONFIRMED_FILE_NAME).exists()
+
+
 def time_first_start(files: NodeFiles) -> rehearsal_mark.Record:
     """Let a rehearsal serve once, and return its times."""
     with node_processes.running(files):

@@ -680,3 +680,16 @@ class RowChange(models.Model):
 
     def __str__(self) -> str:
         return f"{self.source}:{self.row_id}"
+
+
+class JournalNote(models.Model):
+    """A changed row that the journal on the disks needs: see `rs3gw.backup.journal.notes`."""
+
+    source = models.TextField()
+    row_key = models.TextField()
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return f"{self.source}:{self.row_key}"

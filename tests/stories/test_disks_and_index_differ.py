@@ -9,6 +9,7 @@ import pytest
 
 from rs3gw.backup import newer_index
 from rs3gw.backup.disk_layout import HEADS, files_on
+from rs3gw.backup.journal import segments
 from rs3gw.common import clock
 from rs3gw.storage.disks import disk_comparison, disk_stamps, location_fill
 from rs3gw.storage.errors import DiskError
@@ -27,7 +28,7 @@ def grow(region):
 
 
 def settle(region):
-    region.wait_for_forms(large={2: 4}, small={1: 3})
+    region.wait_for_forms(large={2: 4} if len(region.disks) < 6 else {4: 6}, small={1: 3})
     clock.sleep(60)
     region.wait()
 
@@ -82,6 +83,7 @@ def test_old_database_does_not_start_beside_a_newer_index(region_with_disks, wit
 def test_disks_without_stamps_are_compared_by_their_backups(region_with_disks, monkeypatch):
     """So 0.4.0 has left them."""
     monkeypatch.setattr(disk_stamps, "renew_changed", list)
+    monkeypatch.setattr(segments, "read_disk", lambda *_: segments.OnDisk())
     monkeypatch.setattr(disk_stamps, "renew", lambda _, above: above + 1)
     region = protected(region_with_disks(4))
     [node] = region.nodes
@@ -118,7 +120,7 @@ def test_unprotected_node_with_an_old_database_waits_for_a_person(region_with_di
 
 
 def test_member_with_an_old_database_catches_up_by_itself(region_with_disks):
-    region = protected(region_with_disks(2, 2))
+    region = protected(region_with_disks(2, 2, 2))
     with rolled_back(node := region.nodes[0]):
         grow(region)
     start(node), region.wait(6), settle(region)
@@ -137,7 +139,8 @@ def test_older_disk_gets_its_pieces_and_the_index_again(region_with_disks, is_re
     if is_restarted:
         start(region.nodes[0])
     settle(region)
-    assert files_on(disk, HEADS) > [newest]
+    heads = [file.name for one in region.disks for file in files_on(one, HEADS)]
+    assert len(heads) == 3 and all(one.name > newest.name for one in files_on(disk, HEADS))
 
 
 def test_disk_that_was_away_counts_only_when_it_was_read(region_with_disks):

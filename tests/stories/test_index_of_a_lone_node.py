@@ -1,4 +1,4 @@
-"""With all tasks running, the index on the disks comes to rest, and ends with a second node."""
+"""With all tasks running, the index on the disks comes to rest, and ends when nodes have it too."""
 
 import pytest
 
@@ -14,6 +14,11 @@ def heads(region):
     return [file for disk in region.disks for file in files_on(disk, HEADS)]
 
 
+def contents(region):
+    files = (file for disk in region.disks for file in files_on(disk, "**/*"))
+    return {file: file.read_bytes() for file in files if file.is_file()}
+
+
 def pass_minutes(region, count):
     for _ in range(count):
         clock.sleep(60)
@@ -26,11 +31,13 @@ def test_backup_rests_and_is_refused_once_the_region_has_grown(region_with_disks
     region.protect(disks=2)
     region.put_some(1)
     pass_minutes(region, 6)
-    before = heads(region)
-    pass_minutes(region, 6)
-    assert len(before) == 3 and heads(region) == before
+    before, files = heads(region), contents(region)
+    pass_minutes(region, 30)
+    assert len(before) == 3 and contents(region) == files
 
-    with region.without(before[0].parents[2]):
+    region.join(2)
+    region.wait_for(lambda: len(heads(region)) == 5)
+    with region.without(heads(region)[0].parents[2]):
         region.join(2)
         region.wait_for(lambda: not heads(region))
     with region.nodes[0].entered(), pytest.raises(BackupError, match="got more nodes"):

@@ -11,12 +11,16 @@ from replication.bodies.core.schemes import Goal
 from replication.repair.anti_entropy import missing_events
 from replication.repair.protection import goal_changes, goal_status, protection_goal
 from rs3gw.common import clock, process_state
+from rs3gw.common.environment import env
 from rs3gw.common.releases import Level
+from rs3gw.storage.core.disk_states import by_drive
 from rs3gw.storage.disks import disk_list
+from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
 CATCH_UP_SECONDS_MAX = 5.0
 WARNINGS_MAX = 20
+DEFAULT_DISKS_MAX = 4
 _warnings: set[str] = process_state.resettable(set())
 
 
@@ -57,6 +61,22 @@ def record_if_possible() -> bool:
         protection_goal.store_from_settings(goal)
         logger.info("the settings have set the protection. %s", goal_status.current().headline)
     return False
+
+
+def record_for_new_drives() -> Goal | None:
+    """Protect a lone node without buckets at once: as its settings say, or else as MinIO would."""
+    has_others = _awaits_other_nodes() or cluster.registered_peers()
+    if protection_goal.current() or has_others or Bucket.objects.exists():
+        return None
+    goal = awaited()
+    if not env.is_set("RS3GW_INIT_PROTECTION_DISKS") and goal is None:
+        drives = len(by_drive([disk for disk in disk_list.all_disks() if disk.is_working]))
+        copies_only = settings.RS3GW_INIT_PROTECTION_COPIES_ONLY
+        goal = Goal(disks=min(drives // 2, DEFAULT_DISKS_MAX), copies_only=copies_only)
+    if goal is None or not goal.disks or goal_changes.preview(goal).obstacle:
+        return None
+    protection_goal.store_from_settings(goal)
+    return goal
 
 
 def own_disk_count() -> int:

@@ -115,8 +115,9 @@ def _own_progress(query: ProgressQuery) -> ProtectionProgress:
     counted_ms = (counted_ms or clock.now_ms()) if is_counted else 0
     unsettled, last_hash = _unsettled(counted_ms or clock.now_ms())
     left = max(unsettled, _left_in_jobs(), key=lambda n: n.bodies)
+    index = goal_status.index_backup()
     return ProtectionProgress(
-        is_done=is_counted and not left.bodies,
+        is_done=is_counted and not left.bodies and (index is None or index.is_current),
         is_counted=is_counted,
         left_bodies=left.bodies,
         left_bytes=left.size_bytes,
@@ -175,6 +176,8 @@ def _own_obstacles() -> Iterator[str]:
             yield f"the disk {disk.path} is full. Add a disk, or delete objects."
     if not disk_list.all_disks() and not member_room.own_room().rebuild_bytes:
         yield "it is full. Add a disk, or delete objects."
+    if (index := goal_status.index_backup()) and index.problem:
+        yield f"its index is not on enough disks. {index.problem}"
     is_paused = _map_jobs().filter(state=JobState.PAUSED).exists()
     if is_paused or repair_progress.gossip_section()["is_paused"]:
         yield "its job is paused or cancelled. Resume it, or start another with `rs3gw rebalance`."

@@ -25,9 +25,12 @@ from rs3gw.storage.disks import disk_devices, disk_list
 
 class IndexBackup(Protocol):
     @property
+    def is_current(self) -> bool: ...
+
+    @property
     def problem(self) -> str: ...
 
-    def summary(self) -> str: ...
+    def not_covered(self) -> Iterator[str]: ...
 
 
 index_backup: Slot[[], IndexBackup | None] = Slot()
@@ -99,8 +102,9 @@ def describe(inputs: PlanInputs, bodies: Stored) -> WantedProtection:
 
 def _not_covered(plan: PiecePlan) -> Iterator[str]:
     now = current_layout()
+    if backup := index_backup():
+        yield from backup.not_covered()
     if now.members == 1:
-        yield from _not_covered_alone(plan)
         return
     layout = Layout(members=now.members, plan=now.plan, replication_factor=plan.factor)
     nodes = plan.node_copies - 1
@@ -114,26 +118,8 @@ def _not_covered(plan: PiecePlan) -> Iterator[str]:
         if promised.nodes_without_refusing_writes < nodes:
             cure = f" That takes {2 * nodes + 1} nodes." if mode == ReplicationMode.QUORUM else ""
             yield f"Writing in {mode} mode with {counted(nodes, 'node')} down.{cure}"
-    if now.members < plan.copies:
-        yield (
-            f"The index, with the smallest objects: it is on one disk of each of the {now.members} "
-            "nodes, and is lost if all of those fail."
-        )
 
 
 def _drives_not_covered() -> Iterator[str]:
     disks = disk_list.all_disks()
     yield from drive_words.not_covered(disks, disk_devices.beside_data_directory())
-
-
-def _not_covered_alone(plan: PiecePlan) -> Iterator[str]:
-    if plan.copies > 2:
-        yield "A write in its first moments: it is answered once it is on 2 disks."
-    index = (
-        "The index, with the smallest objects: if the node's database is lost, it comes back from "
-        "a backup on the disks, without the writes of the last minutes."
-    )
-    backup = index_backup()
-    yield f"{index} {backup.summary()}" if backup else index
-    if backup and backup.problem:
-        yield f"Anything since the last backup of the index, which fails: {backup.problem}"

@@ -24,7 +24,7 @@ from replication.repair.core.repair_outlook import (
 )
 from replication.repair.core.room_for_copies import RoomCheck, check_room
 from replication.repair.placement import goal_checks, node_maintenance
-from replication.repair.protection import object_counts, repair_progress
+from replication.repair.protection import goal_status, object_counts, repair_progress
 from rs3gw.common import clock, database
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared_exists
@@ -34,7 +34,6 @@ _OLDEST = (
     "SELECT column1, (SELECT MIN(since_ms) FROM replication_regionbody "
     "WHERE is_needed AND nodes = column1) FROM {keys} wanted"
 )
-_INDEX_NOTE = "The index and the smallest objects are in the data directory, once on each node."
 _large_groups = cached_while_quiet(copy_counts.large_groups)
 _has_given_up = cached_while_quiet(prepared_exists(body_queue.lost_items()))
 
@@ -123,11 +122,11 @@ def _when_whole(tally: Tally, plan: PiecePlan | None) -> Protection:
     if wanted == 1:
         return found
     but = ", except the latest writes" if found.new_bodies else ""
-    return replace(
-        found,
-        headline=f"Every object survives {plan_texts.failures(plan)}{but}",
-        detail=_INDEX_NOTE if len(tally.live) < wanted else "",
-    )
+    headline = f"Every object survives {plan_texts.failures(plan)}{but}"
+    index = goal_status.index_backup()
+    is_index_behind = index is not None and not index.is_current
+    detail = "The index is not on enough disks yet." if is_index_behind else ""
+    return replace(found, headline=headline, detail=detail)
 
 
 def _wanted_nodes(tally: Tally) -> int:

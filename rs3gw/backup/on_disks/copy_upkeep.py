@@ -1,4 +1,4 @@
-"""Chooses the disks for the backup of the index, keeps it current there, and removes it."""
+"""Chooses the disks for the index, keeps its backup and its journal there, and removes them."""
 
 import logging
 import math
@@ -6,43 +6,45 @@ from contextlib import suppress
 
 from replication.bodies.errors import TransferInterrupted
 from rs3gw.backup.core.backup_format import BackupError
-from rs3gw.backup.disk_layout import STORE_ID
-from rs3gw.backup.on_disks import copy_writing, index_changes
-from rs3gw.backup.packs import pack_store
+from rs3gw.backup.journal import journal_keys, opening, writing
+from rs3gw.backup.on_disks import copy_writing, due_copies, index_changes, key_copies
+from rs3gw.backup.on_disks.due_copies import FAILURES_MAX
 from rs3gw.backup_status import index_copies
 from rs3gw.backup_status.index_copies import Copy, State
 from rs3gw.common import clock, node_confirmation
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
-from rs3gw.storage.disks import disk_list, disk_stamps
+from rs3gw.storage.disks import disk_devices, disk_list, disk_stamps
 from rs3gw.storage.disks.body_folders import disk_folder
-from rs3gw.storage.disks.disk_devices import device_of
 
 logger = logging.getLogger(__name__)
-PAUSE_SECONDS, RETRY_SECONDS = 60.0, 15.0
 # A disk that needs the whole index lets the others have their turn this often.
 TURN_SECONDS = 60.0
-# Then another disk is tried, which costs a whole backup.
-FAILURES_MAX = 2
 
 
 def take_turn(count: int) -> None:
-    """Bring the backup up to date on so many disks. If it is, no disk is touched."""
-    state, mark = index_copies.load(), index_changes.mark()
+    """Make the backups that are due on so many disks. If none is, no disk is touched."""
+    writing.keep_notes_few()
+    state, key_id = index_copies.load(), journal_keys.current().id
     chosen = _choose(state, count)
     copies = {disk: _copy_on(disk, state) for disk in chosen}
-    behind = [disk for disk in chosen if copies[disk].mark != mark or copies[disk].failures]
-    if (key_id := pack_store.key_id(index_copies.key(), STORE_ID)) not in state.key_ids:
+    basis, current = index_changes.basis(len(chosen)), index_copies.current_disks(state)
+    due = [
+        disk
+        for disk, copy in copies.items()
+        if due_copies.is_due(disk, copy, is_sufficient=disk in current and copy.basis == basis)
+    ]
+    if key_id not in state.key_ids:
         state.key_ids.append(key_id)
         # What was made with the former key stays until it is replaced.
         state.behind_since = clock.now()
-    if behind or not chosen:
+    if due or not chosen:
         state.behind_since = min(state.behind_since or math.inf, clock.now())
     index_copies.save(state)
-    for disk in behind:
-        if _is_due(copies[disk]):
-            _write(state, disk)
-    waits = any(copies[one].failures or copies[one].made_at < state.behind_since for one in behind)
+    for disk in due:
+        if due_copies.may_try(copies[disk]):
+            _write(state, disk, len(chosen))
+    waits = any(copies[one].failures or copies[one].made_at < state.behind_since for one in due)
     if chosen and not waits and (state.behind_since or len(state.copies) > len(chosen)):
         _erase_others(state, chosen, key_id)
         state.behind_since = 0.0
@@ -50,22 +52,25 @@ def take_turn(count: int) -> None:
 
 
 def end(state: State) -> None:
-    """Remove a backup that nothing keeps current any more."""
+    """Remove an index that nothing keeps current any more."""
     for disk in _compared_disks():
         with suppress(BackupError):
             copy_writing.mark_ended(disk, state.serial)
+    opening.end()
     _erase_others(state, [], "")
     index_copies.save(State(serial=state.serial))
 
 
 def _choose(state: State, count: int) -> list[Disk]:
-    """A backup stays on its disk as long as that works."""
+    """A backup stays on its disk as long as that works, unless the database is there too."""
+    beside_index = disk_devices.beside_data_directory()
 
     def rank(disk: Disk) -> tuple[object, ...]:
         copy = state.copies.get(disk.id)
         return (
             copy.failures // FAILURES_MAX if copy else 0,
             disk.use != DiskUse.IN_USE,
+            disk in beside_index,
             not (copy and copy.made_at),
             copy is None,
             disk.state != DiskState.OK,
@@ -75,7 +80,7 @@ def _choose(state: State, count: int) -> list[Disk]:
     by_device: dict[int, Disk] = {}
     for disk in sorted(_working_disks(), key=rank):
         if disk.use != DiskUse.DRAINED:
-            by_device.setdefault(device_of(disk_folder(disk)), disk)
+            by_device.setdefault(disk_devices.device_of(disk_folder(disk)), disk)
     return list(by_device.values())[:count]
 
 
@@ -88,26 +93,28 @@ def _copy_on(disk: Disk, state: State) -> Copy:
     return copy
 
 
-def _is_due(copy: Copy) -> bool:
-    pause_seconds = RETRY_SECONDS if 0 < copy.failures < FAILURES_MAX else PAUSE_SECONDS
-    return not 0 <= clock.now() - copy.tried_at < pause_seconds
-
-
-def _write(state: State, disk: Disk) -> None:
-    copy, began_at, mark = state.copies[disk.id], clock.now(), index_changes.mark()
+def _write(state: State, disk: Disk, copy_count: int) -> None:
+    copy, began_at = state.copies[disk.id], clock.now()
+    mark, basis = index_changes.mark(), index_changes.basis(copy_count)
     takes_turns = not copy.made_at and any(one.made_at for one in state.copies.values())
     try:
+        opening.begin_if_off()
         state.serial = disk_stamps.renew(disk, above=state.serial)
         index_copies.save(state)
+        key_copies.renew(disk)
         run = copy_writing.CopyRun(disk, TURN_SECONDS if takes_turns else math.inf)
-        run.write(state.serial, is_first=not copy.made_at)
+        copy.position = run.write(state.serial, copy_count, is_first=not copy.mark)
+        copy.made_at = began_at
+        # After a crash, the journal must not be looked for behind the former position.
+        index_copies.save(state)
+        run.delete_older_journal()
     except TransferInterrupted:
         return
     except Rs3gwError as error:
         logger.warning("the index was not backed up to %s: %s", disk.path, error.message)
         copy.failures, copy.problem = copy.failures + 1, error.message
     else:
-        copy.made_at, copy.mark, copy.failures, copy.problem = began_at, mark, 0, ""
+        copy.mark, copy.basis, copy.failures, copy.problem = mark, basis, 0, ""
     copy.tried_at = clock.now()
     index_copies.save(state)
 
@@ -116,11 +123,14 @@ def _erase_others(state: State, chosen: list[Disk], key_id: str) -> None:
     """A disk that is away now is erased with the first backup after its return."""
     state.copies = {disk.id: state.copies[disk.id] for disk in chosen}
     index_copies.save(state)
+    writing.keep_holders(set(state.copies))
     copy_writing.keep_catalogs(state.copies, key_id)
     for disk in _compared_disks():
         kept = {key_id} if disk.id in state.copies else set()
         with suppress(BackupError):
             copy_writing.erase(disk, set(state.key_ids) - kept)
+            if not kept:
+                key_copies.remove(disk)
 
 
 def _compared_disks() -> list[Disk]:

@@ -10,8 +10,10 @@ from django.conf import settings
 from replication.bodies.errors import TransferInterrupted
 from rs3gw.backup import services
 from rs3gw.backup.core.region_format import Head, HeadName, Index, pack_folder
-from rs3gw.backup.destinations import UNFINISHED
+from rs3gw.backup.destinations import UNFINISHED, Destination
 from rs3gw.backup.disk_layout import ENDED, STORE_ID
+from rs3gw.backup.journal import segments, writing
+from rs3gw.backup.journal.journal_link import JournalLink
 from rs3gw.backup.on_disks import index_changes
 from rs3gw.backup.on_disks.disk_destination import DiskDestination
 from rs3gw.backup.on_disks.inline_rows import INLINE_BYTES_MAX, InlineRows
@@ -26,7 +28,7 @@ from rs3gw.backup.region.index_copy import IndexCopy
 from rs3gw.backup_status import index_copies
 from rs3gw.common import clock, stopping
 from rs3gw.storage.core.disk_states import Disk, DiskUse
-from rs3gw.storage.disks import collector_lock, disk_list
+from rs3gw.storage.disks import blind_periods, collector_lock, disk_list
 
 # Each backup checks so much of the older files, in turn, and writes again what they have lost.
 CHECKED_FILES, CHECKED_BYTES = 500, 2**18
@@ -43,8 +45,14 @@ class CopyRun:
     def __init__(self, disk: Disk, seconds_max: float) -> None:
         self._disk, self._seconds_max, self._ends_at = disk, seconds_max, math.inf
         self._store = Store(DiskDestination(disk), index_copies.key(), STORE_ID)
+        self._older_journal: list[str] = []
 
-    def write(self, serial: int, *, is_first: bool) -> None:
+    def write(self, serial: int, copy_count: int, *, is_first: bool) -> int:
+        """Return the position at which the journal continues it.
+
+        Args:
+            copy_count: How many disks have the journal.
+        """
         store, place = self._store, self._store.destination
         name = store.name_at(clock.from_ms(1000 * serial))
         place.prepare()
@@ -57,12 +65,18 @@ class CopyRun:
             check.read_packs(CHECKED_BYTES, "")
             check.verdicts()
             packs = PackSet(inventory, stack, owner="node")
-            packs.commit(name, self._fill(packs))
+            head = self._fill(packs, copy_count)
+            packs.commit(name, head)
             older = {str(one) for one in store.heads() if one != name}
             for file in place.sizes():
                 if file in older or file.endswith(UNFINISHED):
                     place.delete(file)
             packs.claim.delete_unused_packs()
+        return JournalLink.of(head.manifest).after
+
+    def delete_older_journal(self) -> None:
+        for file in self._older_journal:
+            self._store.destination.delete(file)
 
     def _read_earlier_packs(self, inventory: Inventory) -> None:
         """A disk that was away or recovered from may have damaged ones, which must not be used."""
@@ -73,7 +87,7 @@ class CopyRun:
                 inventory.read_pack(pack)
         self._ends_at = math.inf
 
-    def _fill(self, packs: PackSet) -> Head:
+    def _fill(self, packs: PackSet, copy_count: int) -> Head:
         index = IndexCopy(packs, index_changes.follower(self._disk.id), clock.sleep, InlineRows)
         self._ends_at = clock.monotonic() + self._seconds_max
         index.prepare()
@@ -81,11 +95,21 @@ class CopyRun:
         body_sending.send_wanted(packs)
         self._ends_at = math.inf
         manifest = _manifest()
+        self._older_journal = _journal_files(self._store.destination, self._store.key_id)
+        after = writing.cut(self._disk)
         _catch_up(packs, index)
         if packs.catalog.uses.wanted_amount()[0]:
             # A small body may have been deleted right after the snapshot.
             with collector_lock.pause_collection():
                 _catch_up(packs, index)
+        link = JournalLink(
+            after=after,
+            until=writing.position_on(self._disk, after),
+            copy_count=copy_count,
+            working_disks=[one.id for one in disk_list.all_disks() if one.is_working],
+            blind_periods=blind_periods.open_periods(),
+        )
+        manifest |= link.as_manifest()
         head = packs.finish(Head(manifest=manifest, index=Index(columns=index.columns)))
         head = head_facts.added_to(head, packs)
         head.manifest["small_body_max_bytes"] = INLINE_BYTES_MAX
@@ -114,8 +138,12 @@ def _manifest() -> dict[str, object]:
     }
 
 
+def _journal_files(place: Destination, key_id: str) -> list[str]:
+    return [file for file, _ in place.walk(f"{segments.folder_name(key_id)}/")]
+
+
 def erase(disk: Disk, key_ids: Collection[str]) -> None:
-    """Delete the backups with these keys. Any other may be all that is left of an earlier node."""
+    """Delete the index with these keys. Any other may be all that is left of an earlier node."""
     place = DiskDestination(disk)
     if key_ids and place.exists():
         for name in HeadName.among(place.sizes()):
@@ -123,6 +151,8 @@ def erase(disk: Disk, key_ids: Collection[str]) -> None:
                 place.delete(str(name))
         for key_id in key_ids:
             for file, _ in place.walk(pack_folder(STORE_ID, key_id)):
+                place.delete(file)
+            for file in _journal_files(place, key_id):
                 place.delete(file)
 
 

@@ -1,28 +1,46 @@
-"""Finds the backup of the index on a lost node's disks, and restores it."""
+"""Finds the index on a lost node's disks, and restores it: the best backup, then the journal."""
 
 import logging
 import os
 import tempfile
 from collections.abc import Collection, Iterator, Sequence
+from functools import cached_property, partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from django.conf import settings
 
-from rs3gw.backup import newer_index, services
+from rs3gw.backup import newer_index, services, tables
 from rs3gw.backup.backup_encryption import BackupKey, WrongKey
-from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.core.backup_format import BackupError, Totals
 from rs3gw.backup.core.region_format import HeadName
 from rs3gw.backup.destinations import FolderDestination
 from rs3gw.backup.disk_layout import HEADS, STORE_ID, ended_serial, files_on
+from rs3gw.backup.journal.journal_link import JournalLink
+from rs3gw.backup.journal.replay import Continuation, FoundJournal
+from rs3gw.backup.on_disks import recovered_node
 from rs3gw.backup.packs.pack_store import Store, key_id
 from rs3gw.backup.region import first_node
 from rs3gw.backup.region.stored_backup import RegionBackup
 from rs3gw.backup_status import index_copies
+from rs3gw.backup_status.index_copies import Copy, State
 from rs3gw.storage.core.disk_states import WORKING_STATES, DiskState
-from rs3gw.storage.disks import disk_probes
+from rs3gw.storage.disks import disk_probes, disk_stamps
 
 logger = logging.getLogger(__name__)
+
+
+class MayBeBehind(BackupError):
+    """The disks do not prove that they have all that their node has answered."""
+
+
+class _Source(NamedTuple):
+    """The backup on one disk, and what the journal on all of them adds to it."""
+
+    disk: str
+    backup: RegionBackup
+    link: JournalLink
+    continuation: Continuation
 
 
 class Recovery:
@@ -32,20 +50,31 @@ class Recovery:
         preferred: Disks whose backups come first, because an old database has made the others.
 
     Attributes:
-        backups: One of each disk that has one, the newest first.
+        backups: One of each disk that has one. The first leads to the newest state.
     """
 
     def __init__(
         self, disks: Sequence[str], *keys: BackupKey, preferred: Collection[str] = ()
     ) -> None:
         self._disks, self._paths_by_id = disks, {_id_of(path): path for path in disks}
-        self.backups = _open_all(disks, keys, preferred)
+        # The node's secret key will do too.
+        texts = [one.secret for key in keys for one in key.candidates()]
+        disk_keys = [*texts, *map(index_copies.key, texts)]
+        found = [(d, b, JournalLink.of(b.head.manifest)) for d, b in _open_all(disks, disk_keys)]
+        ends = {disk: link.until for disk, _, link in reversed(found)}
+        self._journal = FoundJournal(disks, disk_keys, ends)
+        self._sources = sorted(
+            (_Source(*one, self._journal.continuation(one[2])) for one in found),
+            key=lambda one: (one.disk not in preferred, -one.continuation.end),
+        )
+        self.backups = [one.backup for one in self._sources]
 
     def describe(self) -> dict[str, Any]:
         """Return what `rs3gw setup` needs, like `finding.describe`."""
         manifest = self.backups[0].head.manifest
         made_at = manifest["created_at"][:19].replace("T", " ")
-        found = f"Found the index of {manifest['node_id']} from {made_at} UTC."
+        more = ", and the journal since then" if self._sources[0].continuation.records else ""
+        found = f"Found the index of {manifest['node_id']} from {made_at} UTC{more}."
         return {
             "file": ",".join(self._disks),
             "region": manifest["region"],
@@ -60,7 +89,26 @@ class Recovery:
         if missing := sorted({paths[one] for one in paths.keys() - self._paths_by_id} - replaced):
             yield f"Of its {len(paths)} disks, those that were at {', '.join(missing)} are missing."
 
-    def restore(self, *, is_replacing: bool, allows_damage: bool) -> services.Summary:
+    @cached_property
+    def _intact(self) -> _Source | None:
+        return next((one for one in self._sources if _is_intact(one.backup)), None)
+
+    def doubt(self) -> str:
+        """Return why the node may have answered changes that these disks lack; else ""."""
+        if (source := self._intact) is None:
+            return "Each backup on these disks is damaged."
+        if source.continuation.doubt:
+            return source.continuation.doubt
+        if len(set(source.link.working_disks) - self._paths_by_id.keys()) >= source.link.copy_count:
+            return "More disks are missing than may fail, and they may have later changes."
+        if source.backup.head.manifest["tables"] != tables.last_migrations():
+            return "An earlier release wrote this index, and the node may have been upgraded since."
+        return ""
+
+    def restore(
+        self, *, is_replacing: bool, allows_damage: bool, must_be_whole: bool = False
+    ) -> services.Summary:
+        """Leave the node unconfirmed unless it provably has all that it has answered."""
         listed = set(map(os.path.realpath, newer_index.own_paths()))
         if not listed.issuperset(map(os.path.realpath, self._disks)):
             raise BackupError(
@@ -68,17 +116,50 @@ class Recovery:
             )
         if not is_replacing:
             first_node.require_unused_database()
-        backup = next(filter(_is_intact, self.backups), self.backups[0])
         settings.RS3GW_DATA_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=settings.RS3GW_DATA_DIR) as folder:
-            catalog = Path(folder, "packs")
-            backup.restore(catalog, is_replacing=is_replacing, allows_damage=allows_damage)
-        first_node.remove_former_members()
+        source, doubt = self._intact or self._sources[0], self.doubt()
+
+        def read(restorer: services.Restorer) -> Totals:
+            nonlocal doubt
+            totals = self._load(source, restorer, allows_damage=allows_damage)
+            if not doubt and disk_stamps.has_newer_disk():
+                doubt = "A disk has changed after the end of the journal."
+            if doubt and must_be_whole:
+                raise MayBeBehind(doubt)
+            if not doubt:
+                recovered_node.continue_journal(source.continuation.end)
+            return totals
+
+        reason = recovered_node.INTERRUPTED
+        summary, _ = services.replace_database(read, is_replacing=is_replacing, reason=reason)
         # The new machine's clock may be behind.
-        newest = self.backups[0].name
-        index_copies.save(index_copies.State(serial=_serial(newest), key_ids=[newest.key_id]))
-        newer_index.note_recovery()
-        return services.Summary.of(backup.head.manifest, backup.head.totals)
+        newest = max(one.name for one in self.backups)
+        state = State(serial=_serial(newest), key_ids=[newest.key_id])
+        if doubt:
+            recovered_node.await_confirmation(state, doubt, self._journal.last_position())
+        else:
+            state.copies = self._copies()
+            recovered_node.go_on(state, source.link)
+        return summary
+
+    def _load(self, source: _Source, restorer: services.Restorer, *, allows_damage: bool) -> Totals:
+        def replay() -> None:
+            columns = source.backup.head.index.columns
+            self._journal.replay(source.continuation.records, restorer.loader, columns)
+
+        with tempfile.TemporaryDirectory(dir=settings.RS3GW_DATA_DIR) as folder:
+            load = partial(source.backup.load, catalog_path=Path(folder, "packs"))
+            return load(restorer, allows_damage=allows_damage, after_index=replay)
+
+    def _copies(self) -> dict[str, Copy]:
+        """Return those that the journal may go on with, until they are checked and replaced."""
+        ids = {path: disk_id for disk_id, path in self._paths_by_id.items()}
+        unchecked = self._sources[self._sources.index(self._intact) :] if self._intact else []
+        return {
+            ids[one.disk]: Copy(made_at=_serial(one.backup.name), position=one.link.after)
+            for one in reversed(unchecked)
+            if one.link.after
+        }
 
 
 def _id_of(disk: str) -> str:
@@ -90,13 +171,9 @@ def _id_of(disk: str) -> str:
     return probe.marker.disk_id if probe.marker else ""
 
 
-def _open_all(
-    disks: Sequence[str], given: Sequence[BackupKey], preferred: Collection[str]
-) -> list[RegionBackup]:
-    # The node's secret key will do too.
-    texts = [one.secret for key in given for one in key.candidates()]
-    keys = [*texts, *map(index_copies.key, texts)]
-    by_id = {key_id(one, STORE_ID): one for one in keys}
+def _open_all(disks: Sequence[str], disk_keys: Sequence[str]) -> list[tuple[str, RegionBackup]]:
+    """Return each backup with its disk, the newest first."""
+    by_id = {key_id(one, STORE_ID): one for one in disk_keys}
     heads = [one for one in _current_heads(disks) if one[0].key_id in by_id]
     if not heads:
         raise WrongKey(
@@ -104,12 +181,11 @@ def _open_all(
             f"`{index_copies.KEY_COMMAND}` printed on their node, or its RS3GW_SECRET_KEY. "
             "Give it with --key-file."
         )
-    heads.sort(key=lambda head: str(head[1].parents[1]) not in preferred)
     backups, problem = [], ""
-    for name, folder in heads:
+    for name, folder, disk in heads:
         store = Store(FolderDestination(str(folder)), by_id[name.key_id], STORE_ID)
         try:
-            backups.append(RegionBackup(store, name))
+            backups.append((disk, RegionBackup(store, name)))
         except BackupError as error:
             problem = error.message
     if not backups:
@@ -117,10 +193,14 @@ def _open_all(
     return backups
 
 
-def _current_heads(disks: Sequence[str]) -> list[tuple[HeadName, Path]]:
+def _current_heads(disks: Sequence[str]) -> list[tuple[HeadName, Path, str]]:
     ended = ended_serial(disks)
-    files = [file for disk in disks for file in files_on(disk, HEADS)]
-    heads = [(name, file.parent) for file in files for name in HeadName.among([file.name])]
+    heads = [
+        (name, file.parent, disk)
+        for disk in disks
+        for file in files_on(disk, HEADS)
+        for name in HeadName.among([file.name])
+    ]
     if current := [one for one in heads if _serial(one[0]) > ended]:
         return sorted(current, reverse=True)
     if ended:
@@ -130,9 +210,9 @@ def _current_heads(disks: Sequence[str]) -> list[tuple[HeadName, Path]]:
             "restore a backup with `rs3gw setup --restore`."
         )
     raise BackupError(
-        f"There is no backup of the index on {', '.join(disks)}. Only a lone node with protection "
-        "keeps one, on some of its disks. Name all that are left, by the folders that have "
-        f"{disk_probes.MARKER_NAME}, as a user who may read them."
+        f"There is no backup of the index on {', '.join(disks)}. A node keeps one, on some of its "
+        "disks, if its region has no more nodes than disks may fail. Name all that are left, by "
+        f"the folders that have {disk_probes.MARKER_NAME}, as a user who may read them."
     )
 
 

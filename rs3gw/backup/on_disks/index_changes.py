@@ -4,28 +4,35 @@ import hashlib
 
 from django.conf import settings
 
-from rs3gw.backup import row_changes
+from rs3gw.backup import row_changes, tables
 from rs3gw.backup_status import index_copies
-from rs3gw.common import database
+from rs3gw.common import database, hlc
 from rs3gw.common.commit_detection import cached_while_quiet
-
-
-def mark() -> str:
-    """Return a text that changes with objects, settings and secrets, but not with a backup."""
-    secrets = settings.SECRET_KEY, settings.RS3GW_CLUSTER_SECRET, settings.RS3GW_KEYRING
-    return hashlib.sha256(repr((_positions(), secrets)).encode()).hexdigest()[:32]
+from rs3gw.storage.disks import disk_list
 
 
 @cached_while_quiet
-def _positions() -> object:
+def mark() -> str:
+    """Return a text that changes with objects and settings, but not with a backup."""
     log = database.fetch_all("SELECT actor, position FROM storage_clockshard ORDER BY shard", ())
-    return log, row_changes.progress()
+    return _digest(log, row_changes.progress())
 
 
-def may_need_file(unused_since: float) -> bool:
-    """Return whether a backup, or one that is being made, may still have the file's object."""
-    copies = index_copies.load().copies.values()
-    return any(one.made_at <= unused_since and one.mark != mark() for one in copies)
+def newest_at() -> float:
+    """Return the time of the last change of an object or a setting."""
+    [(stamp,)] = database.fetch_all("SELECT MAX(hlc) FROM storage_clockshard", ())
+    return hlc.physical_ms(stamp or 0) / 1000
+
+
+def basis(copy_count: int) -> str:
+    """Return a text that changes with what only the manifest of a backup has."""
+    secrets = settings.SECRET_KEY, settings.RS3GW_CLUSTER_SECRET, settings.RS3GW_KEYRING
+    disks = sorted((one.id, one.path, one.use) for one in disk_list.all_disks() if one.is_working)
+    return _digest(secrets, disks, copy_count, tables.last_migrations())
+
+
+def _digest(*values: object) -> str:
+    return hashlib.sha256(repr(values).encode()).hexdigest()[:32]
 
 
 def follower(disk_id: str) -> str:

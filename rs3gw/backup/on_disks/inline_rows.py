@@ -1,8 +1,10 @@
 """Reads rows for a backup that leaves the large bodies where they are."""
 
 from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
 
 from replication.bodies import body_reads
+from rs3gw.backup import tables
 from rs3gw.backup.core import stream_batches
 from rs3gw.backup.packs.body_uses import BODY
 from rs3gw.backup.packs.index_blocks import IndexRow
@@ -12,9 +14,14 @@ from rs3gw.common import database
 # The highest `RS3GW_INLINE_BODY_MAX`. Bodies stay in the database when that is lowered.
 INLINE_BYTES_MAX = 256 * 1024
 _INLINE = "SELECT sha256 FROM storage_inlinebody WHERE sha256 IN"
+_INLINE_SIZE = "SELECT length(data) FROM storage_inlinebody WHERE sha256 = %s"
 
 
 class InlineRows(TableRows):
+    @staticmethod
+    def models() -> dict[str, tables.Model]:
+        return tables.journaled_models()
+
     def numbered(self) -> Iterator[IndexRow]:
         return _without_files(super().numbered())
 
@@ -23,6 +30,14 @@ class InlineRows(TableRows):
 
     def between(self, after: int, last: int, *, is_snapshot: bool) -> Iterator[IndexRow]:
         return _without_files(super().between(after, last, is_snapshot=is_snapshot))
+
+    def _needs(self, values: Sequence[Any]) -> tuple[bytes, str | None]:
+        if self._table != "storage.uploadpart":
+            return super()._needs(values)
+        # The row has the part's size before encryption.
+        sha256 = values[self.columns.index("sha256")]
+        found = database.fetch_one(_INLINE_SIZE, (sha256,))
+        return BODY.pack(bytes.fromhex(sha256), found[0]) if found and found[0] else b"", None
 
 
 def _without_files(rows: Iterable[IndexRow]) -> Iterator[IndexRow]:

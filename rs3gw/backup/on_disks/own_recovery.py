@@ -11,7 +11,8 @@ from rs3gw.backup import newer_index, services
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.newer_index import Database
-from rs3gw.backup.on_disks.disk_recovery import Recovery
+from rs3gw.backup.on_disks import recovered_node
+from rs3gw.backup.on_disks.disk_recovery import MayBeBehind, Recovery
 from rs3gw.backup.region import first_node
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
@@ -21,12 +22,16 @@ from rs3gw.storage.disks import disk_list, disk_probes
 
 
 def recover(
-    key: BackupKey | None, say: Callable[[str], None], *, allows_damage: bool
+    key: BackupKey | None,
+    say: Callable[[str], None],
+    *,
+    allows_damage: bool = False,
+    must_be_whole: bool = False,
 ) -> services.Summary:
     """Replace the database by the newer index on the disks; raises `BackupError` without one."""
     services.require_stopped()
     database, newer = newer_index.database_state(), newer_index.find()
-    if database is Database.OWN and not newer:
+    if database is Database.OWN and not newer and not recovered_node.was_interrupted():
         raise BackupError(
             "The disks have no newer index than the database, so nothing was changed. Start the "
             "node. If its database is damaged, move it away or empty it, and run this again."
@@ -40,10 +45,14 @@ def recover(
     keys = [key] if key else [BackupKey(one, False) for one in secretbox.node_secrets()]
     recovery = Recovery(list(present.values()), *keys, preferred={one.path for one in newer})
     say(recovery.describe()["description"])
+    if must_be_whole and (doubt := recovery.doubt()):
+        raise MayBeBehind(doubt)
     _list_disks(recovery.backups[0].head.manifest["disk_paths"], present)
     if folder := _move_database_aside():
         say(f"The former database is in {folder}. Delete it once you have checked the node.")
-    return recovery.restore(is_replacing=True, allows_damage=allows_damage)
+    return recovery.restore(
+        is_replacing=True, allows_damage=allows_damage, must_be_whole=must_be_whole
+    )
 
 
 def _list_disks(paths: Mapping[str, str], present: Mapping[str, str]) -> None:

@@ -19,16 +19,8 @@ from rs3gw.backup.region.index_rows import TableRows
 from rs3gw.backup.row_changes import Marks
 from rs3gw.common import identity
 
-# Small bodies go into packs. Unfinished uploads are not backed up. The rest describes the
-# files of one node.
-_LEFT_OUT = frozenset(
-    {
-        *(f"storage.{name}" for name in ("inlinebody", "multipartupload", "uploadpart")),
-        *(f"replication.{n}" for n in ("healingitem", "healingjob", "damagedbody", "dropmark")),
-        "replication.checkedcode",
-        "cluster.leaverun",
-    }
-)
+# They go into packs.
+_SMALL_BODIES = "storage.inlinebody"
 
 
 class IndexCopy:
@@ -43,8 +35,8 @@ class IndexCopy:
     ) -> None:
         self._packs, self._follower, self._pause = packs, follower, pause
         self._file, self._blocks = packs.catalog.file, packs.blocks
-        models = tables.backed_up_models(has_index=True).items()
-        self._tables = {name: rows_of(name, one) for name, one in models if name not in _LEFT_OUT}
+        models = rows_of.models().items()
+        self._tables = {name: rows_of(name, one) for name, one in models if name != _SMALL_BODIES}
         self.columns = {name: rows.columns for name, rows in self._tables.items()}
 
     def prepare(self) -> None:

@@ -43,6 +43,11 @@ class TableRows:
         self.columns = tables.columns_of(model)
         self._table, self._model = table, model
 
+    @staticmethod
+    def models() -> dict[str, tables.Model]:
+        """Return the tables that this kind of backup has."""
+        return tables.regional_models()
+
     def numbered(self) -> Iterator[IndexRow]:
         """Yield all rows, with their places as IDs. Call it within a snapshot."""
         # Most tables are empty, and Django takes long to build a query.
@@ -70,7 +75,7 @@ class TableRows:
             yield after, end
             after = end
         # A loss of power must not bring back a row that was passed over.
-        database.wait_for_sync()
+        database.wait_for_local_sync()
 
     def _read_span(self, span: tuple[int, int]) -> Iterable[IndexRow]:
         return self._read("id > %s AND id <= %s", span, pk__gt=span[0], pk__lte=span[1])
@@ -82,14 +87,14 @@ class TableRows:
                 read = self._read_versions if self._table == VERSIONS else self._read_json
                 rows = read(test, values)
                 # The catalog must not remember a change that a loss of power undoes.
-                database.wait_for_sync()
+                database.wait_for_local_sync()
                 return rows
         return self._read_by_django(**same)
 
     def _read_by_django(self, **test: Any) -> list[IndexRow]:
         found = self._model._base_manager.filter(**test).order_by("pk").values_list(*self.columns)
         at, rows = self.columns.index("id"), list(found)
-        database.wait_for_sync()
+        database.wait_for_local_sync()
         return [(one[at], tables.to_json(one), *self._needs(one)) for one in rows]
 
     def _read_json(self, test: str, values: Sequence[int]) -> Iterable[IndexRow]:

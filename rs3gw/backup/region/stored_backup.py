@@ -3,7 +3,7 @@
 import math
 import shutil
 import tempfile
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from functools import partial
 from itertools import chain, islice
 from pathlib import Path
@@ -54,25 +54,34 @@ class RegionBackup:
 
     def restore(self, catalog_path: Path, *, is_replacing: bool, allows_damage: bool) -> None:
         """Restore the index and the small bodies. The others stay in the backup."""
+        read = partial(self.load, catalog_path=catalog_path, allows_damage=allows_damage)
+        services.restore_from(read, is_replacing=is_replacing)
+
+    def load(
+        self,
+        consumer: Consumer,
+        *,
+        catalog_path: Path,
+        allows_damage: bool,
+        after_index: Callable[[], None] = lambda: None,
+    ) -> Totals:
+        """Give a restore the rows, and then the small bodies that the database needs."""
         # A node that only shows a backup reads small bodies from there too.
         has_small_bodies = not settings.RS3GW_STAY_UNCONFIRMED
-
-        def read(consumer: Consumer) -> Totals:
-            with open_catalog(catalog_path) as catalog:
-                self._require_space(has_small_bodies=has_small_bodies)
-                if damaged := self._find_packs(catalog):
-                    # The packs of other backups may have what is lost.
-                    others = (name for name, _ in self.store.walk() if name.endswith(PACK_SUFFIX))
-                    Inventory(self.store, catalog).read_tables(others)
-                    damaged = self._find_packs(catalog)
+        with open_catalog(catalog_path) as catalog:
+            self._require_space(has_small_bodies=has_small_bodies)
+            if damaged := self._find_packs(catalog):
+                # The packs of other backups may have what is lost.
+                others = (name for name, _ in self.store.walk() if name.endswith(PACK_SUFFIX))
+                Inventory(self.store, catalog).read_tables(others)
+                damaged = self._find_packs(catalog)
+            self._refuse_damage(catalog, () if allows_damage else damaged)
+            totals = self._read_index(catalog, consumer)
+            after_index()
+            if has_small_bodies:
+                damaged = self._store_small_bodies(catalog)
                 self._refuse_damage(catalog, () if allows_damage else damaged)
-                totals = self._read_index(catalog, consumer)
-                if has_small_bodies:
-                    damaged = self._store_small_bodies(catalog)
-                    self._refuse_damage(catalog, () if allows_damage else damaged)
-            return totals
-
-        services.restore_from(read, is_replacing=is_replacing)
+        return totals
 
     def _packs(self, catalog: Catalog) -> Iterator[list[str]]:
         """Yield its packs in batches. The catalog must have the first for the others."""

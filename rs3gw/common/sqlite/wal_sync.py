@@ -60,6 +60,10 @@ class WalSync:
         finally:
             self._lock.release()
 
+    def sync_all(self) -> None:
+        """Like `sync`, also for the commits of the worker, which have no numbers."""
+        self.sync(self.numbers[BEGUN] + 1)
+
     def _sync_now(self) -> None:
         numbers = self.numbers
         numbers[SYNCS_BEGUN] += 1

@@ -1096,9 +1096,9 @@ BACKUP_OVERDUE = Condition(
 INDEX_BACKUP_BEHIND = Condition(
     id="index_backup_behind",
     tone="warn",
-    sentence="The backup of the index on the disks of {node} has failed or is late",
-    advice="Without the machine, the disks may bring back only an older state. Check `rs3gw "
-    "disks`, the room in the data directory, and the worker's log.",
+    sentence="The index of {node} is not kept up to date on all the disks that should have it",
+    advice="Fewer disks may fail than you have set. Check `rs3gw disks`, the room in the data "
+    "directory, and the worker's log.",
     alerts=[Alert("Rs3gwIndexBackupBehind", "The index is not backed up", for_seconds=5 * _MINUTE)],
 )
 DISK_KEY_CHANGED = Condition(

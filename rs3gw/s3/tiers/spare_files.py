@@ -6,7 +6,7 @@ from django.conf import settings
 
 from replication.bodies import body_reads, body_search, tiered_bodies
 from replication.models import StorageClass
-from rs3gw.common import clock
+from rs3gw.common import clock, database
 from rs3gw.s3.models import ClassCheck
 from rs3gw.s3.tiers import body_notes, moved_versions
 from rs3gw.s3.tiers.body_notes import FILES
@@ -15,7 +15,7 @@ from rs3gw.s3.tiers.job_run import JobRun
 from rs3gw.storage.core import pieces
 from rs3gw.storage.core.attribute_merging import TierMark
 from rs3gw.storage.core.siblings import Dot
-from rs3gw.storage.disks import backup_holds, blobs, body_locations, body_upkeep, collector_lock
+from rs3gw.storage.disks import blobs, body_locations, body_upkeep, collector_lock
 
 PAGE_ROWS = 200
 
@@ -103,11 +103,13 @@ def _drop_file(
         return True
     names, cutoff = _own_files(sha256), clock.now() - settings.RS3GW_BLOB_GRACE_SECONDS
     arrived_at = max((one.st_mtime for one in map(blobs.file_status, names) if one), default=0.0)
-    if arrived_at >= cutoff or backup_holds.index_may_need(moved_at):
+    if arrived_at >= cutoff:
         return False
     # A file that came after the move, from healing or a backup, may be the only good copy.
     copy = Copy(sha256, entry.actor, entry.seq, mark.move)
     run.repair_copy(tier, copy, size, reads=arrived_at > moved_at)
+    # A recovery must know of the move.
+    database.wait_for_sync()
     with collector_lock.try_collector_lock() as may_drop:
         is_spare = may_drop and not tiered_bodies.is_needed_on_disk(sha256)
         gone = [name for name in names if is_spare and body_upkeep.drop(name, older_than=cutoff)]

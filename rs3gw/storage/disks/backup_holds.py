@@ -18,8 +18,6 @@ from rs3gw.storage.disks import body_locations, waiting_deletes
 
 # The last round of a region's backup may ask any member for a body that was deleted meanwhile.
 holds_all_bodies: Slot[[], bool] = Slot()
-# Whether the backup of the index on the disks may need a file that has been unused since a time.
-index_may_need: Slot[[float], bool] = Slot()
 
 
 def hold(holder: str, packed_names: bytes) -> None:

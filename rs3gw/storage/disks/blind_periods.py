@@ -12,7 +12,7 @@ The periods are in a file, so that they outlast a database that is replaced agai
 
 import json
 import logging
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from itertools import product
@@ -60,11 +60,18 @@ class Period:
 
 @dataclass(slots=True)
 class _State:
-    """`restore` is the token of the last restore; `beginnings` are those of the last periods."""
+    """What the file holds.
+
+    Attributes:
+        restore: The token of the last restore.
+        beginnings: Those of the last periods.
+        known_until: The time of the last recovery that brought back the whole index.
+    """
 
     periods: dict[str, Period] = field(default_factory=dict)
     restore: str = ""
     beginnings: list[float] = field(default_factory=list)
+    known_until: float = 0.0
 
     def add(self, place: str, period: Period) -> None:
         known = self.periods.get(place, period)
@@ -80,7 +87,10 @@ def record_start(class_uids: Iterable[str] = ()) -> dict[str, Sequence[str]]:
     mark = node_confirmation.unconfirmed_mark()
     token = mark.token if mark and mark.cause == Cause.RESTORED else ""
     is_restored = token not in ("", _read().restore)
-    period = Period(0.0 if is_restored else _newest_change(), clock.now())
+    newest_change = _newest_change()
+    # An empty database is not the recovered one.
+    since = newest_change and max(newest_change, known_until())
+    period = Period(0.0 if is_restored else since, clock.now())
     folders = [data_folder(), *(disk_folder(d) for d in disk_list.all_disks() if d.has_marker)]
     places = {one.id: found for one in folders if (found := changed_prefixes(one, period.since))}
     places |= dict.fromkeys(map(class_place, class_uids), PREFIXES)
@@ -89,6 +99,7 @@ def record_start(class_uids: Iterable[str] = ()) -> dict[str, Sequence[str]]:
 
     def add(state: _State) -> None:
         state.restore = token or state.restore
+        state.known_until = min(state.known_until, period.since)
         state.beginnings = list(dict.fromkeys([*state.beginnings, period.since]))[-BEGINNINGS_KEPT:]
         for place in places:
             state.add(place, period)
@@ -101,6 +112,21 @@ def record_start(class_uids: Iterable[str] = ()) -> dict[str, Sequence[str]]:
 def record_used_disk(disk_id: str) -> None:
     """Note that a disk comes with files from before."""
     _update(lambda state: state.add(disk_id, Period(0.0, clock.now())), is_required=True)
+
+
+def record_whole_index(periods: Mapping[str, Period]) -> None:
+    """Note that no answered write is unknown to a recovered index, apart from its own periods."""
+
+    def add(state: _State) -> None:
+        state.known_until = clock.now()
+        for place, period in periods.items():
+            state.add(place, period)
+
+    _update(add, is_required=True)
+
+
+def known_until() -> float:
+    return _read().known_until
 
 
 def open_periods() -> dict[str, Period]:
@@ -163,8 +189,10 @@ def _read() -> _State:
         places = (BODY_STORE, data_folder().id, *(disk.id for disk in disk_list.all_disks()))
         return _State(dict.fromkeys(places, Period(0.0, _path().stat().st_mtime)))
     periods = {name: Period(**one) for name, one in stored["periods"].items()}
-    # Stored up to 6287348a: no beginnings.
-    return _State(periods, stored["restore"], stored.get("beginnings", []))
+    # Stored up to 6287348a: only periods and the token.
+    return _State(
+        periods, stored["restore"], stored.get("beginnings", []), stored.get("known_until", 0.0)
+    )
 
 
 def _update(change: Callable[[_State], None], *, is_required: bool = False) -> None:

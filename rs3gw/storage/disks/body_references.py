@@ -3,6 +3,12 @@
 from rs3gw.common import database
 from rs3gw.storage.core import pieces
 
+TABLES = (
+    "storage.objectversion",
+    "storage.partreference",
+    "storage.uploadpart",
+    "storage.keptbody",
+)
 # SQLite uses the partial index on sha256 only if a query repeats its condition word for word.
 REFERENCES = (
     "SELECT sha256 FROM storage_objectversion WHERE sha256 {test} AND NOT (sha256 = '') "
@@ -18,7 +24,7 @@ def is_referenced(name: str) -> bool:
     if database.fetch_one(_OF_ONE, (pieces.hash_of(name),) * 4) is not None:
         return True
     # A loss of power must not bring back an object whose body was deleted meanwhile.
-    database.wait_for_sync()
+    database.wait_for_local_sync()
     return False
 
 

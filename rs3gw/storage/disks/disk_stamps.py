@@ -92,6 +92,11 @@ def compare(wait: Wait = Wait.BRIEFLY) -> list[Disk]:
     return list(stamps)
 
 
+def has_newer_disk() -> bool:
+    expected, stamps = expectations(), _read_all(_present_disks(), Wait.FULLY).items()
+    return any(expected[disk.id].age_of(one.generation) is Age.NEWER for disk, one in stamps)
+
+
 def _react(stamps: Mapping[Disk, Stamp]) -> None:
     expected = expectations()
     ages = {disk: expected[disk.id].age_of(one.generation) for disk, one in stamps.items()}
@@ -216,6 +221,7 @@ def _store(rows: Mapping[str, Expected]) -> None:
 
     if rows:
         commit.run(write)
+        database.wait_for_sync()
 
 
 @contextmanager

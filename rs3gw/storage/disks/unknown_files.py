@@ -67,9 +67,11 @@ def note(place: str, unused: Iterable[Found]) -> None:
 def note_uncommitted(place: str, unrecorded: Sequence[Found]) -> None:
     """Keep the unused files that were waiting for their commits when a blind period began."""
     beginnings = blind_periods.beginnings() if unrecorded else []
+    known_until = blind_periods.known_until() if unrecorded else 0.0
     rows = [
         _row(_store_of(place), found, Period(since, since))
         for found in unrecorded
+        if found[2] > known_until
         for since in beginnings
         if 0 <= since - found[2] <= commit.COMMIT_TIMEOUT_SECONDS and not is_referenced(found[0])
     ]

@@ -46,7 +46,6 @@ FULL_DISK_GRACE_SECONDS = 60.0
 FULL_DISK_RESERVES = 4
 # A disk keeps the short grace period for so long, or only the first deletes would make room soon.
 FULL_DISK_MEMORY_SECONDS = 300.0
-FULL_DISK_HOLD_SECONDS = 600.0
 RETRY_SECONDS = 60.0
 TURN_SECONDS = 2.0
 # The seconds until a body is looked at again; None if it is gone, or in use again.
@@ -79,6 +78,8 @@ def delete_due(
             # That may take hours, while deletes pile up.
             is_long = has_room and backup_holds.holds_all_bodies()
             return dict.fromkeys(names, max(retry_seconds, is_long * min(grace_seconds, 3600.0)))
+        # A recovery must not bring back an object whose body is deleted now.
+        database.wait_for_sync()
         disks = body_locations.disks_of(names)
         small = [name for name in names if name not in disks]
         delays = _delete_small(small, cutoff, HELD_SECONDS if has_room else retry_seconds)
@@ -176,8 +177,6 @@ def _delete_file(folder: Folder, sha256: str, cutoff: float) -> Delay:
         return _reset_age(folder, folder.trash_name(sha256))
     if trashed and trashed.st_ctime > cutoff:
         return trashed.st_ctime - cutoff
-    if trashed and _waits_for_index_backup(folder, trashed.st_ctime):
-        return RETRY_SECONDS
     if trashed and not is_referenced(sha256):
         folder.run(
             partial(folder.trash_path(sha256).unlink, missing_ok=True), size_bytes=trashed.st_size
@@ -193,13 +192,6 @@ def _is_misdated(seconds: float) -> bool:
 def _reset_age(folder: Folder, path: str) -> Delay:
     folder.run(partial(os.utime, path))
     return GRACE_SECONDS_MAX
-
-
-def _waits_for_index_backup(folder: Folder, trashed_at: float) -> bool:
-    """A recovery takes files out of the trash. But a backup that fails must not fill the disks."""
-    return backup_holds.index_may_need(trashed_at) and (
-        clock.now() - trashed_at < FULL_DISK_HOLD_SECONDS or not is_nearly_full(folder)
-    )
 
 
 def _is_unknown(folder: Folder, sha256: str, status: os.stat_result) -> bool:

@@ -1,105 +1,41 @@
-"""A lone node with protection keeps its index on its disks, and comes back from them."""
+"""A lone node with protection keeps a backup of its index on its disks."""
 
-import io
 import os
 import shutil
 import threading
 from itertools import combinations, count
-from pathlib import Path
 from unittest import mock
 
 import pytest
-from django.conf import settings
 from django.core.management import CommandError, call_command
 
-from cluster import selectors as cluster
 from replication.bodies.core.schemes import Goal
 from replication.repair.protection import protection_goal
 from rs3gw.backup import tasks
-from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.destinations import FolderDestination
 from rs3gw.backup.on_disks import copy_upkeep, disk_destination
-from rs3gw.backup.on_disks.disk_recovery import Recovery
 from rs3gw.backup.packs import index_blocks
 from rs3gw.backup_status import index_copies, node_backups
-from rs3gw.common import clock, commit_detection, node_confirmation
+from rs3gw.common import clock, commit_detection
 from rs3gw.console.checklist import readiness
-from rs3gw.console.machine_findings import machine_findings
 from rs3gw.storage import selectors
 from rs3gw.storage.core.disk_states import DiskUse
-from rs3gw.storage.disks import disk_changes, disk_list, disk_probes, unknown_files
+from rs3gw.storage.disks import disk_changes, disk_list, disk_probes
 from rs3gw.storage.errors import DiskError
 from rs3gw.storage.models import DiskStamp, RowFollower
 from tests.integration.backup import schedules
-from tests.integration.backup.schedules import SMALL, collect, delete, flip, packs, put_some
-from tests.integration.storage.disks.disk_helpers import entry, read_all
+from tests.integration.backup.index_disks import (
+    FILE,
+    back_up,
+    conditions,
+    files,
+    found_on,
+    keep_key,
+    recover,
+)
+from tests.integration.backup.schedules import SMALL, delete, flip, packs, put_some
+from tests.integration.storage.disks.disk_helpers import read_all
 from tests.large_data import add_small_objects
-from tests.simulation.regions.body_life.disk_region import own_file_system
-
-FILE = 40_000
-
-
-@pytest.fixture
-def disks(folder, settings, monkeypatch, tmp_path):
-    monkeypatch.setattr(disk_probes, "space_at", own_file_system)
-    monkeypatch.setattr(copy_upkeep, "PAUSE_SECONDS", 0)
-    monkeypatch.setattr(copy_upkeep, "RETRY_SECONDS", 0)
-    settings.RS3GW_BODY_DIRS = [str(tmp_path / name) for name in "abcd"]
-    disk_probes.check_all()
-    cluster.invalidate_cache()
-    protection_goal.store(Goal(disks=2))
-    keep_key(tmp_path)
-    yield list(map(Path, settings.RS3GW_BODY_DIRS))
-    for name in (index_copies.FILE_NAME, index_copies.SHOWN_KEY_FILE_NAME):
-        (settings.RS3GW_DATA_DIR / name).unlink(missing_ok=True)
-    shutil.rmtree(settings.RS3GW_DATA_DIR / "index-catalogs", ignore_errors=True)
-
-
-def keep_key(directory):
-    call_command("backup", "disk-key", stdout=(said := io.StringIO()))
-    (directory / "key").write_text(said.getvalue())
-
-
-def back_up():
-    tasks.back_up_index()
-    return list(map(Path, index_copies.status().disks))
-
-
-def recover(disks):
-    named = ",".join(map(str, disks))
-    return schedules.command(disks[0], "restore", named, "--from-disks", "--replace")
-
-
-def found_on(disks):
-    return Recovery(list(map(str, disks)), BackupKey(settings.SECRET_KEY, False)).backups
-
-
-def files(*disks):
-    paths = (path for disk in disks for path in disk.glob("*/index/**/*"))
-    return {path: path.stat().st_size for path in paths if path.is_file()}
-
-
-def conditions():
-    return {one.id for one in machine_findings()} & {"index_backup_behind", "disk_key_changed"}
-
-
-def test_recovery_has_deleted_objects_and_keeps_newer_files(disks, settings):
-    objects = put_some(tiny=50, small=SMALL, file=FILE, empty=0)
-    settings.RS3GW_INLINE_BODY_MAX_BYTES = 100
-    back_up()
-    stored = b"".join(map(Path.read_bytes, files(*disks)))
-    assert objects["small"] not in stored and b"photos" not in stored
-    for key in objects:
-        delete(key)
-    put_some(later=FILE), collect(3)
-    later = entry("later").sha256
-
-    recover(disks)
-
-    node_confirmation.confirm(), back_up(), collect(3)
-    assert read_all(objects) == objects
-    assert {one.name[:64] for one in unknown_files.waiting()} == {later}
-    assert list(disks[0].parent.glob(f"*/*/blobs/*/{later}"))
 
 
 def test_disk_with_a_backup_that_the_database_does_not_know_is_not_added(disks):
@@ -111,13 +47,6 @@ def test_disk_with_a_backup_that_the_database_does_not_know_is_not_added(disks):
     assert disk_changes.add(known.path).is_working
     with pytest.raises(DiskError, match="setup --recover"):
         disk_changes.add(unknown.path)
-
-
-def test_deleted_file_goes_once_no_backup_has_its_object(disks, tmp_path):
-    put_some(file=FILE), back_up()
-    pattern = f"{entry('file').sha256}*"
-    delete("file"), back_up(), collect(3)
-    assert not list(tmp_path.rglob(pattern))
 
 
 def test_any_two_disks_have_it_and_an_idle_node_writes_nothing(disks):
@@ -201,7 +130,8 @@ def test_hanging_disk_is_left_behind(disks, monkeypatch, settings):
 
 def test_failure_warns_until_another_disk_has_taken_over(disks):
     [folder] = back_up()[0].glob("*/index")
-    shutil.rmtree(folder), folder.touch(), put_some(small=SMALL), back_up()
+    [packs_folder] = folder.glob("packs-*")
+    shutil.rmtree(packs_folder), packs_folder.touch(), put_some(small=SMALL), back_up()
     assert conditions() == {"index_backup_behind"}
     back_up()
     assert folder.parents[1] not in back_up() and not conditions()
@@ -244,7 +174,7 @@ def test_damaged_backups_are_passed_over_and_mended(disks):
         list(map(flip, packs(disk)))
     recover(disks)
     assert read_all(objects) == objects
-    node_confirmation.confirm(), back_up()
+    back_up()
     assert len([one.verify() for one in found_on(disks)]) == 3
 
 

@@ -29,7 +29,6 @@ from rs3gw.alerts import measuring
 from rs3gw.backup import services as backup
 from rs3gw.backup import unknown_report
 from rs3gw.backup.backup_encryption import BackupKey
-from rs3gw.backup_status import index_copies
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config import services as config
@@ -717,16 +716,6 @@ def test_paused_job_keeps_few_notes_and_the_slow_check_finds_the_rest(tier, monk
     settings.RS3GW_CLASS_CHECK_OBJECTS = 1000
     run(2)
     assert remote_keys(tier) == []
-
-
-def test_moved_file_stays_until_the_index_on_the_disks_knows_of_the_move(monkeypatch):
-    name, copy = put("old/a", DATA).sha256, index_copies.Copy(made_at=clock.now() - 1)
-    monkeypatch.setattr(index_copies, "load", lambda: index_copies.State(copies={"a": copy}))
-    run(2)
-    assert body_locations.confirm(name)
-    copy.made_at = clock.now() + 1
-    run()
-    assert not body_locations.confirm(name)
 
 
 def test_slow_check_frees_files_that_were_not_noted_within_its_budget(settings):

@@ -45,6 +45,7 @@ from rs3gw.common.management_command import ReportCommand, add_json_option, read
 from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import SECONDS
 from rs3gw.common.units import format_bytes
+from rs3gw.storage.disks import location_fill
 from rs3gw.storage.models import ObjectVersion
 
 UNCONFIRMED = (
@@ -53,6 +54,7 @@ UNCONFIRMED = (
     "`rs3gw confirm`."
 )
 REGION_UNCONFIRMED = f"The node is unconfirmed. {node_confirmation.EFFECT}"
+WHOLE = "Its index has every change that it has answered, so it needs no confirmation."
 FILE_HELP = (
     "a name from `backup list`, a destination for its newest backup, or - for standard input"
 )
@@ -164,7 +166,10 @@ class Command(ReportCommand):
             summary = recovery.restore(is_replacing=options["replace"], allows_damage=allows_damage)
             index_copies.note_key_shown()
         self._show_summary("The node is recovered from its disks", summary)
-        self.progress(*_unreadable_objects(), *region_settings.changes(), REGION_UNCONFIRMED)
+        location_fill.finish()
+        mark = node_confirmation.unconfirmed_mark()
+        outcome = f"{mark.reason} {REGION_UNCONFIRMED}" if mark else WHOLE
+        self.progress(*_unreadable_objects(), *region_settings.changes(), outcome)
 
     def _handle_backup(self, key: BackupKey, options: dict[str, Any]) -> None:
         action = options["action"]

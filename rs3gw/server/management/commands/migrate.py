@@ -9,6 +9,8 @@ from django.core.management.sql import emit_post_migrate_signal
 from django.db import connection
 from django.db.migrations.recorder import MigrationRecorder
 
+from rs3gw.backup import tables
+from rs3gw.backup.journal import notes, opening
 from rs3gw.common import clock
 from rs3gw.common.management_command import NodeCommand, ReportCommand
 from rs3gw.s3.accounts.core.checks import ROOT
@@ -28,6 +30,8 @@ class Command(NodeCommand, migrate.Command):
         return super().execute(*args, **options)
 
     def handle(self, *args: Any, **options: Any) -> None:
+        if not (options["plan"] or options["check_unapplied"]):
+            _end_journal(is_going_back=bool(options["migration_name"]))
         is_plain = connection.vendor == "sqlite" and not any(map(options.get, _OTHER_OPTIONS))
         if not is_plain or connection.introspection.table_names():
             super().handle(*args, **options)
@@ -35,6 +39,12 @@ class Command(NodeCommand, migrate.Command):
         _create_tables()
         if options["verbosity"]:
             self.stdout.write("Created the tables of this release.")
+
+
+def _end_journal(*, is_going_back: bool) -> None:
+    """Its records fit only one schema. The worker begins a new one, with a new backup."""
+    if notes.has_any_trigger() and (is_going_back or tables.has_pending_migrations()):
+        opening.end()
 
 
 def _create_tables() -> None:

@@ -1,5 +1,6 @@
 """`rs3gw serve`: prepares a node and runs its web processes."""
 
+import argparse
 import logging.config
 import os
 import sys
@@ -19,6 +20,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.management_command import NodeCommand
 from rs3gw.server import (
     code_snapshot,
+    drives_alone,
     first_buckets,
     first_start,
     preloading,
@@ -44,16 +46,20 @@ class Command(NodeCommand):
         parser.add_argument(
             "--worker", action="store_true", help="run the worker too, as a child of this process"
         )
+        parser.add_argument("--on-drives", action="store_true", help=argparse.SUPPRESS)
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Run until SIGTERM or SIGINT; a second one ends it at once."""
         # Without any settings, this one command starts a whole node.
         is_all_in_one = settings.RS3GW_HAS_OWN_KEY
         has_worker = options["worker"] or is_all_in_one
+        is_on_drives = options["on_drives"]
         is_new_and_alone = not settings.RS3GW_CLUSTER_ENABLED and not identity.path().exists()
         try:
             first_buckets.check()
             certificate = _certificate()
+            if is_on_drives and _run_in_child(partial(drives_alone.recover_index, self._print)):
+                drives_alone.restart()
             if token_startup.must_join():
                 token_startup.join(certificate, self._print)
             _run_in_child(partial(self._prepare, may_create=options["init"] or is_all_in_one))
@@ -61,6 +67,8 @@ class Command(NodeCommand):
             server = web_process.open_ports(certificate)
             # Only now: if the ports are taken, this node may be running already.
             data_location.take_in_use_lock()
+            if is_on_drives:
+                _run_in_child(partial(drives_alone.protect_new_node, self._print))
             _run_in_child(_join)
         except (Rs3gwError, OSError) as error:
             raise CommandError(str(error)) from error
@@ -70,6 +78,8 @@ class Command(NodeCommand):
         ]
         if has_worker:
             children.append(Child("worker", partial(_run_worker, server), is_web=False))
+        if is_on_drives and connection.vendor == "sqlite":
+            children.append(Child("watch", partial(_watch_index_drive, server), is_web=False))
         # Set-up jobs give a new node a few seconds, so it saves memory only from its next start on.
         if not is_new_and_alone:
             preloading.preload(has_worker=has_worker)
@@ -80,6 +90,9 @@ class Command(NodeCommand):
             self._print(rehearsal_mark.load(settings.RS3GW_DATA_DIR).describe_time())
         self._print(f"serving on {settings.RS3GW_BIND_ADDR}")
         main.run()
+        if main.must_restart:
+            server.release()
+            drives_alone.restart(*[f"--failed-drive={settings.RS3GW_DATA_DIR}"] * is_on_drives)
         server.close()
         main.stop(settings.RS3GW_DRAIN_SECONDS + STOP_SECONDS_MAX)
 
@@ -117,19 +130,31 @@ def _certificate() -> Certificate | None:
     return Certificate(settings.RS3GW_TLS_CERT, settings.RS3GW_TLS_KEY)
 
 
-def _run_in_child(work: Callable[[], None]) -> None:
+def _run_in_child(work: Callable[[], bool | None]) -> bool:
     """Do work that uses the database or threads, which the supervisor must not have.
 
     If it fails, the child reports the error as this command would, and both end.
     """
+    ours, theirs = os.pipe()
     if pid := supervisor.fork():
-        if os.waitpid(pid, 0)[1]:
+        os.close(theirs)
+        # A child with a thread that hangs on a drive never ends, so it sends its result.
+        result = os.read(ours, 1)
+        os.close(ours)
+        if not result:
+            os.waitpid(pid, 0)
             sys.exit(1)
-        return
-    work()
+        return result == b"1"
+    answer = work()
     connections.close_all()
     sys.stdout.flush()
+    os.write(theirs, b"1" if answer else b"0")
     os._exit(0)
+
+
+def _watch_index_drive(server: HttpServer) -> None:
+    server.close()
+    drives_alone.watch_index_drive()
 
 
 def _join() -> None:

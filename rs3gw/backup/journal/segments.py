@@ -1,0 +1,131 @@
+"""The files of the journal on one disk. Each process appends to a segment of its own.
+
+A segment is never continued after a failure, so only its end can be torn.
+"""
+
+import errno
+import os
+import secrets
+import shutil
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+
+from rs3gw.backup.core import journal_format
+from rs3gw.backup.core.journal_format import Record
+from rs3gw.backup.disk_layout import FOLDER, JOURNAL, files_on
+from rs3gw.common.private_file import sync_directory
+from rs3gw.storage.disks import disk_probes, disk_reserve
+from rs3gw.storage.disks.body_folders import Folder, disk_folder
+
+SUFFIX = ".segment"
+# An empty file that says that the node has gone on without this disk.
+PASSED_OVER_SUFFIX = ".passed-over"
+SEGMENT_BYTES = 16 * 2**20
+# A segment grows in steps of zeros. Syncing blocks that are written already takes one write of the
+# drive; new ones take a commit of the file system, too.
+STEP_BYTES_MIN, STEP_BYTES_MAX = 16 * 1024, 2**20
+# The journal leaves this part of a disk's reserve free, so it outlasts objects and backups.
+RESERVE_KEPT = 0.25
+
+
+def folder_name(key_id: str) -> str:
+    return f"{JOURNAL}{key_id}"
+
+
+def key_id_of(record: Record) -> str:
+    return Path(record.file).parent.name.removeprefix(JOURNAL)
+
+
+class Segment:
+    """A new file. Call `append` in a thread that may hang."""
+
+    def __init__(self, folder: Folder, key_id: str) -> None:
+        self._folder, self._path = folder, _new_path(folder, key_id, SUFFIX)
+        self._used_bytes = self._size_bytes = 0
+
+    @property
+    def is_full(self) -> bool:
+        return self._used_bytes >= SEGMENT_BYTES
+
+    def append(self, record: bytes) -> None:
+        """Return when the record is durable. The file is not kept open, so its disk can go."""
+        is_new, end, data = not self._size_bytes, self._used_bytes + len(record), record
+        if end > self._size_bytes:
+            data += bytes(min(max(STEP_BYTES_MIN, self._size_bytes), STEP_BYTES_MAX))
+            self._require_room(len(data))
+            self._size_bytes = self._used_bytes + len(data)
+        if is_new:
+            self._folder.make_directory(self._path.parent)
+        file = os.open(self._path, os.O_WRONLY | (os.O_CREAT | os.O_EXCL) * is_new, 0o600)
+        try:
+            if os.pwrite(file, data, self._used_bytes) < len(data):
+                raise OSError(errno.ENOSPC, "Its disk is full")
+            os.fdatasync(file)
+        finally:
+            os.close(file)
+        if is_new:
+            sync_directory(self._path.parent)
+        self._used_bytes = end
+
+    def _require_room(self, size_bytes: int) -> None:
+        disk = shutil.disk_usage(self._folder.root)
+        if disk.free - size_bytes < RESERVE_KEPT * disk_reserve.reserve_bytes(disk.total):
+            raise OSError(errno.ENOSPC, "Its disk is full")
+
+
+def mark_passed_over(folder: Folder, key_id: str) -> None:
+    path = _new_path(folder, key_id, PASSED_OVER_SUFFIX)
+    folder.make_directory(path.parent)
+    path.touch(0o600)
+    sync_directory(path.parent)
+
+
+def _new_path(folder: Folder, key_id: str, suffix: str) -> Path:
+    return Path(folder.root, FOLDER, folder_name(key_id), secrets.token_hex(8) + suffix)
+
+
+@dataclass(slots=True)
+class OnDisk:
+    """What one disk has of the journal.
+
+    Attributes:
+        damaged: The files that cannot be read, or are damaged before their end.
+    """
+
+    records: list[Record] = field(default_factory=list)
+    damaged: list[str] = field(default_factory=list)
+    was_passed_over: bool = False
+
+    def last_position(self) -> int:
+        return max((one.span.last for one in self.records), default=0)
+
+
+def read_disk(path: str, key_ids: Iterable[str] = ("*",)) -> OnDisk:
+    """Read the segments with these keys; raise `OSError` if the disk does not answer."""
+    found, run = OnDisk(), disk_folder(disk_probes.new_disk(path)).run
+    for key_id in key_ids:
+        for file in run(partial(files_on, path, f"{folder_name(key_id)}/*")):
+            found.was_passed_over |= file.suffix == PASSED_OVER_SUFFIX
+            if file.suffix == SUFFIX:
+                records, is_damaged = run(partial(_scan, file), size_bytes=SEGMENT_BYTES)
+                found.records += records
+                found.damaged += [str(file)] * is_damaged
+    return found
+
+
+def _scan(file: Path) -> tuple[list[Record], bool]:
+    try:
+        # A backup may have cut the journal meanwhile.
+        with suppress(FileNotFoundError):
+            return journal_format.scan(str(file), file.read_bytes())
+    except OSError:
+        return [], True
+    return [], False
+
+
+def read_record(record: Record) -> bytes:
+    with open(record.file, "rb", buffering=0) as file:  # noqa: PTH123  (a `Path` costs too much)
+        return os.pread(file.fileno(), record.size_bytes, record.offset)

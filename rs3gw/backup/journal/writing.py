@@ -1,0 +1,205 @@
+"""Appends the changed rows to the journal on all its disks, before the node answers.
+
+One thread of the node writes at a time, and its record has the changes of all who wait.
+"""
+
+import logging
+import secrets
+import threading
+from contextlib import suppress
+from dataclasses import replace
+from functools import cache, partial
+
+from django.conf import settings
+from django.db import OperationalError
+
+from rs3gw.backup.core import journal_format
+from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.core.journal_format import NONCE_BYTES, Span
+from rs3gw.backup.journal import journal_keys, notes, opening, segments
+from rs3gw.backup.journal.segments import Segment
+from rs3gw.backup_status import index_copies, journal_state
+from rs3gw.backup_status.journal_state import Holder, JournalState, Phase
+from rs3gw.common import clock, commit_detection, node_confirmation, process_state
+from rs3gw.storage.core.disk_states import Disk, DiskState
+from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks.body_folders import BYTES_PER_SECOND_MIN, SLOW_SECONDS, disk_folder
+from rs3gw.storage.disks.disk_threads import Call, DiskTimeout, threads_of
+
+logger = logging.getLogger(__name__)
+WAIT_SECONDS_MAX = 60.0
+# One late disk is passed over after `SLOW_SECONDS`. If several are late, the machine is more likely
+# busy than broken, and they get this long.
+SEVERAL_LATE_SECONDS = 10.0
+# A disk that is only full has its mark before the node answers.
+MARK_SECONDS = 0.25
+PROBLEM_CHARS_MAX = 120
+# This process's segment on each disk, and the `cut` that it belongs to.
+_segments: dict[str, tuple[str, Segment]] = process_state.resettable({})
+
+
+class _Rounds:
+    """Lets the threads of a process share a round that begins after all of them have asked."""
+
+    def __init__(self) -> None:
+        self._changed = threading.Condition()
+        self._begun = self._ended = 0
+        self._is_running = False
+        # The marker of the database before the last round.
+        self._written: object = None
+
+    def take_part(self) -> None:
+        if (marker := commit_detection.marker()) is not None and marker == self._written:
+            return
+        with self._changed:
+            wanted = self._begun + 1
+            if not self._changed.wait_for(
+                lambda: self._ended >= wanted or not self._is_running, WAIT_SECONDS_MAX
+            ):
+                raise OperationalError("the journal has not been written for a minute")
+            if self._ended >= wanted:
+                return
+            self._is_running, self._begun = True, self._begun + 1
+        try:
+            marker, state = commit_detection.marker(), journal_state.shared()
+            with state.locked():
+                _write_pending(state)
+            self._written, self._ended = marker, self._begun
+        finally:
+            with self._changed:
+                self._is_running = False
+                self._changed.notify_all()
+
+
+@process_state.resettable
+@cache
+def _rounds_of(_data_dir: object) -> _Rounds:
+    return _Rounds()
+
+
+def write_pending() -> None:
+    """Return when all that is committed is on each disk of the journal that works.
+
+    Raises:
+        OperationalError: The database fails.
+    """
+    if node_confirmation.is_confirmed():
+        _rounds_of(settings.RS3GW_DATA_DIR).take_part()
+
+
+def cut(disk: Disk) -> int:
+    """Let a disk get all further records, in new segments; return the position before them."""
+    state = journal_state.shared()
+    with state.locked():
+        _write_pending(state)
+        holders = state.holders()
+        known = holders.get(disk.id)
+        holders[disk.id] = Holder(
+            since=known.since if known and not known.problem else state.position,
+            cut=secrets.token_hex(4),
+            cut_bytes=state.written_bytes,
+        )
+        state.set_holders(holders)
+        return state.position
+
+
+def position_on(disk: Disk, after: int) -> int:
+    """Write what is committed; raise `BackupError` unless a disk has all since `after`."""
+    state = journal_state.shared()
+    with state.locked():
+        _write_pending(state)
+        holder = state.holders().get(disk.id)
+        if state.phase != Phase.ON or not holder or holder.problem or holder.since > after:
+            why = holder.problem if holder else ""
+            raise BackupError(f"The journal on {disk.path} was interrupted. {why}".strip())
+        return state.position
+
+
+def keep_notes_few() -> None:
+    """What the worker changes waits for the next answer, so an idle node leaves its disks alone."""
+    if not index_copies.may_have_journal():
+        return
+    state = journal_state.shared()
+    if state.phase == Phase.UNKNOWN or notes.has_backlog(state.position):
+        write_pending()
+    if state.phase == Phase.ON:
+        notes.trim(state.position)
+
+
+def keep_holders(disk_ids: set[str]) -> None:
+    """Write to no other disks from now on."""
+    state = journal_state.shared()
+    if state.holders().keys() - disk_ids:
+        with state.locked():
+            holders = state.holders()
+            state.set_holders({one: holders[one] for one in holders.keys() & disk_ids})
+
+
+def _write_pending(state: JournalState) -> None:
+    if state.phase == Phase.UNKNOWN:
+        opening.resume(state)
+    while state.phase == Phase.ON:
+        batch = notes.read_after(state.position)
+        if batch is None:
+            opening.stop_at_older_database(state)
+            return
+        if batch.last > state.position:
+            span = Span(state.position, batch.last, clock.now_ms(), batch.is_all)
+            key, nonce = journal_keys.current(), secrets.token_bytes(NONCE_BYTES)
+            record = journal_format.seal(span, batch.changes, key.cipher_key, nonce)
+            _append_everywhere(state, record, key.id)
+            state.advance(batch.last, len(record))
+        if batch.is_all:
+            return
+
+
+def _append_everywhere(state: JournalState, record: bytes, key_id: str) -> None:
+    holders, disks = state.holders(), {disk.id: disk for disk in disk_list.all_disks()}
+    calls, problems = dict[Disk, Call[None]](), dict[str, str]()
+    for disk_id in (one for one in holders if not holders[one].problem):
+        if (disk := disks.get(disk_id)) and disk.is_working:
+            calls[disk] = _start_append(disk, holders[disk_id].cut, record, key_id)
+        else:
+            problems[disk_id] = "It does not work."
+    timeout_seconds = settings.RS3GW_DISK_TIMEOUT_SECONDS
+    late = [call for call in calls.values() if not call.wait(min(SLOW_SECONDS, timeout_seconds))]
+    if len(late) > 1 or len(late) == len(calls):
+        for call in late:
+            call.wait(min(SEVERAL_LATE_SECONDS, timeout_seconds))
+    problems |= {disk.id: why for disk, call in calls.items() if (why := _problem(disk, call))}
+    if problems:
+        state.set_holders(holders | {d: replace(holders[d], problem=problems[d]) for d in problems})
+    for disk in filter(None, map(disks.get, problems)):
+        _pass_over(disk, problems[disk.id], key_id)
+
+
+def _start_append(disk: Disk, cut_name: str, record: bytes, key_id: str) -> Call[None]:
+    place, known = f"{cut_name} {disk.path} {key_id}", _segments.get(disk.id)
+    if known is None or known[0] != place or known[1].is_full:
+        known = _segments[disk.id] = place, Segment(disk_folder(disk), key_id)
+    # Threads of its own, so that it never waits behind the files of objects.
+    threads = threads_of(f"journal {disk.id}")
+    return threads.submit(partial(known[1].append, record), len(record) / BYTES_PER_SECOND_MIN)
+
+
+def _problem(disk: Disk, call: Call[None]) -> str:
+    """Return "" if the record is on the disk."""
+    if not call.is_done:
+        disk_folder(disk).report(DiskState.SLOW, "It has not written the journal in time.")
+        return "It has not answered in time."
+    try:
+        call.result()
+    except OSError as error:
+        disk_folder(disk).report_write_error(error)
+        return f"{error.strerror}."[:PROBLEM_CHARS_MAX]
+    return ""
+
+
+def _pass_over(disk: Disk, problem: str, key_id: str) -> None:
+    """Its next backup takes the disk in again. Until then, a recovery must not trust its end."""
+    logger.warning("the journal goes on without %s: %s", disk.path or disk.id, problem)
+    _segments.pop(disk.id, None)
+    if disk.path:
+        with suppress(DiskTimeout):
+            mark = partial(segments.mark_passed_over, disk_folder(disk), key_id)
+            threads_of(f"journal {disk.id}").submit(mark).wait(MARK_SECONDS)

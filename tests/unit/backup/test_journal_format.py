@@ -1,0 +1,55 @@
+"""Records of the journal are found in a damaged file, and count only without a gap."""
+
+import pytest
+
+from rs3gw.backup.core import journal_format
+from rs3gw.backup.core.backup_format import DamagedFile
+from rs3gw.backup.core.journal_format import Chains, Record, Span, TableChanges
+
+KEY = bytes(32)
+CHANGES = {"storage.bucket": TableChanges([1, 2], [[1, "photos", b"\0", None]])}
+
+
+def sealed(after, last):
+    return journal_format.seal(Span(after, last, 0, True), CHANGES, KEY, bytes([after]) * 12)
+
+
+def ends_in(data):
+    records, is_damaged = journal_format.scan("file", data)
+    return [one.span.last for one in records], is_damaged
+
+
+def record(after, last, *, is_consistent=True):
+    return Record(Span(after, last, 0, is_consistent), "file", 0, 0)
+
+
+def test_record_opens_only_with_its_key():
+    [found], _ = journal_format.scan("file", data := sealed(1, 2))
+    assert journal_format.unseal(found, data, KEY) == CHANGES
+    with pytest.raises(DamagedFile):
+        journal_format.unseal(found, data, b"x" * 32)
+
+
+def test_file_that_is_torn_at_any_byte_has_its_whole_records():
+    first, second = sealed(1, 2), sealed(2, 3)
+    for size in range(len(second)):
+        assert ends_in(first + second[:size] + bytes(500)) == ([2], False)
+
+
+def test_any_flipped_bit_costs_one_record_and_is_noticed():
+    first, second = sealed(1, 2), sealed(2, 3)
+    for at in range(len(first)):
+        damaged = first[:at] + bytes([first[at] ^ 1]) + first[at + 1 :]
+        assert ends_in(damaged + second) == ([3], True)
+
+
+def test_chain_ends_at_a_gap_and_only_at_a_state_that_the_database_had():
+    records = [record(5, 9), record(1, 3), record(3, 4, is_consistent=False), record(1, 3)]
+    assert Chains(1, records).end() == 3
+    assert Chains(1, [*records, record(4, 5)]).end() == 9
+    assert Chains(2, records).end() == 2
+
+
+def test_recovered_node_continues_beside_a_record_that_was_never_answered():
+    chains = Chains(1, [record(1, 2), record(2, 3), recovered := record(2, 100)])
+    assert chains.records_up_to(chains.end()) == [record(1, 2), recovered]
