@@ -186,6 +186,9 @@ bench-backup: setup apt ## a backup beside rclone and restic, and its restore; W
 bench-coding: setup apt ## erasure coding on slowed disks, as root; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.coding_bench --write-docs $(WORDS)
 
+bench-journal: setup apt programs ## writes to four slowed drives beside MinIO, and a recovery, as root; BEFORE=commit only prints a comparison; writes into docs/reference/benchmarks.md
+	$(BIN)/python -m tests.bench.journal_bench $(BENCH_OUTPUT) $(WORDS)
+
 bench-heal: setup ## how fast a lost disk is filled again and a backlog arrives; writes docs/internals/failure-tests.md
 	$(BIN)/python -m tests.bench.heal_bench --write-docs
 

@@ -16,6 +16,7 @@ from django.core.management import call_command
 from django.core.management.color import no_style
 from django.db import DEFAULT_DB_ALIAS, connection, connections, models, transaction
 from django.db.migrations.executor import MigrationExecutor
+from django.db.migrations.loader import MigrationLoader
 
 from rs3gw.backup.core import stream_batches
 from rs3gw.backup.core.backup_format import ROWS_BYTES, BackupDamaged, Writer
@@ -165,7 +166,8 @@ def last_migrations() -> list[list[str]]:
 @process_state.resettable
 @cache
 def _leaf_migrations() -> list[tuple[str, str]]:
-    return list(MigrationExecutor(connection).loader.graph.leaf_nodes())
+    # Without a connection, which would create a missing database.
+    return list(MigrationLoader(None).graph.leaf_nodes())
 
 
 def are_migrations_known(migrations: object) -> bool:

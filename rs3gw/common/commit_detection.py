@@ -5,10 +5,6 @@ PostgreSQL is asked once a second, and answers from its memory.
 """
 
 import math
-import mmap
-import os
-import sqlite3
-import threading
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from functools import partial, update_wrapper
@@ -16,7 +12,7 @@ from typing import Any, Generic, NamedTuple, ParamSpec, TypeVar
 
 from rs3gw.common import clock, database, process_state, traffic_tables
 from rs3gw.common.postgresql import commit_markers
-from rs3gw.common.sqlite import lock_holds
+from rs3gw.common.sqlite import lock_holds, wal_index
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -25,26 +21,6 @@ QUIET_SECONDS = 6.0
 # Changes of settings by other programs are not counted, so any commit counts as one this often.
 RECHECK_SECONDS = 60.0
 RESULTS_MAX = 1000
-# Both copies of the header of SQLite's WAL index, which counts commits.
-_HEADER_BYTES = 96
-
-
-class _WalIndex:
-    """The header of a SQLite database's `-shm` file, mapped into memory.
-
-    Closing that file would release all locks of this process on it, so it is never closed.
-    """
-
-    def __init__(self, path: str) -> None:
-        # While a connection is open, SQLite neither deletes nor truncates the file.
-        self._connection = sqlite3.connect(path, check_same_thread=False)
-        try:
-            self._connection.execute("PRAGMA data_version").fetchall()
-            file = os.open(f"{os.path.realpath(path)}-shm", os.O_RDONLY | os.O_CLOEXEC)
-        except (OSError, sqlite3.Error):
-            self._connection.close()
-            raise
-        self.header = mmap.mmap(file, _HEADER_BYTES, access=mmap.ACCESS_READ)
 
 
 @dataclass(slots=True)
@@ -80,8 +56,6 @@ class Marks(NamedTuple):
         return is_same or (self.everything is not None and self.everything == now.everything)
 
 
-_opening = threading.Lock()
-_wal_indexes: dict[str, _WalIndex] = {}
 _last_change = process_state.resettable(_LastChange())
 _last_settings_change = process_state.resettable(_LastChange())
 _last_recheck = process_state.resettable(_LastChange())
@@ -89,7 +63,7 @@ _last_recheck = process_state.resettable(_LastChange())
 
 def is_marker_in_memory() -> bool:
     """Return whether `marker` is free, and cannot block."""
-    return database.thread_connection().settings_dict["NAME"] in _wal_indexes
+    return database.thread_connection().settings_dict["NAME"] in wal_index.opened
 
 
 def marker() -> object | None:
@@ -105,15 +79,13 @@ def marker() -> object | None:
     if connection.open_iterators:
         return None
     path = connection.settings_dict["NAME"]
-    if path not in _wal_indexes:
+    if path not in wal_index.opened:
         if connection.is_in_memory_db():
             return None
         # The first connection turns the write-ahead log on.
         connection.ensure_connection()
-        with _opening:
-            if path not in _wal_indexes:
-                _wal_indexes[path] = _WalIndex(str(path))
-    return path, _wal_indexes[path].header[:]
+        wal_index.open_once(path)
+    return path, wal_index.opened[path].header[:]
 
 
 def settings_marker() -> object | None:

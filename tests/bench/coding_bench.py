@@ -5,32 +5,17 @@ import os
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from pathlib import Path
 
-from tests.bench import load, report
+from tests.bench import load, report, slow_drives
 from tests.chaos.lab.disk import Disk
 from tests.probe.cluster import wait_until
 from tests.probe.machines import Machine
 
 LAYOUTS = {"1 node, 4 disks": (1, 4), "1 node, 7 disks": (1, 7), "3 nodes, 2 disks each": (3, 2)}
 OBJECT_BYTES, CLIENTS = 8 * 2**20, 8
-GROUPS = Path("/sys/fs/cgroup/blkio")
-LIMITS = {"bps": 50_000_000, "iops": 150}
 SECONDS_MAX = 900
-
-
-@contextmanager
-def control_group():
-    """Put this process and the nodes that it starts into a group whose disks can be slowed."""
-    group = GROUPS / f"rs3gw-bench-{os.getpid()}"
-    group.mkdir()
-    (group / "cgroup.procs").write_text("0")
-    try:
-        yield group
-    finally:
-        (GROUPS / "cgroup.procs").write_text("0")
-        group.rmdir()
 
 
 class Region:
@@ -58,12 +43,7 @@ class Region:
         self.disks.append(disk := Disk(image, path, size_mib=16_384))
         self._stack.callback(disk.destroy)
         disk.create()
-        device = f"{os.major(path.stat().st_dev)}:{os.minor(path.stat().st_dev)}"
-        for unit, limit in LIMITS.items():
-            for kind in ("read", "write"):
-                (self._group / f"blkio.throttle.{kind}_{unit}_device").write_text(
-                    f"{device} {limit}"
-                )
+        slow_drives.slow_down(self._group, path)
         return str(path)
 
     def links(self, method, count):
@@ -142,11 +122,10 @@ def main():
     parser.add_argument("--objects", type=report.positive(int), default=200, help="of 8 MiB")
     parser.add_argument("--write-docs", action="store_true")
     options = parser.parse_args()
-    if not os.access(GROUPS, os.W_OK):
-        parser.error(f"it needs root, and control groups of version 1 at {GROUPS}")
+    slow_drives.require_groups(parser)
     facts, results = report.facts(objects=options.objects), []
     for layout in LAYOUTS.values():
-        with control_group() as group, ExitStack() as stack:
+        with slow_drives.control_group() as group, ExitStack() as stack:
             results.append(measure(Region(stack, group, *layout), options.objects))
     rows = [[name, *(result[name] for result in results)] for name in results[0]]
     report.publish("coding", f"{facts}\n\n{report.table(['', *LAYOUTS], rows)}", options.write_docs)

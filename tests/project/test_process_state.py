@@ -21,7 +21,7 @@ NOT_RESET = {
         checksums.crt known_fields._operations typed_values.zone_names erasure_code.self_test
     """,
     "threads, locks, buffers and connections": """
-        catch_up._monitor socket_io.buffers commit_detection._wal_indexes database._own
+        catch_up._monitor socket_io.buffers wal_index.opened database._own
         feature_detection._detection_locks peer_threads.threads
         postgresql_session._configured process_metrics._wakeup_fds quorum_writes.pusher
         disk_downloads._null_device spans.exporter change_notes._rounds promise_requests.renewer

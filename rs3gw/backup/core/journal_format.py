@@ -18,6 +18,7 @@ from rs3gw.backup.core.backup_format import DamagedFile
 
 MAGIC = b"\xa7rj1"
 NONCE_BYTES = 12
+BLOCK_BYTES = 4096
 # The magic, the four fields of `Span`, and the size of the sealed rows.
 _HEADER = struct.Struct("<4sqqq?I")
 _CHECKSUM = struct.Struct("<I")
@@ -69,6 +70,11 @@ def seal(span: Span, changes: Changes, key: bytes, nonce: bytes) -> bytes:
     return record + _CHECKSUM.pack(zlib.crc32(record))
 
 
+def padded(records: bytes) -> bytes:
+    """Fill the last block, so that a later append that is torn cannot damage these records."""
+    return records + bytes(-len(records) % BLOCK_BYTES)
+
+
 def unseal(record: Record, stored: bytes, key: bytes) -> Changes:
     header, sealed = stored[: _HEADER.size], stored[_HEADER.size : -_CHECKSUM.size]
     try:
@@ -81,14 +87,14 @@ def unseal(record: Record, stored: bytes, key: bytes) -> Changes:
 def scan(file: str, data: bytes) -> tuple[list[Record], bool]:
     """Return the intact records of a file, and whether it is damaged before the last of them.
 
-    What comes behind that is room for further records, or one that a crash has torn.
+    A crash may have torn a record behind that.
     """
     records, end = list[Record](), 0
     is_damaged, offset = False, data.find(MAGIC)
     while offset >= 0:
         if record := _record_at(file, memoryview(data), offset):
             records.append(record)
-            is_damaged |= offset != end
+            is_damaged |= data.count(0, end, offset) != offset - end or offset - end >= BLOCK_BYTES
             end = offset + record.size_bytes
         offset = data.find(MAGIC, max(end, offset + 1))
     return records, is_damaged

@@ -24,11 +24,9 @@ SUFFIX = ".segment"
 # An empty file that says that the node has gone on without this disk.
 PASSED_OVER_SUFFIX = ".passed-over"
 SEGMENT_BYTES = 16 * 2**20
-# A segment grows in steps of zeros. Syncing blocks that are written already takes one write of the
-# drive; new ones take a commit of the file system, too.
-STEP_BYTES_MIN, STEP_BYTES_MAX = 16 * 1024, 2**20
 # The journal leaves this part of a disk's reserve free, so it outlasts objects and backups.
 RESERVE_KEPT = 0.25
+UNCHECKED_BYTES = 128 * 1024
 
 
 def folder_name(key_id: str) -> str:
@@ -44,31 +42,30 @@ class Segment:
 
     def __init__(self, folder: Folder, key_id: str) -> None:
         self._folder, self._path = folder, _new_path(folder, key_id, SUFFIX)
-        self._used_bytes = self._size_bytes = 0
+        self._size_bytes = self._room_bytes = 0
 
     @property
     def is_full(self) -> bool:
-        return self._used_bytes >= SEGMENT_BYTES
+        return self._size_bytes >= SEGMENT_BYTES
 
-    def append(self, record: bytes) -> None:
-        """Return when the record is durable. The file is not kept open, so its disk can go."""
-        is_new, end, data = not self._size_bytes, self._used_bytes + len(record), record
-        if end > self._size_bytes:
-            data += bytes(min(max(STEP_BYTES_MIN, self._size_bytes), STEP_BYTES_MAX))
+    def append(self, records: bytes) -> None:
+        """Return when they are durable. The file is not kept open, so its disk can go."""
+        is_new, data = not self._size_bytes, journal_format.padded(records)
+        if self._size_bytes + len(data) > self._room_bytes:
             self._require_room(len(data))
-            self._size_bytes = self._used_bytes + len(data)
+            self._room_bytes = self._size_bytes + len(data) + UNCHECKED_BYTES
         if is_new:
             self._folder.make_directory(self._path.parent)
         file = os.open(self._path, os.O_WRONLY | (os.O_CREAT | os.O_EXCL) * is_new, 0o600)
         try:
-            if os.pwrite(file, data, self._used_bytes) < len(data):
+            if os.pwrite(file, data, self._size_bytes) < len(data):
                 raise OSError(errno.ENOSPC, "Its disk is full")
             os.fdatasync(file)
         finally:
             os.close(file)
         if is_new:
             sync_directory(self._path.parent)
-        self._used_bytes = end
+        self._size_bytes += len(data)
 
     def _require_room(self, size_bytes: int) -> None:
         disk = shutil.disk_usage(self._folder.root)

@@ -148,7 +148,7 @@ def _write_pending(state: JournalState) -> None:
             key, nonce = journal_keys.current(), secrets.token_bytes(NONCE_BYTES)
             record = journal_format.seal(span, batch.changes, key.cipher_key, nonce)
             _append_everywhere(state, record, key.id)
-            state.advance(batch.last, len(record))
+            state.advance(batch.last, max(len(record), journal_format.BLOCK_BYTES))
         if batch.is_all:
             return
 

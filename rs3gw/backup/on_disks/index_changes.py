@@ -28,7 +28,7 @@ def basis(copy_count: int) -> str:
     """Return a text that changes with what only the manifest of a backup has."""
     secrets = settings.SECRET_KEY, settings.RS3GW_CLUSTER_SECRET, settings.RS3GW_KEYRING
     disks = sorted((one.id, one.path, one.use) for one in disk_list.all_disks() if one.is_working)
-    return _digest(secrets, disks, copy_count, tables.last_migrations())
+    return _digest(secrets, disks, copy_count, tables.last_migrations(), settings.RS3GW_HAS_OWN_KEY)
 
 
 def _digest(*values: object) -> str:

@@ -11,17 +11,19 @@ import threading
 
 from django.db import OperationalError
 
+from rs3gw.common.sqlite import wal_index
+
 WAIT_SECONDS_MAX = 60.0
 REWRITE_BYTES = 2**20
 # The numbers in the file: the last commit that was begun, written and synced; the last sync that
-# was begun and ended; and whether a sync has failed.
-BEGUN, WRITTEN, SYNCED, SYNCS_BEGUN, SYNCS_ENDED, HAS_FAILED = range(6)
+# was begun and ended; whether a sync has failed; and the `wal_index.checksum` before the last one.
+BEGUN, WRITTEN, SYNCED, SYNCS_BEGUN, SYNCS_ENDED, HAS_FAILED, SYNCED_CHECKSUM = range(7)
 FILE_BYTES = 64
 
 
 class WalSync:
     def __init__(self, database: str) -> None:
-        self._wal_path = f"{database}-wal"
+        self._database, self._wal_path = database, f"{database}-wal"
         self._wal: int | None = None
         self._lock = threading.Lock()
         try:
@@ -62,12 +64,14 @@ class WalSync:
 
     def sync_all(self) -> None:
         """Like `sync`, also for the commits of the worker, which have no numbers."""
-        self.sync(self.numbers[BEGUN] + 1)
+        checksum = wal_index.checksum(self._database)
+        if not checksum or checksum != self.numbers[SYNCED_CHECKSUM]:
+            self.sync(self.numbers[BEGUN] + 1)
 
     def _sync_now(self) -> None:
         numbers = self.numbers
         numbers[SYNCS_BEGUN] += 1
-        written = numbers[WRITTEN]
+        written, checksum = numbers[WRITTEN], wal_index.checksum(self._database)
         try:
             if (wal := self._open_wal()) is not None:
                 if numbers[HAS_FAILED]:
@@ -77,7 +81,7 @@ class WalSync:
             numbers[HAS_FAILED] = True
             raise OperationalError(f"the disk cannot sync {self._wal_path}: {error}") from error
         numbers[SYNCED], numbers[SYNCS_ENDED] = written, numbers[SYNCS_BEGUN]
-        numbers[HAS_FAILED] = False
+        numbers[HAS_FAILED], numbers[SYNCED_CHECKSUM] = False, checksum
 
     def _open_wal(self) -> int | None:
         """Keep the log open: Linux reports a failed write only to files that were open by then."""

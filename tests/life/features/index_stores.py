@@ -1,14 +1,12 @@
 """What befalls a node's `database`, or the `system` drive with its data directory."""
 
 import re
-import time
 
 from tests.life.feature_kit import advice, early_step, episode, only_if, step
-from tests.life.features import busy_clients, disks, members, multipart
+from tests.life.features import disks, members, objects
 from tests.life.world.namespaces import HOME
 
-# A lone node backs its index up a minute after the last time.
-INDEX_BACKUP_SECONDS = 80
+JOURNAL_SECONDS = 60
 
 
 def is_lone_and_protected(installation):
@@ -53,27 +51,6 @@ def snapshot_store(life, node, store):
     with node.held_still():
         bay.snapshot = bay.drive.snapshot()
     life.state(Layouts)[bay] = _layout(life, node)
-    life.state(IndexBackups)[node] = _newest_index_backup(node)
-
-
-class IndexBackups(dict):
-    """The newest one at the time of each node's last snapshot."""
-
-
-def _newest_index_backup(node):
-    files = (path for bay in node.disks for path in bay.drive.files())
-    return max((path.name for path in files if path.suffix == ".rs3gw-region"), default="")
-
-
-@step
-def await_index_backup(life, node):
-    """Until then, the disks cannot tell that a snapshot is old: see `failing`."""
-    life.wait()
-    if not _newest_index_backup(node):
-        return
-    known = life.state(IndexBackups).get(node, "")
-    if not life.wait_until(lambda: _newest_index_backup(node) > known, INDEX_BACKUP_SECONDS):
-        members.forget_snapshots(node.site)
 
 
 class Layouts(dict):
@@ -88,29 +65,38 @@ def _layout(life, node):
     return life.nodes, [bay.drive for bay in node.disks]
 
 
-def _lose_index(life, node, clients="idle"):
-    """Other nodes have it, or else the disks have it as it was a minute ago."""
+def _has_index_on_disks(node):
+    not_covered = " ".join(node.get("protection")["wanted"]["not_covered"])
+    return "has each later change" in not_covered and "fail with the database" not in not_covered
+
+
+def _prepare_loss(life, node):
+    """Other nodes have the index, or else the disks have all of it."""
     only_if(members.is_steady(life, node.site))
     if node.site.nodes[1:]:
         life.lose_store(node.site, is_node=True)
-    else:
-        only_if(life.is_calm and not life.procedures and node.site.spare_disks)
-        if life.installation.link == "rules" and clients == "idle":
-            # No rule brings the last minute back from its copy: see `failing`.
-            busy_clients.stop_all(life)
-        time.sleep(INDEX_BACKUP_SECONDS)
-        life.lose_store(node.site, is_node=False)
-        node.site.spare_disks = 0
-        life.model.doubt(since=life.model.period)
-        multipart.forget_all(life)
-        assert node.command("backup", "disk-key"), f"refused: {node.output}"
-        (HOME / "disk.key").write_text(re.search(r"^\S{32,}$", node.output, re.MULTILINE)[0])
+        return
+    only_if(life.is_calm and not life.procedures and node.site.spare_disks)
+    is_kept = life.wait_until(lambda: _has_index_on_disks(node), JOURNAL_SECONDS)
+    assert is_kept, f"unprotected: {node} does not keep its index on its disks"
+    assert node.command("backup", "disk-key"), f"refused: {node.output}"
+    (HOME / "disk.key").write_text(re.search(r"^\S{32,}$", node.output, re.MULTILINE)[0])
+    life.disturb()
+
+
+def _lose_index(life, node):
+    _prepare_loss(life, node)
+    _take_away(life, node)
+
+
+def _take_away(life, node):
     members.stop_caring_for(life, node)
     node.serves = False
-    life.model.doubt(since=life.model.period, spares_safe=bool(node.site.nodes[1:]))
+    if node.site.nodes[1:]:
+        life.model.doubt(since=life.model.period, spares_safe=True)
 
 
-def _start_or_do_as_told(node):
+def _start_or_do_as_told(life, node):
     if not node.start() and "setup --recover" in node.output:
         node.command("setup", "--recover")
     elif "or replace the node" in " ".join(node.output.split()) and node.site.nodes[1:]:
@@ -119,12 +105,15 @@ def _start_or_do_as_told(node):
         members.copy_cluster_secret(node.site.admin, node)
     if node.site.nodes[1:]:
         return members.join(node)
-    return _serve_and_confirm(node)
+    return _serve_and_confirm(life, node)
 
 
-def _serve_and_confirm(node):
+def _serve_and_confirm(life, node):
     if node.start():
-        confirm(None, node)
+        is_whole = not (life.accidents or node.site.has_lost_a_store) and len(life.procedures) < 2
+        is_confirmed = node.get("confirmation").get("is_confirmed", default=True)
+        assert is_confirmed or not is_whole, f"unfinished: {node} has all, and waits for a person"
+        confirm(life, node)
     return members.serve(node)
 
 
@@ -135,19 +124,43 @@ def roll_back(life, node, store):
     _lose_index(life, node)
     bay.drive.roll_back_to(bay.snapshot)
     node.start()
-    life.procedures[node] = lambda: _start_or_do_as_told(node)
+    life.procedures[node] = lambda: _start_or_do_as_told(life, node)
 
 
 @early_step
-def lose_database(life, node, clients="idle"):
-    _lose_index(life, node, clients)
+def lose_database(life, node):
+    _lose_index(life, node)
+    _empty_database(life, node)
+
+
+@step
+def lose_power_and_database(life, node, syncs, then):
+    """The power fails at one of the syncs of a write: in the database, or on any disk.
+
+    The database is lost `at_once`, or once the node has `restarted` and written more.
+    """
+    only_if(not node.site.nodes[1:])
+    _prepare_loss(life, node)
+    node.hardware.syncs_left = syncs
+    for key in "abcd" * syncs:
+        if node.hardware.syncs_left:
+            objects.put(life, 1, "plain", key, "tiny")
+    node.hardware.syncs_left = 0
+    node.power_off()
+    if then == "restarted" and node.start():
+        objects.put(life, 1, "plain", "d", "tiny")
+    _take_away(life, node)
+    _empty_database(life, node)
+
+
+def _empty_database(life, node):
     if node.database is node.system:
         for path in node.system.path.glob("*/rs3gw.sqlite3*"):
             path.unlink()
     else:
         node.database.replace_drive()
     node.start()
-    life.procedures[node] = lambda: _start_or_do_as_told(node)
+    life.procedures[node] = lambda: _start_or_do_as_told(life, node)
 
 
 @early_step
@@ -159,7 +172,7 @@ def recover_on_new_machine(life, node):
     def recover():
         if not (node.system.path / "rs3gw.env").exists():
             node.set_up("--recover", "--key-file", HOME / "disk.key")
-        return _serve_and_confirm(node)
+        return _serve_and_confirm(life, node)
 
     life.procedures[node] = recover
 
@@ -190,13 +203,19 @@ def an_index_is_rolled_back(lot):
 @episode(lambda one: len(one.nodes()) == 1, weight=3)
 def an_old_index_is_used_for_a_while(lot):
     store, days = f"east-1 {lot.one('database', 'system')}", ["pass_hours 200", "pass_hours 2"] * 2
-    changes = ["put 1 plain d large", "put 1 sealed a same", "await_index_backup east-1"]
+    changes = ["put 1 plain d large", "put 1 sealed a same"]
     return [f"snapshot_store {store}", *changes, f"store_is {store} old", *days]
 
 
 @episode(_keeps_index_elsewhere, weight=3)
 def a_database_is_lost(lot):
     return [f"lose_database {lot.node()}", "wait 3", "go_on"]
+
+
+@episode(is_lone_and_protected, weight=5)
+def power_fails_between_commit_and_journal(lot):
+    loss = f"lose_power_and_database east-1 {lot.number(9)} {lot.one('at_once', 'restarted')}"
+    return ["recover", loss, "wait 3", "go_on"]
 
 
 @episode(is_lone_and_protected, weight=3)

@@ -90,7 +90,7 @@ def is_steady(life, site):
 @step
 def add_node(life, site, disks):
     only_if(len(site.nodes) < NODES_MAX and is_steady(life, site))
-    # A write may need the new node, and a second one ends the backup of the index on the disks.
+    # A write may need the new node.
     if life.installation.mode != "async":
         life.disturb()
     node = new_computer(life, site, disk_sizes(disks))

@@ -31,7 +31,8 @@ def test_record_opens_only_with_its_key():
 
 
 def test_file_that_is_torn_at_any_byte_has_its_whole_records():
-    first, second = sealed(1, 2), sealed(2, 3)
+    first, second = journal_format.padded(sealed(1, 2)), sealed(2, 3)
+    assert ends_in(first + second) == ([2, 3], False)
     for size in range(len(second)):
         assert ends_in(first + second[:size] + bytes(500)) == ([2], False)
 
