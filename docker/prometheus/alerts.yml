@@ -604,7 +604,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The backup of the index on the disks of {{ $labels.instance }} has failed or is late."
+          summary: "The index of {{ $labels.instance }} is not kept up to date on all the disks that should have it."
           runbook: docs/alerts.md#rs3gwindexbackupbehind
       - alert: Rs3gwDiskKeyChanged
         expr: rs3gw_condition_value{id="disk_key_changed"} > 0

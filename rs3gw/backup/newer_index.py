@@ -81,7 +81,7 @@ def why_not_started() -> str:
         if not one.is_of_member or disk_list.find(one.disk_id)
     ]
     if newer:
-        found = f"Its disks have a backup of its index {_describe_newest(newer)}."
+        found = f"Its disks have its index {_describe_newest(newer)}."
     elif database is not Database.OWN and has_copies:
         found = "It has kept a backup of its index on its disks: mount them."
     else:

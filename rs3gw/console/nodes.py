@@ -36,6 +36,7 @@ from replication.regions.outages.core.removal_effects import Step
 from replication.repair.core import plan_texts
 from replication.repair.healing import audits
 from replication.repair.placement import move_previews, node_maintenance, scheme_notices
+from rs3gw.backup_status import index_copies
 from rs3gw.common import clock
 from rs3gw.common.environment import systemd_node
 from rs3gw.common.units import format_bytes, format_duration
@@ -172,6 +173,7 @@ def maintenance_page(request: HttpRequest) -> HttpResponse:
     context = {
         "title": "Replace a disk, back up, upgrade",
         "nodes": node_facts(selectors.members()),
+        "has_index_on_disks": bool(index_copies.wanted_count()),
         "data_dir": settings.RS3GW_DATA_DIR,
         "disk_paths": ",".join(shlex.quote(d.path) for d in disk_list.all_disks() if d.path),
         "is_service": is_service,

@@ -1,1 +1,1 @@
-"""The backup of a lone node's index on its object disks, and the recovery from them."""
+"""The backup of a node's index on its object disks, and the recovery from them."""

@@ -10,6 +10,7 @@ from rs3gw.common import identity
 from rs3gw.common.errors import SettingError
 from rs3gw.s3.models import AccessKey
 from rs3gw.server import command_start, first_start, minio_command, minio_root_key
+from rs3gw.storage.core.disk_states import MARKER_NAME
 
 
 @pytest.fixture(autouse=True)
@@ -88,6 +89,34 @@ def test_several_folders_are_disks_and_one_keeps_the_index(variables, tmp_path):
     (tmp_path / "d09" / "identity.json").touch()
     minio_command.translate(["server", *reversed(disks)])
     assert variables["RS3GW_DATA_DIR"] == disks[0]
+
+
+def test_index_moves_only_if_other_drives_have_it(variables, tmp_path, capsys):
+    def index_folder(*words):
+        minio_command.translate(["server", f"{tmp_path}/d{{1...3}}", *words])
+        return variables["RS3GW_DATA_DIR"]
+
+    first, second, third = drives = [tmp_path / f"d{number}" for number in (1, 2, 3)]
+    for drive in drives:
+        (drive / "disk-0" / "index").mkdir(parents=True), (drive / MARKER_NAME).touch()
+    (first / "identity.json").touch(), (first / MARKER_NAME).unlink()
+    assert index_folder() == str(first)
+
+    (third / "disk-0/index/a.rs3gw-region").touch(), (third / "secret-key").touch()
+    assert index_folder() == str(third)
+    assert index_folder(f"--failed-drive={third}") == str(first)
+
+    (first / MARKER_NAME).touch(), (second / "identity.json").touch()
+    os.utime(first / "identity.json", (1, 1)), capsys.readouterr()
+    assert index_folder() == str(second)
+    assert f"{first} has an older index" in capsys.readouterr().err
+    assert variables["RS3GW_BODY_DIRS"].split(",") == list(map(str, drives))
+
+
+def test_parity_of_minio_is_the_first_protection(variables, tmp_path):
+    variables["MINIO_STORAGE_CLASS_STANDARD"] = "EC:1"
+    minio_command.translate(["server", f"{tmp_path}/d{{1...4}}"])
+    assert variables["RS3GW_INIT_PROTECTION_DISKS"] == "1"
 
 
 @pytest.mark.parametrize(

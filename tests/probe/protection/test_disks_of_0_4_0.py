@@ -87,7 +87,9 @@ def test_lone_node_is_upgraded_or_recovered_from_two_of_its_disks(old_machine, d
     flags = f"--disks {copies} --key-file {machine.folder}/disk.key --address 10.0.0.5 --systemd"
     spare.start(f"rs3gw setup --recover {flags}")
     spare.wait_until_ready()
-    assert all_versions(spare.s3(key)) == before
+    assert all_versions(spare.s3(key)) == before and "kept no journal" in " ".join(
+        spare.log.split()
+    )
 
 
 def test_both_releases_code_and_read_bodies_together(old_machine, disks, cleanup):
