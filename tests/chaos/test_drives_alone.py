@@ -5,9 +5,11 @@ import os
 import re
 import subprocess
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.chaos.lab.drive_server import KEY, START_SECONDS, DriveServer
 from tests.probe.cluster import MANAGE, wait_until
@@ -118,3 +120,48 @@ def test_index_on_a_drive_that_returns_is_known_to_be_old(server):
     wait_for_recovery(server, count=2)
     assert index_drive(server) is first
     assert different_keys(server.s3(), BUCKET, bodies) == []
+
+
+def test_index_moves_off_a_drive_that_hangs(server):
+    bodies, hung = write(server, "a"), index_drive(server)
+    hung.freeze()
+    try:
+        with pytest.raises(BotoCoreError):
+            server.s3(read_timeout=2).put_object(Bucket=BUCKET, Key="b")
+        wait_for_recovery(server)
+        bodies |= write(server, "c")
+        assert different_keys(server.s3(), BUCKET, bodies) == []
+    finally:
+        hung.thaw()
+
+
+def test_node_with_full_drives_deletes_and_takes_writes_again(tmp_path):
+    with DriveServer(tmp_path, size_mib=160) as server:
+        server.start()
+        s3, keys = server.s3(), []
+        s3.create_bucket(Bucket=BUCKET)
+
+        def put(size):
+            try:
+                s3.put_object(Bucket=BUCKET, Key=(key := str(len(keys))), Body=os.urandom(size))
+            except ClientError:
+                return False
+            return keys.append(key) or True
+
+        for size in (8_000_000, 400_000, 16_000):
+            while put(size):
+                pass
+        for key in keys:
+            s3.delete_object(Bucket=BUCKET, Key=key)
+        wait_until(lambda: time.sleep(1) or put(8_000_000), 400, "the node has room again")
+
+        def is_protected():
+            return (
+                "later change" in (said := command(server, "protection"))
+                and "fail with" not in said
+            )
+
+        wait_until(is_protected, 200, "the index is on its drives again")
+        index_drive(server).cut_power()
+        wait_for_recovery(server)
+        assert [one["Key"] for one in s3.list_objects_v2(Bucket=BUCKET)["Contents"]] == keys[-1:]

@@ -19,6 +19,7 @@ NOT_RESET = {
     "the same for every node": """
         background.prepare build_info.commit effective_settings._load_manual
         checksums.crt known_fields._operations typed_values.zone_names erasure_code.self_test
+        wiring._journal_writer
     """,
     "threads, locks, buffers and connections": """
         catch_up._monitor socket_io.buffers wal_index.opened database._own

@@ -87,7 +87,7 @@ def resume(state: JournalState) -> None:
     holders = {
         disk.id: Holder(since=copies[disk.id].position, cut=f"start {clock.now_ms()}")
         for disk, own in found.items()
-        if not own.was_passed_over
+        if not own.may_lack_end
         and _fill_gaps(disk, own, Chains(copies[disk.id].position, records), position)
     }
     state.reset(Phase.ON if position else Phase.OFF, position)

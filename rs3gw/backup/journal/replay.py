@@ -79,9 +79,9 @@ class FoundJournal:
     def _doubt_about_end(self, end: int) -> str:
         for disk, own in self._on_disks.items():
             has_end = self._backed_up.get(disk) == end or own.last_position() >= end
-            if has_end and not own.was_passed_over:
+            if has_end and not own.may_lack_end:
                 return ""
-        return "The node has gone on while these disks were full or did not answer."
+        return "The node may have gone on while these disks were full or did not answer."
 
     def _describe_gap(self, end: int) -> str:
         times = [one.span.written_ms for one in self._records if one.span.last > end]

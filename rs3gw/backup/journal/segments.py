@@ -90,11 +90,12 @@ class OnDisk:
 
     Attributes:
         damaged: The files that cannot be read, or are damaged before their end.
+        may_lack_end: The node has gone on without this disk, or a file cannot be read.
     """
 
     records: list[Record] = field(default_factory=list)
     damaged: list[str] = field(default_factory=list)
-    was_passed_over: bool = False
+    may_lack_end: bool = False
 
     def last_position(self) -> int:
         return max((one.span.last for one in self.records), default=0)
@@ -105,11 +106,12 @@ def read_disk(path: str, key_ids: Iterable[str] = ("*",)) -> OnDisk:
     found, run = OnDisk(), disk_folder(disk_probes.new_disk(path)).run
     for key_id in key_ids:
         for file in run(partial(files_on, path, f"{folder_name(key_id)}/*")):
-            found.was_passed_over |= file.suffix == PASSED_OVER_SUFFIX
+            found.may_lack_end |= file.suffix == PASSED_OVER_SUFFIX
             if file.suffix == SUFFIX:
                 records, is_damaged = run(partial(_scan, file), size_bytes=SEGMENT_BYTES)
                 found.records += records
                 found.damaged += [str(file)] * is_damaged
+                found.may_lack_end |= is_damaged and not records
     return found
 
 

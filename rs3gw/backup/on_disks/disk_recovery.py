@@ -28,6 +28,7 @@ from rs3gw.storage.core.disk_states import WORKING_STATES, DiskState
 from rs3gw.storage.disks import disk_probes, disk_stamps
 
 logger = logging.getLogger(__name__)
+READABLE_STATES = frozenset({*WORKING_STATES, DiskState.READ_ONLY})
 
 
 class MayBeBehind(BackupError):
@@ -102,7 +103,7 @@ class Recovery:
         if len(set(source.link.working_disks) - self._paths_by_id.keys()) >= source.link.copy_count:
             return "More disks are missing than may fail, and they may have later changes."
         if source.backup.head.manifest["tables"] != tables.last_migrations():
-            return "An earlier release wrote this index, and the node may have been upgraded since."
+            return "This index is from before an upgrade, and the node may have gone on after that."
         return ""
 
     def restore(
@@ -164,7 +165,7 @@ class Recovery:
 
 def _id_of(disk: str) -> str:
     probe = disk_probes.probe_path(disk)
-    if probe.state not in {*WORKING_STATES, DiskState.READ_ONLY}:
+    if probe.state not in READABLE_STATES:
         raise BackupError(
             f"{disk} cannot be used. {probe.problem} Mount it, or leave it out if the disk is lost."
         )

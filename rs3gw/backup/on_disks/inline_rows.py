@@ -31,9 +31,9 @@ class InlineRows(TableRows):
     def between(self, after: int, last: int, *, is_snapshot: bool) -> Iterator[IndexRow]:
         return _without_files(super().between(after, last, is_snapshot=is_snapshot))
 
-    def _needs(self, values: Sequence[Any]) -> tuple[bytes, str | None]:
+    def needs(self, values: Sequence[Any]) -> tuple[bytes, str | None]:
         if self._table != "storage.uploadpart":
-            return super()._needs(values)
+            return super().needs(values)
         # The row has the part's size before encryption.
         sha256 = values[self.columns.index("sha256")]
         found = database.fetch_one(_INLINE_SIZE, (sha256,))

@@ -12,7 +12,7 @@ from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.newer_index import Database
 from rs3gw.backup.on_disks import recovered_node
-from rs3gw.backup.on_disks.disk_recovery import MayBeBehind, Recovery
+from rs3gw.backup.on_disks.disk_recovery import READABLE_STATES, MayBeBehind, Recovery
 from rs3gw.backup.region import first_node
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
@@ -38,8 +38,12 @@ def recover(
         )
     if database is Database.FOREIGN:
         first_node.require_unused_database()
-    markers = {path: disk_probes.probe_path(path).marker for path in newer_index.own_paths()}
-    present = {marker.disk_id: path for path, marker in markers.items() if marker}
+    probes = {path: disk_probes.probe_path(path) for path in newer_index.own_paths()}
+    present = {
+        probe.marker.disk_id: path
+        for path, probe in probes.items()
+        if probe.marker and probe.state in READABLE_STATES
+    }
     if not present:
         raise BackupError("No disk of this node was found. Mount them, and set RS3GW_BODY_DIRS.")
     keys = [key] if key else [BackupKey(one, False) for one in secretbox.node_secrets()]

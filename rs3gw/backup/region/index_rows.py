@@ -53,7 +53,7 @@ class TableRows:
         # Most tables are empty, and Django takes long to build a query.
         if database.fetch_one(f'SELECT 1 FROM "{self._model._meta.db_table}" LIMIT 1', ()):  # noqa: S608
             for number, values in enumerate(tables.read_rows(self._model), 1):
-                yield number, tables.to_json(values), *self._needs(values)
+                yield number, tables.to_json(values), *self.needs(values)
 
     def among(self, ids: Sequence[int]) -> Iterable[IndexRow]:
         return self._read(f"id IN ({', '.join(['%s'] * len(ids))})", ids, pk__in=ids)
@@ -95,7 +95,7 @@ class TableRows:
         found = self._model._base_manager.filter(**test).order_by("pk").values_list(*self.columns)
         at, rows = self.columns.index("id"), list(found)
         database.wait_for_local_sync()
-        return [(one[at], tables.to_json(one), *self._needs(one)) for one in rows]
+        return [(one[at], tables.to_json(one), *self.needs(one)) for one in rows]
 
     def _read_json(self, test: str, values: Sequence[int]) -> Iterable[IndexRow]:
         query = (
@@ -114,7 +114,7 @@ class TableRows:
             if body != "-":
                 yield row_id, text, bytes.fromhex(body), None
             elif text != "-":
-                yield row_id, text, *self._needs(json.loads(text))
+                yield row_id, text, *self.needs(json.loads(text))
             else:
                 yield from self._read_by_django(pk=row_id)
 
@@ -132,7 +132,8 @@ class TableRows:
             return ""
         return f"json_array({', '.join(values)})"
 
-    def _needs(self, values: Sequence[Any]) -> tuple[bytes, str | None]:
+    def needs(self, values: Sequence[Any]) -> tuple[bytes, str | None]:
+        """Return the bodies of a row, and the ARN of its key."""
         if self._table not in (VERSIONS, KEPT_BODIES):
             return b"", None
         row, arn = dict(zip(self.columns, values, strict=True)), None

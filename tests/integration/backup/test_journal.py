@@ -194,6 +194,13 @@ def test_disks_that_were_passed_over_prove_nothing(disks, settings, monkeypatch)
     assert "were full or did not answer" in doubt_of(disks, settings)
 
 
+def test_segment_that_cannot_be_read_may_be_the_end(disks, settings):
+    holders = back_up()
+    for disk in holders:
+        journal_on(disk)[0].with_name("unreadable.segment").mkdir()
+    assert doubt_of(disks, settings)
+
+
 def test_file_is_deleted_only_when_the_journal_knows_why(disks, tmp_path):
     put_some(file=FILE), back_up()
     pattern = f"{entry('file').sha256}*"

@@ -23,6 +23,7 @@ from rs3gw.server import (
     drives_alone,
     first_buckets,
     first_start,
+    index_watch,
     preloading,
     supervisor,
     token_startup,
@@ -154,7 +155,7 @@ def _run_in_child(work: Callable[[], bool | None]) -> bool:
 
 def _watch_index_drive(server: HttpServer) -> None:
     server.close()
-    drives_alone.watch_index_drive()
+    index_watch.run()
 
 
 def _join() -> None:
