@@ -86,21 +86,22 @@ class IndexBackup:
     key_command: str = KEY_COMMAND
 
     def not_covered(self) -> Iterator[str]:
+        where = ""
         if self.made_at is None:
             yield f"The index, with the smallest objects: it is on no disk yet. {self._why_not()}"
-            return
-        where = (
-            f"The index was backed up to {', '.join(self.disks)} at {self.made_at:%F %T} UTC, and "
-            "a journal there has each later change."
-        )
+        else:
+            where = (
+                f" The index was backed up to {', '.join(self.disks)} at {self.made_at:%F %T} UTC, "
+                "and a journal there has each later change."
+            )
         if is_key_on_disks():
-            yield f"The theft of a drive: the node's key lies beside its index. {where}"
+            yield f"The theft of a drive: the node's key lies beside its index.{where}"
         else:
             yield (
-                f"The loss of the machine and its key. {where} `{KEY_COMMAND}` on the node prints "
-                "their key: keep it off the machine."
+                f"The loss of the machine and of the key to its disks. `{KEY_COMMAND}` on the node "
+                f"prints that key: keep it off the machine.{where}"
             )
-        if not self.is_current:
+        if where and not self.is_current:
             yield f"The index, if all of those disks fail with the database. {self._why_not()}"
 
     def _why_not(self) -> str:
@@ -172,7 +173,7 @@ def status() -> IndexBackup | None:
         disks=sorted(disk.path for disk in disks),
         is_current=bool(disks) and len(disks) >= min(count, len(chosen)),
         problem=next(_problems(state, chosen), ""),
-        was_key_shown=is_key_on_disks() or _read(SHOWN_KEY_FILE_NAME) == key_fingerprint(),
+        was_key_shown=_read(SHOWN_KEY_FILE_NAME) == key_fingerprint(),
     )
 
 

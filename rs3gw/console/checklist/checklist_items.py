@@ -84,7 +84,7 @@ _GOALS = {
         "The key that brings the node back from its disks was fetched",
         "Keep the disk key off the machine",
         lambda _: readiness.disk_key(),
-        applies=lambda: bool(index_copies.wanted_count()),
+        applies=lambda: bool(index_copies.wanted_count()) and not index_copies.is_key_on_disks(),
     ),
     "alerts": _Goal(
         "Alerts reach somebody from each region",

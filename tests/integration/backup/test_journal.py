@@ -196,6 +196,7 @@ def test_disks_that_were_passed_over_prove_nothing(disks, settings, monkeypatch)
 
 def test_segment_that_cannot_be_read_may_be_the_end(disks, settings):
     holders = back_up()
+    answer(small=SMALL)
     for disk in holders:
         journal_on(disk)[0].with_name("unreadable.segment").mkdir()
     assert doubt_of(disks, settings)
