@@ -11,8 +11,10 @@ from replication.regions.mirrors import missed_deletions
 from replication.repair.placement import plan_room
 from replication.repair.protection import protection_goal
 from rs3gw.backup import newer_index
+from rs3gw.backup.journal import opening
 from rs3gw.backup_status import index_copies, other_instances
 from rs3gw.backup_status.core import retention
+from rs3gw.backup_status.journal_state import Phase
 from rs3gw.common import clock
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.kms import version_checks
@@ -51,9 +53,10 @@ def empty_database_erases_the_index():
     index_copies.is_ended = lambda: protection_goal.current() is None or is_ended()
 
 
-@breaks("too good")
+@breaks("lost")
 def old_database_replaces_the_index():
     _start_despite(newer_index.Database.OWN)
+    opening.stop_at_older_database = lambda state: state.reset(Phase.OFF)
     _overlook(Age.NEWER)
 
 

@@ -133,7 +133,7 @@ def lose_database(life, node):
     _empty_database(life, node)
 
 
-@step
+@early_step
 def lose_power_and_database(life, node, syncs, then):
     """The power fails at one of the syncs of a write: in the database, or on any disk.
 
@@ -215,7 +215,7 @@ def a_database_is_lost(lot):
 @episode(is_lone_and_protected, weight=5)
 def power_fails_between_commit_and_journal(lot):
     loss = f"lose_power_and_database east-1 {lot.number(9)} {lot.one('at_once', 'restarted')}"
-    return ["recover", loss, "wait 3", "go_on"]
+    return [loss, "wait 3", "go_on"]
 
 
 @episode(is_lone_and_protected, weight=3)
