@@ -1,9 +1,6 @@
 """A node that has nothing but its drives: it protects itself, and recovers its index unasked."""
 
-import os
-import sys
 from collections.abc import Callable
-from typing import NoReturn
 
 from django.conf import settings
 from django.db import connection
@@ -52,10 +49,3 @@ def recover_index(say: Callable[[str], None]) -> bool:
 
 def _has_backups() -> bool:
     return any(disk_layout.files_on(path, disk_layout.HEADS) for path in settings.RS3GW_BODY_DIRS)
-
-
-def restart(*words: str) -> NoReturn:
-    """Run the command again in this process, with more words. It reads its settings anew."""
-    sys.stdout.flush()
-    sys.stderr.flush()
-    os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:], *words])  # noqa: S606

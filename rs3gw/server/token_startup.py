@@ -4,8 +4,6 @@ Joining changes the settings, which are read only once. So each process waits fo
 restarts itself with the same process id.
 """
 
-import os
-import sys
 from collections.abc import Callable, Iterable
 from typing import Any, NoReturn
 
@@ -15,6 +13,7 @@ from cluster.services import token_join
 from rs3gw.common import clock
 from rs3gw.common.environment import join_grant
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.server import supervisor
 from rs3gw.server.http import HttpServer, ListenerConfig
 from rs3gw.server.tls import Certificate
 
@@ -68,7 +67,7 @@ def join(certificate: Certificate | None, report: Callable[[str], object]) -> No
         token_join.join_with_token(settings.RS3GW_JOIN_TOKEN, seeds, report=show_progress)
     finally:
         server.stop(0)
-    _restart_process()
+    supervisor.restart_process()
 
 
 def wait_for_join() -> NoReturn:
@@ -78,14 +77,7 @@ def wait_for_join() -> NoReturn:
         if clock.monotonic() > deadline:
             raise NotJoined
         clock.sleep(POLL_SECONDS)
-    _restart_process()
-
-
-def _restart_process() -> NoReturn:
-    """Restart this process with the same arguments and process id."""
-    sys.stdout.flush()
-    sys.stderr.flush()
-    os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])  # noqa: S606  (no user input)
+    supervisor.restart_process()
 
 
 class _NotReadyApp:

@@ -26,11 +26,6 @@ def current() -> JournalKey:
     return _of_secret_key(settings.SECRET_KEY)
 
 
-def own_ids() -> set[str]:
-    """Return the IDs of the present key, and of those of the former secret keys."""
-    return {_of_secret_key(secret).id for secret in secretbox.node_secrets()}
-
-
 @lru_cache(maxsize=8)
 def _of_secret_key(secret_key: str) -> JournalKey:
     return of_disk_key(index_copies.key(secret_key))

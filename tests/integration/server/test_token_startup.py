@@ -8,7 +8,7 @@ import requests
 from cluster.services import token_join
 from cluster.services.errors import TokenRefused
 from rs3gw.common.environment import join_grant
-from rs3gw.server import first_start, token_startup
+from rs3gw.server import first_start, supervisor, token_startup
 from tests.probe.cluster import free_base_port
 
 
@@ -21,7 +21,7 @@ def outside(settings, tmp_path, monkeypatch):
     def execv(program, words):
         raise Replaced(program, *words)
 
-    monkeypatch.setattr(token_startup.os, "execv", execv)
+    monkeypatch.setattr(supervisor.os, "execv", execv)
     settings.RS3GW_DATA_DIR = tmp_path
     settings.RS3GW_CLUSTER_SECRET, settings.RS3GW_JOIN_TOKEN = "", "a token"
     settings.RS3GW_BIND_ADDR = f"127.0.0.1:{free_base_port(1)}"

@@ -60,7 +60,7 @@ class Command(NodeCommand):
             first_buckets.check()
             certificate = _certificate()
             if is_on_drives and _run_in_child(partial(drives_alone.recover_index, self._print)):
-                drives_alone.restart()
+                supervisor.restart_process()
             if token_startup.must_join():
                 token_startup.join(certificate, self._print)
             _run_in_child(partial(self._prepare, may_create=options["init"] or is_all_in_one))
@@ -93,7 +93,9 @@ class Command(NodeCommand):
         main.run()
         if main.must_restart:
             server.release()
-            drives_alone.restart(*[f"--failed-drive={settings.RS3GW_DATA_DIR}"] * is_on_drives)
+            supervisor.restart_process(
+                *[f"--failed-drive={settings.RS3GW_DATA_DIR}"] * is_on_drives
+            )
         server.close()
         main.stop(settings.RS3GW_DRAIN_SECONDS + STOP_SECONDS_MAX)
 
