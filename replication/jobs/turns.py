@@ -17,7 +17,7 @@ from replication.log import job_owners
 from replication.log.errors import ControlError
 from replication.models import CopyJob, Job, JobState
 from replication.models.jobs import RUNNABLE_STATES
-from rs3gw.common import clock, identity, stopping
+from rs3gw.common import clock, database, identity, stopping
 from rs3gw.common.errors import Rs3gwError
 
 logger = logging.getLogger(__name__)
@@ -115,6 +115,11 @@ class Turn(Generic[J]):
 
     def release(self) -> None:
         """End the turn, so that another one may begin."""
+        # The worker's changes get into the journal only with the next answer to a client. Whoever
+        # sees that a copy is done may delete its source before that.
+        has_copied = isinstance(self.job, CopyJob) and self._result is not None
+        if has_copied:
+            database.wait_for_sync()
         fields = {**self._progress(), "lease_until": None, "lease_token": ""}
         end = {"state": self._result, "finished_at": clock.utcnow()} if self._result else {}
         rows = _job_queryset(self.job).filter(lease_token=self.job.lease_token)
@@ -123,6 +128,8 @@ class Turn(Generic[J]):
         is_ours = self._should_run or rows.update(**fields)
         if isinstance(self.job, CopyJob) and is_ours:
             publish_progress(self.job, is_done=self._should_run and self._result is not None)
+        if has_copied:
+            database.wait_for_sync()
         self.job.refresh_from_db()
 
     def _progress(self) -> dict[str, Any]:
