@@ -189,6 +189,9 @@ bench-coding: setup apt ## erasure coding on slowed disks, as root; writes into 
 bench-journal: setup apt programs ## writes to four slowed drives beside MinIO, and a recovery, as root; BEFORE=commit only prints a comparison; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.journal_bench $(BENCH_OUTPUT) $(WORDS)
 
+bench-takeover: setup apt programs ## a start on MinIO's four drives with 100,000 objects, and their copy, as root; writes into docs/reference/benchmarks.md
+	$(BIN)/python -m tests.bench.takeover_bench --write-docs $(WORDS)
+
 bench-heal: setup ## how fast a lost disk is filled again and a backlog arrives; writes docs/internals/failure-tests.md
 	$(BIN)/python -m tests.bench.heal_bench --write-docs
 
@@ -204,7 +207,8 @@ apt: ## install the Debian packages that the tests need, where they are missing
 	bash .ci/apt.sh
 
 programs: ## install the programs of conda-forge that the tests need into .programs
-	bash .ci/conda.sh caddy kubernetes-helm minio-client minio-server opentofu rclone s5cmd terraform-provider-aws traefik vault python=3.14
+	bash .ci/conda.sh caddy kubernetes-helm minio-client minio-server opentofu rclone s5cmd terraform-provider-aws traefik vault python=3.14 actionlint
+	PROGRAMS_DIR=.programs/oldest bash .ci/conda.sh minio-server=2023.08
 
 lock: setup ## pin the dependencies of pyproject.toml and the clients from PyPI
 	$(COMPILE) pyproject.toml --generate-hashes --extra nats --output-file requirements.txt

@@ -41,9 +41,14 @@ else
     run=(echo)
     echo "No container engine answers here, so there are no images. Where one does, run:"
 fi
-for machine in amd64 arm64; do
-    "${run[@]}" docker buildx build --file docker/Dockerfile --platform "linux/$machine" --tag "rs3gw:$version" \
-        --build-arg "COMMIT=$(git rev-parse --short HEAD)" --output "type=docker,dest=dist/rs3gw-$version-image-$machine.tar" .
-done
+# Takes the stage of the Dockerfile, and what the image's name ends with.
+build_images() {
+    for machine in amd64 arm64; do
+        "${run[@]}" docker buildx build --file docker/Dockerfile --target "$1" --platform "linux/$machine" --tag "rs3gw:$version$2" \
+            --build-arg "COMMIT=$(git rev-parse --short HEAD)" --output "type=docker,dest=dist/rs3gw-$version$2-image-$machine.tar" .
+    done
+}
+build_images node ""
+build_images in-place-of-minio -minio
 
 (cd dist && sha256sum -- * >"$work/sums" && mv "$work/sums" SHA256SUMS && cat SHA256SUMS)

@@ -8,6 +8,7 @@ import tomllib
 import yaml
 
 from rs3gw.common.environment import env_file
+from tests.programs import program
 from tests.setting_names import read_settings
 from tests.source_files import ROOT
 
@@ -80,3 +81,13 @@ def test_build_context_includes_all_package_sources():
     sent = (DOCKER / "Dockerfile.dockerignore").read_text().splitlines()
 
     assert {f"!{name}" for name in needed} <= set(sent)
+
+
+def test_workflow_is_valid_and_runs_the_projects_own_commands():
+    workflow = ROOT / ".github/workflows/ci.yml"
+    subprocess.run([program("actionlint"), workflow], check=True)
+    jobs = yaml.safe_load(workflow.read_text())["jobs"]
+    assert {"run": ".ci/run"} in jobs["test"]["steps"]
+    assert {"run": "make release"} in jobs["release"]["steps"] and jobs["release"][
+        "needs"
+    ] == "test"

@@ -1,0 +1,65 @@
+# Runs .ci/run for each change. A tag such as v1.2.3 also publishes the files of `make release`.
+name: CI
+
+on:
+  push:
+    branches: [main]
+    tags: ["v*"]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    # The tests install Debian's packages, mount file systems, and make namespaces.
+    container:
+      image: debian:12
+      options: --privileged --init --shm-size 8g
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - run: |
+          apt-get update -qq
+          apt-get install -y -qq bzip2 ca-certificates curl git make procps python3-dev python3-venv
+          git config --system safe.directory '*'
+      - uses: actions/checkout@v4
+        with:
+          # The tests of upgrades run the commits of past releases.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: .ci/run
+
+  release:
+    if: github.ref_type == 'tag'
+    needs: test
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - uses: docker/setup-qemu-action@v3
+      - uses: docker/setup-buildx-action@v3
+      - name: Check that the changelog has this release on top, with its date
+        run: grep -m 1 '^## \[' CHANGELOG.md | grep -F "[${GITHUB_REF_NAME#v}] - 20"
+      - run: make release
+      - name: Check that both images were built
+        run: ls dist/rs3gw-"${GITHUB_REF_NAME#v}"-image-{amd64,arm64}.tar
+      - name: Publish the files, with their part of the changelog
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          awk '/^## / { parts++; next } parts == 1' CHANGELOG.md > notes.md
+          gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --notes-file notes.md
