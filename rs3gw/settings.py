@@ -140,7 +140,7 @@ _processes = default_web_processes(has_postgresql=RS3GW_DATABASE_URL.startswith(
 #: one more than this.
 RS3GW_READERS_MAX = envint("RS3GW_READERS_MAX", PROCESSES_MAX, minimum=0, maximum=PROCESSES_MAX)
 #: Web processes, which share both ports. The default respects a container's limits (256 MiB for
-#: each), and is at most 8 with PostgreSQL.
+#: each), and is at most 8 with PostgreSQL, and 4 with `server`.
 #: Default: up to one for each core
 RS3GW_WEB_PROCESSES = envint(
     "RS3GW_WEB_PROCESSES", min(_processes, RS3GW_READERS_MAX + 1), minimum=1, maximum=PROCESSES_MAX
@@ -567,6 +567,9 @@ RS3GW_BODY_ENDPOINT = body_endpoint(
 #: it, they are in the data directory.
 _body_dirs = envlist("RS3GW_BODY_DIRS", pattern="/.*", allowed="absolute paths, such as /mnt/a")
 RS3GW_BODY_DIRS = list(dict.fromkeys(str(Path(path)) for path in _body_dirs))
+#: The drives of a stopped MinIO that the node [takes over](../guide/move-from-minio.md). `server`
+#: and `setup` set it.
+RS3GW_MINIO_DRIVES = envlist("RS3GW_MINIO_DRIVES", pattern="/.*", allowed="absolute paths")
 #: A disk of `RS3GW_BODY_DIRS` that does not answer for this long has failed. Allow for the time
 #: that it needs to wake up.
 RS3GW_DISK_TIMEOUT_SECONDS = envduration("RS3GW_DISK_TIMEOUT", 20, minimum=0.1, maximum=600)

@@ -83,7 +83,7 @@ from replication.regions.gate import (
     unproven_bodies,
 )
 from replication.regions.gate.batches import Gate
-from replication.regions.importing import fetched_objects, import_jobs
+from replication.regions.importing import fetched_objects, import_jobs, import_runs
 from replication.regions.kept_deletes import undo_choice, wave_registers
 from replication.regions.lost_bodies import body_sources, partner_reads
 from replication.regions.mirrors import mirror_states, mirror_steps
@@ -316,7 +316,7 @@ def _connect_log() -> None:
     report_exchange.count_unreturned_writes.connect(bucket_copies.counts_missing_at_source)
     region_hooks.gate.connect(Gate)
     region_hooks.check_setting.connect(shared_login_checks.check_setting)
-    region_hooks.check_deletion.connect(shared_login_checks.check_deletion)
+    region_hooks.check_deletion.connect(_check_deletion)
     region_hooks.bucket_created.connect(outgoing_settings.reset_earlier_settings)
     region_bodies.partners.connect(body_sources.partners)
     region_bodies.sources.connect(body_sources.sources)
@@ -406,6 +406,11 @@ def _overview_metrics() -> Iterable[Metric]:
     from rs3gw.console import overview_metrics
 
     return overview_metrics.collect()
+
+
+def _check_deletion(bucket: Bucket) -> None:
+    shared_login_checks.check_deletion(bucket)
+    import_jobs.check_deletion(bucket)
 
 
 def _worker_findings() -> Iterable[Finding]:
@@ -587,7 +592,7 @@ def _define_jobs() -> None:
             started_by="Use POST /api/trace/copy/ for one object.",
         ),
         CopyKind.IMPORT: JobHandler(
-            work=import_jobs.run_import,
+            work=import_runs.run_import,
             is_due=import_jobs.is_due,
             started_by="Use POST /api/imports/ for a bucket.",
         ),

@@ -1,15 +1,18 @@
 """A real MinIO and its client `mc`, which know no address but those of the test."""
 
 import base64
+import hashlib
 import json
 import os
 import subprocess
 import zipfile
 from contextlib import ExitStack
+from pathlib import Path
 
+from rs3gw.common.environment import minio_drives
 from tests.crash.client import SECRET_KEY
 from tests.probe.cluster import DevCluster
-from tests.programs import program
+from tests.programs import INSTALLED, program
 from tests.servers import ENDS_WITH_US, _Server, wait_until
 from tests.webhooks import webhook
 
@@ -46,6 +49,33 @@ class Mc:
 class MinioServer(_Server):
     """Its alias is `old`, and all its keys have the secret `SECRET_KEY`."""
 
+    def __init__(self, drives=1, *, is_oldest=False, **variables):
+        """`is_oldest` chooses the oldest release that conda-forge has, instead of the newest."""
+        super().__init__()
+        self.drive_count, self._given = drives, variables
+        self._program = INSTALLED.parent / "oldest/bin/minio" if is_oldest else program("minio")
+
+    @property
+    def pattern(self):
+        """Its drives, as its command names them."""
+        return f"{self.directory}/data" + f"{{1...{self.drive_count}}}" * (self.drive_count > 1)
+
+    @property
+    def drives(self):
+        return list(map(Path, minio_drives.expand([self.pattern])))
+
+    @property
+    def variables(self):
+        return {
+            "MINIO_ROOT_USER": ROOT_USER,
+            "MINIO_ROOT_PASSWORD": SECRET_KEY,
+            "MINIO_KMS_SECRET_KEY": f"key:{self._kms_key}",
+            "MINIO_NOTIFY_WEBHOOK_ENABLE_HOOK": "on",
+            "MINIO_NOTIFY_WEBHOOK_ENDPOINT_HOOK": self.hook.url,
+            "MINIO_NOTIFY_WEBHOOK_AUTH_TOKEN_HOOK": HOOK_TOKEN,
+            **self._given,
+        }
+
     def __enter__(self):
         self.url = f"http://127.0.0.1:{self.port}"
         self.mc = Mc(self.directory, "old", self.url, ROOT_USER, SECRET_KEY)
@@ -64,17 +94,14 @@ class MinioServer(_Server):
     def start(self):
         env = {
             "HOME": self.directory,
-            "MINIO_ROOT_USER": ROOT_USER,
-            "MINIO_ROOT_PASSWORD": SECRET_KEY,
-            "MINIO_KMS_SECRET_KEY": f"key:{self._kms_key}",
-            "MINIO_NOTIFY_WEBHOOK_ENABLE_HOOK": "on",
-            "MINIO_NOTIFY_WEBHOOK_ENDPOINT_HOOK": self.hook.url,
-            "MINIO_NOTIFY_WEBHOOK_AUTH_TOKEN_HOOK": HOOK_TOKEN,
+            **self.variables,
+            # Otherwise it refuses drives that are folders on the system's disk.
+            "MINIO_CI_CD": "on",
             **dict.fromkeys(("MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"), "off"),
         }
-        words = ["server", "--address", f"127.0.0.1:{self.port}", self.directory / "data"]
+        words = ["server", "--address", f"127.0.0.1:{self.port}", self.pattern]
         pairs = [f"{name}={value}" for name, value in env.items()]
-        self._launch([*ENDS_WITH_US, "env", "-i", *pairs, program("minio"), *words])
+        self._launch([*ENDS_WITH_US, "env", "-i", *pairs, self._program, *words])
         wait_until(
             lambda: "readwrite" in self.mc("admin policy ls old", check=False),
             seconds=60,
@@ -85,6 +112,11 @@ class MinioServer(_Server):
         """End the process, and keep its data for `start`."""
         self._process.kill()
         self._process.wait()
+
+    def shut_down(self):
+        """Like `kill`, but as `docker stop` would."""
+        self._process.terminate()
+        self._process.wait(60)
 
     def client(self, key, **config):
         return DevCluster.client_with(
@@ -124,10 +156,10 @@ def history(s3, bucket, prefix=""):
 
 def _content(s3, named):
     answer = s3.get_object(**named)
-    names = ("ETag", "LastModified", "ContentType", "Metadata", "ObjectLock")
+    names = ("ETag", "LastModified", "ContentType", "CacheControl", "Metadata", "ObjectLock")
     return {
         **{name: value for name, value in answer.items() if name.startswith(names)},
-        "body": hash(answer["Body"].read()),
+        "body": hashlib.sha256(answer["Body"].read()).hexdigest(),
         "is_encrypted": "ServerSideEncryption" in answer,
         "tags": s3.get_object_tagging(**named)["TagSet"] if answer.get("TagCount") else [],
     }

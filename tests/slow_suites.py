@@ -71,6 +71,7 @@ GUARDED = {
     ],
     "tests/probe/other_stores": [
         "rs3gw/minio",
+        "rs3gw/server/minio_command.py",
         "replication/regions/importing",
         "replication/regions/s3_endpoints",
         "replication/bodies/tiered_bodies.py",

@@ -543,6 +543,27 @@ groups:
         annotations:
           summary: "Writes that exist only in a copy: {{ $value }}."
           runbook: docs/alerts.md#rs3gwwritesonlyincopy
+      - alert: Rs3gwFolderInMinio
+        expr: rs3gw_condition_value{id="folder_in_minio"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "MinIO can erase files of {{ $labels.instance }}."
+          runbook: docs/alerts.md#rs3gwfolderinminio
+      - alert: Rs3gwMinioHasRun
+        expr: rs3gw_condition_value{id="minio_has_run"} > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "MinIO has run on the drives that {{ $labels.instance }} has taken over."
+          runbook: docs/alerts.md#rs3gwminiohasrun
+      - alert: Rs3gwMinioCopyIncomplete
+        expr: rs3gw_condition_value{id="minio_copy_incomplete"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has not copied all of MinIO's objects."
+          runbook: docs/alerts.md#rs3gwminiocopyincomplete
       - alert: Rs3gwJobStuck
         expr: max without (instance) (rs3gw_condition_value{id="job_stuck"}) > 0
         for: 60m

@@ -414,7 +414,9 @@ class CopyJob(DifferingKeys, Job):
         is_folder = self.kind == CopyKind.EMPTY and self.key
         if is_folder or self.kind in (CopyKind.MOVE, CopyKind.DELETE):
             return "The job found no such objects. Check the prefix and the names."
-        if self.kind == CopyKind.IMPORT and not self.total_objects:
+        if self.kind == CopyKind.IMPORT and not (
+            self.total_objects or self.options.get("is_exact")
+        ):
             return "The source has no objects. Check the name of its bucket."
         if self.kind == CopyKind.VERIFY and self.changed_by and not self.cursor_bucket:
             return f"The job found no objects that a rule sends to {self.region}."

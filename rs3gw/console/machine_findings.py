@@ -17,6 +17,7 @@ from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
 from rs3gw.console.backup_findings import backup_findings
 from rs3gw.console.disk_findings import disk_findings
+from rs3gw.console.minio_findings import minio_findings
 from rs3gw.console.room_findings import room_findings
 from rs3gw.console.sign_on_findings import lapse_findings
 from rs3gw.console.tls_findings import tls_findings
@@ -34,6 +35,7 @@ def machine_findings() -> list[Finding]:
         *_unreachable_findings(),
         *disk_findings(),
         *room_findings(),
+        *minio_findings(),
         *_keyring_findings(),
         *_certificate_findings(),
         *tls_findings(),

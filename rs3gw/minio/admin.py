@@ -2,6 +2,7 @@
 
 import base64
 import json
+from collections.abc import Iterable
 from typing import Any
 
 from django import forms
@@ -11,12 +12,13 @@ from rest_framework.fields import empty
 
 from replication.models import CopyJob, CopyKind
 from replication.regions.importing import import_jobs
+from replication.regions.importing.drives import takeover_status
 from rs3gw.common import pasted_text
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import PastedKeyField, RateField
 from rs3gw.common.web.pages import page, respond
-from rs3gw.minio import services
+from rs3gw.minio import services, volume_import
 from rs3gw.minio.import_request import FIELDS, ImportRequest
 from rs3gw.people.core.roles import ADMIN_ONLY
 
@@ -94,8 +96,27 @@ class ImportForm(forms.Form):
         return secretbox.seal(json.dumps(self.kept).encode(), purpose=PURPOSE) if self.kept else ""
 
 
+def _with_advice(jobs: Iterable[CopyJob]) -> list[tuple[CopyJob, str]]:
+    return [(job, import_jobs.operator_advice(job)) for job in jobs]
+
+
+def _takeover_page(request: HttpRequest, takeover: takeover_status.Takeover) -> HttpResponse:
+    # It names users and their keys.
+    report = volume_import.last_report() if request.user.has_perm(ADMIN_ONLY) else None
+    context = {
+        "title": "Move from MinIO",
+        "takeover": takeover,
+        "report": report,
+        "misfits": report and [item for item in report.items if item.notes],
+        "jobs": _with_advice(takeover_status.jobs()),
+    }
+    return respond(request, "minio/takeover.html", context, live=("takeover",))
+
+
 @page("move-from-minio/", "minio")
 def migration_page(request: HttpRequest) -> HttpResponse:
+    if takeover := takeover_status.current():
+        return _takeover_page(request, takeover)
     may_import = request.user.has_perm(ADMIN_ONLY)
     if request.method == "POST" and not may_import:
         raise PermissionDenied
@@ -113,6 +134,6 @@ def migration_page(request: HttpRequest) -> HttpResponse:
         "may_import": may_import,
         "report": report,
         "misfits": report and [item for item in report.items if item.notes],
-        "jobs": [(job, bool(import_jobs.operator_advice(job))) for job in jobs],
+        "jobs": _with_advice(jobs),
     }
     return respond(request, "minio/move.html", context, live=("imports",) if jobs else ())

@@ -1,32 +1,35 @@
 """Creates MinIO's buckets with their settings, and starts the jobs that copy their objects."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
+from dataclasses import replace
 
 from replication.log import registers
 from replication.log.writes import bucket_writes
-from replication.models import CopyJob, CopyKind, JobState, StorageClass
+from replication.models import OPEN_STATES, CopyJob, CopyKind, JobState, StorageClass
 from replication.regions.importing import import_jobs
-from replication.regions.importing.core.import_plan import Options
+from replication.regions.importing.core.import_plan import Deletes, Options, Phase
+from replication.regions.importing.import_runs import room_for_objects
 from rs3gw.common.crypto import named_keys
+from rs3gw.common.units import format_bytes
+from rs3gw.minio.core.exports import Contents
 from rs3gw.minio.core.notification_rules import MinioTarget
 from rs3gw.minio.core.setting_conversion import SETTINGS, UNUSED_FILE, Converter
 from rs3gw.minio.import_report import Report, Result, Skipped
 from rs3gw.minio.import_request import ImportRequest
-from rs3gw.s3.setting_handlers import handlers
+from rs3gw.s3.setting_handlers import handlers, notification_setting
 from rs3gw.storage import selectors
 from rs3gw.storage.core.bucket_name_rules import check_new_bucket_name
 from rs3gw.storage.models import Bucket
-
-Files = Mapping[str, bytes]
 
 
 def import_buckets(
     spec: ImportRequest,
     report: Report,
-    exported: Mapping[str, Files],
-    listed: Collection[str],
+    contents: Contents,
     target_names: Mapping[MinioTarget, str],
 ) -> None:
+    exported, listed = contents.buckets, contents.sizes
+    room_bytes = _unclaimed_room_bytes()
     for name in sorted({*exported, *listed}):
         with report.item("bucket", name) as item:
             if name not in exported:
@@ -35,6 +38,9 @@ def import_buckets(
                 raise Skipped("MinIO no longer has it, or does not show it to this key.")
             bucket, job = selectors.find_bucket(name), _earlier_job(spec, name)
             _check_importable(spec, name, bucket, job)
+            if job is None:
+                _require_room(listed[name], room_bytes)
+                room_bytes -= listed[name]
             if bucket is not None:
                 item.result = Result.EXISTS
             elif not report.is_dry_run:
@@ -45,17 +51,37 @@ def import_buckets(
                 _import_setting(
                     spec, report, name, SETTINGS[file], exported[name][file], target_names
                 )
-            # After the end of an import, another one would bring back what clients have deleted.
-            is_due = (
-                job is None or job.state == JobState.CANCELLED or import_jobs.operator_advice(job)
-            )
-            if is_due and not report.is_dry_run:
-                _start_import_job(spec, name)
+            if _is_job_due(spec, job) and not report.is_dry_run:
+                _start_import_job(spec, name, job)
+
+
+def _unclaimed_room_bytes() -> int:
+    jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, state__in=OPEN_STATES)
+    copying = (job for job in jobs if job.phase in (Phase.COUNT, Phase.COPY))
+    return max(0, room_for_objects() - sum(job.total_bytes - job.done_bytes for job in copying))
+
+
+def _require_room(size_bytes: int, room_bytes: int) -> None:
+    if size_bytes > room_bytes:
+        raise Skipped(
+            f"It has {format_bytes(size_bytes)}, but the disks here have room for only "
+            f"{format_bytes(room_bytes)} more, with their protection and a share for clients. "
+            "Add a disk, or move smaller buckets first and then remove those at MinIO."
+        )
+
+
+def _is_job_due(spec: ImportRequest, job: CopyJob | None) -> bool:
+    if job is None or job.state == JobState.CANCELLED:
+        return True
+    if spec.scanned_ms:
+        return Options.from_json(job.options).scanned_ms != spec.scanned_ms
+    # After the end of an import, another one would bring back what clients have deleted.
+    return bool(import_jobs.operator_advice(job))
 
 
 def _earlier_job(spec: ImportRequest, name: str) -> CopyJob | None:
     job = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=name).first()
-    if job is None or (job.region == spec.name and job.options.get("is_exact")):
+    if job is None or (job.region == spec.region and job.options.get("is_exact")):
         return job
     if job.is_open:
         raise Skipped("Another import into this bucket is under way.")
@@ -69,7 +95,7 @@ def _check_importable(
     if bucket is None:
         if problem := check_new_bucket_name(name):
             raise Skipped(f"{problem} {rename}")
-        if job is not None and job.state != JobState.CANCELLED:
+        if job is not None and (job.state != JobState.CANCELLED or spec.scanned_ms):
             raise Skipped("It was imported before, and deleted here.")
     elif bucket.owner != spec.name or (job is None and not selectors.is_bucket_empty(bucket)):
         raise Skipped(f"{bucket.owner} already has a bucket with this name here. {rename}")
@@ -95,7 +121,12 @@ def _import_setting(
         elif bucket and registers.settings_of(bucket).last_write_hlc(setting):
             item.result = Result.EXISTS
         elif bucket and not report.is_dry_run:
-            handlers.get_handler(setting).write(bucket, document, author=spec.author)
+            handler = handlers.get_handler(setting)
+            if spec.scanned_ms and isinstance(handler, notification_setting.Handler):
+                # In a compose file, the receivers start after the store.
+                handler.write_untested(bucket, document, author=spec.author)
+            else:
+                handler.write(bucket, document, author=spec.author)
     if item.result == Result.SKIPPED and not item.notes:
         # MinIO also exports settings that are empty.
         report.items.pop()
@@ -103,9 +134,20 @@ def _import_setting(
         raise Skipped(f"Its objects are not copied without its {label}.")
 
 
-def _start_import_job(spec: ImportRequest, name: str) -> None:
+def _start_import_job(spec: ImportRequest, name: str, earlier: CopyJob | None) -> None:
     limit = spec.bytes_per_second
     options = Options(source=name, has_versions=True, is_exact=True, bytes_per_second=limit)
+    if spec.scanned_ms:
+        before = Options.from_json(earlier.options) if earlier else options
+        is_done = earlier is not None and earlier.state == JobState.DONE
+        options = replace(
+            options,
+            is_from_drives=True,
+            # Somebody may have started MinIO after deleting some of its files.
+            deletes=Deletes.KEEP.value,
+            scanned_ms=spec.scanned_ms,
+            since_ms=before.scanned_ms if is_done else before.since_ms,
+        )
     import_jobs.start(
-        bucket=name, region=spec.name, options=options, author=spec.author, restart=True
+        bucket=name, region=spec.region, options=options, author=spec.author, restart=True
     )

@@ -49,7 +49,8 @@ class IdentityImport:
                 raise Skipped("It comes from LDAP or OpenID. Set up single sign-on for it here.")
         root = self.spec.access_key
         owners[root] = self.spec.name
-        for name, key in sorted({**iam.keys, root: Key(root, self.spec.secret_key)}.items()):
+        root_key = {root: Key(root, self.spec.secret_key)} if root else {}
+        for name, key in sorted({**iam.keys, **root_key}.items()):
             with report.item("key", name) as item:
                 if name == root and not self.spec.with_root_key:
                     raise Skipped("MinIO's root key is imported only if you ask for it.")

@@ -13,7 +13,10 @@ _ARCHIVE = "The ZIP file of `mc admin cluster {} export`, in base64."
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImportRequest:
-    """A MinIO and its exports; `bytes_per_second` limits each bucket, 0 for no limit."""
+    """A MinIO and its exports; `bytes_per_second` limits each bucket, 0 for no limit.
+
+    With `scanned_ms`, the objects come from MinIO's drives, which were listed at that time.
+    """
 
     endpoint: str
     access_key: str
@@ -26,6 +29,12 @@ class ImportRequest:
     with_root_key: bool = False
     bytes_per_second: int = 0
     author: str = ""
+    scanned_ms: int = 0
+
+    @property
+    def region(self) -> str:
+        """The connection to MinIO; its drives need none."""
+        return "" if self.scanned_ms else self.name
 
 
 class MinioOrderSerializer(Serializer):

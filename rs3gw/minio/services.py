@@ -1,16 +1,15 @@
 """Imports from MinIO, or does a dry run. A second run adds only what is missing."""
 
 from collections.abc import Iterator
-from contextlib import suppress
 
 from django.conf import settings
 
-from cluster.errors import PeerError
-from replication.log.errors import ControlError, EventRefused
+from replication.log.errors import ControlError
 from replication.models import ReplicationRegion
 from replication.regions.agreed import region_rows
 from replication.regions.connections import region_writes
 from replication.regions.rules.reserved_destinations import minio_connections
+from replication.repair.protection import goal_status
 from rs3gw.minio.bucket_import import import_buckets
 from rs3gw.minio.core import exports
 from rs3gw.minio.core.notification_rules import target_names
@@ -36,7 +35,7 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
     iam = exports.read_iam(spec.iam_export) if spec.iam_export else exports.Iam()
     if spec.access_key in iam.keys:
         raise ControlError("Use MinIO's root user: MinIO may hide locks and tags from other keys.")
-    if iam.policies and settings.RS3GW_STS_ACCOUNT not in ("", spec.name) and not spec.prefix:
+    if would_give_rights_to_logins(spec, iam):
         raise ControlError(
             "Choose a prefix. Without one, people who sign on with the names of MinIO's groups or "
             f"policies would get their rights in the team {settings.RS3GW_STS_ACCOUNT}."
@@ -57,52 +56,63 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
             f"The region {spec.name} has another address or key. Check what you entered, change "
             "the region, or choose another name."
         )
-    listed, config = _read_minio(spec, endpoints[0])
+    # The client library is large: only nodes that import load it.
+    from rs3gw.minio.running_minio import RunningMinio
+
+    minio = RunningMinio(spec, endpoints[0])
+    listed, config = minio.bucket_names(), minio.config()
     _check_account(spec, listed)
     report = Report(is_dry_run)
     if region is None and not is_dry_run:
         region_writes.save_s3_region(
             name=spec.name, endpoints=endpoints, options=options, author=spec.author
         )
-    notes = list(_client_notes(spec, config or ServerConfig.parse("")))
-    _import_account(spec, report, notes + (_permission_notes(config) if iam.keys else []))
-    names = target_names(
-        files["notification.xml"] for files in buckets.values() if "notification.xml" in files
-    )
-    import_targets(spec, report, names, config or ServerConfig.parse(""))
-    # Keys come last, so that no client finds a bucket without its objects.
-    import_buckets(spec, report, buckets, listed, names)
-    IdentityImport(spec, report, iam).run()
+    notes = [
+        *_protection_notes(minio.parity()),
+        *_client_notes(spec, config or ServerConfig.parse("")),
+    ]
+    sizes = dict.fromkeys(listed, 0) | minio.sizes(listed & buckets.keys())
+    import_contents(spec, report, exports.Contents(buckets, sizes, iam), config, notes)
     return report
 
 
-def _read_minio(spec: ImportRequest, endpoint: str) -> tuple[set[str], ServerConfig | None]:
-    """Return the names of MinIO's buckets, and its configuration if it shows that."""
-    # The client library is large: only nodes that import load it.
-    from replication.regions.importing.minio_admin_api import AdminApiUnavailable, read_config
-    from replication.regions.s3_endpoints.endpoint_client import EndpointConfig, open_client
-    from replication.regions.s3_endpoints.errors import translate_errors
+def would_give_rights_to_logins(spec: ImportRequest, iam: exports.Iam) -> bool:
+    is_other_team = settings.RS3GW_STS_ACCOUNT not in ("", spec.name)
+    return bool(iam.policies) and is_other_team and not spec.prefix
 
-    access = EndpointConfig(
-        endpoint=endpoint,
-        signing_region=spec.signing_region,
-        addressing="path",
-        access_key=spec.access_key,
-        secret_key=spec.secret_key,
+
+def import_contents(
+    spec: ImportRequest,
+    report: Report,
+    contents: exports.Contents,
+    config: ServerConfig | None,
+    notes: list[str],
+) -> None:
+    """Create what MinIO has, wherever that was read, and start to copy its objects."""
+    notes = notes + (_permission_notes(config) if contents.iam.keys else [])
+    _import_account(spec, report, notes)
+    settings_of_buckets = contents.buckets.values()
+    names = target_names(
+        files["notification.xml"] for files in settings_of_buckets if "notification.xml" in files
     )
-    try:
-        with translate_errors(endpoint):
-            answer = open_client(access).list_buckets()
-    except (PeerError, EventRefused) as error:
-        raise ControlError(f"MinIO's buckets cannot be listed. {error.message}") from None
-    if "Buckets" not in answer:
-        raise ControlError(
-            f"{endpoint} is not an S3 endpoint. Use MinIO's API port, not its console."
+    import_targets(spec, report, names, config or ServerConfig.parse(""))
+    # Keys come last, so that no client finds a bucket without its objects.
+    import_buckets(spec, report, contents, names)
+    IdentityImport(spec, report, contents.iam).run()
+
+
+def _protection_notes(parity: int | None) -> Iterator[str]:
+    ours = goal_status.current_plan().copies - 1
+    if parity is None and not ours:
+        yield (
+            "This region keeps one copy of each object. If drives may fail under MinIO, set the "
+            "same protection first: `rs3gw protection set --disks N`."
         )
-    config = None
-    with suppress(AdminApiUnavailable, PeerError, EventRefused):
-        config = ServerConfig.parse(read_config(open_client(access), spec.secret_key))
-    return {str(bucket.get("Name")) for bucket in answer["Buckets"]}, config
+    elif parity is not None and ours < parity:
+        yield (
+            f"The protection is lower here: {parity} of MinIO's drives may fail, but "
+            f"{ours or 'none'} of these disks. Run `rs3gw protection set --disks {parity}` first."
+        )
 
 
 def _client_notes(spec: ImportRequest, config: ServerConfig) -> Iterator[str]:

@@ -255,6 +255,10 @@ OPERATIONS: Sequence[Operation] = (
         takes="until reason",
     ),
     Operation("regions resume", "POST", "/api/regions/{name}/resume/", _PAUSE["resume"]),
+    Operation(
+        "regions remove", "DELETE", "/api/regions/{name}/",
+        "Remove a remote region that nothing uses; its objects stay.",
+    ),
     Operation("instances", "GET", "/api/instances", "List the known copies of each region."),
     Operation(
         "instances choose", "POST", "/api/instances/choose",

@@ -10,12 +10,11 @@ from contextlib import suppress
 from functools import partial
 from importlib import import_module
 from importlib.util import find_spec
-from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from rs3gw.common import terminal
-from rs3gw.common.environment import folder_node, offline_commands, systemd_node
+from rs3gw.common.environment import folder_node, minio_drives, offline_commands, systemd_node
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.remote import catalog, help_page, routing
 from rs3gw.server import data_volume, free_memory, index_drive, minio_command
@@ -30,9 +29,7 @@ NOT_RUNNING = "rs3gw: This node is not running. What it knows of other nodes may
 def run_on_machine(args: list[str]) -> None:
     """Run a command that `--url` does not send elsewhere."""
     args = routing.management_words(minio_command.translate(args))
-    if index_drive.RANGE.search(drives := os.environ.get("RS3GW_DATA_DIR", "")):
-        names = islice(index_drive.expanded(drives), minio_command.FOLDERS_MAX)
-        index_drive.use(list(map(Path, names)))
+    _find_data_directory()
     if not offline_commands.is_offline(args):
         folder_node.use_node_settings(args[0])
     if _starts_node(args):
@@ -48,6 +45,14 @@ def run_on_machine(args: list[str]) -> None:
     else:
         _prepare_django(args, is_demo_shell=is_demo_shell)
         _run_management_command(args)
+
+
+def _find_data_directory() -> None:
+    """Let `RS3GW_DATA_DIR` name the drives that `server` was given, as in `docker exec`."""
+    named = os.environ.get("RS3GW_DATA_DIR", "")
+    is_beside_minio = named and minio_drives.are_of_minio([Path(named)])
+    if is_beside_minio or minio_drives.RANGE.search(named):
+        index_drive.use(index_drive.own_folders(list(map(Path, minio_drives.expand([named])))))
 
 
 def _starts_node(args: list[str]) -> bool:

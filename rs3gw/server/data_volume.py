@@ -6,19 +6,21 @@ This is no entry script, because compose files often replace `entrypoint:` with 
 import os
 import shlex
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from rs3gw.common.environment import env
+from rs3gw.common.environment import env, minio_drives
 from rs3gw.common.errors import SettingError
 from rs3gw.server import minio_root_key
 
 
-def prepare(folder: Path, disks: Iterable[Path] = ()) -> None:
+def prepare(folder: Path, disks: Sequence[Path] = ()) -> None:
     """Exit unless the node can write to the folder. May run the command again as another user."""
     with suppress(OSError):
         folder.mkdir(mode=0o700, parents=True)
+    for disk in disks:
+        minio_drives.make_own_folder(disk)
     try:
         user = env.envint("RS3GW_VOLUME_USER", 0, minimum=0, maximum=2**31)
     except SettingError as error:
@@ -46,6 +48,11 @@ def _is_read_only(folder: Path) -> bool:
 def _advice(folder: Path, user: int) -> str:
     if _is_read_only(folder):
         return "The folder is read-only: mount a volume there that can be written."
+    if folder.name == minio_drives.OWN_FOLDER:
+        return (
+            "As root, make that folder on each drive, which leaves MinIO's files as they are: "
+            f"install -d -m 700 -o {user} {shlex.quote(str(folder))}"
+        )
     return (
         f"As root, give the folder to that user: chown -R {user} {shlex.quote(str(folder))}\n"
         "For a container, run this on its host, with the container's volume and image:\n"
@@ -56,6 +63,10 @@ def _advice(folder: Path, user: int) -> str:
 def _take_from_root(folder: Path, user: int) -> tuple[int, int]:
     """Give root's files to the folder's owner, or to `user` if that is root; return the owner."""
     status = folder.stat()
+    if not status.st_uid and folder.name == minio_drives.OWN_FOLDER:
+        # The node must be able to read MinIO's files, which keep their owner.
+        with suppress(OSError):
+            status = folder.with_name(minio_drives.SYSTEM_FOLDER).stat()
     owner = (status.st_uid, status.st_gid or status.st_uid) if status.st_uid else (user, user)
     _give(str(folder), owner, None)
     return owner

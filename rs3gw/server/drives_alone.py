@@ -1,6 +1,7 @@
 """A node that has nothing but its drives: it protects itself, and recovers its index unasked."""
 
 from collections.abc import Callable
+from functools import partial
 
 from django.conf import settings
 from django.db import connection
@@ -13,18 +14,28 @@ from rs3gw.backup_status import index_copies
 from rs3gw.common import identity
 
 
-def protect_new_node(say: Callable[[str], None]) -> None:
-    """Give a node without buckets its protection, and its drives the index, before it serves."""
-    if goal := first_goal.record_for_new_drives():
-        from rs3gw.backup.on_disks import copy_upkeep
+def prepare_drives(say: Callable[[str], None]) -> None:
+    """Protect a new node, and take over what MinIO has on its drives, before it serves."""
+    if settings.RS3GW_MINIO_DRIVES:
+        from rs3gw.minio import volume_import
 
-        copy_upkeep.take_turn(index_copies.wanted_count())
-        say(f"protected: any {goal.disks} of the drives may fail")
+        volume_import.take_over(say, partial(_protect_new_node, say))
+    else:
+        _protect_new_node(say, None)
     if index_copies.wanted_count() and index_copies.is_key_on_disks():
         say(
             "The node's key lies on its drives, so whoever has them can read all objects and "
             "secrets. To keep it elsewhere, see docs/guide/recover-from-disks.md."
         )
+
+
+def _protect_new_node(say: Callable[[str], None], disks: int | None) -> None:
+    """Give a node without buckets its protection, and its drives the index."""
+    if goal := first_goal.record_for_new_drives(disks):
+        from rs3gw.backup.on_disks import copy_upkeep
+
+        copy_upkeep.take_turn(index_copies.wanted_count())
+        say(f"protected: any {goal.disks} of the drives may fail")
 
 
 def recover_index(say: Callable[[str], None]) -> bool:

@@ -3,6 +3,7 @@
 import contextlib
 import logging
 import secrets
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from django.conf import settings
@@ -21,7 +22,7 @@ from replication.repair.protection import protection_goal
 from rs3gw.backup import disk_layout, newer_index
 from rs3gw.common import identity
 from rs3gw.common.crypto import keyring, secretbox
-from rs3gw.common.environment import env, join_grant
+from rs3gw.common.environment import env, join_grant, minio_drives
 from rs3gw.common.errors import SealError, SettingError
 from rs3gw.people.password_hasher import hash_random_password
 from rs3gw.s3.accounts import access_keys
@@ -73,7 +74,7 @@ class FirstStart:
     keys_of_region: str = ""
 
 
-def prepare() -> FirstStart:
+def prepare(say: Callable[[str], None] = logger.info) -> FirstStart:
     """Create what this node is missing, and change nothing that exists.
 
     Raises:
@@ -81,7 +82,8 @@ def prepare() -> FirstStart:
         SettingError: The settings name other nodes, and leave open whether to join them.
         NotJoined: The node must join first, or it would seal secrets with the wrong key.
         UnusableDatabase: A node cannot run on this database.
-        DiskError: The disks have a newer index than the database.
+        DiskError: The disks have a newer index than the database, or MinIO could erase them.
+        Refused: MinIO's drives cannot be taken over.
     """
     if token_startup.must_join():
         raise token_startup.NotJoined
@@ -91,6 +93,8 @@ def prepare() -> FirstStart:
     _refuse_accidental_standalone()
     minio_user, minio_password = _key_from_minio()
     settings.RS3GW_DATA_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
+    if not identity.path().exists():
+        _look_at_minio(say)
     migrating.ensure_tables()
     node = identity.ensure()
     writer_ids.adopt_former_database()
@@ -117,6 +121,21 @@ def prepare() -> FirstStart:
     return replace(
         created, access_key=key.access_key_id, secret_key=secret, is_from_minio=bool(minio_user)
     )
+
+
+def _why_folders_are_unsafe() -> list[str]:
+    folders = dict.fromkeys([str(settings.RS3GW_DATA_DIR), *settings.RS3GW_BODY_DIRS])
+    return list(filter(None, map(minio_drives.why_unsafe, folders)))
+
+
+def _look_at_minio(say: Callable[[str], None]) -> None:
+    """Refuse before the node is made, because it shows its first password only once."""
+    if reasons := _why_folders_are_unsafe():
+        raise DiskError(reasons[0])
+    if settings.RS3GW_MINIO_DRIVES:
+        from rs3gw.minio import volume_import, volume_survey
+
+        volume_survey.parity_that_fits(volume_import.look_first(say))
 
 
 def _key_from_minio() -> tuple[str, str]:
@@ -282,6 +301,8 @@ def check(*, has_tables: bool = False) -> None:
         newer_index.refuse_start()
         migrating.check()
     keyring.check()
+    for reason in _why_folders_are_unsafe():
+        logger.warning("%s", reason)
     for problem in secret_key_change.check(["default"]):
         logger.warning("%s %s", problem.msg, problem.hint)
     writer_ids.adopt_former_database()

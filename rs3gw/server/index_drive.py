@@ -5,10 +5,9 @@ database with the journal on the other drives.
 """
 
 import os
-import re
 import shutil
 import signal
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from multiprocessing.connection import Connection, Pipe
 from pathlib import Path
@@ -16,13 +15,12 @@ from typing import NamedTuple
 
 from rs3gw.backup import disk_layout
 from rs3gw.common import clock, disk_check
-from rs3gw.common.environment import env, generated_key
+from rs3gw.common.environment import env, generated_key, minio_drives
 from rs3gw.storage.core.disk_states import MARKER_NAME
 
 IDENTITY = "identity.json"
 # A drive may have to spin up.
 ANSWER_SECONDS = 20.0
-RANGE = re.compile(r"\{([0-9]{1,9})\.\.\.([0-9]{1,9})\}")
 
 
 class Drive(NamedTuple):
@@ -36,19 +34,18 @@ class Drive(NamedTuple):
     free_bytes: int
 
 
-def expanded(word: str) -> Iterator[str]:
-    """Yield the names that MinIO's ranges stand for, such as `disk{01...12}`."""
-    found = RANGE.search(word)
-    if found is None or int(found[1]) > int(found[2]):
-        yield word
-        return
-    for number in range(int(found[1]), int(found[2]) + 1):
-        yield from expanded(word.replace(found[0], str(number).zfill(len(found[1])), 1))
+def own_folders(drives: Sequence[Path]) -> list[Path]:
+    """Return the node's folder on each drive; beside MinIO's files, that is a hidden one."""
+    if not minio_drives.are_of_minio(drives):
+        return list(drives)
+    os.environ[minio_drives.SETTING] = ",".join(map(os.path.abspath, drives))
+    return [drive / minio_drives.OWN_FOLDER for drive in drives]
 
 
 def use(folders: Sequence[Path], failed: str = "") -> tuple[Path, list[Path]]:
     """Set the variables of a node on these folders. Return its data directory, and older ones."""
-    folder, drives = folders[0], []
+    # A drive without MinIO's files may be the empty place of one that is not mounted.
+    folder, drives = next(filter(_is_on_present_drive, folders), folders[0]), []
     if len(folders) > 1:
         drives = _survey([one for one in folders if os.path.realpath(one) != failed])
         folder = _choose(drives) or folder
@@ -56,6 +53,11 @@ def use(folders: Sequence[Path], failed: str = "") -> tuple[Path, list[Path]]:
         os.environ["RS3GW_BODY_DIRS"] = ",".join(dict.fromkeys(named))
     os.environ["RS3GW_DATA_DIR"] = str(folder)
     return folder, [one.folder for one in drives if one.index_made_at and one.folder != folder]
+
+
+def _is_on_present_drive(folder: Path) -> bool:
+    is_beside_minio = folder.name == minio_drives.OWN_FOLDER
+    return not is_beside_minio or os.access(folder.with_name(minio_drives.SYSTEM_FOLDER), os.F_OK)
 
 
 def listed_disks() -> list[str]:

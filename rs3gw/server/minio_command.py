@@ -6,21 +6,22 @@ import re
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from itertools import chain, islice
 from pathlib import Path
 from typing import NoReturn
 
-from rs3gw.common.environment import env, env_file
+from rs3gw.common.environment import cpu_cores, env, env_file, minio_drives
+from rs3gw.common.environment.minio_drives import FOLDERS_MAX
 from rs3gw.common.errors import SettingError
 from rs3gw.server import data_volume, index_drive, minio_root_key
 from rs3gw.storage.core.bucket_name_rules import check_new_bucket_name
 from rs3gw.storage.core.pieces import PARITY_MAX
 
-FOLDERS_MAX = 256
+# A node in place of MinIO often shares its machine, and each process takes memory.
+WEB_PROCESSES_MAX = 4
 # Silo is a fork of MinIO.
 _WITH_PROGRAM = (["minio", "server"], ["silo", "server"])
 _REGION_VARIABLES = ("MINIO_SITE_REGION", "MINIO_REGION", "MINIO_REGION_NAME")
-_KEY_VARIABLES = (*minio_root_key.VARIABLES, "RS3GW_INIT_ACCESS_KEY", "RS3GW_INIT_SECRET_KEY")
+_KEY_VARIABLES = (*minio_drives.ROOT_KEY, "RS3GW_INIT_ACCESS_KEY", "RS3GW_INIT_SECRET_KEY")
 # Each counts only if the variable on the right is not set.
 _EQUIVALENTS = {
     "MINIO_ACCESS_KEY": "MINIO_ROOT_USER",
@@ -52,6 +53,7 @@ def translate(words: Sequence[str]) -> list[str]:
     data_volume.prepare(folder, disks=[*folders, *map(Path, index_drive.listed_disks())])
     if len(folders) > 1:
         _say(f"Each folder is a disk, and {folder} also has the index.")
+    if len(folders) > 1 and minio_drives.SETTING not in os.environ:
         _set_default("RS3GW_INIT_PROTECTION_DISKS", _parity())
     for other in with_old_index:
         _say(f"{other} has an older index, which is not used. You may delete its rs3gw.sqlite3*.")
@@ -60,7 +62,7 @@ def translate(words: Sequence[str]) -> list[str]:
     if options.json:
         _set_default("RS3GW_LOG_FORMAT", "json")
     _set_default("RS3GW_S3_DOMAIN", os.environ.get("MINIO_DOMAIN", "").partition(",")[0])
-    _allow_what_minio_allows()
+    _set_defaults_of_minio()
     _set_first_buckets(folder)
     _ask_for_root_user(folder)
     for note in _notes(has_console=bool(options.console_address)):
@@ -102,22 +104,16 @@ def _folders(words: Sequence[str]) -> list[Path]:
         _refuse("Name a folder, as in `rs3gw server /data`, or run `rs3gw serve`.")
     if any("://" in word for word in words):
         _refuse("Name folders, not other servers: further nodes join with `rs3gw setup`.")
-    names = list(islice(chain.from_iterable(map(index_drive.expanded, words)), FOLDERS_MAX + 1))
+    names = minio_drives.expand(words)
     if len(names) > FOLDERS_MAX:
         _refuse(f"Name at most {FOLDERS_MAX} folders.")
     if any("..." in name or ("," in name and len(names) > 1) for name in names):
         _refuse("Name the disks without commas, one by one or as in /data{1...4}.")
-    folders = list(dict.fromkeys(map(Path, names)))
-    for folder in (one for one in folders if os.access(one / ".minio.sys", os.F_OK)):
-        _refuse(
-            f"{folder} holds MinIO's data, which rs3gw cannot read and has not touched. Give rs3gw "
-            "an empty volume, run MinIO beside it, and use Buckets > Move from MinIO in the admin."
-        )
-    return folders
+    return index_drive.own_folders(list(dict.fromkeys(map(Path, names))))
 
 
-def _allow_what_minio_allows() -> None:
-    """Allow all origins and regions, unless a setting says otherwise, also an empty one."""
+def _set_defaults_of_minio() -> None:
+    """Allow all origins and regions, and start few processes, unless a setting says otherwise."""
     named = set(os.environ)
     # The settings report a file that cannot be used.
     with suppress(SettingError):
@@ -127,6 +123,9 @@ def _allow_what_minio_allows() -> None:
     for name, value in (("RS3GW_CORS_ORIGINS", "*"), ("RS3GW_ACCEPT_ANY_REGION", is_any)):
         if named.isdisjoint((name, f"{name}_FILE")):
             os.environ[name] = value
+    if not any(name.startswith(("RS3GW_WEB_PROCESSES", "RS3GW_READERS_MAX")) for name in named):
+        count = min(WEB_PROCESSES_MAX, cpu_cores.default_web_processes(has_postgresql=False))
+        os.environ["RS3GW_WEB_PROCESSES"] = str(count)
 
 
 def _is_new(folder: Path) -> bool:
@@ -168,6 +167,8 @@ def _notes(*, has_console: bool) -> Iterator[str]:
     if "," in os.environ.get("MINIO_DOMAIN", ""):
         yield "Only the first domain of MINIO_DOMAIN has buckets in its host names."
     used = {*_EQUIVALENTS, *_EQUIVALENTS.values(), *_OTHERS_IN_USE}
+    if minio_drives.SETTING in os.environ:
+        used.update(filter(minio_drives.is_read_by_takeover, os.environ))
     if ignored := sorted(name for name in os.environ.keys() - used if name.startswith("MINIO_")):
         yield f"These variables have no effect: {', '.join(ignored)}."
 

@@ -18,6 +18,7 @@ from rs3gw.common.private_file import locked_directory
 from rs3gw.setup import (
     disk_protection,
     found_backup,
+    minio_takeover,
     node_processes,
     questions,
     setup_report,
@@ -93,7 +94,7 @@ def setup(*, systemd: bool, folder: str | None, **flags: Any) -> None:
     if flags["recover"] and setup_steps.can_recover_itself(
         files, has_key_file=bool(flags["key_file"])
     ):
-        _recover(files, choices, flags)
+        _recover(files, minio_takeover.adapt(choices, None, is_new=False), flags)
     else:
         _set_up(files, choices, flags)
 
@@ -109,6 +110,8 @@ def _recover(files: NodeFiles, choices: Choices, flags: dict[str, Any]) -> None:
 
 
 def _set_up(files: NodeFiles, choices: Choices, flags: dict[str, Any]) -> None:
+    if flags["recover"]:
+        choices = minio_takeover.adapt(choices, None, is_new=False)
     flags, choices = found_backup.with_recovery(flags, choices)
     found_backup.check_flags(flags, files, has_token=choices.token is not None)
     if flags["restore"]:
@@ -123,7 +126,13 @@ def _set_up(files: NodeFiles, choices: Choices, flags: dict[str, Any]) -> None:
     if sys.stdin.isatty() and not files.text():
         choices = questions.complete(choices)
     is_new = not (backup or files.text())
-    survived_disks = disk_protection.choose(choices, flags["survive_disks"], is_new=is_new)
+    choices = minio_takeover.adapt(choices, flags["survive_disks"], is_new=is_new)
+    # A takeover chooses the protection when it knows MinIO's, and the room.
+    survived_disks = (
+        0
+        if minio_takeover.is_takeover(choices)
+        else disk_protection.choose(choices, flags["survive_disks"], is_new=is_new)
+    )
     files.settings.parent.mkdir(parents=True, exist_ok=True)
     with locked_directory(files.settings.parent):
         if backup:

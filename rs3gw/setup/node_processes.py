@@ -27,8 +27,9 @@ _LOOPBACK_FOR = {"0.0.0.0": "127.0.0.1", "[::]": "[::1]"}  # noqa: S104
 
 def run(files: NodeFiles, settings: Path, *words: str, typed: str = "", **variables: str) -> None:
     """Run a command of the node; raise `SetupError` with its message if it fails."""
-    # `join` may wait for a person, and `backup` says what it could not restore.
-    output = None if words[0] in ("join", "backup") else subprocess.DEVNULL
+    # `join` may wait for a person, `backup` says what it could not restore, and `init_node` how far
+    # it has listed MinIO's drives.
+    output = None if words[0] in ("join", "backup", "init_node") else subprocess.DEVNULL
     options = _as_node(files, settings, variables)
     _run(management_command_line(*words), input=typed, stdout=output, **options)
 

@@ -10,6 +10,7 @@ from typing import TypeVar
 
 import click
 
+from rs3gw.common.environment import minio_drives
 from rs3gw.common.text_files import UnreadableFile, read_text
 from rs3gw.setup import host_network
 from rs3gw.setup.core.choices import (
@@ -78,7 +79,7 @@ def parse_token(text: str) -> Token | None:
 
 
 def parse_disks(text: str) -> tuple[str, ...]:
-    paths = filter(None, map(str.strip, text.split(",")))
+    paths = minio_drives.expand(filter(None, map(str.strip, text.split(","))))
     return tuple(str(Path(path).expanduser().absolute()) for path in paths)
 
 

@@ -180,6 +180,7 @@ def _create_region(files: NodeFiles, values: Mapping[str, str]) -> None:
         files,
         files.draft,
         "init_node",
+        "--verbosity=0",
         RS3GW_INIT_ADMIN_USER=ADMIN_USER,
         RS3GW_INIT_ADMIN_PASSWORD_FILE=str(files.secret("admin_password")),
         RS3GW_INIT_ACCESS_KEY_FILE=str(files.secret("access_key")),

@@ -252,7 +252,7 @@ def search_past_folder(  # noqa: PLR0913  (the parameters of a listing)
     scan = replace(_history_scan(bucket, prefix, as_of), is_visible=is_visible)
     deadline = clock.monotonic() + SEARCH_SECONDS
     while True:
-        start = max(resume_at, _first_position(prefix, "/", page.next_start_after)[0])
+        start = max(resume_at, first_position(prefix, "/", page.next_start_after)[0])
         end = usage.batch_end_key(bucket.pk, start)
         resume_at = end if end and end.startswith(prefix) else ""
         _fill_page(page, replace(scan, start=start, end=resume_at), "/", page.next_start_after)
@@ -307,7 +307,7 @@ def _list_page(scan: _Scan[E], delimiter: str, start_after: str, max_keys: int) 
         _fill_page(page, scan, delimiter, start_after)
     elif max_keys > 0:
         # Without groups, one query gives the whole page.
-        position, is_inclusive = _first_position(scan.prefix, delimiter, start_after)
+        position, is_inclusive = first_position(scan.prefix, delimiter, start_after)
         entries = scan.read(position, max_keys + 1, is_inclusive=is_inclusive)
         if scan.is_visible is not None and not all(map(scan.is_visible, entries)):
             _fill_page(page, scan, delimiter, start_after)
@@ -359,7 +359,7 @@ def all_versions(bucket: Bucket, prefix: str = "", *, after: str = "") -> Iterat
 
 def next_keys(bucket: Bucket, prefix: str, *, after: str) -> list[str]:
     """Return up to a page of the keys that have a version or delete marker; none at the end."""
-    position, is_inclusive = _first_position(prefix, "", after)
+    position, is_inclusive = first_position(prefix, "", after)
     scan = _Scan(bucket.pk, prefix, _KEY_NAMES, _entries, "key")
     found = scan.read_rows(position, PAGE_ROWS, is_inclusive=is_inclusive)
     return list(filter(is_valid_key, dict.fromkeys(key for (key,) in found)))
@@ -431,7 +431,7 @@ def _is_visible_in_listing(entry: Entry) -> bool:
 def _fill_page(page: Page[E], scan: _Scan[E], delimiter: str, start_after: str) -> None:
     """Add entries and groups to a page until it is full or the scan ends."""
     prefix = scan.prefix
-    position, is_inclusive = _first_position(prefix, delimiter, start_after)
+    position, is_inclusive = first_position(prefix, delimiter, start_after)
     batch_max = batch = min(BATCH_ROWS, page.keys_max + 1)
     while True:
         entries = scan.read(position, batch, is_inclusive=is_inclusive)
@@ -471,7 +471,8 @@ def _finish_key(page: Page[E], scan: _Scan[E], delimiter: str, last: E) -> tuple
     return (last.key, False) if all(page.add_entry(one.key, one) for one in rest) else None
 
 
-def _first_position(prefix: str, delimiter: str, start_after: str) -> tuple[str, bool]:
+def first_position(prefix: str, delimiter: str, start_after: str) -> tuple[str, bool]:
+    """Return the key at which a page begins, and whether that key itself is on it."""
     group = common_prefix(start_after, prefix, delimiter) if start_after else None
     if group is not None and start_after.startswith(prefix):
         # An earlier page has listed the marker's group; continue after it.

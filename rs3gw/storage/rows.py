@@ -263,6 +263,12 @@ def read_entries(row_ids: Sequence[int]) -> list[Entry]:
     return list(map(to_entry, read_rows(row_ids)))
 
 
+def read_entries_of_keys(bucket_id: int, keys: Sequence[str]) -> list[Entry]:
+    """Return all values of up to a few hundred keys, with tombstones."""
+    query = f"SELECT {ENTRY_COLUMNS} FROM storage_objectversion WHERE bucket_id = %s AND key IN"  # noqa: S608
+    return list(map(to_entry, fetch_where_in(query, (bucket_id,), keys)))
+
+
 def intact_entries(found: Iterable[Row]) -> list[Entry]:
     """Convert rows of `ENTRY_COLUMNS`; report and skip damaged ones, so that scans go on."""
     entries = []

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from tests.bench import in_process_node, report
 
+TASKS_IN_DOCS = 6
 SIZES = (100_000, 1_000_000, 10_000_000)
 CHANGES = 10_000
 SLOWEST_PAGES = 3
@@ -73,7 +74,7 @@ def _with_growth(values):
         yield report.number(value) + (f" (×{value / before:.2f})" if before else "")
 
 
-def _tasks(days, part):
+def _tasks(days, part, count=None):
     def amounts(name, unit):
         return [day[part].get(name, {}).get(unit, 0) / UNITS[unit][1] for day in days]
 
@@ -83,7 +84,9 @@ def _tasks(days, part):
 
     names = sorted({name for day in days for name in day[part]})
     names.sort(key=lambda name: -amounts(name, "seconds")[-1])
-    rows = [[n if " " in n else f"`{n}`", *(cell(n, unit) for unit in UNITS)] for n in names]
+    rows = [
+        [n if " " in n else f"`{n}`", *(cell(n, unit) for unit in UNITS)] for n in names[:count]
+    ]
     return report.table(["Task, at each size", *(title for title, _ in UNITS.values())], rows)
 
 
@@ -107,9 +110,9 @@ def main():
         parser.error("name a size, or a folder with results")
     report.publish(
         "day",
-        "\n\n".join([days[-1]["facts"], _summary(days), _tasks(days, "costs")]),
+        "\n\n".join([days[-1]["facts"], _summary(days), _tasks(days, "costs", TASKS_IN_DOCS)]),
         options.write_docs and options.changes == CHANGES,
-        details=["Before the day:", _tasks(days, "set_up")],
+        details=[_tasks(days, "costs"), "Before the day:", _tasks(days, "set_up")],
     )
 
 

@@ -5,6 +5,7 @@ import shutil
 import pytest
 import yaml
 
+from tests.minio_server import MinioServer
 from tests.programs import program
 
 pytestmark = pytest.mark.timeout(1800)
@@ -64,3 +65,21 @@ def test_node_starts_and_its_set_up_job_succeeds(network, host, differences):
     host.wait_for("docker logs minio; docker healthcheck run minio")
     host.wait_for("docker logs job; curl -sS http://127.0.0.1:9000/files/a | grep -x hello")
     assert "rs3gw users" in host.run("docker logs job")
+
+
+def test_changed_image_serves_the_volume_that_minio_has_left(network, host):
+    with MinioServer() as minio:
+        minio.s3.create_bucket(Bucket="files")
+        minio.s3.put_object(Bucket="files", Key="a", Body=b"hello", ServerSideEncryption="AES256")
+        minio.mc("anonymous set download old/files")
+        minio.shut_down()
+        shutil.copytree(minio.drives[0], network.share / "of-minio")
+    folder = host.run("mktemp -d")
+    service = USUAL | {"environment": minio.variables, "volumes": ["./data:/data"]}
+    host.write(f"{folder}/compose.yaml", yaml.safe_dump({"services": {"minio": service}}))
+
+    host.run(f"cd {folder}; cp -a /share/of-minio data; podman-compose --project-name app up -d")
+
+    host.wait_for("docker logs minio; curl -sS http://127.0.0.1:9000/files/a | grep -x hello")
+    host.wait_for("docker exec minio rs3gw imports | grep 'files.*done'")
+    assert not host.run(f"find {folder}/data -name .rs3gw -prune -o ! -user root -print")

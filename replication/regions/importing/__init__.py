@@ -1,8 +1,10 @@
-"""Imports buckets from S3 servers of any provider.
+"""Imports buckets from S3 servers of any provider, and from the drives of a stopped MinIO.
 
-`import_jobs` starts the jobs and walks the source's listing, and `fetched_objects` saves the
-objects. `exact_versions` keeps version ids, dates and locks for exact imports. `read_through`
-fetches a key that a client asks for before it has arrived. `source_bucket` connects to the server;
-it is imported only when needed, because boto3 is large. `minio_admin_api` finds the keys that MinIO
-does not list.
+`import_jobs` starts and ends the jobs, `import_runs` walks a source's listing, and
+`fetched_objects` saves the objects. `exact_versions` keeps version ids, dates and locks for exact
+imports. `fetch_on_read` fetches a key that a client asks for before it has arrived, and
+`whole_listings` lists it.
+
+`import_source` says what a source must do. `source_bucket` is the one for a server, with
+`minio_admin_api` for the keys that MinIO does not list; `drives` is the other.
 """

@@ -1,5 +1,6 @@
 """Imports of buckets by REST."""
 
+from functools import partial
 from typing import Any
 
 from drf_spectacular.utils import extend_schema
@@ -12,7 +13,7 @@ from replication.jobs.api import JobViewSet
 from replication.models import CopyJob, CopyKind
 from replication.regions.copying.api import CopyJobSerializer
 from replication.regions.importing import import_jobs
-from replication.regions.importing.core.import_plan import Options, Phase
+from replication.regions.importing.core.import_plan import Deletes, Options, Phase
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation
 
@@ -51,6 +52,16 @@ class ImportOrderSerializer(ImportOptionsSerializer):
     )
 
 
+class ImportEndSerializer(Serializer):
+    """How an import ends."""
+
+    deletes = serializers.ChoiceField(
+        choices=[Deletes.APPLY.value, Deletes.KEEP.value],
+        required=False,
+        help_text="For copies that MinIO has deleted. Without it, the delete guard decides.",
+    )
+
+
 class ImportSerializer(CopyJobSerializer):
     """An import and its progress."""
 
@@ -85,8 +96,11 @@ class ImportViewSet(mixins.CreateModelMixin, JobViewSet):
         author = request.user.get_username()
         return import_jobs.start(bucket=bucket, region=region, options=options, author=author)
 
-    @extend_schema(request=None)
+    @extend_schema(request=ImportEndSerializer)
     @action(detail=True, methods=["post"])
     def finish(self, request: Request, **kwargs: Any) -> Response:
         """Copy the last differences, then end the import and reading through."""
-        return self.changed(import_jobs.finish)
+        asked = ImportEndSerializer(data=request.data)
+        asked.is_valid(raise_exception=True)
+        chosen = asked.validated_data.get("deletes")
+        return self.changed(partial(import_jobs.finish, deletes=chosen and Deletes(chosen)))

@@ -4,12 +4,16 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from replication.log.errors import EventRefused, WriteIndeterminate
 from replication.log.writes import bucket_writes, object_writes
 from replication.regions.importing.core import version_comparison
-from replication.regions.importing.core.import_plan import VERSION_ID, ListedVersion, SourceObject
+from replication.regions.importing.core.import_plan import (
+    VERSION_ID,
+    Deletes,
+    ListedVersion,
+    SourceObject,
+)
 from replication.regions.importing.core.version_comparison import (
     entries_by_version_id,
     is_imported,
@@ -17,6 +21,7 @@ from replication.regions.importing.core.version_comparison import (
     version_sort_key,
 )
 from replication.regions.importing.fetched_objects import Transfer, import_version
+from replication.regions.importing.import_source import Source
 from replication.repair import read_repair
 from rs3gw.common import clock
 from rs3gw.storage import key_heads, rows, selectors, version_attributes
@@ -24,9 +29,6 @@ from rs3gw.storage.core.attribute_merging import LEGAL_HOLD, RETENTION, TAGGING,
 from rs3gw.storage.core.objects import MODIFIED_MS, NULL_VERSION, Entry, ObjectHeaders
 from rs3gw.storage.errors import NoSuchKey
 from rs3gw.storage.models import Bucket
-
-if TYPE_CHECKING:
-    from replication.regions.importing.source_bucket import Source
 
 
 def read_key_entries(bucket: Bucket, key: str, version_id: str | None = None) -> list[Entry]:
@@ -39,13 +41,15 @@ def read_key_entries(bucket: Bucket, key: str, version_id: str | None = None) ->
     return [e for at in range(0, len(ids), step) for e in rows.read_entries(ids[at : at + step])]
 
 
-def delete_marker_entry(bucket: Bucket, listed: ListedVersion) -> Entry:
-    """Return the entry for a delete marker of the source."""
+def listed_entry(bucket: Bucket, listed: ListedVersion) -> Entry:
+    """Return an entry with what a listing says of a version, which is all of a delete marker."""
     return Entry(
         bucket_id=bucket.pk,
         key=listed.key,
         version_id=listed.version_id,
-        is_delete_marker=True,
+        is_delete_marker=listed.is_delete,
+        etag=listed.tag,
+        size_bytes=listed.size_bytes,
         headers=ObjectHeaders(owner=bucket.owner, imported=listed.mark),
         last_modified=clock.from_ms(listed.modified_ms),
     )
@@ -53,13 +57,19 @@ def delete_marker_entry(bucket: Bucket, listed: ListedVersion) -> Entry:
 
 @dataclass(slots=True)
 class KeyHistory:
-    """Synchronises one key with its source. The job and requests may do so concurrently."""
+    """Synchronises one key with its source. The job and requests may do so concurrently.
 
-    source: "Source"
+    Attributes:
+        deletes: Only `APPLY` deletes versions. Otherwise `kept` counts them.
+    """
+
+    source: Source
     bucket: Bucket
     key: str
     transfer: Transfer
+    deletes: Deletes
     fetched: tuple[ListedVersion, ...] = ()
+    kept: int = 0
 
     def sync(self, versions: Sequence[ListedVersion], *, with_attributes: bool = False) -> None:
         """Fetch the missing versions, and delete those that the source has deleted.
@@ -90,7 +100,8 @@ class KeyHistory:
             if not any(
                 self.source.head(self.key, e.version_id) for e in gone if not e.is_delete_marker
             ):
-                for entry in gone:
+                self.kept = 0 if self.deletes is Deletes.APPLY else len(gone)
+                for entry in () if self.kept else gone:
                     self._write(partial(self._tombstone, entry))
         if self._misplaced(self.bucket):
             self._write(self._misplaced)
@@ -101,11 +112,13 @@ class KeyHistory:
         if not VERSION_ID.fullmatch(listed.version_id):
             raise EventRefused(f"{self.key}: its version id cannot be used here")
         if listed.version_id != NULL_VERSION and not self.bucket.versioning:
+            self.bucket = selectors.get_bucket(self.bucket.name)
+        if listed.version_id != NULL_VERSION and not self.bucket.versioning:
             # Versioning was enabled at the source after its settings were imported.
             bucket_writes.put_bucket_setting(bucket=self.bucket, name="versioning", value="Enabled")
             self.bucket = selectors.get_bucket(self.bucket.name)
         if listed.is_delete:
-            self._write(partial(self._insert, listed, delete_marker_entry(self.bucket, listed)))
+            self._write(partial(self._insert, listed, listed_entry(self.bucket, listed)))
         else:
             import_version(
                 self.source, self.bucket, listed, self.transfer, partial(self._save, listed)
@@ -142,13 +155,13 @@ class KeyHistory:
             and current.version_id != entry.version_id
             and version_sort_key(current) > version_sort_key(entry)
         ):
-            return [_with_preserved_date(entry), _with_preserved_date(current)]
-        return [_with_preserved_date(entry)]
+            return [with_preserved_date(entry), with_preserved_date(current)]
+        return [with_preserved_date(entry)]
 
     def _misplaced(self, bucket: Bucket) -> list[Entry]:
         return list(
             map(
-                _with_preserved_date,
+                with_preserved_date,
                 version_comparison.out_of_order_versions(read_key_entries(bucket, self.key)),
             )
         )
@@ -167,7 +180,7 @@ class KeyHistory:
         bare = replace(
             stored, headers=headers, etag="", sha256="", parts=(), is_delete_marker=False
         )
-        return [_with_preserved_date(replace(bare, is_tombstone=True))]
+        return [with_preserved_date(replace(bare, is_tombstone=True))]
 
     def _update_attributes(self, entry: Entry) -> None:
         """Copy tags and locks that changed at the source, unless they changed here too."""
@@ -207,7 +220,7 @@ def _value_if_unchanged(
     return value
 
 
-def _with_preserved_date(entry: Entry) -> Entry:
+def with_preserved_date(entry: Entry) -> Entry:
     """Return an entry that keeps its date when it is written."""
     if entry.headers.tier:
         # The body's location in the storage class belongs to the write that would be replaced.

@@ -10,7 +10,6 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING
 from uuid import UUID
 
 from django.conf import settings
@@ -23,34 +22,35 @@ from replication.log.errors import EventRefused, KeyClaimed
 from replication.log.sending import link_breakers
 from replication.log.writes import bucket_consistency
 from replication.models import OPEN_STATES, CopyJob, CopyKind, ReplicationRegion
+from replication.regions.importing import import_jobs
 from replication.regions.importing.core import version_comparison
 from replication.regions.importing.core.import_plan import (
     WHOLE_BYTES_MAX,
+    Deletes,
     Options,
+    Phase,
     SourceObject,
     key_problem,
 )
 from replication.regions.importing.exact_versions import (
     KeyHistory,
-    delete_marker_entry,
+    listed_entry,
     read_key_entries,
 )
 from replication.regions.importing.fetched_objects import (
     KeyChangedLocally,
     Transfer,
+    headers_of,
     import_version,
-    with_bucket_defaults,
 )
+from replication.regions.importing.import_source import Source
 from rs3gw.common import clock
 from rs3gw.common.cache import Expiring
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import key_heads, selectors
-from rs3gw.storage.core.objects import NULL_VERSION, Entry
+from rs3gw.storage.core.objects import NULL_VERSION, Entry, PartInfo
 from rs3gw.storage.models import Bucket
-
-if TYPE_CHECKING:
-    from replication.regions.importing.source_bucket import Source
 
 # A process sees a new import within this time, so that not every 404 queries the database.
 CACHE_SECONDS = 1.0
@@ -64,8 +64,8 @@ class SourceUnavailable(Rs3gwError):
     code = "ServiceUnavailable"
     retryable = True
     default_message = (
-        "The bucket is being imported. This key has not arrived, and its source does not answer "
-        "now. Retry later."
+        "The bucket is being imported. This key has not arrived, and its source does not give "
+        "it now. Retry later."
     )
 
 
@@ -74,7 +74,7 @@ def _read_imports() -> dict[UUID, CopyJob]:
     by_incarnation = {}
     for job in _open_imports():
         bucket = selectors.find_bucket(job.bucket)
-        is_wanted = Options.from_json(job.options).reads_through
+        is_wanted = Options.from_json(job.options).reads_through and job.phase != Phase.PROTECT
         if is_wanted and bucket is not None and job_owners.job_bucket_owner(job) == bucket.owner:
             by_incarnation[bucket.incarnation] = job
     return by_incarnation
@@ -84,6 +84,10 @@ _open_imports = prepared(CopyJob.objects.filter(kind=CopyKind.IMPORT, state__in=
 _imports = Expiring(_read_imports, CACHE_SECONDS)
 _fetches = threading.BoundedSemaphore(FETCHES_MAX)
 forget = _imports.forget
+
+
+def open_import(bucket: Bucket) -> CopyJob | None:
+    return _imports.get().get(bucket.incarnation)
 
 
 def find_at_source(
@@ -103,7 +107,7 @@ def find_at_source(
         SourceUnavailable: The source does not answer.
         Rs3gwError: The object cannot be stored.
     """
-    job = _imports.get().get(bucket.incarnation)
+    job = open_import(bucket)
     if job is None or key_problem(key) or (held and version_id):
         return held
     if job.options.get("is_exact"):
@@ -116,12 +120,12 @@ def find_at_source(
     if held or version_id or key_heads.has_values(bucket.pk, key):
         # The key has arrived, or was deleted here.
         return held
-    with _source_connection(job) as source:
+    with _source_connection(job, bucket) as source:
         source_object = source.head(key)
         if source_object is None:
             return None
         if not is_stored:
-            return _entry_at_source(bucket, source_object)
+            return _entry_at_source(bucket, source_object, is_exact=False)
         bucket_consistency.preflight(bucket)
         with suppress(KeyChangedLocally):
             import_version(source, bucket, source_object.listed, Transfer())
@@ -133,34 +137,34 @@ def _find_exact_version(
 ) -> Entry | None:
     """Return the version that a client would get if the import of its key were complete."""
     entries = read_key_entries(bucket, key, version_id)
-    local = version_comparison.entries_by_version_id(entries)
-    written_here = {
-        name for name, entry in local.items() if not version_comparison.is_imported(entry)
-    }
+    local = version_comparison.entries_by_version_id(entries).values()
     live = version_comparison.ordered_live_versions(entries)
-    if live and live[-1].version_id in written_here:
+    if live and not version_comparison.is_imported(live[-1]):
         return live[-1]
-    if written_here and (version_id or not bucket.versioning):
+    is_deleted_here = not all(map(version_comparison.is_imported, local))
+    if is_deleted_here and (version_id or not bucket.versioning):
         return None
-    with _source_connection(job) as source:
+    deletes = Deletes.KEEP if import_jobs.keeps_deleted(job) else Deletes.APPLY
+    with _source_connection(job, bucket) as source:
         versions = source.versions_of(key)
-        wanted = [one for one in versions if version_id in (None, one.version_id)]
-        listed = next((one for one in reversed(wanted) if one.version_id not in written_here), None)
         if is_stored:
             bucket_consistency.preflight(bucket)
-            history = KeyHistory(source, bucket, key, Transfer())
+            history = KeyHistory(source, bucket, key, Transfer(), deletes)
             history.sync(versions, with_attributes=bool(version_id))
             return selectors.find_version(bucket, key, version_id)
-        if listed is None:
-            return None
-        if not version_comparison.is_missing(listed, local):
-            return local[listed.version_id]
-        if listed.is_delete:
-            return delete_marker_entry(bucket, listed)
-        source_object = source.head(key, listed.version_id)
+        wanted = [one for one in versions if version_id in (None, one.version_id)]
+        merged = version_comparison.merged_versions(
+            wanted, entries, keeps_deleted=deletes is Deletes.KEEP
+        )
+        newest = merged[-1] if merged else None
+        if newest is None or isinstance(newest, Entry):
+            return newest
+        if newest.is_delete:
+            return listed_entry(bucket, newest)
+        source_object = source.head(key, newest.version_id)
     if source_object is None:
         raise SourceUnavailable
-    away = _entry_at_source(bucket, source_object)
+    away = _entry_at_source(bucket, source_object, is_exact=True)
     return replace(away, headers=replace(away.headers, lock=source_object.lock))
 
 
@@ -169,7 +173,7 @@ def import_on_demand(bucket: Bucket, entry: Entry) -> Entry:
 
     A large object stays at the source, and so does one whose older versions must be imported first.
     """
-    job = _imports.get().get(bucket.incarnation)
+    job = open_import(bucket)
     has_versions = job is None or Options.from_json(job.options).has_versions
     if has_versions or entry.size_bytes > WHOLE_BYTES_MAX:
         return entry
@@ -186,21 +190,34 @@ def is_at_source(entry: Entry) -> bool:
 
 def open_at_source(bucket: Bucket, entry: Entry, start: int, length: int) -> Iterator[bytes]:
     """Stream a range from the source; raise `SourceUnavailable` if it fails or has changed."""
-    job = _imports.get().get(bucket.incarnation)
+    job = open_import(bucket)
     if job is None:
         raise SourceUnavailable
-    with _source_connection(job) as source:
+    with _source_connection(job, bucket) as source:
         head = source.head(entry.key, entry.headers.imported.get("version", ""))
         if head is None or head.listed.mark != entry.headers.imported:
             raise SourceUnavailable
-        chunks = source.read(head.listed, start, length)
+        chunks = source.read_for_client(head.listed, start, length)
         first = next(chunks, b"")
     return prepend_chunk(first, chunks)
 
 
 @contextmanager
-def _source_connection(job: CopyJob) -> Iterator["Source"]:
-    """Connect to the source of an import; turn its errors into `SourceUnavailable`."""
+def _source_connection(job: CopyJob, bucket: Bucket) -> Iterator[Source]:
+    """Open the source of an import; turn its errors into `SourceUnavailable`."""
+    options = Options.from_json(job.options)
+    try:
+        if options.is_from_drives:
+            yield import_jobs.open_drives(bucket, options)
+        else:
+            with _server_connection(job) as source:
+                yield source
+    except EventRefused:
+        raise SourceUnavailable from None
+
+
+@contextmanager
+def _server_connection(job: CopyJob) -> Iterator[Source]:
     link = link_breakers.region_key(job.region)
     region = ReplicationRegion.objects.filter(name=job.region).first()
     if region is None or link_breakers.send_permission(link) is Permission.WAIT:
@@ -219,21 +236,21 @@ def _source_connection(job: CopyJob) -> Iterator["Source"]:
         if failure is not None and failure is not Outcome.CONFIG_ERROR:
             outcome, reason = failure, error.message
         raise SourceUnavailable from None
-    except EventRefused:
-        raise SourceUnavailable from None
     finally:
         link_breakers.record_outcome(link, outcome, reason)
         _fetches.release()
 
 
-def _entry_at_source(bucket: Bucket, source_object: SourceObject) -> Entry:
+def _entry_at_source(bucket: Bucket, source_object: SourceObject, *, is_exact: bool) -> Entry:
+    parts = enumerate(source_object.part_sizes, start=1)
     return Entry(
         bucket_id=bucket.pk,
         key=source_object.listed.key,
         version_id=source_object.listed.version_id or NULL_VERSION,
         etag=source_object.listed.tag,
         size_bytes=source_object.listed.size_bytes,
-        headers=with_bucket_defaults(bucket, source_object.headers),
+        parts=tuple(PartInfo(number=n, size_bytes=size, etag="", sha256="") for n, size in parts),
+        headers=headers_of(bucket, source_object, is_exact=is_exact),
         last_modified=clock.from_ms(source_object.listed.modified_ms),
         origin_region=settings.RS3GW_REGION,
     )

@@ -1,12 +1,11 @@
 """Stores the objects that an import fetches, as if the bucket's owner had written them here."""
 
 import hashlib
+import math
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
-
-from django.conf import settings
+from itertools import accumulate
 
 from replication.bodies.transfers.rate_limiter import RateLimiter
 from replication.log.errors import EventRefused
@@ -15,10 +14,10 @@ from replication.regions.importing.core.import_plan import (
     ListedVersion,
     LocalKeyState,
     SourceObject,
-    fetch_part_bytes,
     is_md5,
     part_count_of,
 )
+from replication.regions.importing.import_source import Source
 from replication.regions.s3_endpoints.parallel_transfers import ParallelTransfers
 from rs3gw.common.crypto.named_keys import stored_data_key
 from rs3gw.common.errors import Rs3gwError
@@ -30,15 +29,21 @@ from rs3gw.storage.errors import InvalidPart
 from rs3gw.storage.models import Bucket, MultipartUpload, UploadPart
 from rs3gw.storage.multipart_parts import upload_headers
 
-if TYPE_CHECKING:
-    from replication.regions.importing.source_bucket import Source
-
 
 class KeyChangedLocally(Rs3gwError):
     """A client wrote or deleted the key here while it was fetched; the client's change stays."""
 
     code = "PreconditionFailed"
     default_message = "The key was changed here in the meantime."
+
+
+class NoRoomForImport(Rs3gwError):
+    code = "ServiceUnavailable"
+    retryable = True
+    default_message = (
+        "The import waits for room, and leaves the rest to clients. Add a disk or a node, or "
+        "delete objects here. Delete nothing at the source."
+    )
 
 
 # Applies the S3 settings of a bucket to the headers of a new object.
@@ -54,20 +59,27 @@ def with_bucket_defaults(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeader
 Save = Callable[[SourceObject, Entry, bytes | None], None]
 
 
-def _headers_of(bucket: Bucket, source_object: SourceObject, save: Save | None) -> ObjectHeaders:
+def headers_of(bucket: Bucket, source_object: SourceObject, *, is_exact: bool) -> ObjectHeaders:
     """Return the headers to store; SSE-KMS stays encrypted, and SSE-S3 in an exact import."""
-    encryption = {"alg": "AES256"} if save and source_object.is_encrypted else {}
+    encryption = {"alg": "AES256"} if is_exact and source_object.is_encrypted else {}
     if source_object.key_name is not None:
         encryption = {"alg": "aws:kms", "key_name": source_object.key_name}
     return with_bucket_defaults(bucket, replace(source_object.headers, encryption=encryption))
 
 
 class Transfer(RateLimiter):
-    """The bandwidth limit of an import's threads, and the signal to abort their transfers."""
+    """The bandwidth and the room that an import's threads share, and the signal to abort them."""
 
     def __init__(self, bytes_per_second: int = 0) -> None:
         super().__init__(lambda: bytes_per_second)
         self.halted = threading.Event()
+        self.room_bytes = math.inf
+
+    def take_room(self, size_bytes: int) -> None:
+        with self._lock:
+            if size_bytes > self.room_bytes:
+                raise NoRoomForImport
+            self.room_bytes -= size_bytes
 
     def read(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
         """Yield chunks within the limit; raise `Halted` when the transfer is aborted."""
@@ -86,7 +98,7 @@ def local_key_state(entry: Entry | None) -> LocalKeyState | None:
 
 
 def import_version(
-    source: "Source",
+    source: Source,
     bucket: Bucket,
     listed: ListedVersion,
     transfer: Transfer,
@@ -107,15 +119,14 @@ def import_version(
             bucket=bucket, key=listed.key, condition=condition, imported=listed.mark
         )
         return 0
-    first_bytes = source.first_part_bytes(listed)
-    size_bytes_max = settings.RS3GW_OBJECT_SIZE_MAX_BYTES
-    if part_bytes := fetch_part_bytes(listed.size_bytes, listed.tag, first_bytes, size_bytes_max):
-        return _import_in_parts(source, bucket, listed, part_bytes, transfer, save=save)
+    transfer.take_room(listed.size_bytes)
+    if part_sizes := source.part_sizes(listed):
+        return _import_in_parts(source, bucket, listed, part_sizes, transfer, save=save)
     return _import_whole(source, bucket, listed, transfer, save)
 
 
 def _import_whole(
-    source: "Source", bucket: Bucket, listed: ListedVersion, transfer: Transfer, save: Save | None
+    source: Source, bucket: Bucket, listed: ListedVersion, transfer: Transfer, save: Save | None
 ) -> int:
     """Fetch an object in one request.
 
@@ -125,7 +136,7 @@ def _import_whole(
     key = listed.key
     source_object, chunks = source.open(key, listed.version_id)
     size_bytes, etag = source_object.listed.size_bytes, source_object.listed.tag
-    headers = _headers_of(bucket, source_object, save)
+    headers = headers_of(bucket, source_object, is_exact=bool(save))
     body = new_bodies.receive(
         transfer.read(chunks),
         bucket,
@@ -136,7 +147,8 @@ def _import_whole(
         if body.size_bytes != size_bytes:
             raise EventRefused(f"{key}: {body.size_bytes} of {size_bytes} bytes arrived")
         is_suspect = source_object.has_md5 and is_md5(etag) and body.md5_hex != etag
-        if is_suspect and _md5_of(source.open(key, listed.version_id)[1]) != body.md5_hex:
+        again = source.read_again(source_object.listed, 0, size_bytes)
+        if is_suspect and _md5_of(again) != body.md5_hex:
             raise EventRefused(f"{key}: its bytes arrived damaged")
         # Keep the ETag, so that clients find the object unchanged.
         body.md5_hex = etag or body.md5_hex
@@ -175,10 +187,10 @@ def _unchanged_condition(bucket: Bucket, key: str) -> Callable[[Entry | None], N
 
 
 def _import_in_parts(
-    source: "Source",
+    source: Source,
     bucket: Bucket,
     listed: ListedVersion,
-    part_bytes: int,
+    part_sizes: Sequence[int],
     transfer: Transfer,
     *,
     save: Save | None,
@@ -190,13 +202,14 @@ def _import_in_parts(
     upload = _find_open_upload(bucket, listed) or multipart_parts.create_upload(
         bucket=bucket,
         new=multipart_parts.NewUpload(
-            key=listed.key, headers=_headers_of(bucket, source_object, save), owner=bucket.owner
+            key=listed.key,
+            headers=headers_of(bucket, source_object, is_exact=bool(save)),
+            owner=bucket.owner,
         ),
     )
     key = stored_data_key(upload_headers(upload).encryption)
     sizes = dict(UploadPart.objects.filter(upload=upload).values_list("number", "size_bytes"))
-    starts = range(0, listed.size_bytes, part_bytes) or range(1)
-    lengths = {n: min(part_bytes, listed.size_bytes - at) for n, at in enumerate(starts, start=1)}
+    starts, lengths = [0, *accumulate(part_sizes)], dict(enumerate(part_sizes, start=1))
 
     def fetch(number: int) -> None:
         chunks = transfer.read(source.read(listed, starts[number - 1], lengths[number]))
@@ -236,7 +249,7 @@ def _entry_of(upload: MultipartUpload, etags: Sequence[tuple[int, str]]) -> Entr
 
 
 def _parts_are_intact(
-    source: "Source", listed: ListedVersion, parts: Sequence[UploadPart], transfer: Transfer
+    source: Source, listed: ListedVersion, parts: Sequence[UploadPart], transfer: Transfer
 ) -> bool:
     """Return whether the parts match the source's ETag.
 
@@ -247,7 +260,7 @@ def _parts_are_intact(
         return True
     start = 0
     for part in parts:
-        if _md5_of(transfer.read(source.read(listed, start, part.size_bytes))) != part.etag:
+        if _md5_of(transfer.read(source.read_again(listed, start, part.size_bytes))) != part.etag:
             return False
         start += part.size_bytes
     return True

@@ -4,6 +4,7 @@ All functions raise `PeerError` if MinIO does not answer now, and `AdminApiUnava
 will not help.
 """
 
+import json
 from contextlib import closing
 from typing import Any
 from urllib.parse import quote, unquote, urlencode
@@ -31,6 +32,23 @@ def read_config(client: Any, secret_key: str) -> str:
         return minio_formats.decrypt_with_password(_get(client, "config"), secret_key).decode()
     except ValueError:
         raise AdminApiUnavailable("MinIO's configuration has an unknown format.") from None
+
+
+def read_parity(client: Any) -> int:
+    """Return how many drives may fail."""
+    try:
+        return max(0, int(json.loads(_get(client, "info"))["backend"]["standardSCParity"]))
+    except (ValueError, LookupError, TypeError):
+        raise AdminApiUnavailable("MinIO does not say how many drives may fail.") from None
+
+
+def read_sizes(client: Any) -> dict[str, int]:
+    """Return the bytes of each bucket, as MinIO's scanner has last counted them."""
+    try:
+        buckets = json.loads(_get(client, "datausageinfo"))["bucketsUsageInfo"] or {}
+        return {str(name): int(usage["size"]) for name, usage in buckets.items()}
+    except (ValueError, LookupError, TypeError, AttributeError):
+        raise AdminApiUnavailable("MinIO does not say how large its buckets are.") from None
 
 
 def inspect(client: Any, bucket: str, pattern: str, prefix: str) -> dict[str, list[ListedVersion]]:

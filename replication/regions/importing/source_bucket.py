@@ -6,6 +6,7 @@ from datetime import UTC
 from typing import Any
 
 from botocore.exceptions import ClientError
+from django.conf import settings
 
 from cluster.errors import PeerUnreachable
 from cluster.rpc.peer_threads import release_database
@@ -23,6 +24,7 @@ from replication.regions.importing.core.import_plan import (
     check_page,
     clean_metadata,
     decode_header_value,
+    fetch_part_bytes,
     normalize_etag,
     part_count_of,
 )
@@ -51,28 +53,27 @@ _HEADERS = {
 }
 
 
-class Source:
-    """A bucket at an S3 region that this node reads.
-
-    All methods raise `PeerError` if the server fails or answers wrongly, and `EventRefused` if one
-    object cannot be read.
-    """
+class S3Source:
+    """A bucket at an S3 region that this node reads. See `import_source.Source`."""
 
     def __init__(self, connection: Connection, bucket: str) -> None:
         self._connection = connection
         self._bucket = bucket
         self.window = window_of(connection.region, is_upload=False)
 
-    def list_page(self, after: str) -> tuple[list[ListedVersion], bool]:
-        """Return the newest versions that follow a key, and whether those are the last ones."""
+    def list_keys(
+        self, after: str, *, has_versions: bool
+    ) -> tuple[list[list[ListedVersion]], bool]:
+        if has_versions:
+            return self._list_versions(after)
         start = {"StartAfter": after} if after else {}
         answer = self._request("list_objects_v2", MaxKeys=LISTED_MAX, **start)
         page = [_parse_listed_version(one) for one in _listing_items(answer, "Contents")]
-        return self._checked(page, after, answer)
+        page, is_last = self._checked(page, after, answer)
+        return [[one] for one in page], is_last
 
     def versions_of(self, key: str) -> list[ListedVersion]:
-        """Return the versions of one key, the oldest first."""
-        keys, _ = self.list_versions("", prefix=key)
+        keys, _ = self._list_versions("", prefix=key)
         if keys and keys[0][0].key == key:
             return keys[0]
         # MinIO does not list `a/b` while there is an object `a`, but still serves it.
@@ -83,17 +84,12 @@ class Source:
         return [self._parse_object(key, answer.get("VersionId", NULL_VERSION), answer).listed]
 
     def is_on_drives(self, key: str) -> bool:
-        """Return whether MinIO stores a key, listed or not; False if that is unknown."""
         try:
             return bool(self._inspect(minio_formats.metadata_glob(key), key).get(key))
         except minio_admin_api.AdminApiUnavailable:
             return False
 
     def keys_below(self, key: str) -> list[list[ListedVersion]] | None:
-        """Return the versions of the keys that MinIO hides behind an object, the oldest first.
-
-        None if MinIO does not say.
-        """
         found: dict[str, list[ListedVersion]] = {}
         try:
             for pattern in minio_formats.metadata_globs_below(key):
@@ -119,7 +115,9 @@ class Source:
             return listed
         return replace(found.listed, modified_ms=listed.modified_ms) if found else None
 
-    def list_versions(self, after: str, prefix: str = "") -> tuple[list[list[ListedVersion]], bool]:
+    def _list_versions(
+        self, after: str, prefix: str = ""
+    ) -> tuple[list[list[ListedVersion]], bool]:
         """Return the versions of the keys that follow a key, the oldest of each first."""
         versions: list[ListedVersion] = []
         marker: dict[str, str] = {"KeyMarker": after} if after else {}
@@ -162,14 +160,19 @@ class Source:
         return DestinationRefused(text, Outcome.FAILED)
 
     def head(self, key: str, version_id: str = "") -> SourceObject | None:
-        """Return an object's headers; None if the source has no such object."""
         try:
             answer = self._request("head_object", **_object_arguments(key, version_id))
         except _NoSuchObject:
             return None
         return self._parse_object(key, version_id, answer)
 
-    def first_part_bytes(self, listed: ListedVersion) -> int:
+    def part_sizes(self, listed: ListedVersion) -> list[int]:
+        size_bytes, first_bytes = listed.size_bytes, self._first_part_bytes(listed)
+        size_bytes_max = settings.RS3GW_OBJECT_SIZE_MAX_BYTES
+        step = fetch_part_bytes(size_bytes, listed.tag, first_bytes, size_bytes_max)
+        return [min(step, size_bytes - at) for at in range(0, size_bytes, step)] if step else []
+
+    def _first_part_bytes(self, listed: ListedVersion) -> int:
         """Return the size of an object's first part; 0 when it has no parts, or it is not known."""
         if not part_count_of(listed.tag):
             return 0
@@ -185,7 +188,6 @@ class Source:
         return source_object, self._read(answer["Body"], source_object.listed.size_bytes)
 
     def read(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
-        """Yield a range of an object; fail if the object has changed since it was listed."""
         if length == 0:
             return
         span = {"Range": f"bytes={start}-{start + length - 1}"}
@@ -196,6 +198,9 @@ class Source:
         if answer.get("ContentLength") != length:
             raise EventRefused(f"{listed.key}: its source did not return the requested range")
         yield from self._read(answer["Body"], length)
+
+    # The server verifies what it sends.
+    read_again = read_for_client = read
 
     def _read(self, body: Any, size_bytes: int) -> Iterator[bytes]:
         address, waited_seconds, left = self._connection.address, 0.0, size_bytes
@@ -284,9 +289,9 @@ class _NoSuchObject(EventRefused):
     """The source has no such key or version."""
 
 
-def connect(region: ReplicationRegion, bucket: str) -> Source:
+def connect(region: ReplicationRegion, bucket: str) -> S3Source:
     """Open a bucket at the first endpoint of a region that answers, or raise `PeerError`."""
-    return Source(endpoint_connection.connect(region, bucket), bucket)
+    return S3Source(endpoint_connection.connect(region, bucket), bucket)
 
 
 def _object_arguments(key: str, version_id: str) -> dict[str, str]:

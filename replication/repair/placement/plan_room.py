@@ -80,6 +80,13 @@ def holds_all(inputs: PlanInputs) -> bool:
     return _room_bytes(inputs) >= move_previews.total_load().size_bytes
 
 
+def spare_bytes() -> int:
+    """Return the bytes of further bodies that fit in their final form, besides clients' share."""
+    return max(
+        0, _room_bytes(body_holders.current_inputs()) - move_previews.total_load().size_bytes
+    )
+
+
 def too_full_to_begin(inputs: PlanInputs) -> list[str]:
     return change_room.too_full_to_begin(inputs.piece_plan(), _space(inputs), stored())
 

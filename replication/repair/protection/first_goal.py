@@ -63,8 +63,11 @@ def record_if_possible() -> bool:
     return False
 
 
-def record_for_new_drives() -> Goal | None:
-    """Protect a lone node without buckets at once: as its settings say, or else as MinIO would."""
+def record_for_new_drives(disks: int | None = None) -> Goal | None:
+    """Protect a lone node without buckets at once.
+
+    Its settings say how many disks may fail; or else `disks`, or else MinIO's default.
+    """
     has_others = _awaits_other_nodes() or cluster.registered_peers()
     if protection_goal.current() or has_others or Bucket.objects.exists():
         return None
@@ -72,7 +75,8 @@ def record_for_new_drives() -> Goal | None:
     if not env.is_set("RS3GW_INIT_PROTECTION_DISKS") and goal is None:
         drives = len(by_drive([disk for disk in disk_list.all_disks() if disk.is_working]))
         copies_only = settings.RS3GW_INIT_PROTECTION_COPIES_ONLY
-        goal = Goal(disks=min(drives // 2, DEFAULT_DISKS_MAX), copies_only=copies_only)
+        usual = min(drives // 2, DEFAULT_DISKS_MAX)
+        goal = Goal(disks=usual if disks is None else disks, copies_only=copies_only)
     if goal is None or not goal.disks or goal_changes.preview(goal).obstacle:
         return None
     protection_goal.store_from_settings(goal)

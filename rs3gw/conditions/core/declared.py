@@ -877,6 +877,35 @@ LIFECYCLE_READS = Condition(
     advice="Objects expire or move once they were read. RS3GW_LIFECYCLE_RUN_MAX sets the pace.",
     unit=Unit.COUNT,
 )
+FOLDER_IN_MINIO = Condition(
+    id="folder_in_minio",
+    tone="warn",
+    sentence="MinIO can erase files of {node}",
+    advice="Stop the node, move its files into `.rs3gw` on each of MinIO's drives, and change the "
+    "paths in its settings. Or delete MinIO's `.minio.sys`, if it is no longer used.",
+    unit=Unit.COUNT,
+    alerts=[Alert("Rs3gwFolderInMinio", "A folder of a node is a bucket to MinIO")],
+)
+MINIO_HAS_RUN = Condition(
+    id="minio_has_run",
+    tone="warn",
+    sentence="MinIO has run on the drives that {node} has taken over",
+    advice="Stop MinIO, and restart the node, which then copies MinIO's changes.",
+    alerts=[Alert("Rs3gwMinioHasRun", "MinIO has run after the takeover", for_seconds=_MINUTE)],
+)
+MINIO_COPY_INCOMPLETE = Condition(
+    id="minio_copy_incomplete",
+    tone="warn",
+    sentence="{node} has not copied all of MinIO's objects",
+    advice="Keep MinIO's files. Buckets > Move from MinIO names the objects and the reason.",
+    alerts=[Alert("Rs3gwMinioCopyIncomplete", "Objects on MinIO's drives are not copied")],
+)
+MINIO_FILES = Condition(
+    id="minio_files",
+    tone="info",
+    sentence="The drives of {node} still have MinIO's files",
+    advice="Buckets > Move from MinIO says when they may be deleted, and how.",
+)
 JOB_STUCK = Condition(
     id="job_stuck",
     tone="warn",

@@ -61,6 +61,20 @@ class Iam:
     external: tuple[str, ...] = ()
 
 
+@dataclass(frozen=True, slots=True)
+class Contents:
+    """What a MinIO has.
+
+    Attributes:
+        buckets: The files with the settings of each bucket, by their names in an export.
+        sizes: The bytes of each bucket that it still has; 0 if they are not to be compared.
+    """
+
+    buckets: Mapping[str, Mapping[str, bytes]]
+    sizes: Mapping[str, int]
+    iam: Iam
+
+
 def read_buckets(archive: bytes) -> dict[str, dict[str, bytes]]:
     """Return the files of each bucket by name."""
     folders = _unpack(archive, "bucket")
@@ -76,7 +90,7 @@ def read_iam(archive: bytes) -> Iam:
         # Refuse text that no database can store.
         if b"\\u0000" in json.dumps(parsed, ensure_ascii=False).encode():
             raise BadExport("IAM", "has a NUL character")
-        return _parse_iam(parsed)
+        return parse_iam(parsed)
     except SHAPE_ERRORS:
         raise BadExport("IAM", "is incomplete or has an unknown format") from None
 
@@ -100,7 +114,8 @@ def _unpack(archive: bytes, kind: str) -> dict[str, dict[str, bytes]]:
     return folders
 
 
-def _parse_iam(files: Mapping[str, Any]) -> Iam:
+def parse_iam(files: Mapping[str, Any]) -> Iam:
+    """Take the files of an export by their names without `.json`; may raise `SHAPE_ERRORS`."""
     policies = dict(files["policies"].items())
 
     def principals(kind: str) -> dict[str, Principal]:

@@ -18,6 +18,11 @@ CONFLICTS_SHOWN = 100
 _SECRET_FILE = click.Option(
     ["--secret-key-file"], type=click.File("rb"), help="Its secret key; - for standard input."
 )
+_DELETES = click.Option(
+    ["--deletes"],
+    type=click.Choice(["apply", "keep"]),
+    help="For copies that MinIO has deleted. Default: the delete guard decides.",
+)
 
 
 @procedure(
@@ -98,18 +103,19 @@ def _save_s3_region(name: str, given: Mapping[str, Any]) -> None:
         invocation.api().send("POST", "/api/regions/", body={**region, "creates_buckets": False})
 
 
-def _import_step(step: str, text: str) -> Procedure:
-    def run(bucket: str, *, wait: bool) -> None:
+def _import_step(step: str, text: str, *options: click.Option) -> Procedure:
+    def run(bucket: str, *, wait: bool, **given: str | None) -> None:
         path = f"/api/imports/{quote(bucket, safe='')}/"
+        body = {name: value for name, value in given.items() if value}
         with invocation.looking_for(bucket, listed_by="imports"):
-            job = invocation.api().send("POST", f"{path}{step}/", body={})
+            job = invocation.api().send("POST", f"{path}{step}/", body=body)
         if wait:
             job = invocation.wait(path, lambda now: now["state"] != "running" or now["advice"])
         invocation.show(job, printing.field_lines, VIEWS["imports show"])
 
     run.__doc__ = text
     waits = flag("--wait", "Wait until the import ends or is paused.")
-    return procedure(f"imports {step}", click.Argument(["bucket"]), waits)(run)
+    return procedure(f"imports {step}", click.Argument(["bucket"]), waits, *options)(run)
 
 
 @procedure(
@@ -193,7 +199,7 @@ COMMANDS = (
     _import_step("pause", "Pause an import."),
     _import_step("resume", "Resume an import."),
     _import_step("cancel", "Cancel an import."),
-    _import_step("finish", "Copy the last changes and finish."),
+    _import_step("finish", "Copy the last changes and finish.", _DELETES),
     preview_rule,
     procedure("conflicts")(list_conflicts.function),
     list_conflicts,

@@ -68,8 +68,8 @@ def delete_object(request: S3Request) -> HttpResponse:
     check = partial(_check_deletable, request, version_id, conditions)
     bucket_consistency.preflight(bucket)
     read_repair.prepare_delete(bucket, key)
-    if version_id and request.settings.lock:
-        # The version may be locked at the source of an import.
+    if is_conditional or (version_id and request.settings.lock):
+        # The version, and its lock, may still be at the source of an import.
         fetch_on_read.find_at_source(bucket, key, is_stored=True, version_id=version_id)
     deleted = object_writes.delete_object(
         bucket=bucket,
@@ -147,7 +147,7 @@ def _prepare_delete(request: S3Request, item: xml.DeleteItem) -> DeleteRequest:
         if version_id and wants_bypass(request):
             authorization.require_action(request, "s3:BypassGovernanceRetention", target)
         read_repair.prepare_delete(bucket, key)
-        if version_id and request.settings.lock:
+        if is_conditional or (version_id and request.settings.lock):
             fetch_on_read.find_at_source(bucket, key, is_stored=True, version_id=version_id)
         if is_conditional and cluster_selectors.peers():
             # It needs a claim to its key from the other members.

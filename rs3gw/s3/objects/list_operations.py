@@ -12,6 +12,7 @@ from urllib.parse import urlencode
 
 from django.http import HttpResponse
 
+from replication.regions.importing import fetch_on_read, whole_listings
 from replication.repair import read_repair
 from rs3gw.common import clock, hlc
 from rs3gw.common.units import parse_count
@@ -135,6 +136,9 @@ def list_objects(request: S3Request) -> HttpResponse:
     if request.as_of is not None:
         page = listing.list_keys(**where, as_of=request.as_of)
         lines = list(map(ListingRow.of, page.entries))
+    elif whole_listings.is_needed(bucket):
+        page = whole_listings.list_keys(**where)
+        lines = list(map(ListingRow.of, page.entries))
     elif has_metadata or has_transitions(bucket):
         # Transitions depend on tags and sizes, so whole entries are read.
         page = listing.list_keys(**where)
@@ -199,7 +203,8 @@ def list_versions(request: S3Request) -> HttpResponse:
             "InvalidArgument", "A version-id marker cannot be specified without a key marker."
         )
     read_repair.prepare_listing(bucket, query.get("prefix", ""))
-    page = listing.list_versions(
+    lister = whole_listings if whole_listings.is_needed(bucket) else listing
+    page = lister.list_versions(
         bucket=bucket,
         prefix=query.get("prefix", ""),
         delimiter=query.get("delimiter", ""),
@@ -333,6 +338,8 @@ def _with_metadata(request: S3Request, entry: Entry, element: str) -> str:
         return element
     version_id, suffix = (None, "") if entry.is_latest else (entry.version_id, "Version")
     target = authorization.Target(request.bucket, entry.key, version_id)
+    if fetch_on_read.is_at_source(entry):
+        entry = request.find_version(request.bucket, entry.key, entry.version_id) or entry
     request.remember(entry, version_id)
     headers, added = entry.headers, ""
     with suppress(S3Error):

@@ -70,6 +70,12 @@ class Handler(S3SettingHandler):
     get = staticmethod(get_notification)
     put = staticmethod(put_notification)
 
+    def write_untested(self, bucket: Bucket, document: str, *, author: str) -> None:
+        """Like `write`, for targets that may not run yet."""
+        request = self._request("PUT", bucket, document.encode(), author)
+        request.headers = {**request.headers, "x-amz-skip-destination-validation": "true"}
+        self.put(request)
+
     def parse(self, body: bytes) -> bytes:
         names = (f"unnamed-{number}" for number in count(1))
         rules = parse_notification(body, region=settings.RS3GW_REGION, new_id=names.__next__)

@@ -7,6 +7,7 @@ from pathlib import Path
 from django.conf import settings
 
 from rs3gw.common import clock, identity
+from rs3gw.common.environment import minio_drives
 from rs3gw.common.environment.systemd_node import (
     HIDDEN_FROM_SERVICES,
     is_beside_services,
@@ -122,6 +123,9 @@ def _set_up(path: str, old: Disk | None, *, allow_shared: bool | None) -> Disk:
     others = [d for d in disk_list.all_disks() if d.has_marker and (not old or d.id != old.id)]
     if any(disk.path == path for disk in others):
         raise DiskError(f"Another disk of this node belongs at {path}.")
+    if reason := minio_drives.why_unsafe(path):
+        raise DiskError(reason)
+    minio_drives.make_own_folder(Path(path))
     mount_checks.require_mounted(path, old, allow_shared=allow_shared)
     new = _claim(path, old)
 

@@ -17,7 +17,7 @@ START_SECONDS = 120
 class DriveServer(ExitStack):
     def __init__(self, folder, size_mib, program=(sys.executable, MANAGE)):
         super().__init__()
-        self.folder, self._program, self._process = Path(folder), program, None
+        self.folder, self.program, self._process = Path(folder), program, None
         self.address = f"127.0.0.1:{free_port()}"
         self.drives = [
             Disk(self.folder / f"{n}.img", self.folder / f"data{n}", size_mib) for n in (1, 2, 3, 4)
@@ -30,22 +30,26 @@ class DriveServer(ExitStack):
             drive.create()
         self.callback(self.kill)
 
-    def start(self, *words):
+    def start(self, *words, seconds=START_SECONDS):
         words = words or ("server", "--address", self.address, self.pattern)
-        command, log_file = [*map(str, self._program), *words], self.folder / "log"
+        command, log_file = [*map(str, self.program), *words], self.folder / "log"
         self._process = ServerProcess(command, env=self.env, log_file=log_file, cwd=self.folder)
-        self.wait_until_ready()
+        self.wait_until_ready(seconds)
 
-    def wait_until_ready(self):
+    def wait_until_ready(self, seconds=START_SECONDS):
         def is_ready():
             assert self._process.poll() is None, self.log
             return self._process.answers(f"http://{self.address}/minio/health/ready")
 
-        wait_until(is_ready, START_SECONDS, "the server is ready")
+        wait_until(is_ready, seconds, "the server is ready")
 
     def kill(self):
         if self._process:
             self._process.kill_all()
+
+    @property
+    def pid(self):
+        return self._process.pid
 
     @property
     def log(self):

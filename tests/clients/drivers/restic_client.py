@@ -69,6 +69,9 @@ class Restic:
     def delete(self, bucket, key):
         shown = json.loads(self._restic(bucket, "snapshots", "--json", "--path", f"/{key}"))
         self._restic(bucket, "forget", "--prune", *(each["id"] for each in shown))
+        self.check(bucket)
+
+    def check(self, bucket):
         self._restic(bucket, "check", "--read-data")
 
     def delete_bucket(self, bucket):

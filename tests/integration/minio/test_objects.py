@@ -2,16 +2,25 @@
 
 import json
 from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 
 import pytest
 from botocore.exceptions import ClientError
 from django.test import RequestFactory
 
+from replication.bodies.core.schemes import Goal
+from replication.jobs import turns
+from replication.log.errors import ControlError
+from replication.models import ReplicationRegion
 from replication.regions.connections.region_writes import S3Options, save_s3_region
-from replication.regions.importing import minio_admin_api, source_bucket
+from replication.regions.importing import fetch_on_read, import_jobs, minio_admin_api, source_bucket
+from replication.regions.importing.core.import_plan import Deletes
+from replication.repair.placement import plan_room
+from replication.repair.protection import goal_progress, protection_goal
 from rs3gw.common import clock
 from rs3gw.s3.lifecycle.expiry_run import Checkpoint, LifecycleScan
 from rs3gw.s3.views import endpoint
+from tests.command_lines import call_rs3gw
 from tests.minio_server import history
 
 LATER = datetime.now(UTC).replace(microsecond=0) + timedelta(days=9)
@@ -214,6 +223,68 @@ def test_imported_objects_are_kept_if_deleted_in_minio_before_import_ends(move):
 
     assert move.finish().causes == {"deleted at the source": 1}
     assert move.read("only") == b"old"
+
+
+@pytest.mark.parametrize(("deletes", "left"), [(Deletes.KEEP, 10), (Deletes.APPLY, 3)])
+def test_many_deletes_in_minio_wait_for_a_decision(move, deletes, left):
+    def keys():
+        return move.new.list_objects_v2(Bucket=move.bucket)["KeyCount"]
+
+    move.mc(f"mb {move.path}")
+    for number in range(10):
+        move.put(str(number))
+    move.start(), move.copy()
+    for number in range(7):
+        move.old.delete_object(**move.at(str(number)))
+
+    import_jobs.finish(import_jobs.find(move.bucket), author="")
+    job = move.copy()
+
+    fetch_on_read.forget()
+    assert (job.state, keys(), move.read("0")) == ("running", 10, b"old")
+    with pytest.raises(ControlError, match=r"7 copied versions are gone.*--deletes keep"):
+        import_jobs.finish(job, author="")
+    call_rs3gw("imports", "finish", move.bucket, "--deletes", deletes.value)
+    assert (move.copy().state, keys()) == ("done", left)
+
+
+def test_import_ends_only_when_its_objects_are_protected(move, monkeypatch):
+    progress = SimpleNamespace(is_done=False, mark="", obstacles=[])
+    monkeypatch.setattr(protection_goal, "current", lambda: Goal(disks=0))
+    monkeypatch.setattr(goal_progress, "current", lambda _: progress)
+    move.mc(f"mb {move.path}")
+    move.put("a"), move.start()
+
+    import_jobs.finish(import_jobs.find(move.bucket), author="")
+
+    assert (move.copy().phase, move.copy().percent) == ("protect", 99)
+    progress.is_done = True
+    assert move.copy().percent == 100
+
+
+def test_import_compares_sizes_and_leaves_room_to_clients(move, monkeypatch):
+    room = [5000]
+    monkeypatch.setattr(plan_room, "spare_bytes", lambda: room[0])
+    move.mc(f"mb {move.path}")
+    move.put("a", bytes(3000)), move.put("b", bytes(3000))
+
+    item = move.start(is_dry_run=True)[f"bucket {move.bucket}"]
+
+    assert item.result == "skipped" and "5.9 KiB" in item.notes[0] and "4.9 KiB" in item.notes[0]
+    room[0] = 6000
+    move.start()
+    room[0], job = 4000, import_jobs.find(move.bucket)
+    turns.run_time_slice(job)
+    assert "waits for room" in job.last_error
+    assert move.new.list_objects_v2(Bucket=move.bucket)["KeyCount"] == 1
+    assert move.finish().percent == 100
+
+
+def test_connection_to_minio_is_removed_after_the_move(move):
+    move.mc(f"mb {move.path}")
+    move.start(), move.finish()
+    call_rs3gw("regions", "remove", "minio")
+    assert not ReplicationRegion.objects.exists()
 
 
 def test_lifecycle_waits_for_import_and_uses_original_dates(move):

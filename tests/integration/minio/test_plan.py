@@ -21,7 +21,7 @@ from rs3gw.storage import selectors
 from tests.command_lines import call_rs3gw
 from tests.crash.client import SECRET_KEY
 from tests.integration.s3.in_process import client_of_views
-from tests.minio_server import HOOK_TOKEN
+from tests.minio_server import HOOK_TOKEN, MinioServer
 
 PAGE = "/admin/move-from-minio/"
 EVERYTHING = '{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}'
@@ -254,3 +254,11 @@ def test_command_prints_each_item_with_its_notes(move, minio, tmp_path):
     assert re.search(
         rf"new +bucket +{move.bucket}\n.*! MinIO's root key.*Dry run", said.getvalue(), re.DOTALL
     )
+
+
+def test_dry_run_compares_the_protection(move):
+    with MinioServer(4) as minio:
+        minio.s3.create_bucket(Bucket=move.bucket)
+        move.minio = minio
+        notes = move.start(is_dry_run=True)["account minio"].notes
+    assert "2 of MinIO's drives may fail, but none" in notes[0]

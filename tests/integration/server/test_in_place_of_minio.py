@@ -7,10 +7,14 @@ from unittest import mock
 import pytest
 
 from rs3gw.common import identity
+from rs3gw.common.environment import cpu_cores, minio_drives
 from rs3gw.common.errors import SettingError
+from rs3gw.console.minio_findings import minio_findings
 from rs3gw.s3.models import AccessKey
 from rs3gw.server import command_start, first_start, minio_command, minio_root_key
 from rs3gw.storage.core.disk_states import MARKER_NAME
+from rs3gw.storage.disks import disk_changes
+from rs3gw.storage.errors import DiskError
 
 
 @pytest.fixture(autouse=True)
@@ -59,7 +63,7 @@ def test_unusable_password_leaves_the_node_new(new_node, variables, tmp_path, mo
     variables["MINIO_ROOT_PASSWORD"] = "short"
     with pytest.raises(SettingError, match=r"MINIO_ROOT_PASSWORD.*8 to"):
         first_start.prepare()
-    monkeypatch.setattr(minio_root_key, "SECRETS", tmp_path)
+    monkeypatch.setattr(minio_drives, "SECRETS", tmp_path)
     (tmp_path / "password").write_text("from a file\n")
     variables["MINIO_ROOT_PASSWORD_FILE"] = "password"
     assert first_start.prepare().secret_key == "from a file"
@@ -113,6 +117,42 @@ def test_index_moves_only_if_other_drives_have_it(variables, tmp_path, capsys):
     assert variables["RS3GW_BODY_DIRS"].split(",") == list(map(str, drives))
 
 
+def test_node_keeps_to_a_hidden_folder_on_minios_drives(variables, tmp_path, capsys):
+    first, second = tmp_path / "d1", tmp_path / "d2"
+    first.mkdir(), (second / ".minio.sys").mkdir(parents=True), (second / "photos").mkdir()
+    variables["MINIO_KMS_SECRET_KEY"] = "key:abc"
+
+    minio_command.translate(["server", f"{tmp_path}/d{{1...2}}"])
+
+    assert variables["RS3GW_MINIO_DRIVES"] == f"{first},{second}"
+    assert variables["RS3GW_DATA_DIR"] == f"{second}/.rs3gw"
+    assert "RS3GW_INIT_BUCKETS" not in variables and "no effect" not in capsys.readouterr().err
+    (second / ".minio.sys").rmdir(), (second / ".rs3gw/identity.json").touch()
+    minio_command.translate(["server", f"{tmp_path}/d{{1...2}}"])
+    assert variables["RS3GW_DATA_DIR"] == f"{second}/.rs3gw"
+    assert variables["RS3GW_BODY_DIRS"] == f"{first}/.rs3gw,{second}/.rs3gw"
+
+
+def test_folder_that_minio_shows_as_a_bucket_is_refused_or_reported(new_node, settings, tmp_path):
+    (tmp_path / ".minio.sys").mkdir()
+    settings.RS3GW_BODY_DIRS = [str(tmp_path / "rs3gw")]
+    for make in (first_start.prepare, lambda: disk_changes.add(str(tmp_path / "more"))):
+        with pytest.raises(DiskError, match=rf"Use {tmp_path}/\.rs3gw"):
+            make()
+    identity.ensure()
+    first_start.check()
+    assert [finding.id for finding in minio_findings()] == ["folder_in_minio"]
+
+
+@pytest.mark.parametrize(("cores", "given", "count"), [(16, "", "4"), (2, "", "2"), (16, "9", "9")])
+def test_few_web_processes_start_by_default(variables, tmp_path, monkeypatch, cores, given, count):
+    monkeypatch.setattr(cpu_cores, "default_web_processes", lambda **_: cores)
+    variables.pop("RS3GW_WEB_PROCESSES", None)
+    variables.update({"RS3GW_WEB_PROCESSES": given} if given else {})
+    minio_command.translate(["server", str(tmp_path)])
+    assert variables["RS3GW_WEB_PROCESSES"] == count
+
+
 def test_parity_of_minio_is_the_first_protection(variables, tmp_path):
     variables["MINIO_STORAGE_CLASS_STANDARD"] = "EC:1"
     minio_command.translate(["server", f"{tmp_path}/d{{1...4}}"])
@@ -123,8 +163,6 @@ def test_parity_of_minio_is_the_first_protection(variables, tmp_path):
     ("words", "advice"),
     [
         ("", "Name a folder"),
-        ("old", "holds MinIO's data"),
-        ("new old", "holds MinIO's data"),
         ("disk{4...1}", "one by one"),
         ("disk{1...999999999}", "at most 256"),
         ("http://minio{1...4}/data", "nodes join"),
@@ -133,7 +171,6 @@ def test_parity_of_minio_is_the_first_protection(variables, tmp_path):
     ],
 )
 def test_what_cannot_work_is_refused_with_advice(tmp_path, monkeypatch, words, advice):
-    (tmp_path / "old" / ".minio.sys").mkdir(parents=True)
     monkeypatch.chdir(tmp_path)
     with pytest.raises(SystemExit, match=advice):
         command_start.run_on_machine(["server", *words.split()])

@@ -3,6 +3,7 @@
 import random
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from hashlib import sha256
 
 import pytest
 
@@ -44,7 +45,7 @@ class Application:
     def check(self, s3):
         found = history(s3, self.bucket, self.prefix)["Versions"]
         current = {row["Key"]: row["body"] for row in found if row["is"]}
-        assert current == {key: hash(data) for key, data in self.objects.items()}
+        assert current == {key: sha256(data).hexdigest() for key, data in self.objects.items()}
         if self.bucket == "left-versions":
             written = [one for _, some in sorted(self.version_ids.items()) for one in some]
             assert [row["VersionId"] for row in found] == written

@@ -30,7 +30,7 @@ from replication.log.sending import lanes, operator_actions
 from replication.models import CopyJob, Delivery, Lane, PeerLink
 from replication.regions import tasks as region_tasks
 from replication.regions.connections import region_writes
-from replication.regions.importing.source_bucket import Source
+from replication.regions.importing.source_bucket import S3Source
 from rs3gw.backup import services as backups
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.common import clock, identity, process_state
@@ -274,7 +274,7 @@ class Network:
         """Replace `replication.regions.importing.source_bucket.connect`."""
         if self.is_cut:
             raise PeerUnreachable("The link is cut.")
-        return Source(
+        return S3Source(
             SimpleNamespace(region=PROVIDER, address=PROVIDER, client=_Provider()), bucket
         )
 

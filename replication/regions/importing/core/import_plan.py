@@ -23,6 +23,8 @@ PART_BYTES_MIN = 5 * 2**20
 PARTS_MAX = 10_000
 # Larger objects are fetched in parts, so that they continue after an interruption.
 WHOLE_BYTES_MAX = 64 * 2**20
+# So many copies may follow their source's deletes, however small the bucket is.
+DELETES_ALWAYS_ALLOWED = 5
 VERSION_ID = re.compile(r"[A-Za-z0-9._-]{1,64}")
 _TAG = re.compile(r"[0-9a-f]{32}(?:-([1-9]\d{0,4}))?")
 _HEADER_NAME = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]{1,256}")
@@ -34,6 +36,15 @@ class Phase(StrEnum):
     COPY = "copy"
     READY = "ready"
     LAST = "last"
+    PROTECT = "protect"
+
+
+class Deletes(StrEnum):
+    """What an exact import does with copies that its source has deleted."""
+
+    GUARDED = "guarded"
+    APPLY = "apply"
+    KEEP = "keep"
 
 
 class Step(StrEnum):
@@ -59,6 +70,10 @@ class Options:
         reads_through: Whether a key that has not arrived is fetched when a client asks for it.
         bytes_per_second: Most bytes a second that the job fetches; 0 is no limit.
         is_finishing: Whether the last differences are copied and the import ends.
+        deletes: One of `Deletes`.
+        is_from_drives: Whether the source is a bucket on the drives of a stopped MinIO.
+        scanned_ms: When these drives were listed.
+        since_ms: An earlier import has brought their versions up to this date.
     """
 
     source: str
@@ -67,6 +82,10 @@ class Options:
     reads_through: bool = True
     bytes_per_second: int = 0
     is_finishing: bool = False
+    deletes: str = Deletes.GUARDED.value
+    is_from_drives: bool = False
+    scanned_ms: int = 0
+    since_ms: int = 0
 
     def to_json(self) -> dict[str, object]:
         return asdict(self)
@@ -140,6 +159,11 @@ def missing_versions(
     if held is not None and not held.mark:
         return (Step.DELETED_HERE if held.is_deleted else Step.WRITTEN_HERE), ()
     return Step.FETCH, rest
+
+
+def are_too_many_deletes(deleted: int, remaining: int, percent_max: float) -> bool:
+    """Return whether a source has lost so much that somebody may have emptied it too early."""
+    return deleted > max(DELETES_ALWAYS_ALLOWED, (deleted + remaining) * percent_max / 100)
 
 
 def check_page(page: Sequence[ListedVersion], after: str) -> None:
@@ -233,6 +257,7 @@ class SourceObject:
         has_md5: Whether its entity tag can be the MD5 of its bytes: not if the key of a key service
             encrypts them.
         lock: Its retention and legal hold, as in `ObjectHeaders`.
+        part_sizes: Of a multipart object, if its source tells them.
     """
 
     listed: ListedVersion
@@ -242,3 +267,4 @@ class SourceObject:
     # None without SSE-KMS.
     key_name: str | None = None
     lock: Mapping[str, str] = field(default_factory=dict)
+    part_sizes: Sequence[int] = ()

@@ -64,6 +64,39 @@ def is_missing(listed: ListedVersion, local: Mapping[str, Entry]) -> bool:
     return age > 0 or (age == 0 and entry.headers.imported["etag"] != listed.mark["etag"])
 
 
+def merged_versions(
+    listed: Sequence[ListedVersion], entries: Sequence[Entry], *, keeps_deleted: bool
+) -> list[Entry | ListedVersion]:
+    """Return the versions that a key has once it is imported, the oldest first."""
+    local = entries_by_version_id(entries)
+    places = {one.version_id: place for place, one in enumerate(listed)}
+    missing = {one.version_id: one for one in listed if is_missing(one, local)}
+    here = [
+        entry
+        for entry in ordered_live_versions(entries)
+        if entry.version_id not in missing
+        and (keeps_deleted or not is_imported(entry) or entry.version_id in places)
+    ]
+
+    def order(one: Entry | ListedVersion) -> tuple[bool, int, int]:
+        if isinstance(one, ListedVersion):
+            return False, one.modified_ms, places[one.version_id]
+        if not is_imported(one):
+            return True, 0, 0
+        return False, round(one.last_modified.timestamp() * 1000), places.get(one.version_id, -1)
+
+    return sorted([*here, *missing.values()], key=order)
+
+
+def has_newer_unversioned(listed: Iterable[ListedVersion], entries: Iterable[Entry]) -> bool:
+    """Return whether a client's write here hides a later one at the source for good."""
+    ours = entries_by_version_id(entries).get(NULL_VERSION)
+    if ours is None or is_imported(ours):
+        return False
+    written_ms = ours.last_modified.timestamp() * 1000
+    return any(one.version_id == NULL_VERSION and one.modified_ms > written_ms for one in listed)
+
+
 def deleted_at_source(listed: Iterable[ListedVersion], entries: Iterable[Entry]) -> list[Entry]:
     """Return the imported versions that the source no longer lists."""
     listed_ids = {one.version_id for one in listed}

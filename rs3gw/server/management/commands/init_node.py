@@ -11,7 +11,7 @@ class Command(ReportCommand):
     help = "Create a new node's identity, first admin user and first access key."
 
     def handle(self, *args: Any, **options: Any) -> None:
-        node = first_start.prepare()
+        node = first_start.prepare(self.progress)
         lines = [f"node        {node.node_id}"]
         if node.admin_user:
             lines.append(f"admin user  {node.admin_user}")
@@ -22,4 +22,5 @@ class Command(ReportCommand):
             lines.append(f"secret key  {node.secret_key}   (shown this once)")
         if node.keys_of_region:
             lines.append(node.keys_of_region)
-        self.show(asdict(node), lines)
+        if options["verbosity"]:
+            self.show(asdict(node), lines)

@@ -68,8 +68,8 @@ class Command(NodeCommand):
             server = web_process.open_ports(certificate)
             # Only now: if the ports are taken, this node may be running already.
             data_location.take_in_use_lock()
-            if is_on_drives:
-                _run_in_child(partial(drives_alone.protect_new_node, self._print))
+            if is_on_drives or settings.RS3GW_MINIO_DRIVES:
+                _run_in_child(partial(drives_alone.prepare_drives, self._print))
             _run_in_child(_join)
         except (Rs3gwError, OSError) as error:
             raise CommandError(str(error)) from error
@@ -105,7 +105,7 @@ class Command(NodeCommand):
         first_start.check(has_tables=may_create)
 
     def _create(self) -> None:
-        made = first_start.prepare()
+        made = first_start.prepare(self._print)
         if made.admin_password:
             scheme = "https" if settings.RS3GW_TLS_CERT else "http"
             self.stdout.write(f"admin {scheme}://{settings.RS3GW_BIND_ADDR}/admin/")

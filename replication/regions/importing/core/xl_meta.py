@@ -1,0 +1,183 @@
+"""Parses `xl.meta`, the file in which one drive has the versions of one key."""
+
+from dataclasses import dataclass
+from typing import Annotated, NamedTuple
+
+import msgspec
+from msgspec import Meta, Struct, field
+
+from rs3gw.storage.core.checksums import crt
+from rs3gw.storage.core.objects import NULL_VERSION
+
+FILE_NAME = "xl.meta"
+# The key `a` is in the folder `a`, and the key `a/` in `a__XLDIR__`.
+FOLDER_SUFFIX = "__XLDIR__"
+# The signature, and the length of the index.
+START_BYTES = 13
+_SIGNATURE, _FORMAT = b"XL2 ", b"\1\0\3\0"
+_OLDER_FORMATS = (b"1   ", b"\1\0\0\0", b"\1\0\1\0", b"\1\0\2\0")
+_INDEX_BYTES_MAX = 64 * 2**20
+_CHECKSUM_BYTES = 5
+_FORMAT_NUMBER_MAX = 3
+# MessagePack: how many bytes follow these first bytes of a number.
+_NUMBER_WIDTHS = {0xCC: 1, 0xCD: 2, 0xCE: 4, 0xCF: 8, 0xD0: 1, 0xD1: 2, 0xD2: 4, 0xD3: 8}
+_ARRAY_32 = b"\xdd"
+
+_Id = Annotated[bytes, Meta(min_length=16, max_length=16)]
+_Size = Annotated[int, Meta(ge=0, le=2**50)]
+_Shards = Annotated[int, Meta(ge=0, le=32)]
+
+
+class BadFormat(ValueError):
+    """A file is damaged, or has a format that is not known."""
+
+
+class OlderFormat(BadFormat):
+    """A release before 2022 has written it."""
+
+
+class StoredObject(Struct, frozen=True):
+    """One drive's record of an object. Its shards have the number `shard`, counted from 1."""
+
+    data_dir: _Id = field(name="DDir")
+    data_shards: Annotated[int, Meta(ge=1, le=32)] = field(name="EcM")
+    parity_shards: _Shards = field(name="EcN")
+    block_bytes: Annotated[int, Meta(ge=1, le=2**26)] = field(name="EcBSize")
+    shard: _Shards = field(name="EcIndex")
+    stored_bytes: _Size = field(name="Size")
+    part_numbers: list[Annotated[int, Meta(ge=0, le=2**31)]] | None = field(name="PartNums")
+    part_sizes: list[_Size] | None = field(name="PartSizes")
+    internal: dict[str, bytes] | None = field(name="MetaSys", default=None)
+    headers: dict[str, str] | None = field(name="MetaUsr", default=None)
+
+    @property
+    def parts(self) -> list[tuple[int, int]]:
+        """The number and the stored size of each part."""
+        return list(zip(self.part_numbers or (), self.part_sizes or (), strict=False))
+
+
+class _Marker(Struct, frozen=True):
+    internal: dict[str, bytes] | None = field(name="MetaSys", default=None)
+
+
+class _Details(Struct, frozen=True):
+    stored: StoredObject | None = field(name="V2Obj", default=None)
+    marker: _Marker | None = field(name="DelObj", default=None)
+    older: msgspec.Raw = field(name="V1Obj", default=msgspec.Raw())
+
+
+class _Header(Struct, array_like=True, frozen=True):
+    id: _Id
+    # Dates up to the year 2262.
+    modified_ns: Annotated[int, Meta(ge=0)]
+
+
+class Record(NamedTuple):
+    """A version whose details are not decoded yet. Drives that agree have the same `header`."""
+
+    header: bytes
+    details: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class Version:
+    """A version of a key.
+
+    Attributes:
+        stored: None for a delete marker.
+        internal: MinIO's own attributes, by their names in lower case without the usual prefix.
+    """
+
+    version_id: str
+    modified_ns: int
+    stored: StoredObject | None
+    internal: dict[str, bytes]
+
+    @property
+    def is_deleted(self) -> bool:
+        """Whether it is kept only until its replica, or its data in a tier, is deleted too."""
+        return "free-version" in self.internal or bool(self.internal.get("purgestatus"))
+
+
+_decode_byte_strings = msgspec.msgpack.Decoder(list[bytes]).decode
+_decode_header = msgspec.msgpack.Decoder(_Header).decode
+_decode_details = msgspec.msgpack.Decoder(_Details).decode
+_decode_inline = msgspec.msgpack.Decoder(dict[str, bytes]).decode
+
+
+def key_of(folder: str) -> str:
+    return folder.removesuffix(FOLDER_SUFFIX) + "/" if folder.endswith(FOLDER_SUFFIX) else folder
+
+
+def folder_of(key: str) -> str:
+    return key[:-1] + FOLDER_SUFFIX if key.endswith("/") else key
+
+
+def id_text(raw: bytes) -> str:
+    """Like `str(UUID(bytes=raw))`, but faster."""
+    digits = raw.hex()
+    return f"{digits[:8]}-{digits[8:12]}-{digits[12:16]}-{digits[16:20]}-{digits[20:]}"
+
+
+def index_end(start: bytes) -> int:
+    """Return how much of a file `parse_records` needs, given its first `START_BYTES`."""
+    if start[:4] == _SIGNATURE and start[4:8] in _OLDER_FORMATS:
+        raise OlderFormat
+    length = int.from_bytes(start[9:START_BYTES])
+    if start[:9] != _SIGNATURE + _FORMAT + b"\xc6" or length > _INDEX_BYTES_MAX:
+        raise BadFormat("it is no xl.meta of format 1.3")
+    return START_BYTES + length + _CHECKSUM_BYTES
+
+
+def parse_records(data: bytes) -> list[Record]:
+    """Return the versions in a file, the newest first, or raise `BadFormat`."""
+    end = index_end(data)
+    index = data[START_BYTES : end - _CHECKSUM_BYTES]
+    if data[end - _CHECKSUM_BYTES : end] != b"\xce" + crt().XXHash.compute_xxhash64(index)[4:]:
+        raise BadFormat("its checksum is wrong")
+    if len(index) < 3 or max(index[:2]) > _FORMAT_NUMBER_MAX:
+        raise BadFormat("its versions have a newer format")
+    width = _NUMBER_WIDTHS.get(index[2], 0)
+    count = int.from_bytes(index[3 : 3 + width]) if width else index[2]
+    if count > len(index):
+        raise BadFormat("it lacks versions")
+    try:
+        strings = _decode_byte_strings(_ARRAY_32 + (2 * count).to_bytes(4) + index[3 + width :])
+    except msgspec.DecodeError as error:
+        raise BadFormat(str(error)) from None
+    return list(map(Record, strings[::2], strings[1::2]))
+
+
+def identify(header: bytes) -> tuple[str, int]:
+    """Return the version id and the date of a record, or raise `BadFormat`."""
+    try:
+        found = _decode_header(header)
+    except msgspec.DecodeError as error:
+        raise BadFormat(str(error)) from None
+    return (id_text(found.id) if any(found.id) else NULL_VERSION), found.modified_ns
+
+
+def parse_version(record: Record) -> Version:
+    """Decode a record, or raise `BadFormat`."""
+    try:
+        details = _decode_details(record.details)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise BadFormat(str(error)) from None
+    stored, found = details.stored, details.stored or details.marker
+    if found is None:
+        raise OlderFormat if details.older else BadFormat("a version has an unknown kind")
+    if stored and sum(size for _, size in stored.parts) != stored.stored_bytes:
+        raise BadFormat("the parts of a version do not add up to its size")
+    internal = {
+        name.lower().removeprefix("x-minio-internal-"): value
+        for name, value in (found.internal or {}).items()
+    }
+    return Version(*identify(record.header), stored, internal)
+
+
+def inline_shards(data: bytes) -> dict[str, bytes]:
+    """Return the shards that follow the index of a whole file, by version id; {} if damaged."""
+    try:
+        return _decode_inline(data[index_end(data) + 1 :])
+    except (msgspec.DecodeError, ValueError):
+        return {}

@@ -1,0 +1,6 @@
+"""Reads the drives of a stopped MinIO, as a source of imports. Nothing here writes to its files.
+
+`volume` finds the drives and the versions of a key, and `version_reads` their bytes. `scan` lists
+all versions in `minio_catalog`, from which `drive_source` answers an import. `traces` notices that
+MinIO has run. `docs/internals/minio-drives.md` describes the files.
+"""

@@ -1,0 +1,1 @@
+"""The formats on MinIO's drives."""

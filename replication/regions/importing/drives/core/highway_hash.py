@@ -1,0 +1,82 @@
+"""HighwayHash-256 with MinIO's key: the checksum before each block of a shard.
+
+It manages only a few megabytes a second, so it decides only where nothing faster can.
+"""
+
+import struct
+from collections.abc import Sequence
+
+DIGEST_BYTES = 32
+_PACKET = struct.Struct("<4Q")
+_KEY = bytes.fromhex("4be734fa8e238acd263e83e6bb968552040f935da39f441497e09d1322de36a0")
+_MUL0 = (0xDBE6D5D5FE4CCE2F, 0xA4093822299F31D0, 0x13198A2E03707344, 0x243F6A8885A308D3)
+_MUL1 = (0x3BD39E10CB0EF593, 0xC0ACF169B5F18A8C, 0xBE5466CF34E90C6C, 0x452821E638D01377)
+_ZIPPER = (3, 12, 2, 5, 14, 1, 15, 0, 11, 4, 10, 13, 9, 6, 8, 7)
+_SHUFFLE = bytes(half + place for half in (0, 16) for place in _ZIPPER)
+_TABLE_PADDING = bytes(256 - _PACKET.size)
+_FINAL_ROUNDS = 10
+_32_BITS, _64_BITS, _126_BITS, _128_BITS = ((1 << bits) - 1 for bits in (32, 64, 126, 128))
+_LANES = range(4)
+
+
+class _State:
+    def __init__(self) -> None:
+        key = _PACKET.unpack(_KEY)
+        self.mul0, self.mul1 = list(_MUL0), list(_MUL1)
+        self.v0 = [_MUL0[n] ^ key[n] for n in _LANES]
+        self.v1 = [_MUL1[n] ^ _swap_halves(key[n]) for n in _LANES]
+
+    def update(self, packet: Sequence[int]) -> None:
+        v0, v1, mul0, mul1 = self.v0, self.v1, self.mul0, self.mul1
+        for n in _LANES:
+            v1[n] = one = (v1[n] + mul0[n] + packet[n]) & _64_BITS
+            mul0[n] ^= (one & _32_BITS) * (v0[n] >> 32)
+            v0[n] = zero = (v0[n] + mul1[n]) & _64_BITS
+            mul1[n] ^= (zero & _32_BITS) * (one >> 32)
+        for target, source in ((v0, v1), (v1, v0)):
+            # With the lanes as its table, `translate` picks their bytes in the order of `_SHUFFLE`.
+            shuffled = _PACKET.unpack(_SHUFFLE.translate(_PACKET.pack(*source) + _TABLE_PADDING))
+            for n in _LANES:
+                target[n] = (target[n] + shuffled[n]) & _64_BITS
+
+    def update_with_rest(self, rest: bytes) -> None:
+        size, whole = len(rest), len(rest) & ~3
+        self.v0 = [(lane + (size << 32) + size) & _64_BITS for lane in self.v0]
+        self.v1 = [_rotate(lane >> 32, size) << 32 | _rotate(lane, size) for lane in self.v1]
+        packet = bytearray(rest[:whole].ljust(_PACKET.size, b"\0"))
+        if size >= 16:
+            packet[28:] = rest[-4:]
+        elif odd := rest[whole:]:
+            packet[16:19] = odd[0], odd[len(odd) // 2], odd[-1]
+        self.update(_PACKET.unpack(packet))
+
+    def finish(self) -> bytes:
+        for _ in range(_FINAL_ROUNDS):
+            self.update([_swap_halves(self.v0[n]) for n in (2, 3, 0, 1)])
+        return self._reduce(0) + self._reduce(2)
+
+    def _reduce(self, first: int) -> bytes:
+        low, high = (
+            sum(((v[first + n] + mul[first + n]) & _64_BITS) << 64 * n for n in (0, 1))
+            for v, mul in ((self.v0, self.mul0), (self.v1, self.mul1))
+        )
+        high &= _126_BITS
+        return ((low ^ high << 1 ^ high << 2) & _128_BITS).to_bytes(16, "little")
+
+
+def digest(data: bytes) -> bytes:
+    state, whole = _State(), len(data) - len(data) % _PACKET.size
+    for packet in _PACKET.iter_unpack(data[:whole]):
+        state.update(packet)
+    if rest := data[whole:]:
+        state.update_with_rest(rest)
+    return state.finish()
+
+
+def _swap_halves(lane: int) -> int:
+    return (lane >> 32 | lane << 32) & _64_BITS
+
+
+def _rotate(half: int, bits: int) -> int:
+    half &= _32_BITS
+    return (half << bits | half >> (32 - bits)) & _32_BITS

@@ -1,0 +1,171 @@
+"""The list of all versions on MinIO's drives: an SQLite file in the data directory.
+
+With it, listings are whole before the objects are copied. It is only a cache: if it is lost, the
+next start scans the drives again.
+"""
+
+import sqlite3
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import dataclass, field
+from itertools import groupby
+from pathlib import Path
+
+import msgspec
+from django.conf import settings
+
+from replication.regions.importing.core.import_plan import ListedVersion
+from replication.regions.importing.drives.core.stored_objects import Obstacle
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.storage.core.pieces import CODED_BYTES_MIN
+
+FILE_NAME = "minio-catalog.sqlite3"
+SCHEMA = """
+CREATE TABLE versions (
+    bucket TEXT, key TEXT, version_id TEXT, modified_ns INTEGER, place INTEGER, is_delete INTEGER,
+    tag TEXT, size_bytes INTEGER, obstacle TEXT, PRIMARY KEY (bucket, key, version_id)
+) WITHOUT ROWID;
+CREATE TABLE remarks (kind TEXT, bucket TEXT, key TEXT, PRIMARY KEY (kind, bucket, key)) WITHOUT ROWID;
+CREATE TABLE unread_folders (drive_set INTEGER, bucket TEXT, folder BLOB);
+CREATE TABLE state (json BLOB);
+"""  # noqa: E501
+# Kinds of remarks.
+LEFTOVER, OTHER_FILE = "leftover", "other file"
+NAMED_MAX = 10
+# What a file takes at least.
+BLOCK_BYTES = 4096
+_OF_KEYS = (
+    "SELECT key, tag, size_bytes, version_id, is_delete, modified_ns FROM versions "
+    "WHERE bucket = ?1 AND key >= ?2 AND key <= (SELECT MAX(key) FROM "
+    "(SELECT DISTINCT key FROM versions WHERE bucket = ?1 AND key >= ?2 ORDER BY key LIMIT ?3)) "
+    "ORDER BY key, modified_ns, place"
+)
+_SIZES = (
+    "SELECT COUNT(*), TOTAL(size_bytes) FILTER (WHERE size_bytes <= ?1), "
+    "TOTAL(size_bytes + ?3) FILTER (WHERE size_bytes > ?1 AND size_bytes < ?2), "
+    "TOTAL(size_bytes) FILTER (WHERE size_bytes > ?1 AND size_bytes >= ?2) FROM versions"
+)
+
+
+class NoCatalog(Rs3gwError):
+    code = "ServiceUnavailable"
+    retryable = True
+    default_message = (
+        "This node has no list of MinIO's objects. Start it on MinIO's drives, or cancel the "
+        "import to give up what has not been copied."
+    )
+
+
+@dataclass(slots=True, kw_only=True)
+class State:
+    """What a catalog knows besides the versions.
+
+    Attributes:
+        traces: MinIO's, when the scan began.
+        buckets: The folders that are buckets to MinIO; with a report, those that are to be here.
+        report: Of the import of buckets and users, as JSON; "" until that is complete.
+        parity: How many drives could fail under MinIO.
+        unused_folders: What may be deleted on each drive once all is copied.
+    """
+
+    traces: dict[str, int]
+    scanned_ms: int
+    buckets: list[str] = field(default_factory=list)
+    report: str = ""
+    parity: int = 0
+    unused_folders: list[str] = field(default_factory=list)
+
+
+@dataclass(frozen=True, slots=True)
+class Named:
+    """How many keys there are of a kind, and the first of them."""
+
+    count: int
+    names: list[str]
+
+    def __str__(self) -> str:
+        more = f", and {self.count - len(self.names):,} more" * (self.count > len(self.names))
+        return ", ".join(name if name.isprintable() else ascii(name) for name in self.names) + more
+
+
+def path() -> Path:
+    return Path(settings.RS3GW_DATA_DIR, FILE_NAME)
+
+
+@contextmanager
+def _opened(mode: str = "ro") -> Iterator[sqlite3.Connection]:
+    try:
+        with closing(sqlite3.connect(f"{path().as_uri()}?mode={mode}", uri=True)) as database:
+            yield database
+    except sqlite3.Error:
+        raise NoCatalog from None
+
+
+def read_state(database: sqlite3.Connection) -> State:
+    [(text,)] = database.execute("SELECT json FROM state")
+    return msgspec.json.decode(text, type=State)
+
+
+def write_state(database: sqlite3.Connection, state: State) -> None:
+    database.execute("DELETE FROM state")
+    database.execute("INSERT INTO state VALUES (?)", [msgspec.json.encode(state)])
+
+
+def state() -> State | None:
+    """Return None if there is no catalog, or it is damaged."""
+    try:
+        with _opened() as database:
+            return read_state(database)
+    except (NoCatalog, ValueError, msgspec.DecodeError):
+        return None
+
+
+def save_state(new: State) -> None:
+    with _opened("rw") as database, database:
+        write_state(database, new)
+
+
+def keys_from(bucket: str, first: str, count: int) -> list[list[ListedVersion]]:
+    """Return the versions of some keys from `first` on, the oldest of each first."""
+    with _opened() as database:
+        rows = database.execute(_OF_KEYS, (bucket, first, count)).fetchall()
+    listed = (
+        ListedVersion(
+            key=key,
+            tag=tag,
+            size_bytes=size_bytes,
+            version_id=version_id,
+            is_delete=bool(is_delete),
+            modified_ms=modified_ns // 1_000_000,
+        )
+        for key, tag, size_bytes, version_id, is_delete, modified_ns in rows
+    )
+    return [list(versions) for _, versions in groupby(listed, key=lambda one: one.key)]
+
+
+def sizes() -> tuple[int, ...]:
+    """Return the number of versions, and the bytes of the inline, the small and the large ones."""
+    limits = (settings.RS3GW_INLINE_BODY_MAX_BYTES, CODED_BYTES_MIN, BLOCK_BYTES)
+    with _opened() as database:
+        return tuple(map(int, database.execute(_SIZES, limits).fetchone()))
+
+
+def with_obstacle(obstacle: Obstacle) -> Named:
+    return _named("SELECT DISTINCT bucket, key FROM versions WHERE obstacle = ?", obstacle.name)
+
+
+def with_remark(kind: str) -> Named:
+    return _named("SELECT bucket, key FROM remarks WHERE kind = ?", kind)
+
+
+def buckets_with_remark(kind: str) -> set[str]:
+    with _opened() as database:
+        rows = database.execute("SELECT DISTINCT bucket FROM remarks WHERE kind = ?", [kind])
+        return {bucket for (bucket,) in rows}
+
+
+def _named(query: str, value: str) -> Named:
+    with _opened() as database:
+        [(count,)] = database.execute(f"SELECT COUNT(*) FROM ({query})", [value])  # noqa: S608
+        rows = database.execute(f"{query} LIMIT {NAMED_MAX}", [value]) if count else ()
+        return Named(count, [f"{bucket}/{key}" for bucket, key in rows])

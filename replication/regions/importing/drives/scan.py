@@ -1,0 +1,247 @@
+"""Walks MinIO's drives and writes the catalog. After a kill, it goes on where it was."""
+
+import os
+import sqlite3
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, suppress
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import chain
+from pathlib import Path
+
+import msgspec
+
+from replication.regions.importing.core import xl_meta
+from replication.regions.importing.core.import_plan import METADATA_BYTES_MAX, key_problem
+from replication.regions.importing.core.xl_meta import Version
+from replication.regions.importing.drives import minio_catalog, traces
+from replication.regions.importing.drives.core import agreed_versions, stored_objects
+from replication.regions.importing.drives.core.agreed_versions import Agreement, Copy
+from replication.regions.importing.drives.core.stored_objects import Obstacle, Unreadable
+from replication.regions.importing.drives.volume import (
+    DriveSet,
+    Volume,
+    VolumeUnusable,
+    read_records,
+)
+from rs3gw.common import clock
+from rs3gw.common.forked_work import map_in_forks
+from rs3gw.common.private_file import sync_directory
+
+FOLDERS_PER_BATCH = 4000
+FOLDERS_PER_PROCESS_MIN = 50
+PROCESSES = 4
+PROGRESS_SECONDS = 5.0
+# Headers of this length cannot be too long for S3, so the scan need not decode them.
+_SHORT_HEADERS_CHARS = METADATA_BYTES_MAX // 4
+_OLDER_FILE = "xl.json"
+# Shards of a write that has failed, and the file with which MinIO would have undone it.
+_UNFINISHED = ("part.", xl_meta.FILE_NAME)
+_ADD_VERSION = (
+    "INSERT INTO versions VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (bucket, key, version_id) "
+    "DO UPDATE SET (modified_ns, is_delete, tag, size_bytes, obstacle) = (excluded.modified_ns, "
+    "excluded.is_delete, excluded.tag, excluded.size_bytes, excluded.obstacle) "
+    "WHERE excluded.modified_ns > modified_ns"
+)
+_ADD_FOLDER = "INSERT INTO unread_folders VALUES (?, ?, ?)"
+_ADD_REMARK = "INSERT OR IGNORE INTO remarks VALUES (?, ?, ?)"
+_NEXT_FOLDERS = "SELECT rowid, * FROM unread_folders ORDER BY rowid DESC LIMIT ?"
+Row = tuple[object, ...]
+# The number of its set of drives, its bucket, and its path there.
+Unread = tuple[int, str, bytes]
+
+
+@dataclass(slots=True)
+class Folder:
+    """What one drive has in a folder."""
+
+    records: Copy = ()
+    obstacle: Obstacle | None = None
+    folders: list[str] = field(default_factory=list)
+    other_files: list[str] = field(default_factory=list)
+
+
+def read_folder(path: str) -> Folder:
+    found = Folder()
+    try:
+        with os.scandir(path) as entries:
+            for entry in entries:
+                if entry.is_dir(follow_symlinks=False):
+                    found.folders.append(entry.name)
+                elif entry.name == xl_meta.FILE_NAME:
+                    _read_metadata(path, found)
+                elif entry.name == _OLDER_FILE:
+                    found.records, found.obstacle = None, Obstacle.OLDER_FORMAT
+                elif not entry.name.startswith(_UNFINISHED):
+                    found.other_files.append(entry.name)
+    except (FileNotFoundError, NotADirectoryError):
+        pass
+    except OSError as error:
+        found.records, found.obstacle = None, _obstacle_of(error)
+    return found
+
+
+def _read_metadata(path: str, found: Folder) -> None:
+    try:
+        found.records = read_records(path)
+    except (OSError, xl_meta.BadFormat) as error:
+        found.records, found.obstacle = None, _obstacle_of(error)
+
+
+def _obstacle_of(error: Exception) -> Obstacle:
+    if isinstance(error, PermissionError):
+        return Obstacle.FORBIDDEN
+    return Obstacle.OLDER_FORMAT if isinstance(error, xl_meta.OlderFormat) else Obstacle.DAMAGED
+
+
+def write_catalog(volume: Volume, before: traces.Traces, say: Callable[[str], None]) -> None:
+    """Replace the catalog with that of the drives, on which MinIO has left the traces `before`."""
+    draft = minio_catalog.path().with_suffix(".draft")
+    with closing(_open_draft(draft, volume, before)) as database:
+        [(count,)] = database.execute("SELECT COUNT(*) FROM versions")
+        say(f"listing MinIO's objects{f', from version {count:,} on' * bool(count)}")
+        said_at = clock.monotonic()
+        while batch := database.execute(_NEXT_FOLDERS, [FOLDERS_PER_BATCH]).fetchall():
+            found = _read_batch(volume, [row[1:] for row in batch])
+            with database:
+                database.execute("DELETE FROM unread_folders WHERE rowid >= ?", batch[-1][:1])
+                for rows in found:
+                    database.executemany(_ADD_VERSION, rows.versions)
+                    database.executemany(_ADD_FOLDER, rows.folders)
+                    database.executemany(_ADD_REMARK, rows.remarks)
+                    count += len(rows.versions)
+            if clock.monotonic() - said_at >= PROGRESS_SECONDS:
+                say(f"listed {count:,} versions; now in the bucket {batch[-1][2]}")
+                said_at = clock.monotonic()
+    draft.replace(minio_catalog.path())
+    sync_directory(draft.parent)
+    say(f"listed all {count:,} versions")
+
+
+def _open_draft(file: Path, volume: Volume, before: traces.Traces) -> sqlite3.Connection:
+    """Return the draft of an interrupted scan of the same drives, or else a new one."""
+    database = sqlite3.connect(file)
+    with suppress(sqlite3.Error, ValueError, msgspec.DecodeError):
+        if minio_catalog.read_state(database).traces == before:
+            return database
+    database.close()
+    file.unlink(missing_ok=True)
+    file.touch(0o600)
+    database = sqlite3.connect(file)
+    database.executescript(minio_catalog.SCHEMA)
+    buckets = sorted({name for drives in volume.sets for name in _buckets_of(drives)})
+    with database:
+        first = [(n, name, b"") for name in reversed(buckets) for n in range(len(volume.sets))]
+        database.executemany(_ADD_FOLDER, first)
+        state = minio_catalog.State(traces=dict(before), scanned_ms=clock.now_ms(), buckets=buckets)
+        minio_catalog.write_state(database, state)
+    return database
+
+
+def _buckets_of(drives: DriveSet) -> list[str]:
+    """A bucket is a folder on half of the drives; an outdated drive may have a deleted one."""
+    present = list(filter(None, drives))
+    counts = Counter(name for drive in present for name in _folders_and_links(drive))
+    return [
+        _as_text(name)
+        for name, count in counts.items()
+        if 2 * count >= len(present) and not name.startswith(".") and name != "lost+found"
+    ]
+
+
+def _folders_and_links(drive: str) -> list[str]:
+    try:
+        return [path.name for path in Path(drive).iterdir() if path.is_dir()]
+    except OSError as error:
+        raise VolumeUnusable(f"{drive} cannot be listed: {error.strerror}.") from None
+
+
+@dataclass(slots=True)
+class _Rows:
+    """What some folders add to the tables of the catalog."""
+
+    versions: list[Row] = field(default_factory=list)
+    folders: list[Row] = field(default_factory=list)
+    remarks: list[Row] = field(default_factory=list)
+
+
+def _read_batch(volume: Volume, folders: Sequence[Unread]) -> list[_Rows]:
+    """Several processes use several cores, and keep several drives busy."""
+    step = max(FOLDERS_PER_PROCESS_MIN, -(-len(folders) // PROCESSES))
+    shares = [folders[at : at + step] for at in range(0, len(folders), step)]
+    read = partial(_read_folders, volume)
+    return map_in_forks(read, shares) if len(shares) > 1 else [read(folders)]
+
+
+def _read_folders(volume: Volume, folders: Sequence[Unread]) -> _Rows:
+    rows = _Rows()
+    for drive_set, bucket, raw_name in folders:
+        name = os.fsdecode(raw_name)
+        copies = [
+            read_folder(f"{drive}/{bucket}/{name}") if drive else Folder(None)
+            for drive in volume.sets[drive_set]
+        ]
+        agreement, obstacle = _agree(copies)
+        key, prefix = xl_meta.key_of(name), f"{name}/" if name else ""
+        place = bucket, _as_text(key)
+        rows.versions += (place + row for row in _versions(volume, bucket, key, agreement))
+        if obstacle:
+            rows.versions.append(place + _unreadable(0, obstacle))
+        if children := {child for copy in copies for child in copy.folders}:
+            stored = filter(None, (held.version.stored for held in agreement.versions))
+            children -= {xl_meta.id_text(one.data_dir) for one in stored}
+            paths = (os.fsencode(prefix + child) for child in sorted(children, reverse=True))
+            rows.folders += ((drive_set, bucket, path) for path in paths)
+        if agreement.has_leftovers:
+            rows.remarks.append((minio_catalog.LEFTOVER, *place))
+        for file in (file for copy in copies for file in copy.other_files):
+            rows.remarks.append((minio_catalog.OTHER_FILE, bucket, _as_text(prefix + file)))
+    return rows
+
+
+def _versions(volume: Volume, bucket: str, key: str, agreement: Agreement) -> Iterator[Row]:
+    for place, (version, _) in enumerate(agreement.versions):
+        try:
+            yield (
+                version.version_id,
+                version.modified_ns,
+                place,
+                *_facts(volume, bucket, key, version),
+            )
+        except Unreadable as error:
+            yield _unreadable(version.modified_ns, error.obstacle)
+    for version in agreement.doubtful:
+        yield _unreadable(version.modified_ns, Obstacle.DAMAGED)
+
+
+def _facts(volume: Volume, bucket: str, key: str, version: Version) -> Row:
+    if key_problem(key):
+        raise Unreadable(Obstacle.NOT_ALLOWED)
+    if version.stored is None:
+        return True, "", 0, ""
+    opened = stored_objects.open_object(bucket, key, version, volume.master_key)
+    if sum(map(len, chain(*(version.stored.headers or {}).items()))) > _SHORT_HEADERS_CHARS:
+        opened.describe()
+    return False, opened.listed.tag, opened.listed.size_bytes, ""
+
+
+def _unreadable(modified_ns: int, obstacle: Obstacle) -> Row:
+    """Such a version has no id, and no listing shows it."""
+    return "", modified_ns, 0, False, "", 0, obstacle.name
+
+
+def _agree(copies: Sequence[Folder]) -> tuple[Agreement, Obstacle | None]:
+    """Return the versions of a key, and the reason if they are not known."""
+    records = [copy.records for copy in copies]
+    try:
+        agreement = agreed_versions.agree(records)
+    except xl_meta.BadFormat as error:
+        return Agreement(), _obstacle_of(error)
+    if agreed_versions.is_unknown(records) and not agreement.versions:
+        return agreement, next(filter(None, (copy.obstacle for copy in copies)), None)
+    return agreement, None
+
+
+def _as_text(name: str) -> str:
+    return name.encode(errors="replace").decode()

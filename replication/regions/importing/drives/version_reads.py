@@ -1,0 +1,134 @@
+"""Reads the bytes of an object from its shards, around drives that are missing or damaged.
+
+A spare shard verifies each block, and so does the cipher of an encrypted object. Without both, as
+on a single drive, the entity tag of the whole object does, or else the shards' slow checksums.
+All reads raise `ValueError` for an object that is damaged beyond repair.
+"""
+
+import hashlib
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+from typing import NamedTuple
+
+from replication.regions.importing.core import xl_meta
+from replication.regions.importing.core.import_plan import part_count_of
+from replication.regions.importing.drives.core import sealed_data, shard_decoding
+from replication.regions.importing.drives.core.highway_hash import DIGEST_BYTES
+from replication.regions.importing.drives.core.sealed_data import PACKET_BYTES, PAYLOAD_BYTES
+from replication.regions.importing.drives.core.shard_decoding import Shard
+from replication.regions.importing.drives.core.stored_objects import OpenedObject
+from replication.regions.importing.drives.volume import Found
+from rs3gw.storage.core.checksums import multipart_etag
+
+_ZEROED = bytes(DIGEST_BYTES)
+
+
+class _Holder(NamedTuple):
+    """Where one drive has its shards: `inline`, or in a file for each part."""
+
+    number: int
+    folder: str
+    inline: bytes | None
+
+    def read(self, part: int, start: int, length: int) -> bytes:
+        if self.inline is not None:
+            return self.inline[start : start + length]
+        with suppress(OSError), Path(self.folder, f"part.{part}").open("rb") as file:
+            file.seek(start)
+            return file.read(length)
+        return b""
+
+
+@dataclass(frozen=True)
+class VersionReader:
+    opened: OpenedObject
+    found: Found
+
+    @property
+    def is_checked_by_blocks(self) -> bool:
+        return bool(self.opened.object_key) or len(self._holders) > self.opened.stored.data_shards
+
+    def read(self, start: int, length: int, *, is_strict: bool) -> Iterator[bytes]:
+        """Yield a range. Unless it `is_strict`, the caller must compare the entity tag."""
+        for (number, stored_bytes), size in zip(
+            self.opened.stored.parts, self.opened.part_sizes, strict=True
+        ):
+            first, end = max(0, start), min(size, start + length)
+            if first < end and self.opened.object_key:
+                yield from self._decrypt(number, stored_bytes, first, end)
+            elif first < end:
+                yield from self._read_stored(number, stored_bytes, first, end, is_strict=is_strict)
+            start -= size
+
+    def read_and_compare(self) -> Iterator[bytes]:
+        """Yield all of a plain object, but its last block only if it has its entity tag."""
+        digests, last = [], b""
+        for number, size in self.opened.stored.parts:
+            digest = hashlib.md5(usedforsecurity=False)
+            for block in self._read_stored(number, size, 0, size, is_strict=False):
+                digest.update(block)
+                if last:
+                    yield last
+                last = block
+            digests.append(digest.hexdigest())
+        tag = self.opened.listed.tag
+        if tag != (multipart_etag(digests) if part_count_of(tag) else "".join(digests)):
+            raise ValueError("its bytes do not give its entity tag")
+        yield last
+
+    def _decrypt(self, part: int, stored_bytes: int, start: int, end: int) -> Iterator[bytes]:
+        key, first = self.opened.part_key(part), start // PAYLOAD_BYTES
+        stored_end = min(stored_bytes, -(-end // PAYLOAD_BYTES) * PACKET_BYTES)
+        blocks = self._read_stored(
+            part, stored_bytes, first * PACKET_BYTES, stored_end, is_strict=False
+        )
+        for number, packet in enumerate(_in_pieces(blocks, PACKET_BYTES), start=first):
+            at = number * PAYLOAD_BYTES
+            yield sealed_data.open_packet(key, packet, number)[max(0, start - at) : end - at]
+
+    def _read_stored(
+        self, part: int, stored_bytes: int, start: int, end: int, *, is_strict: bool
+    ) -> Iterator[bytes]:
+        k, block_bytes = self.opened.stored.data_shards, self.opened.stored.block_bytes
+        stride = DIGEST_BYTES + -(-block_bytes // k)
+        for at in range(start - start % block_bytes, end, block_bytes):
+            shard_bytes = -(-min(block_bytes, stored_bytes - at) // k)
+            shards = self._shards(part, at // block_bytes * stride, shard_bytes)
+            block = shard_decoding.decode(shards, k, is_strict=is_strict)
+            yield block[max(0, start - at) : min(block_bytes, end - at)]
+
+    def _shards(self, part: int, start: int, shard_bytes: int) -> Iterator[Shard]:
+        for holder in self._holders:
+            data = holder.read(part, start, DIGEST_BYTES + shard_bytes)
+            # Files that a crash has filled with zeros would confirm each other.
+            if len(data) == DIGEST_BYTES + shard_bytes and not data.startswith(_ZEROED):
+                yield Shard(holder.number, data[:DIGEST_BYTES], data[DIGEST_BYTES:])
+
+    @cached_property
+    def _holders(self) -> list[_Holder]:
+        """Those with the data come first, because it needs no decoding."""
+        wanted, by_number = self.opened.stored, {}
+        data_dir = xl_meta.id_text(wanted.data_dir)
+        for place, record in self.found.held.records.items():
+            with suppress(xl_meta.BadFormat):
+                own = xl_meta.parse_version(record).stored
+                if own and own.shard and own.data_dir == wanted.data_dir:
+                    shards = xl_meta.inline_shards(self.found.files[place])
+                    inline = shards.get(self.opened.version.version_id, shards.get(data_dir))
+                    folder = f"{self.found.folders[place]}/{data_dir}"
+                    by_number[own.shard] = _Holder(own.shard - 1, folder, inline)
+        return [by_number[number] for number in sorted(by_number)]
+
+
+def _in_pieces(chunks: Iterable[bytes], size: int) -> Iterator[bytes]:
+    rest = b""
+    for chunk in chunks:
+        data = rest + chunk
+        whole = len(data) - len(data) % size
+        yield from (data[at : at + size] for at in range(0, whole, size))
+        rest = data[whole:]
+    if rest:
+        yield rest

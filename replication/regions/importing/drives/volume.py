@@ -1,0 +1,141 @@
+"""Finds MinIO's drives, and reads the versions of a key from all drives of its set."""
+
+import json
+import os
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import NamedTuple
+
+from replication.regions.importing.core import xl_meta
+from replication.regions.importing.drives.core import agreed_versions
+from replication.regions.importing.drives.core.agreed_versions import Copy, Held
+from replication.regions.importing.drives.core.sealed_data import MasterKey
+from rs3gw.common.environment import minio_drives
+from rs3gw.common.environment.minio_drives import SYSTEM_FOLDER
+from rs3gw.common.errors import Rs3gwError
+
+# Most indexes fit into this, and the shards that follow them need not be read.
+FIRST_READ_BYTES = 4096
+_FORMATS = ("xl", "xl-single")
+# The folder of each drive of an erasure set; "" for one that is missing.
+DriveSet = tuple[str, ...]
+
+
+class VolumeUnusable(Rs3gwError):
+    """MinIO's drives cannot be taken as they are; the message says why."""
+
+
+class Found(NamedTuple):
+    """A version with the drives that have it. `files` are their whole `xl.meta`."""
+
+    held: Held
+    folders: Sequence[str]
+    files: Sequence[bytes]
+
+
+@dataclass(frozen=True, slots=True)
+class Volume:
+    """The drives of one MinIO.
+
+    Attributes:
+        sets: Each key lies in one of them.
+        pools: How many groups of drives MinIO's command line has named, as far as they are here.
+        absent: Why each of the other folders is no drive.
+    """
+
+    sets: Sequence[DriveSet]
+    pools: int
+    absent: dict[str, str]
+    master_key: MasterKey | None = field(repr=False)
+
+    @property
+    def drives(self) -> list[str]:
+        return [drive for drives in self.sets for drive in drives if drive]
+
+    def versions(self, bucket: str, key: str) -> dict[str, Found]:
+        """Return the versions of a key by their ids; raise `ValueError` if they are not known."""
+        found: dict[str, Found] = {}
+        for drives in self.sets:
+            folders = [drive and f"{drive}/{bucket}/{xl_meta.folder_of(key)}" for drive in drives]
+            files = [_read_file(folder) if folder else None for folder in folders]
+            copies = list(map(_parse, files))
+            agreement = agreed_versions.agree(copies)
+            if not agreement.versions and (
+                agreement.doubtful or agreed_versions.is_unknown(copies)
+            ):
+                raise ValueError("it is damaged or in an older format on too many drives")
+            for held in agreement.versions:
+                # While MinIO moves a key to another pool, both have it.
+                other = found.get(held.version.version_id)
+                if other is None or other.held.version.modified_ns < held.version.modified_ns:
+                    found[held.version.version_id] = Found(held, folders, [f or b"" for f in files])
+        return found
+
+
+def open_volume(folders: Sequence[str], *, skipped: Sequence[str] = ()) -> Volume:
+    """Read the `format.json` of each drive, or raise `VolumeUnusable`."""
+    layouts: dict[tuple[tuple[str, ...], ...], dict[str, str]] = {}
+    deployments, absent = set(), dict.fromkeys(skipped, "it does not answer")
+    for folder in (one for one in folders if one not in skipped):
+        try:
+            values = json.loads(Path(folder, SYSTEM_FOLDER, "format.json").read_bytes())
+            if values["format"] not in _FORMATS:
+                raise VolumeUnusable(
+                    f"{folder} has MinIO's older format {values['format']}, with plain files."
+                )
+            layout = tuple(tuple(map(str, ids)) for ids in values["xl"]["sets"])
+            layouts.setdefault(layout, {})[str(values["xl"]["this"])] = folder
+            deployments.add(str(values["id"]))
+        except OSError as error:
+            absent[folder] = f"its format.json cannot be read: {error.strerror}"
+        except (ValueError, LookupError, TypeError):
+            absent[folder] = "its format.json is damaged"
+    if len(deployments) > 1:
+        raise VolumeUnusable("These drives belong to several MinIOs. Name those of one.")
+    sets = [
+        tuple(here.get(drive_id, "") for drive_id in ids)
+        for layout, here in layouts.items()
+        for ids in layout
+    ]
+    return Volume(sorted(sets), len(layouts), absent, _master_key())
+
+
+def _master_key() -> MasterKey | None:
+    text = minio_drives.variable(minio_drives.MASTER_KEY)
+    try:
+        return MasterKey.parse(text) if text else None
+    except ValueError:
+        raise VolumeUnusable(
+            f"{minio_drives.MASTER_KEY} must be a name, a colon, and 32 bytes in base64."
+        ) from None
+
+
+def read_records(folder: str) -> list[xl_meta.Record]:
+    """Return the versions that one drive has in a folder; raise `OSError` or `BadFormat`."""
+    descriptor = os.open(f"{folder}/{xl_meta.FILE_NAME}", os.O_RDONLY)
+    try:
+        data = os.read(descriptor, FIRST_READ_BYTES)
+        if (missing := xl_meta.index_end(data) - len(data)) > 0:
+            data += os.read(descriptor, missing)
+    finally:
+        os.close(descriptor)
+    return xl_meta.parse_records(data)
+
+
+def _read_file(folder: str) -> bytes | None:
+    """Return b"" if the drive lacks the key, and None if it fails."""
+    try:
+        return Path(folder, xl_meta.FILE_NAME).read_bytes()
+    except (FileNotFoundError, NotADirectoryError):
+        return b""
+    except OSError:
+        return None
+
+
+def _parse(file: bytes | None) -> Copy:
+    if file is not None:
+        with suppress(xl_meta.BadFormat):
+            return xl_meta.parse_records(file) if file else []
+    return None

@@ -1,0 +1,85 @@
+"""Where a node keeps its files on drives that MinIO has, or had. It needs no settings."""
+
+import os
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from itertools import chain, islice
+from pathlib import Path
+
+from rs3gw.common.errors import SettingError
+from rs3gw.common.text_files import decode_text
+
+SYSTEM_FOLDER = ".minio.sys"
+# MinIO takes every folder for a bucket, unless its name begins with a dot.
+OWN_FOLDER = ".rs3gw"
+SETTING = "RS3GW_MINIO_DRIVES"
+ROOT_KEY = ("MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD")
+MASTER_KEY = "MINIO_KMS_SECRET_KEY"
+# Where MinIO looks for a file that is named without a folder.
+SECRETS = Path("/run/secrets")
+FOLDERS_MAX = 256
+RANGE = re.compile(r"\{([0-9]{1,9})\.\.\.([0-9]{1,9})\}")
+# A node has one of these files at the top of its data directory, and of each disk.
+_FILES_OF_NODE = ("identity.json", "rs3gw-disk.json")
+
+
+def expand(words: Iterable[str]) -> list[str]:
+    """Return the names of ranges such as `disk{01...12}`; at most one more than `FOLDERS_MAX`."""
+    return list(islice(chain.from_iterable(map(_expanded, words)), FOLDERS_MAX + 1))
+
+
+def _expanded(word: str) -> Iterator[str]:
+    found = RANGE.search(word)
+    if found is None or int(found[1]) > int(found[2]):
+        yield word
+        return
+    for number in range(int(found[1]), int(found[2]) + 1):
+        yield from _expanded(word.replace(found[0], str(number).zfill(len(found[1])), 1))
+
+
+def are_of_minio(drives: Sequence[Path]) -> bool:
+    """Return whether a node belongs into `OWN_FOLDER` on these drives, also when MinIO is gone."""
+
+    def any_has(*names: str) -> bool:
+        return any(os.access(drive / name, os.F_OK) for name in names for drive in drives)
+
+    return not any_has(*_FILES_OF_NODE) and any_has(SYSTEM_FOLDER, OWN_FOLDER)
+
+
+def is_read_by_takeover(name: str) -> bool:
+    """Return whether a takeover of MinIO's drives uses a variable."""
+    return name.startswith((*ROOT_KEY, MASTER_KEY, "MINIO_STORAGE_CLASS_STANDARD", "MINIO_NOTIFY_"))
+
+
+def make_own_folder(folder: Path) -> None:
+    """Create `OWN_FOLDER` on a drive that exists. Whoever uses the folder reports a failure."""
+    if folder.name == OWN_FOLDER:
+        with suppress(OSError):
+            folder.mkdir(mode=0o700)
+
+
+def why_unsafe(folder: str | Path) -> str:
+    """Return "" unless MinIO would show what is in this folder as a bucket, and could erase it."""
+    path = Path(os.path.realpath(folder))
+    drive = next((p for p in (path, *path.parents) if os.access(p / SYSTEM_FOLDER, os.F_OK)), None)
+    if drive is None or "".join(path.relative_to(drive).parts[:1]).startswith("."):
+        return ""
+    return (
+        f"{folder} is on a drive of MinIO, which shows its files as an empty bucket: `mc rb` would "
+        f"erase them. Use {drive / OWN_FOLDER}, which MinIO leaves alone."
+    )
+
+
+def variable(name: str) -> str:
+    """Return a variable of MinIO, or raise `SettingError`. The file in `NAME_FILE` wins."""
+    value, file_name = os.environ.get(name, ""), os.environ.get(f"{name}_FILE")
+    if not file_name:
+        return value
+    file = Path(file_name) if os.access(file_name, os.F_OK) else SECRETS / file_name
+    try:
+        return decode_text(file.read_bytes()).strip()
+    except (OSError, UnicodeDecodeError) as error:
+        if value and isinstance(error, FileNotFoundError):
+            return value
+        raise SettingError(f"{name}_FILE", file_name, f"the file cannot be read: {error}") from None

@@ -1,0 +1,45 @@
+"""Computes in several processes at once, where threads would wait for Python's global lock."""
+
+import os
+import sys
+import traceback
+from collections.abc import Callable, Sequence
+from multiprocessing.connection import Connection, Pipe
+from typing import TypeVar
+
+Item = TypeVar("Item")
+Result = TypeVar("Result")
+
+
+def map_in_forks(work: Callable[[Item], Result], items: Sequence[Item]) -> list[Result]:
+    """Give each item a process. `work` may use no database and no lock of another thread.
+
+    Raises:
+        ChildProcessError: A process has failed, or was killed.
+    """
+    children = [_start(work, item) for item in items]
+    try:
+        return [pipe.recv() for _, pipe in children]
+    except EOFError:
+        raise ChildProcessError("a process has ended without a result") from None
+    finally:
+        for _, pipe in children:
+            pipe.close()
+        for child, _ in reversed(children):
+            os.waitpid(child, 0)
+
+
+def _start(work: Callable[[Item], Result], item: Item) -> tuple[int, Connection]:
+    ours, theirs = Pipe(duplex=False)
+    if not (child := os.fork()):
+        try:
+            ours.close()
+            theirs.send(work(item))
+        except BrokenPipeError:
+            pass
+        except Exception:  # noqa: BLE001  (the parent raises)
+            traceback.print_exc(file=sys.stderr)
+        finally:
+            os._exit(0)
+    theirs.close()
+    return child, ours

@@ -1,0 +1,93 @@
+"""Reads MinIO's own objects in `.minio.sys`: its configuration, users and bucket settings."""
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from replication.regions.importing.core import minio_formats
+from replication.regions.importing.drives import scan
+from replication.regions.importing.drives.core import sealed_data, stored_objects
+from replication.regions.importing.drives.core.stored_objects import Unreadable
+from replication.regions.importing.drives.version_reads import VersionReader
+from replication.regions.importing.drives.volume import Volume, VolumeUnusable
+from rs3gw.common.environment import minio_drives
+from rs3gw.common.environment.minio_drives import MASTER_KEY, SYSTEM_FOLDER
+from rs3gw.minio.core import stored_settings
+from rs3gw.minio.core.exports import SHAPE_ERRORS, Iam
+from rs3gw.minio.core.server_config import ServerConfig
+from rs3gw.storage.core.objects import NULL_VERSION
+
+_IAM = "config/iam"
+
+
+@dataclass(frozen=True, slots=True)
+class StoredSettings:
+    """Each method raises `VolumeUnusable` for a file that is there, but cannot be read."""
+
+    volume: Volume
+
+    def pools(self) -> list[str]:
+        with _reading("pool.bin"):
+            data = self._read("pool.bin")
+            return stored_settings.pools_in_use(data) if data else []
+
+    def config(self) -> ServerConfig:
+        variables = {name: text for name, text in os.environ.items() if name.startswith("MINIO_")}
+        with _reading(name := "config/config.json"):
+            return stored_settings.server_config(self._read_json(name), variables)
+
+    def bucket_files(self, bucket: str) -> dict[str, bytes]:
+        with _reading(name := f"buckets/{bucket}/.metadata.bin"):
+            data = self._read(name)
+            return stored_settings.bucket_files(data) if data else {}
+
+    def iam(self) -> Iam:
+        files = {}
+        for name in filter(stored_settings.is_iam_file, self._names_below(_IAM)):
+            with _reading(f"{_IAM}/{name}"):
+                files[name] = self._read_json(f"{_IAM}/{name}")
+        with _reading(_IAM):
+            return stored_settings.iam({name: data for name, data in files.items() if data})
+
+    def open_uploads(self) -> int:
+        return sum(name.count("/") == 1 for name in self._names_below("multipart"))
+
+    def _names_below(self, folder: str) -> set[str]:
+        def walk(top: str, prefix: str) -> Iterator[str]:
+            for name in scan.read_folder(f"{top}/{prefix}").folders:
+                yield prefix + name
+                yield from walk(top, f"{prefix}{name}/")
+
+        tops = (f"{drive}/{SYSTEM_FOLDER}/{folder}" for drive in self.volume.drives)
+        return {name for top in tops for name in walk(top, "")}
+
+    def _read(self, name: str) -> bytes:
+        """Return b"" if there is no such file."""
+        found = self.volume.versions(SYSTEM_FOLDER, name).get(NULL_VERSION)
+        if found is None or found.held.version.stored is None:
+            return b""
+        opened = stored_objects.open_object(SYSTEM_FOLDER, name, found.held.version, None)
+        return b"".join(
+            VersionReader(opened, found).read(0, opened.listed.size_bytes, is_strict=True)
+        )
+
+    def _read_json(self, name: str) -> bytes:
+        data = self._read(name)
+        if sealed_data.is_sealed_file(data):
+            if self.volume.master_key is None:
+                raise ValueError(f"it is encrypted by KES, or {MASTER_KEY} is not set")
+            return self.volume.master_key.open_file(data, SYSTEM_FOLDER, name)
+        if not data or (data.startswith(b"{") and data.rstrip().endswith(b"}")):
+            return data
+        root = map(minio_drives.variable, minio_drives.ROOT_KEY)
+        return minio_formats.decrypt_with_password(data, ":".join(root))
+
+
+@contextmanager
+def _reading(name: str) -> Iterator[None]:
+    try:
+        yield
+    except (*SHAPE_ERRORS, Unreadable) as error:
+        why = str(error) if isinstance(error, ValueError) else "it has an unknown format"
+        raise VolumeUnusable(f"{SYSTEM_FOLDER}/{name} cannot be read: {why}.") from None

@@ -1,0 +1,51 @@
+"""Changes the choices of a setup whose disks are the drives of a stopped MinIO."""
+
+import os
+from dataclasses import replace
+from pathlib import Path
+
+from rs3gw.common.environment import minio_drives
+from rs3gw.setup.core.choices import Choices, SetupError
+
+_OF_NEW_NODE = {
+    # Other nodes could not read the objects that are still to be copied.
+    "RS3GW_CLUSTER_ENABLED": "false",
+    # MinIO's clients rely on these.
+    "RS3GW_CORS_ORIGINS": "*",
+    "RS3GW_ACCEPT_ANY_REGION": "true",
+}
+
+
+def adapt(choices: Choices, survived_disks: int | None, *, is_new: bool) -> Choices:
+    """Put the node into a hidden folder on MinIO's drives; refuse one that MinIO could erase."""
+    drives = list(map(Path, choices.disks))
+    if not minio_drives.are_of_minio(drives):
+        for reason in filter(None, map(minio_drives.why_unsafe, drives if is_new else ())):
+            raise SetupError(reason)
+        return choices
+    choices = replace(choices, disks=tuple(str(one / minio_drives.OWN_FOLDER) for one in drives))
+    has_objects = any(os.access(one / minio_drives.SYSTEM_FOLDER, os.F_OK) for one in drives)
+    if not (is_new and has_objects):
+        return choices
+    if choices.token:
+        raise SetupError(
+            "These disks have MinIO's objects, which only a new region can take over. Leave out "
+            f"the token, or give --disks {','.join(choices.disks)} to leave MinIO alone."
+        )
+    wanted = {
+        name: os.environ[name] for name in filter(minio_drives.is_read_by_takeover, os.environ)
+    }
+    if not any(name.startswith(minio_drives.ROOT_KEY) for name in {**wanted, **choices.settings}):
+        raise SetupError(
+            "These disks have MinIO's objects. To take them over, run this with MinIO's variables, "
+            "at least MINIO_ROOT_USER and MINIO_ROOT_PASSWORD: `set -a; . /etc/default/minio`. To "
+            f"leave MinIO alone, give --disks {','.join(choices.disks)}."
+        )
+    wanted |= {**_OF_NEW_NODE, minio_drives.SETTING: ",".join(map(str, drives))}
+    if survived_disks is not None:
+        wanted["RS3GW_INIT_PROTECTION_DISKS"] = str(survived_disks)
+    return replace(choices, settings={**wanted, **choices.settings})
+
+
+def is_takeover(choices: Choices) -> bool:
+    return minio_drives.SETTING in choices.settings

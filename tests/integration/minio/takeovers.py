@@ -1,0 +1,87 @@
+"""This process as a node on the drives that a real MinIO has filled."""
+
+import os
+import shutil
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from replication.regions.importing import fetch_on_read
+from replication.regions.importing.drives import minio_catalog, takeover_status, traces
+from rs3gw.common import process_state
+from rs3gw.minio import volume_import
+from rs3gw.storage.models import ObjectState, ObjectVersion
+from tests import minio_volumes
+from tests.crash.client import SECRET_KEY
+from tests.integration.replication.import_steps import run_import
+from tests.integration.s3.in_process import client_with
+from tests.minio_server import ROOT_USER, MinioServer
+
+
+@dataclass
+class Filled:
+    minio: MinioServer
+    seen: dict
+
+
+@contextmanager
+def filled(drives, *, is_oldest=False):
+    with MinioServer(drives, is_oldest=is_oldest) as minio:
+        seen = minio_volumes.fill(minio)
+        minio.shut_down()
+        yield Filled(minio, seen)
+
+
+class Takeover:
+    def __init__(self, settings, monkeypatch, folder):
+        self._settings, self._monkeypatch, self._folder = settings, monkeypatch, folder
+        self.s3, self.log, self.drives = client_with(ROOT_USER, SECRET_KEY), [], []
+        monkeypatch.setattr(traces, "QUIET_SECONDS", 0)
+        monkeypatch.setattr(takeover_status._traces, "seconds", 0)
+
+    def use(self, minio, *, is_copy=True):
+        """Take MinIO's variables, and its drives or a copy of them."""
+        self.drives = [
+            Path(shutil.copytree(one, self._folder / one.name)) if is_copy else one
+            for one in minio.drives
+        ]
+        self._settings.RS3GW_MINIO_DRIVES = list(map(os.fspath, self.drives))
+        for name, value in minio.variables.items():
+            self._monkeypatch.setenv(name, value)
+        return self
+
+    def start(self):
+        process_state.reset()
+        volume_import.take_over(self.log.append, lambda _: None)
+        fetch_on_read.forget()
+
+    def copy(self):
+        jobs = {job.bucket: run_import(job) for job in takeover_status.jobs()}
+        fetch_on_read.forget()
+        return jobs
+
+    def forget_deletes(self):
+        ObjectVersion.objects.filter(state=ObjectState.TOMBSTONE).delete()
+
+    def read(self, bucket, key, **more):
+        return self.s3.get_object(Bucket=bucket, Key=key, **more)["Body"].read()
+
+    def keys(self, bucket):
+        return [row["Key"] for row in self.s3.list_objects_v2(Bucket=bucket).get("Contents", [])]
+
+    def damage(self, drive, pattern, at=-1):
+        """Change one bit in each of these files."""
+        files = [path for path in self.drives[drive].glob(pattern) if path.is_file()]
+        assert files
+        for path in files:
+            data = bytearray(path.read_bytes())
+            data[at] ^= 1
+            path.write_bytes(data)
+
+
+@pytest.fixture
+def takeover(node, settings, monkeypatch, tmp_path):
+    minio_catalog.path().unlink(missing_ok=True)
+    return Takeover(settings, monkeypatch, tmp_path / "drives")

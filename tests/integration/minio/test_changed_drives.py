@@ -1,0 +1,126 @@
+"""MinIO runs before, during and after the takeover of its drives."""
+
+import shutil
+
+import pytest
+from botocore.exceptions import ClientError
+
+from replication.regions.importing.drives import takeover_status, traces
+from replication.regions.importing.drives.takeover_status import Stage
+from rs3gw.console.minio_findings import minio_findings
+from rs3gw.minio.volume_survey import MinioRuns, Refused
+from tests.integration.minio.takeovers import takeover  # noqa: F401
+from tests.minio_server import MinioServer
+from tests.minio_volumes import content, everything
+
+# ruff: noqa: F811
+
+
+def put(s3, key, body=b"old", **more):
+    s3.put_object(Bucket="files", Key=key, Body=body, **more)
+
+
+def test_what_minio_has_got_meanwhile_is_copied_and_nothing_is_lost(takeover):
+    with MinioServer() as minio:
+        minio.s3.create_bucket(Bucket="files")
+        for key in ("both", "deleted here", "deleted there", "new there"):
+            put(minio.s3, key)
+        with pytest.raises(MinioRuns, match="process"):
+            takeover.use(minio, is_copy=False).start()
+        minio.shut_down()
+        takeover.start(), takeover.copy()
+        put(takeover.s3, "both", b"here")
+        takeover.s3.delete_object(Bucket="files", Key="deleted here")
+        # As the cleanup does once an import has ended.
+        takeover.forget_deletes()
+
+        minio.start()
+        assert [one.id for one in minio_findings()] == ["minio_has_run"]
+        for key in ("both", "new there", "later"):
+            put(minio.s3, key, b"there")
+        minio.s3.delete_object(Bucket="files", Key="deleted there")
+        minio.shut_down()
+        takeover.start()
+
+        for _ in ("before the copy", "after it"):
+            found = {key: takeover.read("files", key) for key in takeover.keys("files")}
+            assert found == {
+                "both": b"here",
+                "deleted there": b"old",
+                "later": b"there",
+                "new there": b"there",
+            }
+            job = takeover.copy()["files"]
+        assert job.causes == {"changed here, and later in MinIO": 1, "deleted at the source": 1}
+        assert takeover_status.current().stage is Stage.INCOMPLETE
+
+
+def test_minio_in_another_container_shows_itself_by_its_writes(takeover, monkeypatch):
+    monkeypatch.setattr(traces, "running_process", lambda _: None)
+    monkeypatch.setattr(traces, "QUIET_SECONDS", 60)
+    with MinioServer() as minio, pytest.raises(MinioRuns, match="just written"):
+        takeover.use(minio, is_copy=False).start()
+
+
+def test_outdated_drive_brings_nothing_back(takeover, tmp_path):
+    with MinioServer(4) as minio:
+        s3 = minio.s3
+        s3.create_bucket(Bucket="files"), s3.create_bucket(Bucket="removed")
+        for key in ("deleted", "replaced", "tagged"):
+            put(s3, key, content(300_000))
+        shutil.copytree(minio.drives[0], tmp_path / "old", ignore=shutil.ignore_patterns("tmp"))
+        s3.delete_object(Bucket="files", Key="deleted"), s3.delete_bucket(Bucket="removed")
+        put(s3, "replaced", content(300_001)), put(s3, "new")
+        minio.mc("tag set old/files/tagged a=b")
+        seen = everything(s3, ["files"])
+        minio.shut_down()
+        takeover.use(minio)
+    shutil.rmtree(takeover.drives[0]), shutil.move(tmp_path / "old", takeover.drives[0])
+    (takeover.drives[1] / "files/notes.txt").write_text("no object")
+
+    takeover.start(), takeover.copy()
+
+    assert everything(takeover.s3, ["files"]) == seen
+    assert [one["Name"] for one in takeover.s3.list_buckets()["Buckets"]] == ["files"]
+    assert all(name in "".join(takeover.log) for name in ("files/deleted", "files/notes.txt"))
+    assert "/files" not in takeover_status.current().command
+
+
+def test_object_with_a_foreign_entity_tag_is_verified_by_its_shards(takeover):
+    def add(request, **_):
+        request.headers["x-minio-source-etag"] = "f" * 32
+
+    with MinioServer() as minio:
+        minio.s3.create_bucket(Bucket="files")
+        minio.s3.meta.events.register("before-sign.s3.PutObject", add)
+        for key in ("damaged", "intact"):
+            put(minio.s3, key, content(200_021))
+        minio.shut_down()
+        takeover.use(minio).damage(0, "files/damaged/*/part.1")
+    takeover.start()
+    assert takeover.read("files", "intact") == content(200_021)
+    with pytest.raises(ClientError, match="ServiceUnavailable"):
+        takeover.read("files", "damaged")
+    assert [one["key"] for one in takeover.copy()["files"].sample] == ["damaged"]
+    assert takeover.s3.head_object(Bucket="files", Key="intact")["ETag"] == f'"{"f" * 32}"'
+
+
+def test_what_cannot_be_read_is_refused_by_name_until_it_is_gone(takeover):
+    with MinioServer(MINIO_COMPRESSION_ENABLE="on") as minio:
+        for bucket in ("files", "static"):
+            minio.s3.create_bucket(Bucket=bucket)
+        put(minio.s3, "log.txt", bytes(99_999), ContentType="text/plain"), put(minio.s3, "kept")
+        minio.s3.put_object(Bucket="static", Key="a")
+        minio.shut_down()
+        (older := minio.drives[0] / "files/of-2019").mkdir(), (older / "xl.json").write_text("{}")
+
+        with pytest.raises(Refused) as refusal:
+            takeover.use(minio, is_copy=False).start()
+
+        reasons = ("compressed: files/log.txt", "2022: files/of-2019", "bucket static", "over S3")
+        assert all(text in refusal.value.message for text in reasons)
+        shutil.rmtree(older), minio.start()
+        minio.mc("rm old/files/log.txt old/static/a")
+        minio.shut_down()
+        takeover.start()
+        assert takeover.keys("files") == ["kept"]

@@ -1,0 +1,190 @@
+"""`server` and `setup` start on the drives of a real MinIO; each is a tmpfs, which needs root."""
+
+import html
+import json
+import re
+import shutil
+import subprocess
+import sys
+from contextlib import ExitStack, contextmanager
+from types import SimpleNamespace
+
+import pytest
+import requests
+
+from tests import minio_volumes
+from tests.clients.drivers.restic_client import Restic
+from tests.crash.client import SECRET_KEY
+from tests.minio_server import ROOT_USER, MinioServer
+from tests.minio_volumes import BUCKETS, MIB, content, everything, files_of
+from tests.probe.cluster import MANAGE, DevCluster
+from tests.probe.demo import user_environment
+from tests.server_process import ServerProcess
+from tests.servers import free_port, wait_until
+
+ALL_BUCKETS = (*BUCKETS, "restic")
+DONE = "All of MinIO's objects are here"
+PASSWORD = "password-of-the-admin"
+
+
+@contextmanager
+def minio_on_drives(count, size_mib, **release):
+    minio = MinioServer(count, **release)
+    with ExitStack() as stack:
+        stack.callback(shutil.rmtree, minio.directory, ignore_errors=True)
+        for drive in minio.drives:
+            drive.mkdir()
+            options = f"size={size_mib}m,mode=755"
+            subprocess.run(["mount", "-t", "tmpfs", "-o", options, "none", drive], check=True)
+            stack.callback(subprocess.run, ["umount", "--lazy", drive], check=True)
+        yield stack.enter_context(minio)
+
+
+def restic(url):
+    keys = {"access_key": ROOT_USER, "secret_key": SECRET_KEY}
+    return Restic(SimpleNamespace(url=url, region="us-east-1", ca_file=None, **keys))
+
+
+class Node(ExitStack):
+    """rs3gw with MinIO's variables."""
+
+    def __init__(self, minio, folder):
+        super().__init__()
+        self.minio, self.folder, self.address = minio, folder, f"127.0.0.1:{free_port()}"
+        self.url = f"http://{self.address}"
+        self.server = ("server", "--address", self.address, minio.pattern)
+        self.env = user_environment() | minio.variables | {"HOME": str(folder)}
+        self.env |= {"RS3GW_INIT_ADMIN_USER": "admin", "RS3GW_INIT_ADMIN_PASSWORD": PASSWORD}
+        self.env |= {"RS3GW_DRAIN_SECONDS": "0"}
+        place = {"s3_url": self.url, "region": "us-east-1"}
+        self.s3 = DevCluster.client_with(place, ROOT_USER, SECRET_KEY)
+
+    def run(self, *words, **variables):
+        line, env = [sys.executable, MANAGE, *words], self.env | variables
+        return subprocess.run(
+            line, env=env, cwd=self.folder, capture_output=True, text=True, timeout=240, check=False
+        )
+
+    def start(self, *words, password=PASSWORD):
+        line = [sys.executable, MANAGE, *(words or self.server)]
+        self.process = ServerProcess(
+            line, env=self.env, log_file=self.folder / "log", cwd=self.folder
+        )
+        self.callback(self.process.kill_all)
+        self.process.wait_for_answer(f"{self.url}/minio/health/ready")
+        login = self._login = {"username": "admin", "password": password}
+        self._token = requests.post(f"{self.url}/api/token/", login, timeout=60).json()["token"]
+
+    def api(self, method, path):
+        headers = {"Authorization": f"Token {self._token}"}
+        answer = requests.request(method, f"{self.url}/api/{path}", headers=headers, timeout=60)
+        assert answer.ok, answer.text
+        return answer.json()
+
+    def wait_for(self, text):
+        def is_said():
+            return text in json.dumps(self.api("GET", "overview"))
+
+        wait_until(is_said, seconds=180, what=f"the overview says: {text}")
+
+    def delete_minios_files(self):
+        """Run the command that the admin shows."""
+        with requests.Session() as browser:
+            page = f"{self.url}/admin/login/?next=/admin/move-from-minio/"
+            token = re.search('csrfmiddlewaretoken" value="([^"]+)', browser.get(page).text)[1]
+            shown = browser.post(page, self._login | {"csrfmiddlewaretoken": token}).text
+        command = html.unescape(re.search("<code>(for drive .*?)</code>", shown)[1])
+        subprocess.run(["sh", "-c", command], check=True)
+        assert not any((drive / "photos").exists() for drive in self.minio.drives)
+
+
+@pytest.mark.parametrize("is_oldest", [False, True], ids=["newest", "oldest"])
+@pytest.mark.parametrize("drives", [1, 4])
+def test_one_changed_line_and_the_way_back(tmp_path, drives, is_oldest):
+    with minio_on_drives(drives, 400, is_oldest=is_oldest) as minio, Node(minio, tmp_path) as node:
+        minio_volumes.fill(minio)
+        (minio.directory / "by-mc").write_bytes(content(11 * MIB))
+        minio.mc("put --part-size 5MiB by-mc old/photos/by-mc")
+        restic(minio.url).create_bucket("restic")
+        restic(minio.url).put("restic", "file", content(40 * MIB), {})
+        seen = everything(minio.s3, ALL_BUCKETS)
+        assert "MinIO still runs" in node.run(*node.server).stderr
+        minio.shut_down()
+        files = files_of(minio.drives)
+
+        node.start()
+        assert node.api("POST", "imports/restic/pause/")["percent"] < 100
+        assert everything(node.s3, ALL_BUCKETS) == seen
+        restic(node.url).check("restic")
+        node.s3.put_object(Bucket="empty", Key="later", Body=b"here")
+        node.api("POST", "imports/restic/resume/")
+        node.process.kill_all()
+        node.start()
+        node.wait_for(DONE)
+        assert node.api("GET", "protection")["wanted"]["disks"] == drives // 2
+        assert files_of(minio.drives) == files
+
+        minio.start()
+        assert everything(minio.s3, ALL_BUCKETS) == seen
+        node.wait_for("MinIO runs on this node's drives")
+        minio.shut_down(), node.process.stop()
+        node.start()
+        node.wait_for(DONE)
+        node.delete_minios_files(), node.process.stop()
+        for dead in minio.drives[: drives // 2]:
+            shutil.rmtree(dead / ".rs3gw")
+        node.start()
+
+        assert node.s3.get_object(Bucket="empty", Key="later")["Body"].read() == b"here"
+        node.s3.delete_object(Bucket="empty", Key="later")
+        assert everything(node.s3, ALL_BUCKETS) == seen
+        restic(node.url).check("restic")
+        assert node.run("buckets", RS3GW_DATA_DIR=minio.pattern).stdout.count("photos") == 1
+
+
+def test_room_decides_how_many_drives_may_fail(tmp_path):
+    with minio_on_drives(4, 200) as minio, Node(minio, tmp_path) as node:
+        minio.s3.create_bucket(Bucket="photos")
+        for number in range(45):
+            minio.s3.put_object(Bucket="photos", Key=str(number), Body=content(4 * MIB + number))
+        seen = everything(minio.s3, ["photos"])
+        minio.shut_down()
+        (ballast := minio.drives[0] / "ballast").write_bytes(bytes(85 * MIB))
+        for drive in minio.drives[1:]:
+            shutil.copy(ballast, drive)
+
+        refusal = node.run(*node.server)
+
+        assert refusal.returncode and "too little room" in refusal.stderr
+        assert "180" in refusal.stderr and "over S3" in refusal.stderr
+        for drive in minio.drives:
+            (drive / "ballast").write_bytes(bytes(10 * MIB))
+        node.start()
+        assert "2 of the drives could fail under MinIO, and 1 now" in node.process.log()
+        node.wait_for(DONE)
+        node.delete_minios_files()
+        assert everything(node.s3, ["photos"]) == seen
+
+
+def test_setup_takes_over_and_the_node_can_grow_afterwards(tmp_path):
+    with minio_on_drives(4, 200) as minio, Node(minio, tmp_path) as node:
+        seen = minio_volumes.fill(minio)
+        minio.shut_down()
+        node.env = {name: text for name, text in node.env.items() if "_INIT_" not in name}
+        setup = ("setup", "--address", node.address, "--disks")
+        visible = node.run(*setup, ",".join(f"{drive}/rs3gw" for drive in minio.drives))
+        assert visible.returncode and f"{minio.drives[0]}/.rs3gw" in visible.stderr
+
+        done = node.run(*setup, minio.pattern)
+
+        assert done.returncode == 0 and "listed all" in done.stdout, done.stderr
+        node.env = {name: text for name, text in node.env.items() if "MINIO" not in name}
+        password = (tmp_path / "rs3gw-secrets/admin_password").read_text()
+        node.start("serve", password=password)
+        assert everything(node.s3) == seen
+        node.wait_for(f"{DONE}, and protected")
+        node.delete_minios_files(), node.process.stop()
+        assert node.run("setup", "--set", "RS3GW_CLUSTER_ENABLED=true").returncode == 0
+        node.start("serve", password=password)
+        assert everything(node.s3) == seen
+        assert node.run("join-token", "create").returncode == 0
