@@ -101,7 +101,8 @@ class Node(ExitStack):
 @pytest.mark.parametrize("is_oldest", [False, True], ids=["newest", "oldest"])
 @pytest.mark.parametrize("drives", [1, 4])
 def test_one_changed_line_and_the_way_back(tmp_path, drives, is_oldest):
-    with minio_on_drives(drives, 400, is_oldest=is_oldest) as minio, Node(minio, tmp_path) as node:
+    # The oldest MinIO takes no upload in parts on a small drive.
+    with minio_on_drives(drives, 4000, is_oldest=is_oldest) as minio, Node(minio, tmp_path) as node:
         minio_volumes.fill(minio)
         (minio.directory / "by-mc").write_bytes(content(11 * MIB))
         minio.mc("put --part-size 5MiB by-mc old/photos/by-mc")
