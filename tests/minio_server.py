@@ -7,8 +7,12 @@ import os
 import subprocess
 import zipfile
 from contextlib import ExitStack
+from datetime import UTC, datetime
 from pathlib import Path
 
+import requests
+
+from cluster import certificate_authority
 from rs3gw.common.environment import minio_drives
 from tests.crash.client import SECRET_KEY
 from tests.probe.cluster import DevCluster
@@ -53,6 +57,7 @@ class MinioServer(_Server):
         """`is_oldest` chooses the oldest release that conda-forge has, instead of the newest."""
         super().__init__()
         self.drive_count, self._given = drives, variables
+        self.further_pools = []
         self._program = INSTALLED.parent / "oldest/bin/minio" if is_oldest else program("minio")
 
     @property
@@ -62,7 +67,7 @@ class MinioServer(_Server):
 
     @property
     def drives(self):
-        return list(map(Path, minio_drives.expand([self.pattern])))
+        return list(map(Path, minio_drives.expand([self.pattern, *self.further_pools])))
 
     @property
     def variables(self):
@@ -92,6 +97,31 @@ class MinioServer(_Server):
         self._stack.close()
 
     def start(self):
+        self._run()
+        wait_until(
+            lambda: "readwrite" in self.mc("admin policy ls old", check=False),
+            seconds=60,
+            what="MinIO answers",
+        )
+
+    def start_with_tls(self):
+        """Start it for `s3` alone, without `mc`."""
+        now, folder = datetime.now(UTC), self.directory / "certificates"
+        folder.mkdir()
+        certificate_authority.create(now).issue([], ["127.0.0.1"], days=1, now=now).write(folder)
+        (folder / "tls.crt").rename(folder / "public.crt")
+        (folder / "tls.key").rename(folder / "private.key")
+        self.url, trust = f"https://127.0.0.1:{self.port}", str(folder / "ca.crt")
+        self.s3 = self.client(ROOT_USER, verify=trust)
+        self._run("--certs-dir", folder)
+        health = f"{self.url}/minio/health/cluster"
+        wait_until(
+            lambda: requests.get(health, verify=trust, timeout=60).ok,
+            seconds=60,
+            what="MinIO answers",
+        )
+
+    def _run(self, *options):
         env = {
             "HOME": self.directory,
             **self.variables,
@@ -99,14 +129,10 @@ class MinioServer(_Server):
             "MINIO_CI_CD": "on",
             **dict.fromkeys(("MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"), "off"),
         }
-        words = ["server", "--address", f"127.0.0.1:{self.port}", self.pattern]
+        words = ["server", "--address", f"127.0.0.1:{self.port}", *options]
+        words += [self.pattern, *self.further_pools]
         pairs = [f"{name}={value}" for name, value in env.items()]
         self._launch([*ENDS_WITH_US, "env", "-i", *pairs, self._program, *words])
-        wait_until(
-            lambda: "readwrite" in self.mc("admin policy ls old", check=False),
-            seconds=60,
-            what="MinIO answers",
-        )
 
     def kill(self):
         """End the process, and keep its data for `start`."""
