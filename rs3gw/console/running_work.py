@@ -115,7 +115,7 @@ class JobSummary:
         """Return the progress, below 100 until the job is done."""
         if self.state is WorkState.DONE:
             return 100.0
-        return min(99.9, 100 * self.done / self.total) if self.total else 0.0
+        return min(99.0, 100 * self.done / self.total) if self.total else 0.0
 
     @property
     def amount_text(self) -> str:

@@ -128,6 +128,7 @@ def _import(survey: Survey, say: Say, *, is_first: bool) -> None:
     kept = minio_catalog.buckets_with_remark(minio_catalog.OTHER_FILE)
     state.report = msgspec.json.encode(report).decode()
     state.unused_folders = [minio_drives.SYSTEM_FOLDER, *sorted(set(state.buckets) - kept)]
+    state.total_keys, state.total_bytes = minio_catalog.totals()
     minio_catalog.save_state(state)
     say("MinIO's buckets are here. Their objects are copied while clients use them; see the admin")
 

@@ -22,6 +22,7 @@ from rs3gw.notifications.models import NotificationTarget
 from rs3gw.storage.core.checksums import crt
 from tests.crash.client import SECRET_KEY
 from tests.integration.minio.takeovers import filled, takeover  # noqa: F401
+from tests.integration.replication.import_steps import run_import
 from tests.integration.s3.in_process import client_with
 from tests.minio_volumes import MIB, PART_SIZES, content, everything, files_of
 
@@ -83,6 +84,13 @@ def test_everything_is_there_before_and_after_the_copy(takeover, volume, setting
     assert "s3:GetObject" in s3.get_bucket_policy(Bucket="empty")["Policy"]
     assert NotificationTarget.objects.get().endpoint == old.minio.hook.url
     assert s3.get_bucket_notification_configuration(Bucket="empty")["QueueConfigurations"]
+
+
+@pytest.mark.parametrize(("bucket", "percent"), [("photos", 0), ("plain", 52)])
+def test_progress_is_the_lower_share_of_all_bytes_and_all_keys(takeover, volume, bucket, percent):
+    takeover.use(volume(1).minio).start()
+    run_import(import_jobs.find(bucket))
+    assert takeover_status.current().headline == f"MinIO's objects are being copied: {percent} %"
 
 
 def pages(s3, operation, bucket, **named):

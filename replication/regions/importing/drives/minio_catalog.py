@@ -45,6 +45,10 @@ _SIZES = (
     "TOTAL(size_bytes + ?3) FILTER (WHERE size_bytes > ?1 AND size_bytes < ?2), "
     "TOTAL(size_bytes) FILTER (WHERE size_bytes > ?1 AND size_bytes >= ?2) FROM versions"
 )
+_TOTALS = (
+    "SELECT COUNT(*), TOTAL(bytes) FROM "
+    "(SELECT TOTAL(size_bytes) AS bytes FROM versions GROUP BY bucket, key)"
+)
 
 
 class NoCatalog(Rs3gwError):
@@ -66,6 +70,7 @@ class State:
         report: Of the import of buckets and users, as JSON; "" until that is complete.
         parity: How many drives could fail under MinIO.
         unused_folders: What may be deleted on each drive once all is copied.
+        total_keys, total_bytes: Of all buckets. An import knows its own only when it has begun.
     """
 
     traces: dict[str, int]
@@ -74,6 +79,8 @@ class State:
     report: str = ""
     parity: int = 0
     unused_folders: list[str] = field(default_factory=list)
+    total_keys: int = 0
+    total_bytes: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,6 +155,13 @@ def sizes() -> tuple[int, ...]:
     limits = (settings.RS3GW_INLINE_BODY_MAX_BYTES, CODED_BYTES_MIN, BLOCK_BYTES)
     with _opened() as database:
         return tuple(map(int, database.execute(_SIZES, limits).fetchone()))
+
+
+def totals() -> tuple[int, int]:
+    """Return the number of keys, and the bytes of their versions."""
+    with _opened() as database:
+        [(keys, size_bytes)] = database.execute(_TOTALS)
+        return keys, int(size_bytes)
 
 
 def with_obstacle(obstacle: Obstacle) -> Named:

@@ -83,7 +83,7 @@ def current() -> Takeover | None:
         is_given_up = not skipped and all(job.state == JobState.DONE for job in all_jobs)
         return _when_incomplete(names, _command(state, list(now)) if is_given_up else "")
     if any(job.is_open and job.phase != Phase.PROTECT for job in all_jobs):
-        return _while_copying(all_jobs)
+        return _while_copying(state, all_jobs)
     if any(job.is_open for job in all_jobs) or protection_status.current().degraded_objects:
         advice = "Keep MinIO's files until they are. The page Protection says what is missing."
         return Takeover(Stage.COPYING, "MinIO's objects are here, but not protected yet", advice)
@@ -114,14 +114,18 @@ def _when_incomplete(buckets: Sequence[str], command: str) -> Takeover:
     )
 
 
-def _while_copying(all_jobs: Sequence[CopyJob]) -> Takeover:
-    done_bytes, total_bytes, done_objects, total_objects = (
-        sum(getattr(job, name) for job in all_jobs)
-        for name in ("done_bytes", "total_bytes", "done_objects", "total_objects")
-    )
+def _copied_keys_and_bytes(job: CopyJob) -> tuple[int, int]:
+    """The passes after the copy count from zero again."""
+    if job.phase in (Phase.COUNT, Phase.COPY):
+        return job.done_objects, job.done_bytes
+    return job.total_objects, job.total_bytes
+
+
+def _while_copying(state: minio_catalog.State, all_jobs: Sequence[CopyJob]) -> Takeover:
+    keys, sizes = zip(*map(_copied_keys_and_bytes, all_jobs), strict=True)
     percent = min(
-        percent_done(done_bytes, total_bytes, is_over=False),
-        percent_done(done_objects, total_objects, is_over=False),
+        percent_done(sum(keys), state.total_keys, is_over=False),
+        percent_done(sum(sizes), state.total_bytes, is_over=False),
     )
     return Takeover(
         Stage.COPYING,
