@@ -17,10 +17,10 @@ from tests.clients.drivers.restic_client import Restic
 from tests.crash.client import SECRET_KEY
 from tests.minio_server import ROOT_USER, MinioServer
 from tests.minio_volumes import BUCKETS, MIB, content, everything, files_of
-from tests.probe.cluster import MANAGE, DevCluster
+from tests.probe.cluster import MANAGE, DevCluster, free_base_port
 from tests.probe.demo import user_environment
 from tests.server_process import ServerProcess
-from tests.servers import free_port, wait_until
+from tests.servers import wait_until
 
 ALL_BUCKETS = (*BUCKETS, "restic")
 DONE = "All of MinIO's objects are here"
@@ -50,7 +50,7 @@ class Node(ExitStack):
 
     def __init__(self, minio, folder):
         super().__init__()
-        self.minio, self.folder, self.address = minio, folder, f"127.0.0.1:{free_port()}"
+        self.minio, self.folder, self.address = minio, folder, f"127.0.0.1:{free_base_port(1)}"
         self.url = f"http://{self.address}"
         self.server = ("server", "--address", self.address, minio.pattern)
         self.env = user_environment() | minio.variables | {"HOME": str(folder)}
