@@ -31,11 +31,12 @@ def is_responding(directory):
 
 
 def process_of(directory):
-    return int((directory / "run" / "broker.pid").read_text())
+    """Return the broker's process id; None in the moment in which it is written."""
+    return int((directory / "run" / "broker.pid").read_text() or 0) or None
 
 
 def wait_for_new_process(directory, old):
-    wait_until(lambda: process_of(directory) != old, seconds=20, what="there is another broker")
+    wait_until(lambda: process_of(directory) not in (old, None), seconds=20, what="a new broker")
     wait_until(lambda: is_responding(directory), seconds=20, what="it answers")
 
 
