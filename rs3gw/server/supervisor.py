@@ -97,6 +97,8 @@ class Supervisor:
         # Otherwise the garbage collector of each child writes to the pages that they share.
         gc.freeze()
         free_memory.release()
+        # Nobody has waited for the children that prepared the start.
+        self._reap()
         while not is_node_stopping() and not self.must_restart:
             for child in self._children:
                 if not child.pid and child.start_at <= clock.monotonic():

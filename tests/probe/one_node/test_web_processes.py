@@ -95,6 +95,11 @@ def heads_counted(node):
     )
 
 
+def test_start_leaves_no_zombie(node):
+    children = psutil.Process(node.process.pid).children
+    wait_until(lambda: all(map(is_running, children())), seconds=10, what="no zombie is left")
+
+
 def test_each_process_reads_writes_of_other_processes(clients):
     for number, writer in enumerate(clients.values()):
         writer.ask("PUT", BUCKET, "key", body=b"%d" % number)
