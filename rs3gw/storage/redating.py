@@ -6,10 +6,10 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from django.db.models import F, Q, QuerySet
+from django.db.models import Exists, F, OuterRef, Q, QuerySet
 
 from rs3gw.common import clock, database, hlc
-from rs3gw.storage import damaged_rows, rows, version_attributes, versions
+from rs3gw.storage import damaged_rows, key_heads, rows, version_attributes, versions
 from rs3gw.storage.core import row_sums
 from rs3gw.storage.core.attribute_merging import Attribute
 from rs3gw.storage.core.copy_wanted import STAND_IN, decided_hlc
@@ -41,6 +41,7 @@ def redate_index(after_hlc: int, redate: Redate) -> None:
     found = ObjectVersion.objects.alias(decision=F("placing").bitand(STAND_IN - 1)).filter(
         Q(hlc__gt=after_hlc) | Q(decision__gt=2 * after_hlc + 1)
     )
+    contested = _keys_with_other_values(found)
     for row_ids in id_batches(found):
         updates = [_version_update(row, redate) for row in rows.read_rows(row_ids)]
         database.execute_many(_UPDATE_VERSION, list(filter(None, updates)))
@@ -48,6 +49,16 @@ def redate_index(after_hlc: int, redate: Redate) -> None:
     attributes = VersionAttribute.objects.filter(set_hlc__gt=after_hlc).values_list("set_hlc", "pk")
     database.execute_many(_UPDATE_ATTRIBUTE, [(redate(stamp), pk) for stamp, pk in attributes])
     _redate_conflicts(after_hlc, redate)
+    # Concurrent deletes are no conflict, but their times decide which of them is the latest too.
+    for bucket_id, key in contested:
+        with suppress(EntryDamaged):
+            versions.update_latest_flag(bucket_id, key, key_heads.read_heads(bucket_id, key))
+
+
+def _keys_with_other_values(found: QuerySet[ObjectVersion]) -> set[tuple[int, str]]:
+    same_key = ObjectVersion.objects.filter(bucket=OuterRef("bucket"), key=OuterRef("key"))
+    has_others = Exists(same_key.exclude(pk=OuterRef("pk")))
+    return set(found.filter(has_others).order_by().values_list("bucket_id", "key"))
 
 
 def redate_value(value: Mapping[str, Any], redate: Redate) -> Mapping[str, Any]:

@@ -16,7 +16,7 @@ from replication.regions.sync_status.core.region_contact import Contact, Contact
 from replication.regions.sync_status.region_watch import WatchReport
 from rs3gw.common import hlc
 from rs3gw.console.region_findings import reachability_findings
-from rs3gw.storage import selectors
+from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.siblings import Stamp
 from tests.integration.replication.regions.region_pair import EAST, WEST, deliver, put, texts
 from tests.wrong_clock import DAY_SECONDS, Machine
@@ -111,6 +111,28 @@ def test_write_that_was_really_later_wins(regions, machine, photos, seconds, las
     machine.set_clock(0)
     send()
     assert texts("photos") == copy(regions) == {"old": "x", "theirs": "west", "ours": "east"}
+
+
+def test_delete_marker_that_was_really_later_is_the_latest(regions, machine, west):
+    def delete():
+        return object_writes.delete_object(bucket=selectors.find_bucket("kept"), key="k").version_id
+
+    bucket = bucket_writes.create_bucket(name="kept")
+    bucket_writes.put_bucket_setting(bucket=bucket, name="versioning", value="Enabled")
+    rule_writes.save_rule(bucket="kept", name="west", region=west, delete_markers=True)
+    put(selectors.find_bucket("kept"), "k")
+    deliver(WEST)
+    machine.wait(5)
+    machine.set_clock(200)
+    delete()
+    machine.wait(2)
+    with right_clock(machine), regions.at(WEST):
+        east = ReplicationRegion.objects.get(name=EAST)
+        rule_writes.save_rule(bucket="kept", name="east", region=east, delete_markers=True)
+        later = delete()
+        deliver(EAST)
+    machine.set_clock(0)
+    assert [one.version_id for one in listing.all_versions(bucket) if one.is_latest] == [later]
 
 
 def test_setting_that_had_lost_against_the_wrong_clock_wins(machine, photos):
