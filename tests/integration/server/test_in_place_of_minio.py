@@ -21,7 +21,8 @@ from rs3gw.storage.errors import DiskError
 def variables(tmp_path):
     made = {"MINIO_ROOT_USER": "a-b", "MINIO_ROOT_PASSWORD": "minio123", "HOME": str(tmp_path)}
     with mock.patch.dict(os.environ, made):
-        os.environ.pop("RS3GW_REGION", None)
+        for name in ("RS3GW_REGION", "RS3GW_DATABASE_URL"):
+            os.environ.pop(name, None)
         yield os.environ
 
 
