@@ -111,7 +111,8 @@ CATALOGUE: dict[Cause, Advice] = {
     Cause.CLOCK_SKEW: Advice(
         "the writer's clock is further ahead than {it} accepts",
         "Correct the clock of the node that wrote the change. The change then gets its real time "
-        "and is sent. If it still waits, run `rs3gw clock` on that node.",
+        "and is sent. If it still waits, run `rs3gw clock` on that node, and check whether the "
+        "destination's clock is behind.",
         shows_message=True,
     ),
     Cause.NEEDS_UPGRADE: Advice(

@@ -1,6 +1,7 @@
 """Computes the retry delay of a change that was rejected for a timestamp in the future."""
 
 MARGIN_SECONDS = 1.0
+FIRST_WAIT_SECONDS = 10.0
 UNKNOWN_WAIT_SECONDS = 60.0
 # A clock or a setting of the destination may be corrected meanwhile.
 WAIT_SECONDS_MAX = 86_400.0
@@ -10,10 +11,11 @@ def refusal_message(ahead_ms: int) -> str:
     return f"its clock is {ahead_ms / 1000:.0f} s ahead"
 
 
-def wait_seconds(ahead_ms: int | None, *, skew_max_seconds: float) -> float:
+def wait_seconds(ahead_ms: int | None, *, age_ms: int, skew_max_seconds: float) -> float:
     """Return when to send a change again that was refused as so far ahead.
 
     Args:
+        age_ms: How old the change is by this node's clock; negative if it is ahead here too.
         skew_max_seconds: How far ahead a change may be on this node.
     """
     if ahead_ms is None:
@@ -21,4 +23,7 @@ def wait_seconds(ahead_ms: int | None, *, skew_max_seconds: float) -> float:
     ahead = min(max(ahead_ms, 0), 2**63) / 1000
     # A destination that refuses less than this node would has a lower limit, which is not known.
     wait = ahead - skew_max_seconds if ahead >= skew_max_seconds else ahead / 2
-    return min(wait + MARGIN_SECONDS, WAIT_SECONDS_MAX)
+    # If it is not ahead here, one of two clocks is wrong now, and may be corrected at any moment.
+    # Waiting for as long as the change is old doubles the wait with each refusal.
+    backoff = max(FIRST_WAIT_SECONDS, abs(age_ms) / 1000)
+    return min(wait + MARGIN_SECONDS, backoff, WAIT_SECONDS_MAX)

@@ -27,7 +27,7 @@ from replication.log.sending import lanes, link_breakers
 from replication.log.sending.link_breakers import LinkKey
 from replication.log.status import lane_counters
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane
-from rs3gw.common import clock, process_state
+from rs3gw.common import clock, hlc, process_state
 from rs3gw.common.logs import log_format, request_log, spans
 from rs3gw.common.logs.log_format import fields
 from rs3gw.common.logs.request_ids import request_id_of_event
@@ -179,7 +179,7 @@ def _save_failures(
             plan.reason,
             state=DeliveryState.PARKED,
             settled_at=now,
-            next_attempt_at=_parked_until(plan, now),
+            next_attempt_at=_parked_until(plan, by_position[plan.position].event, now),
         )
         for plan in settlement.parked
     ]
@@ -187,13 +187,19 @@ def _save_failures(
     save(parked, "settled_at", "next_attempt_at")
 
 
-def _parked_until(plan: batch_results.ParkPlan, now: datetime) -> datetime | None:
+def _parked_until(
+    plan: batch_results.ParkPlan, event: ReplicationEvent, now: datetime
+) -> datetime | None:
     """Return when `clock_skew_retries` resends a parked event; None if an operator must act."""
     cause, _ = failure_causes.parse_refusal(plan.reason)
     if cause is not failure_causes.Cause.CLOCK_SKEW:
         return None
-    limit = settings.RS3GW_CLOCK_SKEW_MAX_SECONDS
-    return now + timedelta(seconds=clock_skew.wait_seconds(plan.ahead_ms, skew_max_seconds=limit))
+    seconds = clock_skew.wait_seconds(
+        plan.ahead_ms,
+        age_ms=-hlc.drift_ms(event.hlc, clock.now_ms()),
+        skew_max_seconds=settings.RS3GW_CLOCK_SKEW_MAX_SECONDS,
+    )
+    return now + timedelta(seconds=seconds)
 
 
 def log_sent(

@@ -10,6 +10,7 @@ from replication.models import Delivery
 from replication.regions.rules import rule_writes
 from rs3gw.common import clock
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE
+from rs3gw.storage import selectors
 from tests.integration.replication.regions.region_pair import WEST, put, texts
 
 DAY_SECONDS = 86_400
@@ -93,10 +94,29 @@ def test_setting_the_senders_clock_back_does_not_delay_a_change(regions, write_a
     assert has_arrived(regions)
 
 
+def test_change_arrives_soon_after_the_receivers_clock_was_behind(
+    regions, write_ahead, set_clock, settings, monkeypatch
+):
+    now_ms = clock.now_ms
+    with monkeypatch.context() as patch:
+        patch.setattr(clock, "now_ms", lambda: now_ms() - 200_000 * (settings.RS3GW_REGION == WEST))
+        put(selectors.find_bucket("photos"), "early")
+        tasks.sweep()
+    assert not has_arrived(regions)
+    set_clock(11)
+    tasks.sweep()
+    assert has_arrived(regions)
+
+
 @pytest.mark.parametrize(
-    ("ahead_ms", "seconds"),
-    [(90_000, 61), (20_000, 11), (None, 60)],
-    ids=["same-limit", "lower-limit", "no-figure"],
+    ("ahead_ms", "age_ms", "seconds"),
+    [
+        pytest.param(90_000, -90_000, 61, id="same-limit"),
+        pytest.param(20_000, -20_000, 11, id="lower-limit"),
+        pytest.param(None, 0, 60, id="no-figure"),
+        pytest.param(3_600_000, 0, 10, id="receiver-is-behind"),
+        pytest.param(3_600_000, 80_000, 80, id="receiver-is-still-behind"),
+    ],
 )
-def test_retry_delay_follows_from_the_clock_skew(ahead_ms, seconds):
-    assert wait_seconds(ahead_ms, skew_max_seconds=30) == seconds
+def test_retry_delay_follows_from_the_clock_skew(ahead_ms, age_ms, seconds):
+    assert wait_seconds(ahead_ms, age_ms=age_ms, skew_max_seconds=30) == seconds
