@@ -10,6 +10,7 @@ from replication.log.writes import bucket_writes
 from replication.repair.healing import healing_jobs
 from replication.repair.placement import map_versions
 from replication.repair.protection import goal_progress, protection_goal
+from rs3gw.backup.tasks import back_up_index
 from rs3gw.storage.disks import disk_probes
 from tests.browser.axe import violations_in_both_schemes
 from tests.browser.page_checks import overflow, shoot
@@ -23,6 +24,7 @@ def work():
     map_versions.store_if_changed()
     healing_jobs.count_round()
     disk_helpers.work_once()
+    back_up_index()
     healing_jobs.count_round()
 
 
