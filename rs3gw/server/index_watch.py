@@ -9,10 +9,10 @@ import threading
 from pathlib import Path
 
 from django.conf import settings
-from django.db import connection
+from django.db import OperationalError, connection
 
 from rs3gw.backup_status import index_copies
-from rs3gw.common import clock
+from rs3gw.common import clock, database
 from rs3gw.common.private_file import write_durably
 from rs3gw.server import index_drive, supervisor
 from rs3gw.storage.disks import disk_devices
@@ -24,9 +24,25 @@ CHECK_SECONDS = 1.0
 BUSY_CHECKS_MAX = 3
 
 
-def run() -> None:
+def check_at_start() -> bool:
+    """Resume the journal, as the first answer would; return whether the index is elsewhere."""
+    try:
+        database.wait_for_sync()
+        return _is_index_elsewhere()
+    except (OSError, OperationalError):
+        return False
+
+
+def _is_index_elsewhere() -> bool:
+    """Return whether a drive other than that of the index has all of it."""
+    disks = set(index_copies.current_disks(index_copies.load()))
+    return bool(disks.difference(disk_devices.beside_data_directory()))
+
+
+def run(*, is_elsewhere_at_start: bool) -> None:
+    """The answer from the start counts if the drive fails before the first check."""
     supervisor.unblock_signals()
-    watch = _Watch()
+    watch = _Watch(is_index_elsewhere=is_elsewhere_at_start)
     threading.Thread(target=watch.check_forever, daemon=True).start()
     while not (problem := watch.problem()) or not watch.is_index_elsewhere:
         clock.sleep(CHECK_SECONDS)
@@ -37,8 +53,8 @@ def run() -> None:
 class _Watch:
     """While the node is idle, it asks only the kernel's caches, so the drive can sleep."""
 
-    def __init__(self) -> None:
-        self.is_index_elsewhere, self._errors = False, list[str]()
+    def __init__(self, *, is_index_elsewhere: bool) -> None:
+        self.is_index_elsewhere, self._errors = is_index_elsewhere, list[str]()
         self._checks = self._checks_seen = self._stuck_count = self._busy_count = 0
 
     def check_forever(self) -> None:
@@ -54,13 +70,14 @@ class _Watch:
             clock.sleep(CHECK_SECONDS)
 
     def _check(self) -> None:
-        folder, database = settings.RS3GW_DATA_DIR, connection.settings_dict["NAME"]
-        disks = set(index_copies.current_disks(index_copies.load()))
-        others = disks.difference(disk_devices.beside_data_directory())
+        folder, index_file = settings.RS3GW_DATA_DIR, connection.settings_dict["NAME"]
+        is_elsewhere = _is_index_elsewhere()
         # What a failed drive says about the others does not count.
         index_drive.require_working(folder)
-        self.is_index_elsewhere = bool(others)
-        is_busy = any(_is_locked(Path(f"{database}.{end}")) for end in ("lock", "sync"))
+        # Where the drive was unmounted, the worker may have taken the empty folder for a new disk.
+        (folder / index_drive.IDENTITY).stat()
+        self.is_index_elsewhere = is_elsewhere
+        is_busy = any(_is_locked(Path(f"{index_file}.{end}")) for end in ("lock", "sync"))
         self._busy_count = self._busy_count + 1 if is_busy else 0
         if self._busy_count >= BUSY_CHECKS_MAX:
             _write_test_file(folder)

@@ -122,6 +122,15 @@ def test_index_on_a_drive_that_returns_is_known_to_be_old(server):
     assert different_keys(server.s3(), BUCKET, bodies) == []
 
 
+def test_index_moves_off_a_drive_that_fails_just_after_a_start(server):
+    bodies = write(server, "a")
+    server.kill()
+    server.start()
+    index_drive(server).pull()
+    wait_for_recovery(server)
+    assert different_keys(server.s3(), BUCKET, bodies) == []
+
+
 def test_index_moves_off_a_drive_that_hangs(server):
     bodies, hung = write(server, "a"), index_drive(server)
     hung.freeze()

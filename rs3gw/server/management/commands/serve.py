@@ -80,7 +80,7 @@ class Command(NodeCommand):
         if has_worker:
             children.append(Child("worker", partial(_run_worker, server), is_web=False))
         if is_on_drives and connection.vendor == "sqlite":
-            children.append(Child("watch", partial(_watch_index_drive, server), is_web=False))
+            children.append(_index_watcher(server))
         # Set-up jobs give a new node a few seconds, so it saves memory only from its next start on.
         if not is_new_and_alone:
             preloading.preload(has_worker=has_worker)
@@ -155,9 +155,14 @@ def _run_in_child(work: Callable[[], bool | None]) -> bool:
     os._exit(0)
 
 
-def _watch_index_drive(server: HttpServer) -> None:
-    server.close()
-    index_watch.run()
+def _index_watcher(server: HttpServer) -> Child:
+    is_elsewhere = _run_in_child(index_watch.check_at_start)
+
+    def watch() -> None:
+        server.close()
+        index_watch.run(is_elsewhere_at_start=is_elsewhere)
+
+    return Child("watch", watch, is_web=False)
 
 
 def _join() -> None:
