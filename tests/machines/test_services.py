@@ -160,7 +160,8 @@ class TestOneNode:
         machine, key = upgraded
         for path in ("/mnt/c", "/data1"):
             mount_disk(machine, path)
-            machine.run(f"rs3gw disks add {path}")
+            # Both are folders of one file system.
+            machine.run(f"rs3gw disks add {path} --yes")
         machine.reboot()
         wait_until_ready(machine)
 
