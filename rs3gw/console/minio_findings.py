@@ -16,7 +16,7 @@ FRESH_SECONDS = 60.0
 
 def _why_folders_are_unsafe() -> list[str]:
     disks = [disk.path for disk in disk_list.all_disks() if disk.is_working]
-    return list(filter(None, map(minio_drives.why_unsafe, [str(settings.RS3GW_DATA_DIR), *disks])))
+    return minio_drives.why_any_is_unsafe([settings.RS3GW_DATA_DIR, *disks])
 
 
 _unsafe_folders = Expiring(_why_folders_are_unsafe, FRESH_SECONDS)

@@ -125,7 +125,7 @@ def prepare(say: Callable[[str], None] = logger.info) -> FirstStart:
 
 def _why_folders_are_unsafe() -> list[str]:
     folders = dict.fromkeys([str(settings.RS3GW_DATA_DIR), *settings.RS3GW_BODY_DIRS])
-    return list(filter(None, map(minio_drives.why_unsafe, folders)))
+    return minio_drives.why_any_is_unsafe(folders)
 
 
 def _look_at_minio(say: Callable[[str], None]) -> None:

@@ -213,7 +213,7 @@ class _ImportRun:
     def _count(self, keys: Sequence[Sequence[ListedVersion]]) -> None:
         for versions in keys:
             self._job.total_objects += 1
-            self._job.total_bytes += sum(one.size_bytes for one in versions)
+            self._job.total_bytes += _size_of(versions)
             self._job.cursor_key = versions[-1].key
         self._turn.save()
         if self._job.total_objects > OBJECTS_MAX:
@@ -238,7 +238,7 @@ class _ImportRun:
                 if self._turn.is_halted():
                     return False
             self._job.done_objects += len(chunk)
-            self._job.done_bytes += sum(one.size_bytes for versions in chunk for one in versions)
+            self._job.done_bytes += sum(map(_size_of, chunk))
             self._job.cursor_key = chunk[-1][-1].key
             self._turn.save()
         if not keys and is_last and self._is_last_pass:
@@ -403,7 +403,7 @@ class _ExactImportRun(_ImportRun):
             if self._turn.is_halted() or not self._import_all(self._plan(chunk)):
                 return False
         self._job.done_objects += len(hidden)
-        self._job.done_bytes += sum(one.size_bytes for versions in hidden for one in versions)
+        self._job.done_bytes += sum(map(_size_of, hidden))
         return True
 
     def _hidden_keys(self, listed: Sequence[str]) -> list[list[ListedVersion]]:
@@ -423,7 +423,7 @@ class _ExactImportRun(_ImportRun):
 
     def _fetch(self, key: _KeyPlan) -> tuple[int, str]:
         history = self._sync(key.newest.key, key.wanted)
-        size_bytes = sum(one.size_bytes for one in history.fetched)
+        size_bytes = _size_of(history.fetched)
         entries = read_key_entries(self._bucket, key.newest.key)
         if history.kept:
             return size_bytes, DELETED_AT_SOURCE

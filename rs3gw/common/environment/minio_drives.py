@@ -71,6 +71,11 @@ def why_unsafe(folder: str | Path) -> str:
     )
 
 
+def why_any_is_unsafe(folders: Iterable[str | Path]) -> list[str]:
+    """Return the reasons of `why_unsafe`, one for each folder that has one."""
+    return list(filter(None, map(why_unsafe, folders)))
+
+
 def variable(name: str) -> str:
     """Return a variable of MinIO, or raise `SettingError`. The file in `NAME_FILE` wins."""
     value, file_name = os.environ.get(name, ""), os.environ.get(f"{name}_FILE")
