@@ -1,9 +1,10 @@
 """Makes a node's disk look full while its data directory has a file named `full`.
 
-A file named `size` gives the disk that many bytes instead, which only bodies and `ballast` use.
+`SMALL_DISK_BYTES` gives the disk that many bytes instead, which only bodies and `ballast` use.
 Python imports a module of this name at its start, because `PYTHONPATH` names this folder.
 """
 
+import os
 import runpy
 import shutil
 from contextlib import suppress
@@ -25,8 +26,7 @@ def _body_bytes(path):
 
 def _disk_usage(path):
     usage = _real_disk_usage(path)
-    with suppress(OSError, ValueError):
-        total = int(Path(path, "size").read_text())
+    if total := int(os.environ.get("SMALL_DISK_BYTES", "0")):
         used = min(total, _body_bytes(path))
         return usage._replace(total=total, used=used, free=total - used)
     return usage._replace(used=usage.total, free=0) if Path(path, "full").exists() else usage

@@ -15,7 +15,11 @@ from tests.probe.cluster import LightCluster, wait_until
 from tests.probe.objects import different_keys, digest, list_all, put_many, read, wait_for_bodies
 
 MIB = 2**20
-SETTINGS = {"PYTHONPATH": str(Path(__file__).parents[1] / "full_disk")}
+# The disks are small from the start: a node whose disk shrinks keeps its share of the objects.
+SETTINGS = {
+    "PYTHONPATH": str(Path(__file__).parents[1] / "full_disk"),
+    "SMALL_DISK_BYTES": str(2000 * MIB),
+}
 MODES = ["async", "quorum", "sync"]
 _numbers = count()
 
@@ -25,12 +29,11 @@ def folder(node):
 
 
 def leave_room(node, room_bytes):
-    """Give a node a disk with so much room besides its reserve of 5 %."""
+    """Fill a node's disk until it has so much room besides its reserve of 5 %."""
     ballast = folder(node) / "ballast"
     ballast.write_bytes(b"")
     files = [*folder(node).glob("blobs/*/*"), *folder(node).glob("trash/*")]
     os.truncate(ballast, 1900 * MIB - sum(one.stat().st_size for one in files) - room_bytes)
-    (folder(node) / "size").write_text(str(2000 * MIB))
 
 
 def copies(nodes, body):
@@ -132,6 +135,8 @@ def test_another_region_delivers_through_a_full_node(cluster, nodes):
 
 def test_another_region_delivers_an_object_that_fits_on_no_single_node(cluster, nodes):
     [west] = cluster.in_region("eu-west-1")
+    placed = cluster.api(nodes[0], "GET", "/api/cluster/placement/map/")["nodes"]
+    assert [round(node["share_percent"]) for node in placed] == [67, 67, 67]
     for node in nodes:
         leave_room(node, 90 * MIB)
     cluster.s3(west).create_bucket(Bucket="films")
