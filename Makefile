@@ -140,8 +140,9 @@ crash: setup apt ## kill a node under load and in each operation, then check its
 	$(BIN)/python -m tests.crash.run --kills 200 --prove $(if $(SEED),--seed $(SEED))
 	$(BIN)/python -m tests.crash.run --kills 50 --database postgres $(if $(SEED),--seed $(SEED))
 
+# With mounts of its own: a namespace that other tests make would keep its disks in use.
 chaos: setup apt ## test nodes with failing networks, disks and clocks, as root; WORDS="-k killed" runs a part
-	$(BIN)/python -m tests.chaos.lab.able && $(PYTEST) $(or $(FILES),tests/chaos) $(WORDS) || test $$? -eq 77
+	$(BIN)/python -m tests.chaos.lab.able && unshare --mount $(PYTEST) $(or $(FILES),tests/chaos) $(WORDS) || test $$? -eq 77
 
 soak: setup apt ## check that MINUTES=20 of load mark no node as failed, as root; SEED=n repeats
 	$(BIN)/python -m tests.chaos.lab.able && $(BIN)/python -m tests.chaos.calm $(or $(MINUTES),20) $(if $(SEED),--seed $(SEED)) $(WORDS) || test $$? -eq 77

@@ -11,6 +11,7 @@ PROGRAMS = {
     "ip": "iproute2",
     "nsenter": "util-linux",
     "setpriv": "util-linux",
+    "unshare": "util-linux",
     "losetup": "mount",
     "mkfs.ext4": "e2fsprogs",
     "gcc": "gcc",

@@ -43,13 +43,13 @@ def _is_removed(group):
 
 
 def _free_disks():
-    """Unmount the disks whose owner is gone."""
-    for line in Path("/proc/mounts").read_text().splitlines():
-        device, place, *_ = line.split()
-        owner = Path(place).parent.parent / "owner"
-        is_ours = DIRECTORY_MARK in place and device.startswith("/dev/loop") and owner.exists()
+    """Detach the disks whose owner is gone; its mounts may have ended with it."""
+    for line in sh("losetup", "--noheadings", "--raw", "--output", "NAME,BACK-FILE").splitlines():
+        device, _, image = line.partition(" ")
+        owner = Path(image).parent.parent / "owner"
+        is_ours = DIRECTORY_MARK in image and owner.exists()
         if is_ours and not Path("/proc", owner.read_text()).exists():
-            sh("umount", "-l", place, check=False)
+            sh("umount", "-l", device, check=False)
             sh("losetup", "-d", device, check=False)
 
 
