@@ -9,6 +9,8 @@ from tests.chaos.durations import CALM_SECONDS, FAULT_SECONDS
 from tests.chaos.partitions import expect_sides, split
 
 MODES = ("async", "quorum", "sync")
+# TCP repeats a lost packet after 13 seconds, and then not before 25.
+LONG_CUT_SECONDS = 14
 
 
 @pytest.mark.parametrize("mode", MODES)
@@ -30,6 +32,15 @@ def test_cluster_survives_isolation_of_every_node(run, mode):
             expect_sides(experiment, [], [0, 1, 2], *experiment.work(FAULT_SECONDS))
             experiment.look(experiment.cluster.all)
         experiment.work(CALM_SECONDS)
+        experiment.converge()
+    experiment.check()
+
+
+def test_cluster_accepts_writes_again_after_a_long_cut(run):
+    with run("sync") as experiment:
+        experiment.work(CALM_SECONDS)
+        with faults.partitioned(experiment.cluster, [0], [1], [2]):
+            experiment.work(LONG_CUT_SECONDS)
         experiment.converge()
     experiment.check()
 

@@ -6,6 +6,7 @@ import random
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+from replication.log.member_endpoints import EVENTS
 from tests.chaos.lab.network import enter
 from tests.chaos.one_store import evidence, stories
 from tests.chaos.one_store.visitor import SurpriseError, Visitor
@@ -13,6 +14,7 @@ from tests.chaos.workload import LINK_PROBE_SECONDS_MAX, make_buckets
 from tests.probe.cluster import wait_until
 
 VISITORS = 4
+TRIAL_WRITES = 12
 
 
 class Tour:
@@ -43,13 +45,26 @@ class Tour:
         return [sentence for one in found for sentence in one.result()]
 
     def _wait_for_writes(self):
-        """A node that has just returned counts for `sync` writes once its link was probed."""
+        """A node that has just returned counts for `sync` writes once its link was probed.
+
+        Each web process must also have ended the request that it had sent into a cut network.
+        """
         for node in self._nodes:
             wait_until(
-                lambda n=node: self._cluster.send(n, "PUT", self.buckets[0], f"{n}").status == 200,
-                LINK_PROBE_SECONDS_MAX,
-                f"node {node} accepts a write",
+                lambda node=node: self._accepts_writes(node),
+                LINK_PROBE_SECONDS_MAX + EVENTS.timeout_seconds,
+                f"node {node} accepts writes",
             )
+
+    def _accepts_writes(self, node):
+        """Writes that arrive together spread over the web processes."""
+
+        def is_accepted(number):
+            key = f"{node}-{number}"
+            return self._cluster.send(node, "PUT", self.buckets[0], key).status == 200
+
+        with ThreadPoolExecutor(TRIAL_WRITES) as pool:
+            return all(pool.map(is_accepted, range(TRIAL_WRITES)))
 
     def _visit(self, story, bucket, key, seed):
         visitor = Visitor(self._cluster, self._nodes, bucket, key, random.Random(seed))
