@@ -35,11 +35,15 @@ def wait_for_a_write(demo, node, bucket):
 
 def wait_until_green(demo, node):
     with demo.log_in(node) as session:
-        wait_until(
-            lambda: 'class="verdict tone-ok"' in session.get(node["admin_url"], timeout=90).text,
-            SECONDS,
-            f"a green overview on {node['node_id']}",
-        )
+
+        def is_green():
+            return 'class="verdict tone-ok"' in session.get(node["admin_url"], timeout=90).text
+
+        try:
+            wait_until(is_green, SECONDS, f"a green overview on {node['node_id']}")
+        except AssertionError as error:
+            error.add_note(f"Its findings: {demo.api(node, 'GET', '/api/overview')['findings']}")
+            raise
 
 
 def test_demo_regions_have_sample_data_and_healthy_overview(demo):
