@@ -49,10 +49,11 @@ class Tour:
 
         Each web process must also have ended the request that it had sent into a cut network.
         """
+        timed_out_at = self._cluster.network.fault_ended_at + EVENTS.timeout_seconds
         for node in self._nodes:
             wait_until(
                 lambda node=node: self._accepts_writes(node),
-                LINK_PROBE_SECONDS_MAX + EVENTS.timeout_seconds,
+                LINK_PROBE_SECONDS_MAX + max(0, timed_out_at - time.monotonic()),
                 f"node {node} accepts writes",
             )
 
