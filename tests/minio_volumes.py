@@ -52,6 +52,10 @@ def fill(minio):
         put("plain", key, 0 if key.endswith("/") else 100 + len(key))
     put("plain", "large", 2 * MIB + 5), put("plain", "large-secret", 2 * MIB + 5, **SSE)
     put_in_parts(s3, "plain", "parts"), put_in_parts(s3, "plain", "parts-secret", **SSE)
+    for size in (5000, 5001, 5002, 5003, MIB + 1, MIB + 2):
+        named = {"Bucket": "plain", "Key": f"retyped/{size}"}
+        put("plain", named["Key"], size)
+        s3.copy_object(**named, CopySource=named, MetadataDirective="REPLACE", ContentType="a/b")
     reads = {"Effect": "Allow", "Action": ["s3:GetObject"], "Resource": ["arn:aws:s3:::photos/*"]}
     for line in (
         f"admin policy create old viewer {minio.policy_file(reads)}",

@@ -86,7 +86,7 @@ def test_everything_is_there_before_and_after_the_copy(takeover, volume, setting
     assert s3.get_bucket_notification_configuration(Bucket="empty")["QueueConfigurations"]
 
 
-@pytest.mark.parametrize(("bucket", "percent"), [("photos", 0), ("plain", 52)])
+@pytest.mark.parametrize(("bucket", "percent"), [("photos", 0), ("plain", 64)])
 def test_progress_is_the_lower_share_of_all_bytes_and_all_keys(takeover, volume, bucket, percent):
     takeover.use(volume(1).minio).start()
     run_import(import_jobs.find(bucket))

@@ -37,13 +37,18 @@ class OlderFormat(BadFormat):
 
 
 class StoredObject(Struct, frozen=True):
-    """One drive's record of an object. Its shards have the number `shard`, counted from 1."""
+    """One drive's record of an object.
+
+    Attributes:
+        shard_numbers: Which shard each drive of the set has, counted from 1. The record's own
+            `EcIndex` is not read: a copy onto the same key overwrites it, and moves no shard.
+    """
 
     data_dir: _Id = field(name="DDir")
     data_shards: Annotated[int, Meta(ge=1, le=32)] = field(name="EcM")
     parity_shards: _Shards = field(name="EcN")
     block_bytes: Annotated[int, Meta(ge=1, le=2**26)] = field(name="EcBSize")
-    shard: _Shards = field(name="EcIndex")
+    shard_numbers: list[_Shards] = field(name="EcDist")
     stored_bytes: _Size = field(name="Size")
     part_numbers: list[Annotated[int, Meta(ge=0, le=2**31)]] | None = field(name="PartNums")
     part_sizes: list[_Size] | None = field(name="PartSizes")
@@ -168,11 +173,18 @@ def parse_version(record: Record) -> Version:
         raise OlderFormat if details.older else BadFormat("a version has an unknown kind")
     if stored and sum(size for _, size in stored.parts) != stored.stored_bytes:
         raise BadFormat("the parts of a version do not add up to its size")
+    if stored and not _numbers_each_shard_once(stored):
+        raise BadFormat("a version does not say which drive has which shard")
     internal = {
         name.lower().removeprefix("x-minio-internal-"): value
         for name, value in (found.internal or {}).items()
     }
     return Version(*identify(record.header), stored, internal)
+
+
+def _numbers_each_shard_once(stored: StoredObject) -> bool:
+    count = stored.data_shards + stored.parity_shards
+    return sorted(stored.shard_numbers) == list(range(1, count + 1))
 
 
 def inline_shards(data: bytes) -> dict[str, bytes]:

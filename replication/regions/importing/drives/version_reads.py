@@ -115,11 +115,12 @@ class VersionReader:
         for place, record in self.found.held.records.items():
             with suppress(xl_meta.BadFormat):
                 own = xl_meta.parse_version(record).stored
-                if own and own.shard and own.data_dir == wanted.data_dir:
+                if own and own.data_dir == wanted.data_dir and place < len(own.shard_numbers):
                     shards = xl_meta.inline_shards(self.found.files[place])
                     inline = shards.get(self.opened.version.version_id, shards.get(data_dir))
                     folder = f"{self.found.folders[place]}/{data_dir}"
-                    by_number[own.shard] = _Holder(own.shard - 1, folder, inline)
+                    number = own.shard_numbers[place] - 1
+                    by_number[number] = _Holder(number, folder, inline)
         return [by_number[number] for number in sorted(by_number)]
 
 
