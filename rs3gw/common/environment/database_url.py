@@ -1,5 +1,6 @@
 """Turns a database URL into Django's settings."""
 
+import os
 from urllib.parse import parse_qsl, unquote
 
 from rs3gw.common.environment import urls
@@ -26,13 +27,14 @@ def database_settings(
         why = "write ? as %3F and # as %23 in the path of a file"
         raise SettingError("RS3GW_DATABASE_URL", url, why)
     if parts.scheme == "sqlite" and parts.path:
+        file = _behind_link(unquote(parts.path))
         return {
             "ENGINE": "rs3gw.common.sqlite",
-            "NAME": unquote(parts.path),
+            "NAME": file,
             # A new connection reads the whole schema, which takes longer than most requests.
             "CONN_MAX_AGE": None,
             "OPTIONS": {"is_relaxed": is_relaxed, "is_read_only": is_read_only},
-            "TEST": {"NAME": unquote(parts.path) + ".test"},
+            "TEST": {"NAME": f"{file}.test"},
         }
     if parts.scheme not in {"postgres", "postgresql"} or not parts.path.strip("/"):
         raise SettingError("RS3GW_DATABASE_URL", urls.without_password(url), allowed)
@@ -58,3 +60,12 @@ def database_settings(
             **query,
         },
     }
+
+
+def _behind_link(file: str) -> str:
+    """Return the target of a database file that is a symbolic link, and any other file as it is.
+
+    SQLite keeps its log beside the target. Whatever syncs, measures or moves that log must look
+    there too.
+    """
+    return os.path.realpath(file) if os.path.islink(file) else file  # noqa: PTH114  (it must not raise)

@@ -23,7 +23,8 @@ FILE_BYTES = 64
 
 class WalSync:
     def __init__(self, database: str) -> None:
-        self._database, self._wal_path = database, f"{database}-wal"
+        # SQLite follows a symbolic link, and keeps the log beside its target.
+        self._database, self._wal_path = database, f"{os.path.realpath(database)}-wal"
         self._wal: int | None = None
         self._lock = threading.Lock()
         try:
@@ -92,9 +93,20 @@ class WalSync:
             try:
                 self._wal = os.open(self._wal_path, os.O_RDWR)
             except FileNotFoundError:
+                if self._is_open_somewhere():
+                    raise
                 # The last connection has moved the log into the database, and synced that.
                 return None
         return self._wal
+
+    def _is_open_somewhere(self) -> bool:
+        """Return whether a connection may still write to the log, so that its absence is a fault.
+
+        SQLite deletes the `-shm` file before the log, and creates it after the log.
+        """
+        file = self._wal_path.removesuffix("-wal")
+        has_index = os.access(f"{file}-shm", os.F_OK) and not os.access(self._wal_path, os.F_OK)
+        return has_index or not os.access(file, os.F_OK)
 
 
 def _rewrite_file_in_place(file: int) -> None:

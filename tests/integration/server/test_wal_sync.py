@@ -2,14 +2,18 @@
 
 import errno
 import os
+import sqlite3
 import threading
 from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import closing
 
 import pytest
 from django.db import OperationalError
 
 from cluster.transport import PeerClient
 from rs3gw.common import database, identity, returning_writers
+from rs3gw.common.environment.database_url import database_settings
+from rs3gw.common.sqlite.wal_sync import WalSync
 from rs3gw.storage import clock_shards, commit
 from rs3gw.storage.disks import body_references
 from rs3gw.storage.errors import NotSynced
@@ -84,3 +88,28 @@ def test_commit_waits_for_returning_writers_until_another_change_comes(monkeypat
         commit.run(has_run.set, may_wait=may_wait)
         assert [one.result(30) for one in early] == [None, None]
     assert not has_run_early
+
+
+@pytest.fixture
+def linked_database(tmp_path):
+    """Yield a symbolic link to an open database with a log, and the link's target."""
+    link, target = tmp_path / "rs3gw.sqlite3", tmp_path / "elsewhere.sqlite3"
+    link.symlink_to(target)
+    with closing(sqlite3.connect(link)) as connection:
+        connection.executescript("PRAGMA journal_mode=WAL; CREATE TABLE changes (number)")
+        yield link, target
+
+
+def test_log_of_a_linked_database_is_synced_beside_the_target(linked_database, monkeypatch):
+    (link, target), synced = linked_database, []
+    monkeypatch.setattr(os, "fdatasync", lambda file: synced.append(os.fstat(file).st_ino))
+    WalSync(str(link)).sync(1)
+    assert synced == [target.with_name(f"{target.name}-wal").stat().st_ino]
+    assert database_settings(f"sqlite://{link}", connections_max=1)["NAME"] == str(target)
+
+
+def test_missing_log_of_an_open_database_does_not_count_as_synced(linked_database):
+    link, target = linked_database
+    target.with_name(f"{target.name}-wal").unlink()
+    with pytest.raises(OperationalError, match="cannot sync"):
+        WalSync(str(link)).sync(1)
