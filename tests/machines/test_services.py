@@ -11,7 +11,7 @@ import pytest
 from rs3gw.version import VERSION
 from tests.machines.debian import blocks_after, s3_curl
 from tests.probe.machines import HOSTS, commands_in, token_in
-from tests.probe.released_code import FORMAT_6
+from tests.probe.released_code import FORMAT_7
 from tests.source_files import ROOT
 
 pytestmark = pytest.mark.timeout(1800)
@@ -125,7 +125,7 @@ class TestTwoSites:
 @pytest.fixture(scope="class")
 def upgraded(network, new_server):
     """A node that the release before this one has set up without disks; and its key."""
-    words = ["git", "archive", "--prefix=old/", "-o", network.share / "old.tar", FORMAT_6]
+    words = ["git", "archive", "--prefix=old/", "-o", network.share / "old.tar", FORMAT_7]
     subprocess.run([*words, ":!tests", ":!docs/screenshots"], cwd=ROOT, check=True)
     machine = new_server("one", "10.0.0.9")
     # The machine offers only the packages that this release pins.

@@ -1,4 +1,4 @@
-"""A backup of 0.3.0 or 0.4.0 restores, and the next backup uses its packs."""
+"""A backup of 0.3.0, 0.4.0 or 0.5.0 restores, and the next backup uses its packs."""
 
 import os
 import shutil
@@ -7,12 +7,12 @@ import pytest
 
 from tests.probe.cluster import MANAGE
 from tests.probe.old_node import BUCKET, OldNode
-from tests.probe.released_code import FORMAT_5, FORMAT_6, code_of
+from tests.probe.released_code import FORMAT_5, FORMAT_6, FORMAT_7, code_of
 
 pytestmark = pytest.mark.timeout(900)
 
 
-@pytest.mark.parametrize("commit", [FORMAT_5, FORMAT_6], ids=["0.3.0", "0.4.0"])
+@pytest.mark.parametrize("commit", [FORMAT_5, FORMAT_6, FORMAT_7], ids=["0.3.0", "0.4.0", "0.5.0"])
 def test_old_backup_restores_and_its_packs_are_used_again(tmp_path, commit):
     node, old = OldNode(tmp_path), code_of(commit, tmp_path / "code")
     folder, key = tmp_path / "backups", ("--key-file", tmp_path / "key")

@@ -25,7 +25,7 @@ from tests.probe.mirrored_machines import (
     write_objects,
 )
 from tests.probe.objects import body_of, different_keys, list_all, put_many, read, wait_for_bodies
-from tests.probe.released_code import FORMAT_6, code_of
+from tests.probe.released_code import FORMAT_7, code_of
 from tests.probe.writers import Writers
 
 EAST, WEST = "us-east-1", "eu-west-1"
@@ -36,7 +36,7 @@ SETTINGS = WITH_BALANCER | {"RS3GW_RECOVERY_INTERVAL": "0.2s"}
 def test_two_sites_keep_their_objects_through_an_upgrade_and_the_loss_of_each(tmp_path):
     backups = tmp_path / "backups"
     with ExitStack() as cleanup:
-        sites = start_sites(code_of(FORMAT_6, tmp_path / "code"), cleanup)
+        sites = start_sites(code_of(FORMAT_7, tmp_path / "code"), cleanup)
         backup_key = schedule_backups(sites, backups)
         upgrade_node_by_node_under_load(sites)
         backed_up = back_up(sites)

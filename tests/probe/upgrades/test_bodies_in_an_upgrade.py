@@ -1,6 +1,7 @@
 """A region with fewer copies than nodes is upgraded, and nothing moves.
 
-From 0.4.0 that happens node by node under load, and from 0.3.0 while all nodes are stopped.
+From 0.5.0 that happens node by node under load, and from 0.3.0 and 0.4.0 while all nodes are
+stopped.
 """
 
 import hashlib
@@ -11,7 +12,7 @@ import pytest
 
 from tests.probe.cluster import MANAGE, LightCluster, wait_until
 from tests.probe.objects import body_of, put_many, wait_for_bodies
-from tests.probe.released_code import FORMAT_5, FORMAT_6, code_of
+from tests.probe.released_code import FORMAT_5, FORMAT_6, FORMAT_7, code_of
 from tests.probe.writers import Writers
 
 BUCKET, BODY_BYTES = "photos", 40_000
@@ -53,8 +54,12 @@ def upgrade_at_once(region):
 
 @pytest.mark.parametrize(
     ("commit", "old_copies", "upgrade"),
-    [(FORMAT_5, {2, 3}, upgrade_at_once), (FORMAT_6, {2}, upgrade_node_by_node)],
-    ids=["0.3.0", "0.4.0"],
+    [
+        (FORMAT_5, {2, 3}, upgrade_at_once),
+        (FORMAT_6, {2}, upgrade_at_once),
+        (FORMAT_7, {2}, upgrade_node_by_node),
+    ],
+    ids=["0.3.0", "0.4.0", "0.5.0"],
 )
 def test_upgrade_moves_nothing_and_drops_only_spare_copies(
     clusters, tmp_path, commit, old_copies, upgrade

@@ -17,6 +17,7 @@ from tests.probe.released_code import (
     FORMAT_4,
     FORMAT_5,
     FORMAT_6,
+    FORMAT_7,
     RELEASED,
     code_of,
 )
@@ -24,7 +25,7 @@ from tests.probe.shop import BUCKET, StoredData
 from tests.server_process import without_settings
 
 US, EU = "us-east-1", "eu-west-1"
-INSTALL_FIRST = "Install 0.4.0"
+INSTALL_FIRST = "Install 0.5.0"
 
 
 @pytest.fixture
@@ -57,9 +58,9 @@ def write(region, node, stored, prefix):
         region.s3(node).put_object(Bucket=BUCKET, Key=key, Body=stored.bodies[key])
 
 
-# The next test opens the data of FORMAT_4 and FORMAT_5.
+# The next test opens the data of FORMAT_4, FORMAT_5 and FORMAT_6.
 @pytest.mark.parametrize(
-    "commit", [RELEASED, FORMAT_2, FORMAT_3, FORMAT_6], ids=lambda one: one[:8]
+    "commit", [RELEASED, FORMAT_2, FORMAT_3, FORMAT_7], ids=lambda one: one[:8]
 )
 def test_stopped_region_is_upgraded_with_its_unsent_changes(start, tmp_path, commit):
     region = start(commit, 2)
@@ -77,12 +78,12 @@ def test_stopped_region_is_upgraded_with_its_unsent_changes(start, tmp_path, com
     region.command("up", "--detach")
 
     assert status == 0
-    if commit != FORMAT_6:
+    if commit != FORMAT_7:
         assert checks[f"Release of {others[0]['node_id']}"]["verdict"] == "warning"
     stored.check({"unsent/2000"})
 
 
-@pytest.mark.parametrize("commit", [FORMAT_4, FORMAT_5], ids=lambda one: one[:8])
+@pytest.mark.parametrize("commit", [FORMAT_4, FORMAT_5, FORMAT_6], ids=lambda one: one[:8])
 def test_changes_wait_for_neighbours_that_are_too_old(start, tmp_path, commit):
     region = start(commit, 2)
     new, old, far = region.nodes
