@@ -17,14 +17,11 @@ from replication.regions.importing.drives import minio_catalog, takeover_status,
 from replication.regions.importing.drives.volume import VolumeUnusable
 from rs3gw.common.environment import minio_drives
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.minio import services, volume_survey
+from rs3gw.minio import volume_contents, volume_survey
 from rs3gw.minio.import_report import Report, Result
-from rs3gw.minio.import_request import ImportRequest
+from rs3gw.minio.volume_contents import AUTHOR
 from rs3gw.minio.volume_survey import MinioRuns, Refused, Say, Survey
-from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.storage import selectors
-
-AUTHOR = "the takeover of MinIO's drives"
 
 
 def look_first(say: Say) -> Survey:
@@ -50,6 +47,7 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
     is_open = any(job.is_open for job in jobs)
     if is_open and settings.RS3GW_CLUSTER_ENABLED:
         raise Refused(volume_survey.NOT_ALONE)
+    volume_contents.review_earlier_takeover(say)
     if not now:
         if not is_open:
             minio_catalog.path().unlink(missing_ok=True)
@@ -96,35 +94,12 @@ def _retry_unfinished() -> None:
 
 
 def _import(survey: Survey, say: Say, *, is_first: bool) -> None:
-    access_key, secret_key = map(minio_drives.variable, minio_drives.ROOT_KEY)
-    spec = ImportRequest(
-        endpoint="",
-        access_key=access_key,
-        secret_key=secret_key,
-        bucket_export=b"",
-        name=ROOT,
-        with_root_key=True,
-        author=AUTHOR,
-        scanned_ms=survey.state.scanned_ms,
-    )
-    if services.would_give_rights_to_logins(spec, survey.contents.iam):
-        spec = replace(spec, prefix="minio-")
-    report = Report(is_dry_run=False)
-    with report.item("drives", ", ".join(settings.RS3GW_MINIO_DRIVES)) as drives:
-        drives.notes += survey.notes
-    services.import_contents(spec, report, survey.contents, survey.config, [])
+    report = volume_contents.create(survey)
     state = replace(survey.state, buckets=sorted(survey.contents.buckets))
     if is_first and takeover_status.buckets_without_import(state):
         skipped = (item for item in report.items if item.result == Result.SKIPPED)
         raise Refused(*(f"The {i.kind} {i.name}: {' '.join(i.notes)}" for i in skipped))
-    for item in report.items:
-        lead = (
-            "note: "
-            if item.kind in ("drives", "account")
-            else f"{item.kind} {item.name} ({item.result}): "
-        )
-        for note in item.notes:
-            say(lead + note)
+    volume_contents.log_notes(report, say)
     kept = minio_catalog.buckets_with_remark(minio_catalog.OTHER_FILE)
     state.report = msgspec.json.encode(report).decode()
     state.unused_folders = [minio_drives.SYSTEM_FOLDER, *sorted(set(state.buckets) - kept)]
