@@ -30,7 +30,6 @@ urlpatterns = [
     path("events", log.events),
     path("blob/<str:sha256>", log.blob),
     path("bodies", log.spans),
-    path("blobs/forwarded", log.forwarded_blob),
     path("shared/bodies", body_answers.send_spans),
     *routes(
         awaited_objects.handle_reference_request,
@@ -47,7 +46,7 @@ urlpatterns = [
         table_reports.handle_table_request,
     ),
     *routes(body_answers.handle_search),
-    *routes(log.blobs_wanted, log.read_body, log.store_body),
+    *routes(log.blobs_wanted, log.read_body),
     *routes(log.read_upload, log.merge_upload, log.end_upload, log.list_uploads),
     *routes(visibility.promise, visibility.note_changes, visibility.read_changes),
     *routes(repair.read_key, repair.merge_key, repair.claim_key, repair.release_key),

@@ -64,7 +64,6 @@ class BlockQuery(TypedDict):
 BLOB_PATH = "/_cluster/blob/"
 SPANS_PATH = "/_cluster/bodies"
 SPAN_RESULTS = json_of(SpanResults)
-FORWARDED_BODY_PATH = "/_cluster/blobs/forwarded"
 #: Answers which of the named bodies this node needs. The node also asks for all missing bodies in
 #: `take`, for which it stands in for an unreachable member. After an interrupted transfer,
 #: `missing` has the ranges that a body still lacks. `full` names those in `take` that do not fit.
@@ -112,14 +111,4 @@ LIST_PIECES = Endpoint(
     request=json_of(str),
     answer=json_of(list[str]),
     timeout_seconds=5.0,
-)
-#: Stores a body of about 1 MiB at most for a member of 0.4.0. Answers its SHA-256, or an empty text
-#: if the node has no room for it.
-STORE_BODY = Endpoint(
-    "POST",
-    "/_cluster/blobs/store",
-    request=bytes_of("application/octet-stream"),
-    answer=json_of(str),
-    timeout_seconds=30.0,
-    is_frequent=True,
 )

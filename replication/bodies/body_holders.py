@@ -35,7 +35,6 @@ from replication.bodies.core.stored_map import StoredMap, apply_map, backdate_gi
 from replication.bodies.core.stored_pieces import apply_goal
 from rs3gw.common import cache, clock
 from rs3gw.common.environment import env
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.slots import Slot
 
 # All are registers, read through `cache`.
@@ -171,15 +170,7 @@ def current_inputs() -> PlanInputs:
         if node.is_counted or (node.node_id in stored.sizes and node.lifecycle != Lifecycle.LEFT)
     )
     goal, stored_pieces = protection_goal(), stored_piece_map() or StoredMap()
-    if stored_pieces.admitted and has_member_of_0_4_0():
-        stored_pieces = replace(stored_pieces, admitted=None)
     return PlanInputs(nodes, stored, settings.RS3GW_REPLICATION_FACTOR, goal, stored_pieces)
-
-
-@fallback_for(Level.V0_4_0)
-def has_member_of_0_4_0() -> bool:
-    """That release begins each change of the protection at once, and makes its own pieces."""
-    return bool(cluster_selectors.nodes_below(Level.V0_5_0))
 
 
 def _view_of(node: NodeInfo, snapshot: Snapshot, maintained: Collection[str]) -> NodeView:

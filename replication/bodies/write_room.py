@@ -1,12 +1,10 @@
 """Which members have room for a new body, and whether the region has room for all its copies."""
 
 from collections.abc import Collection, Iterable
-from http import HTTPStatus
 
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
-from cluster.errors import PeerRefused
 from replication.bodies import body_holders, member_room
 from replication.bodies.core import piece_room
 from rs3gw.common import clock, identity, node_confirmation, process_state
@@ -37,13 +35,6 @@ def without_room(node_ids: Iterable[str], size_bytes: int) -> set[str]:
 
 def record_refusal(node_id: str, size_bytes: int) -> None:
     _refusals[node_id] = size_bytes, clock.monotonic() + REFUSAL_KEPT_SECONDS
-
-
-def is_refusal(error: BaseException) -> bool:
-    """Return whether a member has answered that it has no room for a body."""
-    return isinstance(error, PeerRefused) and (
-        error.peer_code == NO_ROOM or error.status == HTTPStatus.INSUFFICIENT_STORAGE
-    )
 
 
 def taker_ids() -> list[str]:

@@ -26,7 +26,6 @@ from replication.bodies import body_queue, write_room
 from replication.bodies.body_endpoints import (
     MODEST_BYTES_MAX,
     READ_BODY,
-    STORE_BODY,
     WANTED_BODIES,
     OfferedBodies,
     WantedBodies,
@@ -69,7 +68,7 @@ from replication.log.sending.event_transport import (
 from replication.log.status import member_progress
 from replication.log.visibility import change_notes, promise_table
 from replication.log.writes import upload_ends, upload_records
-from rs3gw.common import clock, crowd, database
+from rs3gw.common import clock, database
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.plain_response import PlainResponse
@@ -91,8 +90,6 @@ _SHA256 = re.compile(r"^[0-9a-f]{64}$")
 _RANGE = re.compile(r"^bytes=([0-9]{1,18})-([0-9]{1,18})$")
 # Taken by batches that are being applied or wait for the database.
 _apply_slots = threading.BoundedSemaphore(settings.RS3GW_APPLY_QUEUE_MAX)
-# A forwarded body takes as long as its client, so only a few threads may receive one.
-_forward_slots = threading.BoundedSemaphore(settings.RS3GW_PEER_THREADS // 4)
 
 
 class NotFound(RequestRefused):
@@ -244,56 +241,9 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     return body_receivers.share_out(sizes, answer, offer.get("other_bytes", (0, 0)))
 
 
-@serve(STORE_BODY)
-@fallback_for(Level.V0_4_0)
-def store_body(_: Caller, data: bytes) -> str:
-    if len(data) > MODEST_BYTES_MAX:
-        raise RequestRefused("Send a large body with PUT.")
-    try:
-        staged = blobs.stage_raw([data], expected_bytes=len(data))
-        span_streams.install(staged)
-    except StorageFull as error:
-        if not error.lacks_room:
-            raise
-        return ""
-    return staged.sha256_hex
-
-
-#: Takes a body that the sender is still receiving, in chunks, and stores it under the hash of the
-#: bytes that arrived; discards one that is cut off. 429 while a quarter of `RS3GW_PEER_THREADS`
-#: receive such bodies, except with `?size=`: that sender is full, and cannot send it later.
-#: Request: PUT blobs/forwarded
-#: By: members of 0.4.0
-@signed(body="stream")
-@fallback_for(Level.V0_4_0)
-def forwarded_blob(request: SignedRequest) -> HttpResponse:
-    """Store a body that a member is still receiving, under the hash of the bytes that arrive.
-
-    Changed bytes get another name, which nothing refers to, and the member sends the body again.
-    """
-    if request.method != "PUT":
-        return _error_response(405, "MethodNotAllowed", "Send a body with PUT.")
-    if size_bytes := parse_count(request.GET.get("size", "")):
-        return _storing_response(partial(_store_forwarded, request, size_bytes))
-    if not _forward_slots.acquire(blocking=False):
-        message = "This node is receiving too many bodies. Send this one when it is complete."
-        return _retry_later("Busy", message, BODY_RETRY_SECONDS)
-    try:
-        return _storing_response(partial(_store_forwarded, request, 0))
-    finally:
-        _forward_slots.release()
-
-
-def _store_forwarded(request: SignedRequest, expected_bytes: int) -> dict[str, int]:
-    read = partial(crowd.piece_reader(request.META["wsgi.input"]), crowd.PIECE_BYTES_MAX)
-    staged = blobs.stage_raw(iter(read, b""), expected_bytes=expected_bytes)
-    span_streams.install(staged)
-    return {"size_bytes": staged.size_bytes}
-
-
 #: Takes a body; refused when the bytes have another hash.
 #: Request: PUT blob/<sha256>
-#: By: members
+#: By: members of 0.5.0
 #:
 #: Answers a body, whole or by `Range`; with `?size=`, only if it has that size.
 #: Request: GET blob/<sha256>
@@ -308,6 +258,16 @@ def blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
         return _serve_blob(request, sha256)
     if not is_member or request.method != "PUT":
         return _error_response(403, "Forbidden", "Only members may read or store whole bodies.")
+    return _store_whole_body(request, sha256)
+
+
+@fallback_for(Level.V0_5_0)
+def _store_whole_body(request: SignedRequest, sha256: str) -> HttpResponse:
+    """Store the body of a PUT as a whole copy.
+
+    A member of 0.5.0 sends its copies this way to a node whose labels it has not learnt yet,
+    because it assumes that such a node runs the release before its own.
+    """
     chunks = iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
     size_bytes = parse_count(request.META.get("CONTENT_LENGTH", "")) or 0
     store = partial(span_streams.store_whole, sha256, chunks, expected_bytes=size_bytes)

@@ -137,7 +137,7 @@ _FREE_BYTES: Format[int | None] = text_of().converted(
 #: `unreadable`, and which lacking items it has `never_applied`, and whether it `knows_bucket`.
 #: Locked writes are no `others`; `retained` has their keys, and when the first retention ends.
 #: `others_hlc` says when each of the `others` was written.
-#: `keys` narrows the range to up to 500 keys, if the answer has `knows_keys`.
+#: `keys` narrows the range to up to 500 keys.
 COPIES = Endpoint(
     "POST",
     "/_cluster/copies",

@@ -18,21 +18,21 @@ def row_for_people(disk: Report) -> Report:
         "state": "being read" if disk.get("is_being_read") else disk["state"],
         "problem": disk["problem"] or disk.get("drive_warning"),
         # The step for a failed disk says what holds its job up.
-        "job_problem": "" if disk["has_failed"] and "drive" in disk else disk["job_problem"],
+        "job_problem": "" if disk["has_failed"] else disk["job_problem"],
     }
 
 
 def summary(response: Report) -> Iterator[str]:
-    """Yield the whole guide; a node of release 0.4.0 sends none."""
-    if guide := response.get("guide"):
-        yield f"{guide['headline']}. {guide['detail']}".strip()
-        yield from steps(guide)
+    """Yield the whole guide: what is still safe, and the next steps."""
+    guide = response["guide"]
+    yield f"{guide['headline']}. {guide['detail']}".strip()
+    yield from steps(guide)
 
 
 def warnings(response: Report) -> Iterator[str]:
     """Yield the guide only if a disk or an object needs attention."""
-    guide = response.get("guide")
-    if guide and (guide["steps"] or guide["unreadable_objects"]):
+    guide = response["guide"]
+    if guide["steps"] or guide["unreadable_objects"]:
         yield from summary(response)
 
 

@@ -4,7 +4,6 @@ import pytest
 
 from cluster.core.node import LABEL_DISKS
 from cluster.services import token_admission
-from replication.bodies import body_holders
 from replication.bodies.core.schemes import Goal
 from replication.bodies.steps import coding
 from replication.bodies.steps.coding import UNDROPPED_ROOM_SHARE
@@ -46,6 +45,11 @@ def filled(region_with_disks, monkeypatch, sizes):
     # In this one thread, coding would wait for drops that cannot run meanwhile.
     monkeypatch.setattr(coding, "UNDROPPED_ROOM_SHARE", 1000)
     return start
+
+
+def check_changes(monkeypatch, *, is_on):
+    """Turn the check for room on or off. Without it, a region stores what 0.4.0 has left behind."""
+    monkeypatch.setattr(scheme_changes, "CHECKED_BYTES_MIN", 1 if is_on else 2**60)
 
 
 def settle(region):
@@ -149,9 +153,9 @@ def test_higher_replication_factor_waits_for_room(filled, sizes, settings):
 
 @pytest.mark.parametrize("is_upgrade", [False, True])
 def test_disks_that_turn_out_to_be_one_keep_their_code(filled, monkeypatch, is_upgrade):
-    monkeypatch.setattr(body_holders, "has_member_of_0_4_0", lambda: is_upgrade)
+    check_changes(monkeypatch, is_on=not is_upgrade)
     region = filled(4, goal={"disks": 2})
-    monkeypatch.setattr(body_holders, "has_member_of_0_4_0", lambda: False)
+    check_changes(monkeypatch, is_on=True)
     monkeypatch.setattr(
         disk_probes, "space_at", lambda p: own_file_system(str(p).replace("-disk-3", "-disk-2"))
     )
@@ -165,7 +169,7 @@ def test_disks_that_turn_out_to_be_one_keep_their_code(filled, monkeypatch, is_u
 
 @pytest.mark.parametrize(("goal", "form"), [({}, {2: 4}), ({"nodes": 0}, {4: 6})])
 def test_region_that_an_unchecked_change_has_filled_gets_out(filled, monkeypatch, goal, form):
-    monkeypatch.setattr(body_holders, "has_member_of_0_4_0", lambda: True)
+    check_changes(monkeypatch, is_on=False)
     region = filled(5, count=14, goal={"disks": 2})
     region.join(1)
     region.wait(6)
@@ -177,7 +181,7 @@ def test_region_that_an_unchecked_change_has_filled_gets_out(filled, monkeypatch
         assert failed_disks_survived(region) >= 2
         return all(region.form(key) == form for key in region.objects)
 
-    monkeypatch.setattr(body_holders, "has_member_of_0_4_0", lambda: False)
+    check_changes(monkeypatch, is_on=True)
     for node in region.nodes:
         region.start(node)
     region.wait_for(is_out, ticks=60)
@@ -187,12 +191,12 @@ def test_region_that_an_unchecked_change_has_filled_gets_out(filled, monkeypatch
 
 
 def test_full_region_that_has_reached_its_protection_keeps_it(filled, monkeypatch, sizes):
-    monkeypatch.setattr(body_holders, "has_member_of_0_4_0", lambda: True)
+    check_changes(monkeypatch, is_on=False)
     region = filled(5, 1, count=8, goal={"disks": 2})
     region.put(LARGE_BYTES)
     region.wait(2)
     before = all_files(region)
-    monkeypatch.setattr(body_holders, "has_member_of_0_4_0", lambda: False)
+    check_changes(monkeypatch, is_on=True)
     for node in region.nodes:
         region.start(node)
     region.wait(3)

@@ -165,7 +165,6 @@ def _region_state(plan: Plan) -> RegionState:
         node_copies=plan.pieces.node_copies,
         k=plan.pieces.scheme.k if plan.pieces.scheme else 1,
         devices=member_room.own_devices(),
-        all_take_pieces=not body_holders.has_member_of_0_4_0(),
     )
 
 

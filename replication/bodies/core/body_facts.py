@@ -70,7 +70,6 @@ class RegionState:
     Attributes:
         copies: With `node_copies` and `k`, as in `PiecePlan`; 0 until a person has set them.
         devices: The room on each file system of this node that takes writes.
-        all_take_pieces: False while a member of 0.4.0 insists on making those of its slots itself.
     """
 
     own: str
@@ -80,7 +79,6 @@ class RegionState:
     node_copies: int = 0
     k: int = 1
     devices: Mapping[int, Room] = field(default_factory=dict)
-    all_take_pieces: bool = True
 
     @cached_property
     def up(self) -> frozenset[str]:

@@ -194,7 +194,7 @@ class Decision:
     def _is_conversion(self) -> bool:
         """Whether this node is about to make pieces from another form."""
         is_coding = self.step is Step.FETCH and self.wanted.are_coded
-        return is_coding and self._region.all_take_pieces and self.present.codes != {self._region.k}
+        return is_coding and self.present.codes != {self._region.k}
 
     @property
     def is_left_to_another(self) -> bool:
@@ -202,7 +202,7 @@ class Decision:
         region, wanted = self._region, self.wanted
         if self._is_conversion and self.room.is_ample(region.own, self.to_make):
             nodes = wanted.late_coders
-        elif self.step is Step.DROP and self.gives_up_form and region.all_take_pieces:
+        elif self.step is Step.DROP and self.gives_up_form:
             nodes = self.present.nodes_with_other_form(region.k)
         else:
             return False

@@ -164,7 +164,7 @@ class WantedFiles:
         """The pieces of each node, also while `files` has copies. Empty if it is never coded."""
         region, seated, held = self._region, self._seated_pieces, self._present.held
         has_all_nodes = seated.keys() <= region.members.keys()
-        if not has_all_nodes or file_sets.are_held(seated, held) or not region.all_take_pieces:
+        if not has_all_nodes or file_sets.are_held(seated, held):
             return seated
         replaced = {n for n, own in seated.items() if self._room.keeps(n, own) < len(own)}
         if self._present.codes != {region.k}:

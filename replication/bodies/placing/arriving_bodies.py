@@ -25,7 +25,6 @@ from replication.bodies.placing.placer import ROUNDS_MAX, Placer
 from replication.bodies.placing.planners import Need
 from replication.bodies.transfers import span_streams
 from rs3gw.common import identity, process_state
-from rs3gw.common.releases import Level
 from rs3gw.storage.core import block_sums, encrypted_bodies
 from rs3gw.storage.core.erasure_code import CodeBroken
 from rs3gw.storage.core.file_segments import Gatherer
@@ -42,10 +41,6 @@ IN_MEMORY_MAX = 24
 SPOOL_READ_BYTES = 2**20
 # Equal bodies whose hash is not known yet are told by their first bytes.
 NAMING_BYTES = 16 * 1024
-NO_STAND_IN_OF_0_4_0 = (
-    "This node's disks cannot take the body, and nodes of release 0.4.0 cannot stand in for it. "
-    "Nothing was stored. Retry on another node, or finish the upgrade."
-)
 _in_memory: "WeakSet[Arrival]" = WeakSet()
 process_state.on_reset(_in_memory.clear)
 
@@ -242,12 +237,11 @@ class Arrival:
     def _can_stream(self, files: Files, planner: WritePlanner) -> bool:
         if self not in _in_memory or files == write_plans.only_here(self.placer.own):
             return False
-        is_certain = bool(self._sha256) or not planner.depends_on_hash()
-        return is_certain and not body_holders.has_member_of_0_4_0()
+        return bool(self._sha256) or not planner.depends_on_hash()
 
     def _place_for_spool(self, planner: WritePlanner) -> Files:
         """Return this node, or else the member with the most room."""
-        members = (n.node_id for n in cluster_selectors.routable() if n.level >= Level.V0_5_0)
+        members = (n.node_id for n in cluster_selectors.routable())
         by_room = sorted({*members} & {*write_room.taker_ids()}, key=write_room.free_bytes)
         nodes = filter(planner.takes_copy, [self.placer.own, *reversed(by_room)])
         return {node: [WHOLE]} if (node := next(nodes, "")) else {}
@@ -256,8 +250,6 @@ class Arrival:
         planner = self._planner(self._sha256 or "0" * 64)
         # It raises the error for a full region.
         self.placer.next_files(planner)
-        if body_holders.has_member_of_0_4_0() and not self._place_for_spool(planner):
-            return StorageFull(NO_STAND_IN_OF_0_4_0)
         return self.placer.refusal(planner)
 
     def place(self, sha256: str) -> None:

@@ -9,17 +9,12 @@ from functools import partial
 
 from cluster import selectors as cluster_selectors
 from cluster import transport
-from cluster.core.node import NodeInfo
 from cluster.errors import (
     BrokenAnswer,
-    ConnectionWasClosed,
     PeerError,
-    PeerRefused,
     PeerUnreachable,
 )
 from cluster.rpc import call, peer_threads, start_calls
-from replication.bodies import write_room
-from replication.bodies.body_endpoints import BLOB_PATH, WANTED_BODIES, OfferedBodies
 from replication.bodies.core import holdings
 from replication.bodies.core.holdings import Holding, Report
 from replication.bodies.placing import file_endpoints, own_files
@@ -31,9 +26,7 @@ from replication.bodies.placing.file_endpoints import (
 )
 from replication.bodies.placing.own_files import Result
 from rs3gw.common import clock, database, identity, stopping
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage.core.pieces import Piece
-from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.disks.segment_writes import TemporaryFile
 from rs3gw.storage.errors import StorageError
 
@@ -42,7 +35,6 @@ RESEND_SECONDS_MAX = 60.0
 RESEND_PAUSE_SECONDS = 1.0
 # The files that each node has of each body.
 Found = dict[str, dict[str, Holding]]
-Read = Callable[[], Iterable[bytes]]
 
 
 def start_write(node_id: str, request: SegmentWrite, *, is_patient: bool) -> Future[Result]:
@@ -136,13 +128,10 @@ def keep(
     database.release_connections()
     if until(found_by({})):
         return found_by({})
-    older = _keep_at_0_4_0([n for n in nodes if n.level < Level.V0_5_0], hashes, seconds_max)
     request = list(hashes)
-    calls = start_calls(KEEP_FILES, [(n, request) for n in nodes if n.level >= Level.V0_5_0])
-    replies = calls.wait(
-        until=lambda answers: until(found_by({**older, **answers})), seconds_max=seconds_max
-    )
-    return found_by({**older, **replies.answers})
+    calls = start_calls(KEEP_FILES, [(node, request) for node in nodes])
+    replies = calls.wait(until=lambda answers: until(found_by(answers)), seconds_max=seconds_max)
+    return found_by(replies.answers)
 
 
 def keep_at(node_id: str, hashes: Sequence[str]) -> Found:
@@ -160,31 +149,3 @@ def _by_body(
         for node, answer in answers.items()
     }
     return {name: {n: one[name] for n, one in by_node.items() if one.get(name)} for name in hashes}
-
-
-@fallback_for(Level.V0_4_0)
-def _keep_at_0_4_0(
-    nodes: Sequence[NodeInfo], hashes: Sequence[str], seconds_max: float
-) -> dict[str, Mapping[str, Report]]:
-    offer = OfferedBodies(bodies=[(name, 0) for name in hashes], take=list(hashes))
-    calls = start_calls(WANTED_BODIES, [(node, offer) for node in nodes])
-    answers = calls.wait(seconds_max=seconds_max).answers
-    return {n: dict.fromkeys({*hashes} - {*one["wanted"]}, 1) for n, one in answers.items()}
-
-
-@fallback_for(Level.V0_4_0)
-def start_copy_to_0_4_0(node_id: str, body: Body, read: Read) -> Future[Result]:
-    """That release takes only a first whole copy, in one request, and hashes it itself."""
-
-    def put(client: transport.PeerClient) -> Result:
-        send = partial(client.send_stream, "PUT", BLOB_PATH + body[0])
-        try:
-            with suppress(ConnectionWasClosed):
-                send(read(), body[1])
-                return Result(holding=holdings.ONE_COPY)
-            send(read(), body[1])
-        except PeerRefused as error:
-            return Result(full_disks=int(write_room.is_refusal(error)))
-        return Result(holding=holdings.ONE_COPY)
-
-    return _start(node_id, "write", put)

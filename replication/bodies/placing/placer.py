@@ -6,8 +6,7 @@ has failed to others, and read the body again for that.
 
 import hashlib
 import logging
-from collections.abc import Collection, Iterable, Iterator
-from concurrent.futures import Future, wait
+from collections.abc import Callable, Collection, Iterable, Iterator
 
 from cluster import selectors as cluster_selectors
 from replication.bodies import body_reads, write_room
@@ -17,19 +16,11 @@ from replication.bodies.core.holdings import Holding
 from replication.bodies.core.write_plans import NoRoom, Obstacles, WritePlanner
 from replication.bodies.errors import TooFewHolders
 from replication.bodies.placing import member_files, planners
-from replication.bodies.placing.file_stream import (
-    FileStream,
-    Share,
-    overdue_seconds,
-    seconds_max_for,
-)
-from replication.bodies.placing.member_files import Read
-from replication.bodies.placing.own_files import Result
+from replication.bodies.placing.file_stream import FileStream, Share
 from replication.bodies.placing.planners import Need
-from rs3gw.common import clock, database, identity
-from rs3gw.common.releases import Level, fallback_for
+from rs3gw.common import clock, identity
 from rs3gw.storage.core.erasure_code import CodeBroken
-from rs3gw.storage.core.pieces import WHOLE, Stripes
+from rs3gw.storage.core.pieces import Stripes
 from rs3gw.storage.disks import body_locations
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.disks.new_files import NewFiles
@@ -47,6 +38,7 @@ logger = logging.getLogger(__name__)
 ROUNDS_MAX = 8
 # A nearly full node deletes a file that nothing refers to after a minute.
 RENEW_SECONDS = 20.0
+Read = Callable[[], Iterable[bytes]]
 
 
 class Placer:
@@ -118,13 +110,10 @@ class Placer:
     def _store(self, files: Files, planner: WritePlanner, read: Read) -> bool:
         """Return whether the nodes have all these files now."""
         missing = file_sets.missing_from(files, self.stored)
-        older = _start_copies_to_0_4_0(missing, planner, read)
-        if rest := {node: own for node, own in files.items() if node in missing.keys() - older}:
+        if rest := {node: own for node, own in files.items() if node in missing}:
             stream = self.open_stream(rest, planner, may_lose=planner.may_lose(files))
             stream.send_all(self._renewing(planner.name, read()), planner.name)
             self.learn(stream)
-        for node, copy in older.items():
-            self._await_copy_to_0_4_0(node, copy, len(files[node]), planner)
         return file_sets.are_held(files, self.stored)
 
     def store_exactly(self, files: Files, body: Body, chunks: Iterable[bytes]) -> None:
@@ -137,19 +126,6 @@ class Placer:
         for share in stream.shares:
             if share.result.unreachable:
                 raise share.result.unreachable
-
-    @fallback_for(Level.V0_4_0)
-    def _await_copy_to_0_4_0(
-        self, node: str, copy: Future[Result], wanted: int, planner: WritePlanner
-    ) -> None:
-        time_for = (
-            overdue_seconds if planner.can_do_without([node], self.stored) else seconds_max_for
-        )
-        database.release_connections()
-        if wait([copy], time_for(planner.size_bytes)).done:
-            self._learn_from(node, 1, wanted, copy.result())
-        else:
-            self._give_up(node)
 
     def _give_up(self, node: str) -> None:
         planners.record_overdue(node)
@@ -206,12 +182,12 @@ class Placer:
             if share.is_overdue:
                 self._give_up(share.node_id)
             elif len(share.pieces) < len(share.asked):
-                count = len(share.asked) + len(share.terms.apart_from)
-                self._learn_from(share.node_id, stream.k, count, share.result, share)
+                self._learn_from(share, stream.k)
 
-    def _learn_from(
-        self, node: str, k: int, wanted: int, result: Result, share: Share | None = None
-    ) -> None:
+    def _learn_from(self, share: Share, k: int) -> None:
+        """Record which files a node has stored, and why it has taken fewer than it was asked to."""
+        node, result = share.node_id, share.result
+        wanted = len(share.asked) + len(share.terms.apart_from)
         if result.holding:
             self.stored[node] = result.holding
         if result.new_files:
@@ -219,14 +195,14 @@ class Placer:
         if node == self.own:
             self._own_error = result.error or self._own_error
         taken = holdings.disks_with_code(self.stored.get(node, ()), k)
-        taken += len(share.pieces) if share else 0
+        taken += len(share.pieces)
         if taken >= wanted:
             return
         self._learnt.files_max[node, k] = taken
         if result.full_disks:
             self._learnt.full_disks[node, k] = result.full_disks
             planners.record_full_disk(node)
-            if share and not taken and node != self.own:
+            if not taken and node != self.own:
                 write_room.record_refusal(node, max(1, share.terms.file_bytes))
         elif not taken and node != self.own:
             self._learnt.down.add(node)
@@ -280,19 +256,3 @@ def read_checked(body: Body) -> Iterator[bytes]:
         yield chunk
     if digest.hexdigest() != body[0]:
         raise BodyMismatch("the bytes that were read do not match its hash")
-
-
-@fallback_for(Level.V0_4_0)
-def _start_copies_to_0_4_0(
-    missing: Files, planner: WritePlanner, read: Read
-) -> dict[str, Future[Result]]:
-    copies: dict[str, Future[Result]] = {}
-    for node in missing.keys() & cluster_selectors.nodes_below(Level.V0_5_0):
-        if WHOLE in missing[node]:
-            body = planner.name, planner.size_bytes
-            copies[node] = member_files.start_copy_to_0_4_0(node, body, read)
-        else:
-            # Its own queue makes its further copies.
-            copies[node] = Future()
-            copies[node].set_result(Result())
-    return copies

@@ -57,7 +57,7 @@ def need_without_client(*, is_accepted: bool, copies: int = 1) -> Need:
 def code_for(size_bytes: int) -> int:
     """Return the k with which a new body of this size is stored; 1 for whole copies."""
     k = write_plans.code_for(body_holders.current_plan(), size_bytes)
-    return k if k > 1 and not body_holders.has_member_of_0_4_0() and erasure_code.works() else 1
+    return k if k > 1 and erasure_code.works() else 1
 
 
 def copies_of(body: Body, stored: Holdings) -> Files:

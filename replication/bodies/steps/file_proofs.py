@@ -14,7 +14,6 @@ from replication.bodies.sources import piece_places, piece_reads
 from replication.bodies.sources.piece_places import StoredPiece
 from rs3gw.common import identity, stopping
 from rs3gw.common.json_codec import Count
-from rs3gw.common.releases import Level
 from rs3gw.storage.core import erasure_code, pieces
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.core.file_segments import StripeBuffer
@@ -80,7 +79,7 @@ def _tell_of_read_back(decisions: Mapping[str, Decision]) -> None:
     for sha256, decision in decisions.items():
         for node in decision.present.nodes_with_other_form(k := _code_of(decision)):
             notices[node][sha256] = k
-    peers = [node for node in body_requests.reachable_peers() if node.level >= Level.V0_5_0]
+    peers = body_requests.reachable_peers()
     calls = [(node, notices[node.node_id]) for node in peers if node.node_id in notices]
     start_calls(checked_codes.PIECES_CHECKED, calls)
 

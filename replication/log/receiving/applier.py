@@ -286,10 +286,8 @@ def _store_and_check_bodies(
 ) -> dict[Dot, ItemResult]:
     """Store the bodies that are attached for these events; return the refusals of the events."""
     puts = [event for event in events if event.kind == EventKind.PUT_OBJECT]
-    if not batch.attached_bodies:
+    if is_from_member or not batch.attached_bodies:
         stored = set[str]()
-    elif is_from_member:
-        stored = files.store_from_member(batch.attached_bodies)
     else:
         named = {name for event in puts for name, _ in entry_conversion.event_bodies(event)}
         stored = files.store_from_region(
@@ -321,9 +319,6 @@ def _check_bodies(
             continue
         if sha256 in stored:
             continue
-        if sha256 in batch.attached_bodies and is_from_member:
-            # Even if placement chose others: the member counts a confirmation as a copy.
-            return _item_result(event, "need_body", sha256)
         if body_reads.is_inline(size_bytes):
             is_missing = not body_reads.has_body(sha256)
         elif absent is not None:

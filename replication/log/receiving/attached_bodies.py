@@ -1,4 +1,4 @@
-"""Stores the bodies that arrive within a batch of events."""
+"""Stores the bodies that arrive within another region's batch of events."""
 
 from collections.abc import Callable, Mapping
 from concurrent.futures import wait
@@ -11,9 +11,7 @@ from replication.bodies.placing import arriving_bodies
 from replication.bodies.transfers import span_streams
 from replication.log.member_endpoints import EVENTS
 from rs3gw.common import database
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage.disks import blobs
-from rs3gw.storage.errors import StorageError
 
 _THREADS = ("own", "STORE", "attached bodies")
 
@@ -53,19 +51,6 @@ class Arrivals:
         body = sha256, len(data)
         return self._install(sha256, arriving_bodies.PUSHED_BY_REGION.stage(body, [data]))
 
-    @fallback_for(Level.V0_4_0)
-    def store_from_member(self, bodies: Mapping[str, bytes]) -> set[str]:
-        """Store a member's bodies as copies; return those that are stored."""
-        return _store_at_once(bodies, self._try, skips_failed=True)
-
-    def _try(self, sha256: str, data: bytes) -> bool:
-        """A full disk must not fail the deletes of the same batch."""
-        try:
-            # Even if the file exists: a client that uploads it again replaces damaged copies.
-            return self._install(sha256, blobs.stage_raw([data], expected_bytes=len(data)))
-        except (StorageError, OSError):
-            return False
-
     def _install(self, sha256: str, body: blobs.StagedBody) -> bool:
         if body.sha256_hex != sha256:
             body.discard()
@@ -79,15 +64,11 @@ class Arrivals:
         return True
 
 
-def _store_at_once(
-    bodies: Mapping[str, bytes], store: Callable[[str, bytes], bool], *, skips_failed: bool = False
-) -> set[str]:
+def _store_at_once(bodies: Mapping[str, bytes], store: Callable[[str, bytes], bool]) -> set[str]:
     """The bodies share their syncs, and wait for their holders together."""
     if len(bodies) <= 1:
         return {sha256 for sha256, data in bodies.items() if store(sha256, data)}
     started = {peer_threads.start(_THREADS, partial(store, *one)): one[0] for one in bodies.items()}
     database.release_connections()
     done = wait(started, EVENTS.timeout_seconds).done
-    if skips_failed:
-        done = {one for one in done if not one.exception()}
     return {started[one] for one in done if one.result()}

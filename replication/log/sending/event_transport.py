@@ -15,14 +15,13 @@ from typing import Any
 from django.conf import settings
 
 from cluster import conf
-from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from cluster.core.instance_headers import InstanceTerms
 from cluster.errors import BrokenAnswer, NodeLeaves
 from cluster.rpc import Peer, PeerGroup, call, call_with_headers, peer_threads
 from cluster.rpc.body_formats import PARSE_ERRORS
 from cluster.rpc.membership_endpoints import PING
-from replication.bodies import body_reads, write_room
+from replication.bodies import body_reads
 from replication.bodies.body_endpoints import FRAMES_CONTENT_TYPE
 from replication.bodies.core.body_spans import Span
 from replication.bodies.placing import async_writes
@@ -47,7 +46,6 @@ from replication.log.sending import throttling
 from replication.log.sending.deferral import Deferral
 from rs3gw.common import identity, stopping
 from rs3gw.common.node_confirmation import NodeUnconfirmed
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.slots import Slot
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.models import Bucket
@@ -135,7 +133,7 @@ class PeerSender:
         pack = partial(
             pack_batch, events, records=records, asks_to_defer=is_stream, is_for_member=True
         )
-        if not _large_bodies(events) or _needs_offers(self.client.name):
+        if not _large_bodies(events):
             return partial(send_bodies_and_batch, self.client, pack(), deferral=self.deferral)
 
         def send() -> tuple[int, list[ItemResult]]:
@@ -171,12 +169,7 @@ def send_bodies_and_batch(
     sent = SentBytes(len(batch.data), batch.plain_bytes)
     if batch.large_bodies:
         pacing = throttling.current_pacing()
-        try:
-            sent = sent.plus(body_offers.send_bodies(client, batch.large_bodies, pacing, coding))
-        except cluster_transport.PeerRefused as error:
-            # A member of 0.4.0 that has just filled up takes the events without their bodies.
-            if not write_room.is_refusal(error) or cluster_selectors.member(client.name) is None:
-                raise
+        sent = sent.plus(body_offers.send_bodies(client, batch.large_bodies, pacing, coding))
     peer_threads.release_database()
     answer = send_batch(client, batch)
     if deferral is not None:
@@ -184,12 +177,6 @@ def send_bodies_and_batch(
     if sent.plain_bytes > sent.wire_bytes:
         throttling.count_saved_bytes(sent.plain_bytes - sent.wire_bytes)
     return sent.wire_bytes, answer.results
-
-
-@fallback_for(Level.V0_4_0)
-def _needs_offers(node_id: str) -> bool:
-    """That release chooses the bodies that it wants, like another region."""
-    return node_id in cluster_selectors.nodes_below(Level.V0_5_0)
 
 
 def _large_bodies(events: Iterable[ReplicationEvent]) -> list[tuple[str, int]]:

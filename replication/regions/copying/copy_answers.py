@@ -28,7 +28,6 @@ from replication.regions.gate import destination_buckets, lock_and_history_check
 from replication.repair.anti_entropy import index_queries, member_gaps
 from replication.repair.healing import unreadable_bodies
 from rs3gw.common import clock
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage import rows, selectors, version_attributes
 from rs3gw.storage.core.attribute_merging import ACL
@@ -93,7 +92,7 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
     their_writes = dict(_items_written_by(asker, page, span))
     if "items" not in question:
         is_equal = not page.until and checksum_of(their_writes) == (total, count)
-        return {**_key_support(), "is_equal": is_equal}
+        return {"is_equal": is_equal}
     covered = [item for item in items if not page.until or item.key <= page.until]
     deleted = EMPTY_CLOCK if span.refills else _clock_of_deleted_copy(name, incarnation)
     missed = [item for item in covered if not deleted.covers(item.actor, item.seq)]
@@ -103,7 +102,6 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
     unreadable = _unreadable_items(bucket, with_bodies, asker) if bucket and with_bodies else set()
     never_applied = _never_applied(lacking) if "bodies" in question else set()
     return {
-        **_key_support(),
         "until": page.until,
         "lacking": [index for index, item in enumerate(items) if item in lacking],
         "others": [item_to_json(item) for item in others],
@@ -259,9 +257,3 @@ def _has_attribute_change(row: Dot, item: Item) -> bool:
     return is_older_change(
         item.detail, [local_versions.encode_attribute(change) for change in changes]
     )
-
-
-@fallback_for(Level.V0_4_0)
-def _key_support() -> dict[str, bool]:
-    """Without this field, a node of 0.4.0 compares all keys instead of those that differ."""
-    return {"knows_keys": True}

@@ -184,7 +184,7 @@ def _compare_items(
         until=str(reply["until"]),
         lacking=frozenset(items[int(index)] for index in reply["lacking"]),
         others=others,
-        written_hlc=dict(zip(others, map(int, reply.get("others_hlc", ())), strict=False)),
+        written_hlc=dict(zip(others, map(int, reply["others_hlc"]), strict=True)),
         shown=frozenset(items[int(index)] for index in reply["shown"]),
         retained_until_ms={str(key): int(ms) for key, ms in reply.get("retained", ())},
     )

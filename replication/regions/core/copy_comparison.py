@@ -81,7 +81,7 @@ class ComparisonResponse:
         until: Last key that the answer covers; "" for the end of the range.
         lacking: The named items that the copy lacks.
         others: The asking region's other writes in the copy.
-        written_hlc: When those were written. Release 0.4.0 does not say.
+        written_hlc: When those were written.
         shown: The named items that are the current versions of their keys there.
         retained_until_ms: By key, when the first retention ends that keeps a write out of `others`.
         unnamed: How many objects were read there besides the named ones.

@@ -43,7 +43,6 @@ DiskSerializer = serializer_of(
 )
 serializer_of(
     DiskStep,
-    disk_id="Empty for a node of release 0.4.0.",
     drive="Device, model and serial number, as far as they are known.",
     command="To run on that node after the `instructions`; empty if there is nothing to run.",
     percent="How much of its data is rebuilt; null if no job reports that.",

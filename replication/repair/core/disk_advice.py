@@ -24,7 +24,7 @@ class DiskProblem(TypedDict):
     objects_at_risk: int
     seconds_left: int | None
     job_problem: str
-    # Release 0.4.0 does not send these.
+    # Each of the following fields is sent only with the kinds of problem that it describes.
     id: NotRequired[str]
     drive: NotRequired[str]
     job_percent: NotRequired[int | None]

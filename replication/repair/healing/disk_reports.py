@@ -217,7 +217,7 @@ def _also_on_drive(disk_id: str) -> list[str]:
 def _warnings(disks: Sequence[Disk]) -> Iterator[DiskProblem]:
     for disk in disks:
         if is_being_read(disk):
-            # Release 0.4.0 would take a new `kind` for a failure.
+            # The other nodes tell this warning from that of a slow disk by `is_being_read`.
             slow = _warning(disk.path, DiskState.SLOW, BEING_READ)
             yield {**slow, "id": disk.id, "drive": disk.describe_drives(), "is_being_read": True}
         elif disk.is_working and disk.use == DiskUse.IN_USE and disk.state != DiskState.OK:

@@ -13,7 +13,6 @@ from replication.bodies import body_requests
 from replication.bodies.census import deleted_bodies
 from replication.bodies.census.deleted_bodies import DELETED_BODIES, IN_USE
 from rs3gw.common import clock, process_state
-from rs3gw.common.releases import Level
 from rs3gw.storage.core import pieces
 from rs3gw.storage.disks import body_locations, disk_list, unknown_files
 from rs3gw.storage.disks.body_references import is_referenced
@@ -64,7 +63,7 @@ def take_turn() -> None:
 def _review(page: Sequence[UnknownFile], taken_ms: Mapping[str, int]) -> bool:
     """Take the files off the list that are explained; return False if more may be soon."""
     hashes = sorted({pieces.hash_of(row.name) for row in page})
-    peers = [node for node in body_requests.reachable_peers() if node.level >= Level.V0_5_0]
+    peers = body_requests.reachable_peers()
     replies = call_many(peers, DELETED_BODIES, hashes)
     if replies.errors:
         return False

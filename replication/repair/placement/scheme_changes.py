@@ -94,8 +94,7 @@ def _admit(now: PlanInputs, without: Sequence[str], factor: int) -> PlanInputs:
 
 def _first_decision(now: PlanInputs) -> PlanInputs:
     """Admit what is in force, unless it is a change that began unchecked and cannot end."""
-    is_small = copy_counts.total().size_bytes < CHECKED_BYTES_MIN
-    if is_small or body_holders.has_member_of_0_4_0():
+    if copy_counts.total().size_bytes < CHECKED_BYTES_MIN:
         return now
     best = wanted(now)
     if now.stored_pieces.scheme not in (None, best.stored_pieces.scheme):

@@ -12,7 +12,6 @@ from replication.repair.anti_entropy import missing_events
 from replication.repair.protection import goal_changes, goal_status, protection_goal
 from rs3gw.common import clock, process_state
 from rs3gw.common.environment import env
-from rs3gw.common.releases import Level
 from rs3gw.storage.core.disk_states import by_drive
 from rs3gw.storage.disks import disk_list
 from rs3gw.storage.models import Bucket
@@ -39,8 +38,6 @@ def why_it_waits(goal: Goal) -> str:
         return "This node has not joined the other nodes yet."
     if absent := [node.node_id for node in cluster.absent_peers()]:
         return f"Start {', '.join(absent)}, which may know of another protection."
-    if old := cluster.nodes_below(Level.V0_5_0):
-        return f"Upgrade {', '.join(old)} first."
     if copy_counts.coverage().incomplete:
         return "The files on the disks are not counted yet."
     found = goal_changes.preview(goal)

@@ -13,7 +13,6 @@ from replication.bodies.core.piece_plans import PiecePlan
 from replication.repair.core.disk_advice import DiskProblem
 from replication.repair.core.goal_costs import large_form
 from replication.repair.healing import disk_reports
-from rs3gw.common.releases import Level
 from rs3gw.storage.core.disk_states import Disk, DiskUse, by_drive, space_of
 from rs3gw.storage.disks import disk_list
 
@@ -85,7 +84,7 @@ def draw(plan: PiecePlan) -> list[DrawnNode]:
 
 
 def _named_by_node() -> dict[str, list[DrawnDisk]]:
-    peers = [node for node in body_requests.reachable_peers() if node.level >= Level.V0_5_0]
+    peers = body_requests.reachable_peers()
     answers = {**call_many(peers, NAMED_DISKS, None).answers, cluster.self_info().node_id: _own()}
     return {
         node_id: [DrawnDisk(d["size_bytes"], d["is_working"], d["paths"], d["drive"]) for d in own]

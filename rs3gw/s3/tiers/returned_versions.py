@@ -6,12 +6,10 @@ They do not count as applied, so nothing else tells after their delete that the 
 from collections.abc import Iterator
 from typing import TypedDict
 
-from cluster import selectors as cluster
 from replication.log import registers
 from replication.log.writes.register_writes import write_register
 from replication.models import AppliedActor
 from replication.regions.agreed import region_identity
-from rs3gw.common.releases import Level
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import ObjectVersion
 
@@ -31,7 +29,7 @@ def highest() -> dict[int, int]:
 
 def record() -> None:
     own = region_identity.load_own()
-    if not own.lost_before_hlc or cluster.nodes_below(Level.V0_5_0):
+    if not own.lost_before_hlc:
         return
     remote = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
     known = highest()

@@ -14,7 +14,7 @@ from replication.bodies.core.node_room import UNLIMITED, Room
 from rs3gw.storage.core.pieces import Piece
 
 
-def view(own, text, *, use=Use.NEEDED, leaving="", place=Place.DISK, full="", old=False):
+def view(own, text, *, use=Use.NEEDED, leaving="", place=Place.DISK, full=""):
     """Three nodes have two disks each. The code is 2+2, and belongs on `a` and `b`."""
     held = holdings.from_row("", text)
     files = {p: OwnFile(str(n), n, place) for n, disk in enumerate(held.get(own, ())) for p in disk}
@@ -41,7 +41,6 @@ def view(own, text, *, use=Use.NEEDED, leaving="", place=Place.DISK, full="", ol
         node_copies=2,
         k=2,
         devices=devices,
-        all_take_pieces=not old,
     )
 
 
@@ -75,11 +74,6 @@ def test_first_node_codes_copies_for_all():
     first, second = (decision(own, "a=1.0 b=1.0 c=1.0") for own in "ab")
     assert first.to_make_for_others == {"b": [Piece(2, 2), Piece(2, 3)]}
     assert (first.is_left_to_another, second.is_left_to_another) == (False, True)
-
-
-def test_each_node_codes_its_own_beside_a_member_of_0_4_0():
-    for one in (decision(own, "a=1.0 b=1.0 c=1.0", old=True) for own in "ab"):
-        assert (one.step, one.to_make_for_others, one.is_left_to_another) == (Step.FETCH, {}, False)
 
 
 def test_first_node_with_a_copy_reads_the_pieces_back():

@@ -20,10 +20,6 @@ def full_database(monkeypatch):
     monkeypatch.setattr(blobs, "stage_raw", fail)
 
 
-def test_failed_bodies_of_a_member_do_not_fail_the_rest_of_its_batch():
-    assert Arrivals().store_from_member(BODIES) == set()
-
-
 def test_failed_bodies_of_another_region_fail_its_batch():
     with pytest.raises(OperationalError):
         Arrivals().store_from_region(BODIES)

@@ -12,14 +12,13 @@ from replication.log.sending import lanes
 from replication.models import Lane
 from rs3gw.common import clock, hlc
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage.disks import body_locations, disk_reserve
 from rs3gw.storage.models import ClockShard
 
 PEER = 512
-BODIES = {hashlib.sha256(data).hexdigest(): data for data in (b"a" * 50_000, b"b" * 50_000)}
+BODIES = [hashlib.sha256(data).hexdigest() for data in (b"a" * 50_000, b"b" * 50_000)]
 
 
-def push(bucket, attached, *, are_placed=False):
+def push(bucket, *, are_placed=False):
     """Apply two objects and a delete; return their codes and the reported frontiers."""
     events = [
         ReplicationEvent(
@@ -41,7 +40,6 @@ def push(bucket, attached, *, are_placed=False):
         sender_region="us-east-1",
         cluster_id="c",
         events=tuple(events),
-        attached_bodies=attached,
         are_placed=are_placed,
     )
     frontiers, sender = {}, Sender(node_id="node-2", region="us-east-1")
@@ -49,28 +47,12 @@ def push(bucket, attached, *, are_placed=False):
     return [result.code for result in results], frontiers
 
 
-def test_attached_bodies_are_stored_with_their_events(bucket):
-    assert push(bucket, BODIES) == (["applied"] * 3, {PEER: 3})
-    assert all(map(body_locations.confirm, BODIES))
-
-
 def test_holder_confirms_an_entry_whose_body_was_placed_on_others(bucket):
-    assert push(bucket, {}, are_placed=True) == (["applied"] * 3, {PEER: 3})
+    assert push(bucket, are_placed=True) == (["applied"] * 3, {PEER: 3})
 
 
-def test_changed_body_is_not_confirmed(bucket):
-    changed = BODIES | {list(BODIES)[1]: bytes(50_000)}
-
-    assert push(bucket, changed) == (["applied", "need_body", "applied"], {PEER: 1})
-
-
-def test_full_disk_confirms_no_body_but_takes_deletes(bucket, monkeypatch):
-    def refuse(*_):
-        raise disk_reserve.disk_full_error()
-
-    monkeypatch.setattr(disk_reserve, "require_space", refuse)
-
-    assert push(bucket, BODIES) == (["need_body", "need_body", "applied"], {PEER: 0})
+def test_holder_confirms_no_entry_without_its_body_but_takes_deletes(bucket):
+    assert push(bucket) == (["need_body", "need_body", "applied"], {PEER: 0})
 
 
 @pytest.fixture

@@ -138,7 +138,7 @@ def test_node_that_is_too_old_does_not_become_a_member(region, settings):
     for path in ("join", "gossip", "heartbeat"):
         refused = caller.post(path, {})
         assert refused.status_code == 503
-        assert "runs 0.3.0" in refused.json()["message"]
+        assert "runs 0.4.0" in refused.json()["message"]
         assert "Install 0.5.0 on node-9 first" in refused.json()["message"]
 
 

@@ -34,20 +34,14 @@ def members(db, settings, monkeypatch):
     monkeypatch.setattr(cluster_selectors, "member", made.nodes.get)
     for name in ("routable", "registered_members", "registered_peers"):
         monkeypatch.setattr(cluster_selectors, name, made.nodes.values)
-    monkeypatch.setattr(
-        cluster_selectors,
-        "nodes_below",
-        lambda level: [name for name, node in made.nodes.items() if node.level < level],
-    )
     monkeypatch.setattr(cluster_selectors, "quorum_size", lambda: 4)
     monkeypatch.setattr(link_breakers, "should_skip_member", lambda _: False)
     monkeypatch.setattr(body_reads, "read_body_range", lambda *span: [made.read(*span[:2])])
-    for method in ("request", "send_stream"):
 
-        def deliver(client, *arguments, _method=method, **options):
-            return getattr(made, _method)(client.name, *arguments, **options)
+    def deliver(client, *arguments, **options):
+        return made.request(client.name, *arguments, **options)
 
-        monkeypatch.setattr(transport.PeerClient, method, deliver)
+    monkeypatch.setattr(transport.PeerClient, "request", deliver)
     yield made
     made.wake.set()
     eventually(lambda: temporary_files() == before)

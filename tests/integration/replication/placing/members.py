@@ -14,13 +14,12 @@ from cluster import transport
 from cluster.core.announced_levels import LABEL
 from cluster.core.config import ReplicationMode
 from replication.bodies import body_holders
-from replication.bodies.body_endpoints import WANTED_BODIES
 from replication.bodies.core import holdings
 from replication.bodies.placing import arriving_bodies
 from replication.bodies.placing.file_endpoints import DISCARD_FILES, KEEP_FILES, WRITE_FILES
 from replication.log.writes import write_modes
 from rs3gw.common import identity
-from rs3gw.common.releases import CURRENT, Level
+from rs3gw.common.releases import CURRENT
 from rs3gw.storage.core import erasure_code, pieces
 from rs3gw.storage.core.pieces import WHOLE, Stripes
 from rs3gw.storage.disks import abandoned_files, blobs, body_locations
@@ -73,14 +72,11 @@ class Members:
 
     def __init__(self):
         self.own = identity.ensure().node_id
-        self.nodes = {name: _node_at(name, CURRENT) for name in PEERS}
+        self.nodes = {name: _current_node(name) for name in PEERS}
         self.files, self.temporary, self.rooms = {}, {}, {}
         self.full, self.down, self.hung = set(), set(), set()
         self.received_bytes, self.asked = Counter(), Counter()
         self.wake, self._lock = threading.Event(), threading.Lock()
-
-    def run_0_4_0(self, name):
-        self.nodes[name] = _node_at(name, Level.V0_4_0)
 
     def new_data(self, size_bytes):
         """Return a body whose order of nodes is that of `PEERS`, and then this node."""
@@ -135,23 +131,15 @@ class Members:
 
     def request(self, name, method, path, *, body, **_):
         self._reach(name)
-        is_old = self.nodes[name].level < Level.V0_5_0
-        endpoints = {WANTED_BODIES.path: (WANTED_BODIES, self._wanted)}
-        if not is_old:
-            endpoints[WRITE_FILES.path] = WRITE_FILES, self._write_all
-            endpoints[DISCARD_FILES.path] = DISCARD_FILES, self._discard
-            endpoints[KEEP_FILES.path] = KEEP_FILES, self._keep
+        endpoints = {
+            WRITE_FILES.path: (WRITE_FILES, self._write_all),
+            DISCARD_FILES.path: (DISCARD_FILES, self._discard),
+            KEEP_FILES.path: (KEEP_FILES, self._keep),
+        }
         endpoint, handle = endpoints[path]
         with self._lock:
             answer = handle(name, endpoint.request.decode(body))
         return transport.PeerResponse(200, {}, json.dumps(answer).encode())
-
-    def send_stream(self, name, method, path, chunks, size_bytes):
-        self._reach(name)
-        if name in self.full:
-            raise transport.PeerRefused(name, 507, b"")
-        data = b"".join(chunks)
-        self.files[name, name_of(data)] = {WHOLE: data}
 
     def _reach(self, name):
         self.asked[name] += 1
@@ -192,15 +180,12 @@ class Members:
     def _keep(self, name, hashes):
         return {one: self._report(name, one) for one in hashes if (name, one) in self.files}
 
-    def _wanted(self, name, offer):
-        return {"wanted": [one for one in offer["take"] if (name, one) not in self.files]}
-
     def _report(self, name, sha256):
         return holdings.to_report(0, tuple((piece,) for piece in sorted(self.files[name, sha256])))
 
 
-def _node_at(name, level):
-    return replace(node(name), metadata={LABEL: str(level.value)})
+def _current_node(name):
+    return replace(node(name), metadata={LABEL: str(CURRENT.value)})
 
 
 def full_disk(_):

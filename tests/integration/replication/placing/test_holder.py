@@ -10,7 +10,7 @@ from django.test import Client
 
 from cluster import selectors as cluster_selectors
 from cluster.request_signing import UNSIGNED_BODY
-from replication.bodies.body_endpoints import FORWARDED_BODY_PATH, STORE_BODY
+from replication.bodies.body_endpoints import BLOB_PATH
 from replication.bodies.placing.file_endpoints import WRITE_FILES, SegmentWrite
 from replication.models import DropMark
 from rs3gw.common import clock
@@ -23,7 +23,6 @@ from tests.collector import collect
 from tests.integration.cluster.peer_caller import PeerCaller
 from tests.integration.replication.placing.members import (
     MIB,
-    Upload,
     eventually,
     in_chunks,
     name_of,
@@ -143,48 +142,18 @@ def test_unused_file_waits_for_a_node_that_failed_as_it_arrived(
     assert blobs.file_path(name).exists() == stays
 
 
-# The requests of release 0.4.0
+def put_whole_body(caller, name, data):
+    headers = caller.headers("PUT", BLOB_PATH + name, body_sha256=UNSIGNED_BODY)
+    stream = {"wsgi.input": io.BytesIO(data)}
+    return Client().generic("PUT", BLOB_PATH + name, headers=headers, **stream)
 
 
-def test_holder_stores_a_modest_body_and_answers_its_hash(caller):
-    data = os.urandom(50_000)
+def test_holder_stores_a_whole_body_of_0_5_0_only_under_its_own_hash(caller):
+    data = os.urandom(MIB)
 
-    assert name_of(data).encode() in caller.send("POST", STORE_BODY.path, data).content
+    assert put_whole_body(caller, name_of(b"other"), data).status_code == 422
+    assert put_whole_body(caller, name_of(data), data).status_code == 200
     assert blobs.file_path(name_of(data)).read_bytes() == data
-
-
-def forward(caller, stream):
-    headers = caller.headers("PUT", FORWARDED_BODY_PATH, body_sha256=UNSIGNED_BODY)
-    return Client().generic("PUT", FORWARDED_BODY_PATH, headers=headers, **{"wsgi.input": stream})
-
-
-def test_holder_names_a_forwarded_body_by_its_own_hash(caller):
-    data = os.urandom(3 * MIB)
-
-    assert forward(caller, io.BytesIO(data)).status_code == 200
-    assert blobs.file_path(name_of(data)).read_bytes() == data
-
-
-def test_holder_discards_a_stream_that_is_cut_off(caller):
-    def disconnect():
-        raise ConnectionResetError
-
-    data, before = os.urandom(4 * MIB), set(data_folder().incoming.glob("*"))
-
-    assert forward(caller, Upload(data, disconnect)).status_code == 400
-    assert not body_locations.confirm(name_of(data[: 3 * MIB]))
-    assert set(data_folder().incoming.glob("*")) == before
-
-
-def test_holder_keeps_most_threads_free_of_forwarded_bodies(caller, settings):
-    statuses = []
-
-    def forward_another():
-        statuses.append(forward(caller, Upload(bytes(3 * MIB), forward_another)).status_code)
-
-    forward_another()
-
-    assert statuses == [429] + [200] * (settings.RS3GW_PEER_THREADS // 4)
 
 
 def test_holder_wants_a_part_again_that_it_is_about_to_delete(caller):

@@ -15,7 +15,7 @@ from replication.bodies.placing import async_writes, placer
 from replication.log.writes import new_bodies
 from rs3gw.common import clock
 from rs3gw.storage.disks.body_folders import data_folder
-from rs3gw.storage.errors import RegionFull, StorageFull
+from rs3gw.storage.errors import RegionFull
 from tests.integration.replication.placing.members import (
     ASYNC,
     MIB,
@@ -160,25 +160,3 @@ def test_upload_goes_on_at_a_member_when_the_disk_fills_up(members, fill_disk, m
     assert members.own not in body.stored
     assert len(body.stored) >= 2
     assert members.read(name_of(data), len(data)) == data
-
-
-@each_kind
-def test_member_of_0_4_0_gets_its_copy(members, size_bytes, is_signed):
-    members.run_0_4_0("first")
-    assert members.write(QUORUM, size_bytes, is_signed=is_signed) == {"first", "second"}
-
-
-@pytest.mark.parametrize("state", ["full", "down", "hung"])
-def test_next_member_stands_in_for_one_of_0_4_0(members, short_waits, state):
-    members.run_0_4_0("first")
-    getattr(members, state).add("first")
-    assert members.write(QUORUM) == {"second", "third"}
-
-
-def test_full_node_among_members_of_0_4_0_passes_on_only_modest_bodies(members, fill_disk):
-    for name in PEERS:
-        members.run_0_4_0(name)
-    fill_disk()
-    assert members.write(QUORUM, MIB) == {"first", "second"}
-    with pytest.raises(StorageFull, match="finish the upgrade"):
-        members.write(QUORUM, 5 * MIB)

@@ -104,13 +104,6 @@ def test_async_write_stays_here_until_its_lane_spreads_it(coding, monkeypatch, s
     assert coding.read(name, size_bytes, without=[coding.own]) == data
 
 
-@each_size
-def test_only_copies_are_stored_beside_a_member_of_0_4_0(coding, size_bytes):
-    coding.run_0_4_0("first")
-    name = store(coding.new_data(size_bytes), expected_bytes=size_bytes)
-    assert codes_of(coding, name) == {"first": [1], "second": [1]}
-
-
 def test_equal_bodies_that_arrive_at_once_share_their_pieces(coding):
     data = os.urandom(7 * MIB)
     for body in [receive(in_chunks(data), expected_bytes=len(data)) for _ in range(3)]:

@@ -32,10 +32,7 @@ def test_each_holder_gets_the_body_once(members, body):
 
 
 @pytest.mark.parametrize("state", ["full", "down", "hung"])
-@pytest.mark.parametrize("is_old", [False, True], ids=["this release", "0.4.0"])
-def test_write_goes_on_soon_without_one_holder(members, body, short_waits, state, is_old):
-    if is_old:
-        members.run_0_4_0("first")
+def test_write_goes_on_soon_without_one_holder(members, body, short_waits, state):
     getattr(members, state).add("first")
     began_at = clock.monotonic()
     make_safe(body)
