@@ -57,6 +57,7 @@ TASK_MODULES = [
     "rs3gw.audit.tasks",
     "rs3gw.backup.rehearsal.tasks",
     "rs3gw.backup.tasks",
+    "rs3gw.minio.tasks",
     "rs3gw.shared_people.tasks",
     "rs3gw.notifications.delivery",
     "rs3gw.notifications.tasks",

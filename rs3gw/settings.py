@@ -116,6 +116,10 @@ RS3GW_ACCEPT_ANY_REGION = envbool("RS3GW_ACCEPT_ANY_REGION", default=False)
 #: for buckets without CORS rules. The requests still need their permissions.
 #: Default: none; with `server`, `MINIO_API_CORS_ALLOW_ORIGIN` or `*`
 RS3GW_CORS_ORIGINS = envlist("RS3GW_CORS_ORIGINS")
+#: Whether new objects get SSE-S3 if neither their request nor their bucket asks for encryption.
+#: Set it on every node.
+#: Default: `false`; with `server`, `true` if `MINIO_KMS_AUTO_ENCRYPTION` is `on`
+RS3GW_ENCRYPT_NEW_OBJECTS = envbool("RS3GW_ENCRYPT_NEW_OBJECTS", default=False)
 #: Whether other machines may send the encryption keys of their objects (SSE-C) [without
 #: TLS](security.md#keys-of-clients).
 RS3GW_SSE_C_OVER_HTTP = envbool("RS3GW_SSE_C_OVER_HTTP", default=False)
@@ -570,6 +574,9 @@ RS3GW_BODY_DIRS = list(dict.fromkeys(str(Path(path)) for path in _body_dirs))
 #: The drives of a stopped MinIO that the node [takes over](../guide/move-from-minio.md). `server`
 #: and `setup` set it.
 RS3GW_MINIO_DRIVES = envlist("RS3GW_MINIO_DRIVES", pattern="/.*", allowed="absolute paths")
+#: Whether an import reads policies [as Silo does](minio-rights.md#silo), even if its files do not
+#: show that Silo has written them. `silo server` sets it.
+RS3GW_MINIO_IS_SILO = envbool("RS3GW_MINIO_IS_SILO", default=False)
 #: A disk of `RS3GW_BODY_DIRS` that does not answer for this long has failed. Allow for the time
 #: that it needs to wake up.
 RS3GW_DISK_TIMEOUT_SECONDS = envduration("RS3GW_DISK_TIMEOUT", 20, minimum=0.1, maximum=600)

@@ -113,9 +113,10 @@ from rs3gw.common import database
 from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.crypto import named_keys
 from rs3gw.conditions.core.condition import Finding
-from rs3gw.console import lifecycle_findings
+from rs3gw.console import lifecycle_findings, minio_findings
 from rs3gw.console.checklist import dismissed_items
 from rs3gw.kms import key_registers
+from rs3gw.minio import key_findings, key_records
 from rs3gw.monitoring import member_findings, prometheus_metrics, task_list
 from rs3gw.notifications import (
     capture,
@@ -185,6 +186,7 @@ def connect() -> None:
 
 
 def _connect_membership() -> None:
+    minio_findings.key_findings.connect(key_findings.findings)
     conf.disk_sizes.connect(member_room.own_disk_sizes)
     conf.capacity_bytes.connect(disk_reports.capacity_bytes)
     unused_bodies.absent_writer_may_need.connect(absent_writers.may_need)
@@ -573,6 +575,7 @@ def _define_registers() -> None:
         held_changes.HELD_CHANGES,
         dismissals.DISMISSALS,
         dismissed_items.DISMISSED,
+        key_records.RECORDS,
         unproven_bodies.UNPROVEN,
     )
 

@@ -564,6 +564,27 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not copied all of MinIO's objects."
           runbook: docs/alerts.md#rs3gwminiocopyincomplete
+      - alert: Rs3gwMinioKeysToReview
+        expr: rs3gw_condition_value{id="minio_keys_to_review"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Keys and public buckets that work here, but that MinIO may have refused: {{ $value }}."
+          runbook: docs/alerts.md#rs3gwminiokeystoreview
+      - alert: Rs3gwMinioKeysUnknown
+        expr: rs3gw_condition_value{id="minio_keys_unknown"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "It is unknown whether MinIO had locked out keys that {{ $labels.instance }} has taken over."
+          runbook: docs/alerts.md#rs3gwminiokeysunknown
+      - alert: Rs3gwMinioKeysHeld
+        expr: rs3gw_condition_value{id="minio_keys_held"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Keys from MinIO that arrived turned off: {{ $value }}."
+          runbook: docs/alerts.md#rs3gwminiokeysheld
       - alert: Rs3gwJobStuck
         expr: max without (instance) (rs3gw_condition_value{id="job_stuck"}) > 0
         for: 60m

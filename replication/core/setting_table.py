@@ -226,6 +226,7 @@ _ROWS = (
         scope=Scope.DESTINATIONS,
         standby=Standby.SAME,
         s3=_s3("cors", "BucketCors", action="BucketCORS"),
+        minio_file="cors.xml",
     ),
     BucketSetting(
         name="ownership",

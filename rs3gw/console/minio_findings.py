@@ -6,12 +6,14 @@ from django.conf import settings
 
 from rs3gw.common.cache import Expiring
 from rs3gw.common.environment import minio_drives
+from rs3gw.common.slots import Slot
 from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
 from rs3gw.storage.disks import disk_list
 
 FRESH_SECONDS = 60.0
+key_findings: Slot[[], list[Finding]] = Slot()
 
 
 def _why_folders_are_unsafe() -> list[str]:
@@ -27,6 +29,7 @@ def minio_findings() -> Iterator[Finding]:
         yield declared.FOLDER_IN_MINIO.finding(detail=reasons[0], value=len(reasons))
     if not settings.RS3GW_MINIO_DRIVES:
         return
+    yield from key_findings()
     # Few nodes need this code.
     from replication.regions.importing.drives.takeover_status import Stage, current
 

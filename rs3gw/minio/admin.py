@@ -18,7 +18,7 @@ from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import PastedKeyField, RateField
 from rs3gw.common.web.pages import page, respond
-from rs3gw.minio import services, volume_import
+from rs3gw.minio import key_buttons, services, volume_import
 from rs3gw.minio.import_request import FIELDS, ImportRequest
 from rs3gw.people.core.roles import ADMIN_ONLY
 
@@ -109,6 +109,7 @@ def _takeover_page(request: HttpRequest, takeover: takeover_status.Takeover) -> 
         "report": report,
         "misfits": report and [item for item in report.items if item.notes],
         "jobs": _with_advice(takeover_status.jobs()),
+        **key_buttons.page_context(request),
     }
     return respond(request, "minio/takeover.html", context, live=("takeover",))
 
@@ -135,5 +136,6 @@ def migration_page(request: HttpRequest) -> HttpResponse:
         "report": report,
         "misfits": report and [item for item in report.items if item.notes],
         "jobs": _with_advice(jobs),
+        **key_buttons.page_context(request),
     }
     return respond(request, "minio/move.html", context, live=("imports",) if jobs else ())

@@ -11,6 +11,7 @@ from replication.regions.importing.core.import_plan import Deletes, Options, Pha
 from replication.regions.importing.import_runs import room_for_objects
 from rs3gw.common.crypto import named_keys
 from rs3gw.common.units import format_bytes
+from rs3gw.minio.core.access_rules import AccessRules, restriction_of_anonymous
 from rs3gw.minio.core.exports import Contents
 from rs3gw.minio.core.notification_rules import MinioTarget
 from rs3gw.minio.core.setting_conversion import SETTINGS, UNUSED_FILE, Converter
@@ -27,6 +28,7 @@ def import_buckets(
     report: Report,
     contents: Contents,
     target_names: Mapping[MinioTarget, str],
+    rules: AccessRules,
 ) -> None:
     exported, listed = contents.buckets, contents.sizes
     room_bytes = _unclaimed_room_bytes()
@@ -49,7 +51,7 @@ def import_buckets(
             item.notes += [f"The unknown file {file} is left out." for file in unknown]
             for file in filter(exported[name].__contains__, SETTINGS):
                 _import_setting(
-                    spec, report, name, SETTINGS[file], exported[name][file], target_names
+                    spec, report, name, SETTINGS[file], exported[name][file], target_names, rules
                 )
             if _is_job_due(spec, job) and not report.is_dry_run:
                 _start_import_job(spec, name, job)
@@ -101,25 +103,31 @@ def _check_importable(
         raise Skipped(f"{bucket.owner} already has a bucket with this name here. {rename}")
 
 
-def _import_setting(
+def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it refers to)
     spec: ImportRequest,
     report: Report,
     name: str,
     setting: str,
     data: bytes,
     target_names: Mapping[MinioTarget, str],
+    rules: AccessRules,
 ) -> None:
     bucket, label = selectors.find_bucket(name), setting.replace("_", " ")
     with report.item("setting", f"{name}: {label}") as item:
         classes = StorageClass.objects.values_list("name", flat=True)
         keys = named_keys.service().usable_names(spec.name) if named_keys.exist() else []
         document = Converter(
-            name, item.notes, classes, report.usable("target"), target_names, keys
+            name, item.notes, classes, report.usable("target"), target_names, keys, rules.is_silo
         ).convert(setting, data)
         if not document:
             item.result = Result.SKIPPED
         elif bucket and registers.settings_of(bucket).last_write_hlc(setting):
             item.result = Result.EXISTS
+        elif setting == "policy" and (why := restriction_of_anonymous(rules.restrictions, name)):
+            raise Skipped(
+                f"The bucket arrives private. {why.reason} To open it to anonymous requests, give "
+                f"it this policy: {document}"
+            )
         elif bucket and not report.is_dry_run:
             handler = handlers.get_handler(setting)
             if spec.scanned_ms and isinstance(handler, notification_setting.Handler):

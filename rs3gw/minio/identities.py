@@ -2,17 +2,20 @@
 
 Nothing that exists here is changed, and nothing that was deleted here comes back. Whatever depends
 on a skipped item is skipped too: that item may have a Deny, or its name may mean more rights here.
+A key that MinIO may have locked out is created turned off.
 """
 
 import hmac
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from replication.log import registers
 from rs3gw.common import clock
+from rs3gw.minio.core.access_rules import AccessRules, restricted_keys
 from rs3gw.minio.core.exports import Iam, Key, Principal
 from rs3gw.minio.core.policy_conversion import convert
+from rs3gw.minio.core.restrictions import Restriction
 from rs3gw.minio.import_report import Item, Report, Result, Skipped
 from rs3gw.minio.import_request import ImportRequest
 from rs3gw.s3.accounts import access_keys, groups_and_policies, users
@@ -24,12 +27,13 @@ class IdentityImport:
     spec: ImportRequest
     report: Report
     iam: Iam
+    rules: AccessRules
 
     def run(self) -> None:
         report, iam, prefix = self.report, self.iam, self.spec.prefix
         for name, document in sorted(iam.policies.items()):
             with report.item("policy", prefix + name) as item:
-                self._import_policy(item, convert(document, item.notes))
+                self._import_policy(item, convert(document, item.notes, is_silo=self.rules.is_silo))
         named = report.usable("policy")
         for name, group in sorted(iam.groups.items()):
             with report.item("group", prefix + name) as item:
@@ -37,26 +41,32 @@ class IdentityImport:
                     item, group, self._require_imported("policy", group.policies, named)
                 )
         groups = report.usable("group")
+        root = self.spec.access_key
+        keys = {**iam.keys, root: Key(root, self.spec.secret_key)} if root else iam.keys
+        restricted = restricted_keys(self.rules.restrictions, keys, iam, root)
         for name, user in sorted(iam.users.items()):
             with report.item("user", name) as item:
                 attached = self._require_imported("policy", user.policies, named)
                 self._import_user(
                     item, user, attached, self._require_imported("group", user.groups, groups)
                 )
+                if name in restricted and access_keys.find_key(name) is None:
+                    item.notes.append("Its key arrives turned off; the note on that key says why.")
         owners = {name: name for name in report.usable("user")}
         for name in iam.external:
             with report.item("login", name):
                 raise Skipped("It comes from LDAP or OpenID. Set up single sign-on for it here.")
-        root = self.spec.access_key
         owners[root] = self.spec.name
-        root_key = {root: Key(root, self.spec.secret_key)} if root else {}
-        for name, key in sorted({**iam.keys, **root_key}.items()):
+        for name, key in sorted(keys.items()):
             with report.item("key", name) as item:
                 if name == root and not self.spec.with_root_key:
                     raise Skipped("MinIO's root key is imported only if you ask for it.")
                 if key.user not in owners:
                     raise Skipped(f"Its user {key.user} is not imported.")
-                self._import_key(item, key, owners[key.user])
+                if name in restricted:
+                    self._import_restricted_key(item, key, owners[key.user], restricted[name])
+                else:
+                    self._import_key(item, key, owners[key.user])
 
     def _require_imported(self, kind: str, names: Iterable[str], usable: set[str]) -> list[str]:
         wanted = sorted(self.spec.prefix + name for name in names)
@@ -123,6 +133,22 @@ class IdentityImport:
         if is_begun and not self.report.is_dry_run:
             users.update_user(users.get_user(name), display_name=name, **values, author=author)
 
+    def _import_restricted_key(
+        self, item: Item, key: Key, owner: str, restriction: Restriction
+    ) -> None:
+        """Create a key turned off. If the key is turned on here already, it stays on."""
+        stored = access_keys.find_key(item.name)
+        is_on = stored is not None and stored.is_enabled
+        self._import_key(item, replace(key, is_enabled=is_on), owner)
+        if is_on:
+            advice = f"To turn it off, run `rs3gw keys disable {item.name}`."
+            item.notes.append(f"It is turned on here, and stays on. {restriction.reason} {advice}")
+            return
+        advice = f"To turn it on, run `rs3gw keys enable {item.name}`"
+        if self.spec.scanned_ms and not restriction.is_certain:
+            advice += ", or `rs3gw takeover turn-on-keys` for all such keys"
+        item.notes.append(f"It is turned off. {restriction.reason} {advice}.")
+
     def _import_key(self, item: Item, key: Key, owner: str) -> None:
         users.raise_if_problem(
             checks.access_key_id_problem(item.name) or checks.secret_key_problem(key.secret)
@@ -130,7 +156,11 @@ class IdentityImport:
         if key.ends_at and key.ends_at <= clock.utcnow():
             raise Skipped("It has expired.")
         root = key.user if owner == self.spec.name else ""
-        policy = "" if key.policy is None else convert(key.policy, item.notes, root=root)
+        policy = (
+            ""
+            if key.policy is None
+            else convert(key.policy, item.notes, root=root, is_silo=self.rules.is_silo)
+        )
         if key.policy is not None and not key.policy.get("Statement"):
             item.notes.append(
                 "Its policy has no statement, so it may do nothing. If it should have the rights "

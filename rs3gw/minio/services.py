@@ -1,6 +1,7 @@
 """Imports from MinIO, or does a dry run. A second run adds only what is missing."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
 
 from django.conf import settings
 
@@ -11,7 +12,8 @@ from replication.regions.connections import region_writes
 from replication.regions.rules.reserved_destinations import minio_connections
 from replication.repair.protection import goal_status
 from rs3gw.minio.bucket_import import import_buckets
-from rs3gw.minio.core import exports
+from rs3gw.minio.core import access_rules, exports, server_defaults
+from rs3gw.minio.core.access_rules import AccessRules
 from rs3gw.minio.core.notification_rules import target_names
 from rs3gw.minio.core.policy_conversion import GENERAL_DIFFERENCES
 from rs3gw.minio.core.server_config import ServerConfig
@@ -22,6 +24,13 @@ from rs3gw.minio.target_import import import_targets
 from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.storage import selectors
+
+# A takeover puts this before the names of groups and policies, if logins could otherwise get them.
+TAKEOVER_PREFIX = "minio-"
+_OF_SILO = (
+    "The settings are those of Silo, so its policies are read as Silo does: deleting a version "
+    "needs s3:DeleteObjectVersion, and a resource such as photos/* allows no change of the bucket."
+)
 
 
 def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
@@ -87,18 +96,36 @@ def import_contents(
     contents: exports.Contents,
     config: ServerConfig | None,
     notes: list[str],
+    *,
+    bucket_defaults: Mapping[str, bytes] | None = None,
 ) -> None:
-    """Create what MinIO has, wherever that was read, and start to copy its objects."""
+    """Create what MinIO has, wherever that was read, and start to copy its objects.
+
+    Args:
+        bucket_defaults: The files of settings for each bucket that has no such file of its own.
+    """
     notes = notes + (_permission_notes(config) if contents.iam.keys else [])
+    rules = AccessRules(
+        access_rules.find_restrictions(config, contents), is_silo=is_silo(config, contents)
+    )
+    if rules.is_silo:
+        notes.append(_OF_SILO)
     _import_account(spec, report, notes)
+    buckets = server_defaults.with_defaults(contents.buckets, bucket_defaults or {})
+    contents = replace(contents, buckets=buckets)
     settings_of_buckets = contents.buckets.values()
     names = target_names(
         files["notification.xml"] for files in settings_of_buckets if "notification.xml" in files
     )
     import_targets(spec, report, names, config or ServerConfig.parse(""))
     # Keys come last, so that no client finds a bucket without its objects.
-    import_buckets(spec, report, contents, names)
-    IdentityImport(spec, report, contents.iam).run()
+    import_buckets(spec, report, contents, names, rules)
+    IdentityImport(spec, report, contents.iam, rules).run()
+
+
+def is_silo(config: ServerConfig | None, contents: exports.Contents) -> bool:
+    """Return whether policies must be read as Silo does, which is a fork of MinIO."""
+    return bool(settings.RS3GW_MINIO_IS_SILO) or access_rules.is_silo(config, contents)
 
 
 def _protection_notes(parity: int | None) -> Iterator[str]:
@@ -143,11 +170,6 @@ def _permission_notes(config: ServerConfig | None) -> list[str]:
         notes.append(
             "MinIO's admin API cannot be read at this address. If MinIO uses an access management "
             "plugin, its users get the rights of their policies here instead."
-        )
-    elif config.get("policy_plugin", "url") or config.get("policy_opa", "url"):
-        notes.append(
-            "MinIO lets a plugin decide all requests. Here the policies decide, which may allow "
-            "more: check them before you import."
         )
     return notes
 

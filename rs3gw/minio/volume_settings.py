@@ -1,6 +1,5 @@
 """Reads MinIO's own objects in `.minio.sys`: its configuration, users and bucket settings."""
 
-import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -11,10 +10,11 @@ from replication.regions.importing.drives.core import sealed_data, stored_object
 from replication.regions.importing.drives.core.stored_objects import Unreadable
 from replication.regions.importing.drives.version_reads import VersionReader
 from replication.regions.importing.drives.volume import Volume, VolumeUnusable
-from rs3gw.common.environment import minio_drives
+from rs3gw.common.environment import minio_drives, minio_variables
 from rs3gw.common.environment.minio_drives import MASTER_KEY, SYSTEM_FOLDER
-from rs3gw.minio.core import stored_settings
+from rs3gw.minio.core import known_settings, stored_settings
 from rs3gw.minio.core.exports import SHAPE_ERRORS, Iam
+from rs3gw.minio.core.known_settings import Treatment
 from rs3gw.minio.core.server_config import ServerConfig
 from rs3gw.storage.core.objects import NULL_VERSION
 
@@ -32,8 +32,12 @@ class StoredSettings:
             data = self._read("pool.bin")
             return stored_settings.pools_in_use(data) if data else []
 
+    def has_config(self) -> bool:
+        """Return whether MinIO's configuration is there. MinIO writes it at its first start."""
+        return self._is_file("config/config.json")
+
     def config(self) -> ServerConfig:
-        variables = {name: text for name, text in os.environ.items() if name.startswith("MINIO_")}
+        variables = minio_variables.current()
         with _reading(name := "config/config.json"):
             return stored_settings.server_config(self._read_json(name), variables)
 
@@ -43,12 +47,19 @@ class StoredSettings:
             return stored_settings.bucket_files(data) if data else {}
 
     def iam(self) -> Iam:
-        files = {}
-        for name in filter(stored_settings.is_iam_file, self._names_below(_IAM)):
-            with _reading(f"{_IAM}/{name}"):
-                files[name] = self._read_json(f"{_IAM}/{name}")
+        with _reading(name := f"{_IAM}/format.json"):
+            stored_settings.check_iam_format(self._read_json(name))
+        files, unknown = {}, []
+        for name in self._names_below("config"):
+            below_iam = name.removeprefix("iam/")
+            treatment = known_settings.look_up(known_settings.CONFIG_FILES, name)
+            with _reading(path := f"config/{name}"):
+                if name != below_iam and stored_settings.is_iam_file(below_iam):
+                    files[below_iam] = self._read_json(path)
+                elif treatment is Treatment.UNKNOWN and self._is_file(path):
+                    unknown.append(name)
         with _reading(_IAM):
-            return stored_settings.iam({name: data for name, data in files.items() if data})
+            return stored_settings.iam({n: data for n, data in files.items() if data}, unknown)
 
     def open_uploads(self) -> int:
         return sum(name.count("/") == 1 for name in self._names_below("multipart"))
@@ -61,6 +72,13 @@ class StoredSettings:
 
         tops = (f"{drive}/{SYSTEM_FOLDER}/{folder}" for drive in self.volume.drives)
         return {name for top in tops for name in walk(top, "")}
+
+    def _is_file(self, name: str) -> bool:
+        """Return whether a folder on the drives is one of MinIO's objects, even a damaged one."""
+        try:
+            return bool(self.volume.versions(SYSTEM_FOLDER, name))
+        except ValueError:
+            return True
 
     def _read(self, name: str) -> bytes:
         """Return b"" if there is no such file."""

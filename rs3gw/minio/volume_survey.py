@@ -14,7 +14,7 @@ from rs3gw.common.environment import env, minio_drives
 from rs3gw.common.environment.minio_drives import OWN_FOLDER
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_bytes
-from rs3gw.minio.core import drive_room, stored_settings
+from rs3gw.minio.core import access_rules, drive_room, stored_settings
 from rs3gw.minio.core.exports import Contents
 from rs3gw.minio.core.server_config import ServerConfig
 from rs3gw.minio.volume_settings import StoredSettings
@@ -140,7 +140,10 @@ def _notes(
         yield f"Multipart uploads that were not completed must begin again: {count:,}."
     origins = config.get("api", "cors_allow_origin")
     if origins not in ("", "*") and "*" in settings.RS3GW_CORS_ORIGINS:
-        yield f"MinIO answered only some web pages. To keep that, set RS3GW_CORS_ORIGINS={origins}."
+        yield (
+            "MinIO answered only some web pages, so its buckets get a CORS rule for those. For new "
+            f"buckets, set RS3GW_CORS_ORIGINS={origins}."
+        )
 
 
 def obstacles(survey: Survey) -> Iterator[str]:
@@ -148,6 +151,7 @@ def obstacles(survey: Survey) -> Iterator[str]:
     for obstacle in (one for one in Obstacle if one is not Obstacle.DAMAGED):
         if (found := minio_catalog.with_obstacle(obstacle)).count:
             yield f"These objects {obstacle}: {found}."
+    yield from access_rules.reasons_to_refuse(survey.config, survey.contents)
     for name in survey.contents.buckets:
         if problem := check_new_bucket_name(name):
             yield f"The bucket {name} cannot keep its name. {problem}"

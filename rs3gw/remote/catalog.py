@@ -35,6 +35,7 @@ PAGE: Mapping[str, Mapping[str, str]] = {
         "targets": "Where bucket notifications go",
         "storage-classes": "Keep objects at another S3 endpoint",
         "imports": "Move in from MinIO or another S3 server",
+        "takeover": "Finish the takeover of MinIO's drives",
     },
     "Nodes and disks": {
         "nodes": "The nodes of the region",

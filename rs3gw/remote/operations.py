@@ -389,6 +389,15 @@ OPERATIONS: Sequence[Operation] = (
         columns="bucket region state phase percent differing last_error advice",
     ),
     Operation("imports show", "GET", "/api/imports/{bucket}/", "Show an import, and what differs."),
+    Operation("takeover keys", "GET", "/api/takeover/keys/", "Show the keys that need a review."),
+    *(
+        Operation(f"takeover {step}-keys", "POST", f"/api/takeover/keys/{step}/", help)
+        for step, help in (
+            ("turn-off", "Turn off the keys that work although MinIO may have refused them."),
+            ("turn-on", "Turn on the keys that arrived turned off because of a doubt."),
+            ("keep", "Leave the keys as they are, and end the warnings about them."),
+        )
+    ),
     *(
         Operation(
             f"imports {command}", "POST", f"/api/minio/{path}/", help,

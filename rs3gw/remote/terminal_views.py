@@ -7,7 +7,13 @@ from typing import Any
 
 from rs3gw.common.build_info import format_release
 from rs3gw.common.units import format_exact_rate
-from rs3gw.remote import disk_guides, printing, protection_reports, shared_reports
+from rs3gw.remote import (
+    disk_guides,
+    printing,
+    protection_reports,
+    shared_reports,
+    takeover_key_view,
+)
 from rs3gw.remote.for_people import cell, details, table
 from rs3gw.remote.operations import Operation
 from rs3gw.remote.printing import format_cell, rows_in
@@ -319,6 +325,7 @@ VIEWS: Mapping[str, View] = {
     "jobs start": _job,
     **_steps("imports", "show start", _job),
     **_steps("imports", "plan-minio start-minio", _minio),
+    **_steps("takeover", "keys turn-off-keys turn-on-keys keep-keys", takeover_key_view.lines),
     "work": _work,
     "tasks": _list("name state every=interval_seconds took=last_duration_seconds last_error"),
     "failures": _list("destination count since title fix", "Nothing has failed.", rows="failures"),

@@ -88,11 +88,9 @@ def for_new_object(
         wrapped = named_keys.service().wrap(data_key, account, reference, context)
         return EncryptionParams(data_key, {**wrapped, **marks})
     if REQUEST_HEADERS.isdisjoint(headers):
-        return (
-            _new_sse_s3_params()
-            if SETTING in bucket_settings.for_bucket(bucket).texts
-            else UNENCRYPTED
-        )
+        has_default = SETTING in bucket_settings.for_bucket(bucket).texts
+        is_wanted = has_default or settings.RS3GW_ENCRYPT_NEW_OBJECTS
+        return _new_sse_s3_params() if is_wanted else UNENCRYPTED
     customer_key = _customer_key(headers, CUSTOMER)
     asked = headers.get(HEADER)
     if asked not in (KMS, TWO_LAYERS) and KEY_ID in headers:

@@ -9,9 +9,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
-from rs3gw.common.environment import cpu_cores, env, env_file, minio_drives
+from rs3gw.common.environment import cpu_cores, env, env_file, minio_drives, minio_variables
 from rs3gw.common.environment.minio_drives import FOLDERS_MAX
 from rs3gw.common.errors import SettingError
+from rs3gw.minio.core import known_settings
 from rs3gw.server import data_volume, index_drive, minio_root_key
 from rs3gw.storage.core.bucket_name_rules import check_new_bucket_name
 from rs3gw.storage.core.pieces import PARITY_MAX
@@ -24,14 +25,14 @@ _REGION_VARIABLES = ("MINIO_SITE_REGION", "MINIO_REGION", "MINIO_REGION_NAME")
 _KEY_VARIABLES = (*minio_drives.ROOT_KEY, "RS3GW_INIT_ACCESS_KEY", "RS3GW_INIT_SECRET_KEY")
 # Each counts only if the variable on the right is not set.
 _EQUIVALENTS = {
-    "MINIO_ACCESS_KEY": "MINIO_ROOT_USER",
-    "MINIO_ACCESS_KEY_FILE": "MINIO_ROOT_USER_FILE",
-    "MINIO_SECRET_KEY": "MINIO_ROOT_PASSWORD",
-    "MINIO_SECRET_KEY_FILE": "MINIO_ROOT_PASSWORD_FILE",
     **dict.fromkeys(_REGION_VARIABLES, "RS3GW_REGION"),
     "MINIO_API_CORS_ALLOW_ORIGIN": "RS3GW_CORS_ORIGINS",
 }
 _OTHERS_IN_USE = (
+    *(name + ending for name in minio_drives.ROOT_KEY for ending in ("", "_FILE")),
+    "MINIO_ACCESS_KEY",
+    "MINIO_SECRET_KEY",
+    "MINIO_KMS_AUTO_ENCRYPTION",
     "MINIO_ADDRESS",
     "MINIO_VOLUMES",
     "MINIO_DEFAULT_BUCKETS",
@@ -46,6 +47,7 @@ def translate(words: Sequence[str]) -> list[str]:
         return list(words)
     options = _parser().parse_intermixed_args(words[words.index("server") + 1 :])
     _refuse_silent_loss_of_tls(options.certs_dir)
+    _read_variables(is_silo=words[0] == "silo")
     for theirs, ours in _EQUIVALENTS.items():
         _set_default(ours, os.environ.get(theirs, ""))
     folders = _folders(options.folder or os.environ.get("MINIO_VOLUMES", "").split())
@@ -68,6 +70,19 @@ def translate(words: Sequence[str]) -> list[str]:
     for note in _notes(has_console=bool(options.console_address)):
         _say(note)
     return ["serve", "--init", "--worker", *["--on-drives"] * (len(folders) > 1)]
+
+
+def _read_variables(*, is_silo: bool) -> None:
+    """Read MinIO's file of variables, and set what follows from the variables and the program."""
+    try:
+        minio_variables.resolve()
+    except SettingError as error:
+        _refuse(error.message)
+    os.environ[minio_variables.ARE_COMPLETE] = "true"
+    if minio_variables.wants_encryption():
+        _set_default("RS3GW_ENCRYPT_NEW_OBJECTS", "true")
+    if is_silo:
+        _set_default("RS3GW_MINIO_IS_SILO", "true")
 
 
 def _parity() -> str:
@@ -168,7 +183,7 @@ def _notes(*, has_console: bool) -> Iterator[str]:
         yield "Only the first domain of MINIO_DOMAIN has buckets in its host names."
     used = {*_EQUIVALENTS, *_EQUIVALENTS.values(), *_OTHERS_IN_USE}
     if minio_drives.SETTING in os.environ:
-        used.update(filter(minio_drives.is_read_by_takeover, os.environ))
+        used.update(filter(known_settings.is_read_by_takeover, minio_variables.current()))
     if ignored := sorted(name for name in os.environ.keys() - used if name.startswith("MINIO_")):
         yield f"These variables have no effect: {', '.join(ignored)}."
 

@@ -4,7 +4,8 @@ import os
 from dataclasses import replace
 from pathlib import Path
 
-from rs3gw.common.environment import minio_drives
+from rs3gw.common.environment import minio_drives, minio_variables
+from rs3gw.minio.core import known_settings
 from rs3gw.setup.core.choices import Choices, SetupError
 
 _OF_NEW_NODE = {
@@ -32,9 +33,7 @@ def adapt(choices: Choices, survived_disks: int | None, *, is_new: bool) -> Choi
             "These disks have MinIO's objects, which only a new region can take over. Leave out "
             f"the token, or give --disks {','.join(choices.disks)} to leave MinIO alone."
         )
-    wanted = {
-        name: os.environ[name] for name in filter(minio_drives.is_read_by_takeover, os.environ)
-    }
+    wanted = _variables_of_minio()
     if not any(name.startswith(minio_drives.ROOT_KEY) for name in {**wanted, **choices.settings}):
         raise SetupError(
             "These disks have MinIO's objects. To take them over, run this with MinIO's variables, "
@@ -42,9 +41,25 @@ def adapt(choices: Choices, survived_disks: int | None, *, is_new: bool) -> Choi
             f"leave MinIO alone, give --disks {','.join(choices.disks)}."
         )
     wanted |= {**_OF_NEW_NODE, minio_drives.SETTING: ",".join(map(str, drives))}
+    if origins := wanted.get("MINIO_API_CORS_ALLOW_ORIGIN"):
+        wanted["RS3GW_CORS_ORIGINS"] = origins
+    if minio_variables.wants_encryption():
+        wanted["RS3GW_ENCRYPT_NEW_OBJECTS"] = "true"
     if survived_disks is not None:
         wanted["RS3GW_INIT_PROTECTION_DISKS"] = str(survived_disks)
     return replace(choices, settings={**wanted, **choices.settings})
+
+
+def _variables_of_minio() -> dict[str, str]:
+    """Return the variables that the node must have, because its takeover depends on them."""
+    minio_variables.resolve()
+    found = {}
+    for name, value in minio_variables.current().items():
+        if value and name.isidentifier() and known_settings.is_read_by_takeover(name):
+            # Only the name of an unknown variable counts, and its value may be a secret.
+            is_unknown = known_settings.look_up_variable(name) is known_settings.Treatment.UNKNOWN
+            found[name] = "set" if is_unknown else value
+    return found
 
 
 def is_takeover(choices: Choices) -> bool:

@@ -10,7 +10,7 @@ PAGES = {
     "../guide/nodes.md": "nodes join-token join leave",
     "../guide/access-keys.md": "users keys policies groups explain",
     "../guide/users.md": "audit reset-login tokens",
-    "../guide/move-from-minio.md": "imports server",
+    "../guide/move-from-minio.md": "imports server takeover",
     "../alerts.md": "alerts",
     "api.md": "routes api",
     "backup.md": "backup confirm unknown-files",

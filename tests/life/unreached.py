@@ -26,7 +26,7 @@ REASONS = {
         """buckets/ buckets/{name}/ buckets/*/settings/* cluster/healing/jobs/{id}/*
         comparisons/{id}/* jobs/{name}/*"""
     ),
-    "It needs a mail server or MinIO.": _rest("mail-server/ minio/*"),
+    "It needs a mail server or MinIO.": _rest("mail-server/ minio/* takeover/*"),
     "A life keeps the webhook, the alerts and the regions that it was installed with.": _rest(
         "alert-channels/{name}/* alerts/* notification-targets/* regions/{name}/ regions/*/remove"
     ),

@@ -47,11 +47,6 @@ def are_of_minio(drives: Sequence[Path]) -> bool:
     return not any_has(*_FILES_OF_NODE) and any_has(SYSTEM_FOLDER, OWN_FOLDER)
 
 
-def is_read_by_takeover(name: str) -> bool:
-    """Return whether a takeover of MinIO's drives uses a variable."""
-    return name.startswith((*ROOT_KEY, MASTER_KEY, "MINIO_STORAGE_CLASS_STANDARD", "MINIO_NOTIFY_"))
-
-
 def make_own_folder(folder: Path) -> None:
     """Create `OWN_FOLDER` on a drive that exists. Whoever uses the folder reports a failure."""
     if folder.name == OWN_FOLDER:
@@ -81,9 +76,10 @@ def variable(name: str) -> str:
     value, file_name = os.environ.get(name, ""), os.environ.get(f"{name}_FILE")
     if not file_name:
         return value
-    file = Path(file_name) if os.access(file_name, os.F_OK) else SECRETS / file_name
+    # As in MinIO, a secret of the container comes before a file in the working directory.
+    file = SECRETS / file_name if os.access(SECRETS / file_name, os.F_OK) else Path(file_name)
     try:
-        return decode_text(file.read_bytes()).strip()
+        return decode_text(file.read_bytes()).strip() or value
     except (OSError, UnicodeDecodeError) as error:
         if value and isinstance(error, FileNotFoundError):
             return value

@@ -906,6 +906,32 @@ MINIO_FILES = Condition(
     sentence="The drives of {node} still have MinIO's files",
     advice="Buckets > Move from MinIO says when they may be deleted, and how.",
 )
+MINIO_KEYS_TO_REVIEW = Condition(
+    id="minio_keys_to_review",
+    tone="warn",
+    sentence="Keys and public buckets that work here, but that MinIO may have refused: {value}",
+    advice="Buckets > Move from MinIO says why. Turn them off there, or with "
+    "`rs3gw takeover turn-off-keys`; or say that they are to stay.",
+    unit=Unit.COUNT,
+    alerts=[Alert("Rs3gwMinioKeysToReview", "Keys may have more rights than under MinIO")],
+)
+MINIO_KEYS_UNKNOWN = Condition(
+    id="minio_keys_unknown",
+    tone="warn",
+    sentence="It is unknown whether MinIO had locked out keys that {node} has taken over",
+    advice="Buckets > Move from MinIO says why. Check the access keys. Then accept them there, or "
+    "with `rs3gw takeover keep-keys`.",
+    alerts=[Alert("Rs3gwMinioKeysUnknown", "The keys from MinIO could not be reviewed")],
+)
+MINIO_KEYS_HELD = Condition(
+    id="minio_keys_held",
+    tone="warn",
+    sentence="Keys from MinIO that arrived turned off: {value}",
+    advice="Buckets > Move from MinIO says why. Turn them on there, or with "
+    "`rs3gw takeover turn-on-keys`; or say that they are to stay off.",
+    unit=Unit.COUNT,
+    alerts=[Alert("Rs3gwMinioKeysHeld", "Keys from MinIO wait to be turned on")],
+)
 JOB_STUCK = Condition(
     id="job_stuck",
     tone="warn",

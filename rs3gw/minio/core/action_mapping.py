@@ -31,11 +31,25 @@ _GRANTED_BY = {
     "ListBucketVersions": ["ListBucket", "ListBucketVersions"],
     "PutObjectVersionTagging": ["PutObjectTagging"],
 }
+# Silo, a fork of MinIO, has an action of its own for deleting a version.
+_GRANTED_BY_IN_SILO = {**_GRANTED_BY, "DeleteObjectVersion": ["DeleteObjectVersion"]}
+# Silo allows these only by a resource that matches the bucket's bare name, unlike `photos/*`.
+CHANGES_OF_BUCKET = frozenset(
+    f"s3:{name}"
+    for name in _IDENTICAL_ACTIONS.split()
+    if name.startswith(("PutBucket", "DeleteBucket", "PutEncryption", "PutLifecycle"))
+)
 _ON_OBJECTS = ("AbortMultipartUpload", "BypassGovernanceRetention", "ListMultipartUploadParts")
 
 
 def map_actions(
-    named: list[str], excepted: list[str], notes: list[str], *, is_deny: bool, is_anonymous: bool
+    named: list[str],
+    excepted: list[str],
+    notes: list[str],
+    *,
+    is_deny: bool,
+    is_anonymous: bool,
+    is_silo: bool = False,
 ) -> set[str]:
     """Return the S3 actions for a statement's Action and NotAction, without wildcards."""
 
@@ -43,12 +57,15 @@ def map_actions(
         is_named = _matches(name, named) if named else bool(excepted)
         return is_named and not _matches(name, excepted)
 
-    actions = {name for name, sources in _GRANTED_BY.items() if any(map(covers, sources))}
+    granted_by = _GRANTED_BY_IN_SILO if is_silo and not is_deny else _GRANTED_BY
+    actions = {name for name, sources in granted_by.items() if any(map(covers, sources))}
     if not is_deny:
         notes += _dropped_permission_notes(named)
         return {f"s3:{name}" for name in actions}
-    if covers("DeleteObjectVersion") and not is_anonymous:
+    if covers("DeleteObjectVersion") and (is_silo or not is_anonymous):
         actions.add("DeleteObjectVersion")
+    if is_silo and covers("DeleteBucketCors"):
+        actions.add("PutBucketCORS")
     # The author wanted these denied, and other releases of MinIO may do so.
     if ignored := {name for name in _GRANTED_BY if _matches(name, named)} - actions:
         notes.append(

@@ -6,10 +6,12 @@ import zipfile
 import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.minio.core import record_checks, silo_revocations
+from rs3gw.minio.core.restrictions import Restriction
 
 UNPACKED_BYTES_MAX = 64 * 2**20
 IAM_FOLDER = "iam-assets"
@@ -17,6 +19,7 @@ IAM_FOLDER = "iam-assets"
 SHAPE_ERRORS = (AttributeError, LookupError, OverflowError, RecursionError, TypeError, ValueError)
 # MinIO has used each of these for keys that never expire.
 _NO_EXPIRY = ("1970-01-01T00:00:00Z", "0001-01-01T00:00:00Z", None)
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class BadExport(Rs3gwError):
@@ -52,13 +55,27 @@ class Principal:
 
 @dataclass(frozen=True, slots=True)
 class Iam:
-    """An IAM export; `external` are users and groups of LDAP or OpenID that have policies."""
+    """MinIO's policies, groups, users and keys.
+
+    Attributes:
+        external: The users and groups of LDAP or OpenID that have policies.
+        restrictions: What the records say beyond these values, if it may lock keys out.
+        is_of_silo: Whether a record was written by Silo, a fork of MinIO.
+    """
 
     policies: Mapping[str, Any] = field(default_factory=dict)
     groups: Mapping[str, Principal] = field(default_factory=dict)
     users: Mapping[str, Principal] = field(default_factory=dict)
     keys: Mapping[str, Key] = field(default_factory=dict)
     external: tuple[str, ...] = ()
+    restrictions: tuple[Restriction, ...] = ()
+    is_of_silo: bool = False
+
+    def policies_of(self, user_name: str) -> set[str]:
+        """Return the names of the policies of a user and of the user's groups."""
+        if (user := self.users.get(user_name)) is None:
+            return set()
+        return set(user.policies).union(*(self.groups[name].policies for name in user.groups))
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,12 +133,17 @@ def _unpack(archive: bytes, kind: str) -> dict[str, dict[str, bytes]]:
 
 def parse_iam(files: Mapping[str, Any]) -> Iam:
     """Take the files of an export by their names without `.json`; may raise `SHAPE_ERRORS`."""
-    policies = dict(files["policies"].items())
+    policies = {
+        name: record_checks.without_unknown_elements(document)
+        for name, document in files["policies"].items()
+    }
 
     def principals(kind: str) -> dict[str, Principal]:
         by_name = {}
         for name, value in files[f"{kind}s"].items():
-            attached = files[f"{kind}_mappings"].get(name, {"policy": ""})["policy"].split(",")
+            mapping = files[f"{kind}_mappings"].get(name, {"policy": ""})
+            is_valid = silo_revocations.is_granted_after_revocation(mapping.get("updatedAt"), value)
+            attached = mapping["policy"].split(",") if is_valid else []
             # MinIO ignores the names of deleted policies.
             known = sorted(set(map(str.strip, attached)) & set(policies))
             by_name[name] = Principal(value["status"] == "enabled", known)
@@ -130,23 +152,49 @@ def parse_iam(files: Mapping[str, Any]) -> Iam:
     users, groups = principals("user"), principals("group")
     for name, group in sorted(files["groups"].items()):
         for member in set(group["members"] or ()) & set(users):
-            users[member].groups.append(name)
-    keys = {name: Key(name, str(user["secretKey"] or "")) for name, user in files["users"].items()}
+            joined_at = (group.get("memberGrants") or {}).get(member)
+            if silo_revocations.is_granted_after_revocation(
+                joined_at, group, files["users"][member]
+            ):
+                users[member].groups.append(name)
+    keys = {
+        name: Key(name, str(user["secretKey"] or ""), ends_at=_expiry(user))
+        for name, user in files["users"].items()
+    }
     keys |= {name: _parse_service_account(value) for name, value in files["svcaccts"].items()}
     mapped = {name for file in files if file.endswith("_mappings") for name in {**files[file]}}
-    return Iam(policies, groups, users, keys, tuple(sorted(mapped - {*users, *groups})))
+    records = (one for file in ("users", "groups", "svcaccts") for one in files[file].values())
+    return Iam(
+        policies,
+        groups,
+        users,
+        keys,
+        external=tuple(sorted(mapped - {*users, *groups})),
+        restrictions=tuple(record_checks.find_restrictions(files)),
+        is_of_silo=any(map(record_checks.is_of_silo, records)),
+    )
 
 
 def _parse_service_account(value: Mapping[str, Any]) -> Key:
-    policy, end = value.get("sessionPolicy") or {}, value.get("expiration")
+    policy = record_checks.without_unknown_elements(value.get("sessionPolicy") or {})
     # MinIO's console stores `null` or `{}` for a key without a policy of its own.
     is_blank = not (policy.get("Version") or policy.get("ID")) and policy.get("Statement") is None
-    inherits = is_blank or value["claims"].get("sa-policy") == "inherited-policy"
+    inherits = is_blank or (value.get("claims") or {}).get("sa-policy") == "inherited-policy"
     return Key(
         user=str(value["parent"]),
         secret=str(value["secretKey"] or ""),
         name=str(value.get("name") or value.get("description") or "")[:100],
         is_enabled=value["status"] in ("on", "enabled"),
-        ends_at=None if end in _NO_EXPIRY else datetime.fromisoformat(str(end)).astimezone(UTC),
+        ends_at=_expiry(value),
         policy=None if inherits and not policy.get("Statement") else policy,
     )
+
+
+def _expiry(record: Mapping[str, Any]) -> datetime | None:
+    """Return when a key ends: at the time in its record or in its token, whichever is earlier."""
+    ends = []
+    if (stored := record.get("expiration")) not in _NO_EXPIRY:
+        ends.append(datetime.fromisoformat(str(stored)).astimezone(UTC))
+    if (claimed_seconds := float((record.get("claims") or {}).get("exp") or 0)) > 0:
+        ends.append(_EPOCH + timedelta(seconds=claimed_seconds))
+    return min(ends, default=None)

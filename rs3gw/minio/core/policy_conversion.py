@@ -10,7 +10,13 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from rs3gw.minio.core.action_mapping import collapse_to_wildcards, is_object_action, map_actions
+from rs3gw.minio.core import known_settings
+from rs3gw.minio.core.action_mapping import (
+    CHANGES_OF_BUCKET,
+    collapse_to_wildcards,
+    is_object_action,
+    map_actions,
+)
 from rs3gw.minio.core.condition_mapping import (
     OTHER_VARIABLE,
     Conditions,
@@ -38,7 +44,6 @@ GENERAL_DIFFERENCES = (
     "bucket, and setting it to private needs s3:PutObject. No imported user may set other ACLs, "
     "which MinIO ignores in uploads, or that of a bucket.",
 )
-_ELEMENT = re.compile(r"Sid|Effect|Principal|Condition|(Not)?(Action|Resource)")
 # What `mc anonymous set` allows.
 _CANNED = re.compile(
     r"s3:((Get|Put|Delete)Object|GetBucketLocation|ListBucket(MultipartUploads)?"
@@ -48,23 +53,30 @@ _CANNED = re.compile(
 _NO_OP_STATEMENT = {"Effect": "Deny", "Action": "admin:*", "Resource": "*"}
 
 
-def convert(document: Any, notes: list[str], *, bucket: str = "", root: str = "") -> str:
+def convert(
+    document: Any, notes: list[str], *, bucket: str = "", root: str = "", is_silo: bool = False
+) -> str:
     """Return a user's policy, or that of a bucket; "" if the bucket needs none.
 
     Args:
         notes: Gets a sentence for each difference.
         root: The name of MinIO's root user, if the policy belongs to one of its keys.
+        is_silo: Whether to read the policy as Silo does, a fork of MinIO that allows less.
 
     Raises:
         S3Error: MalformedPolicy.
     """
     try:
+        if known_settings.unknown_fields(known_settings.POLICY_ELEMENTS, document):
+            raise S3Error("MalformedPolicy", "The policy has an unknown element.")
         given = _as_list(document.get("Statement"))
         if bucket:
-            statements = _convert_bucket_statements(given, notes)
+            statements = _convert_bucket_statements(given, notes, is_silo=is_silo)
         else:
             statements = [
-                new for old in given for new in _convert_statement(old, notes, root or None)
+                new
+                for old in given
+                for new in _convert_statement(old, notes, root or None, is_silo=is_silo)
             ]
             statements = statements or [_NO_OP_STATEMENT]
     except SHAPE_ERRORS:
@@ -86,7 +98,9 @@ def _sort_recursively(value: Any) -> Any:
     return sorted(map(_sort_recursively, value), key=str) if isinstance(value, list) else value
 
 
-def _convert_bucket_statements(given: list[Statement], notes: list[str]) -> list[Statement]:
+def _convert_bucket_statements(
+    given: list[Statement], notes: list[str], *, is_silo: bool
+) -> list[Statement]:
     public = [s for s in given if _is_wildcard_principal(s["Principal"])]
     if len(public) < len(given):
         notes.append("Statements for named principals are left out: MinIO ignores them.")
@@ -98,7 +112,9 @@ def _convert_bucket_statements(given: list[Statement], notes: list[str]) -> list
             "versions are refused."
         )
         return public
-    statements = [new for old in public for new in _convert_statement(old, notes, "")]
+    statements = [
+        new for old in public for new in _convert_statement(old, notes, "", is_silo=is_silo)
+    ]
     fitted = filter(None, map(_restrict_to_bucket_policy, statements))
     return [_with_condition(one, "aws:PrincipalType", ["Anonymous"]) for one in fitted]
 
@@ -139,13 +155,17 @@ def _with_condition(statement: Statement, key: str, values: list[str]) -> Statem
     return statement | {"Condition": {**conditions, "StringEquals": equals}}
 
 
-def _convert_statement(old: Statement, notes: list[str], caller: str | None) -> Iterator[Statement]:
+def _convert_statement(
+    old: Statement, notes: list[str], caller: str | None, *, is_silo: bool
+) -> Iterator[Statement]:
     """Yield the statements for one of MinIO; `caller` is as in `Conditions`."""
-    if not all(map(_ELEMENT.fullmatch, old)):
+    if known_settings.unknown_fields(known_settings.STATEMENT_ELEMENTS, old):
         raise ValueError("unknown element")
     is_deny = old["Effect"] != "Allow"
     named, excepted = _as_list(old.get("Action")), _as_list(old.get("NotAction"))
-    actions = map_actions(named, excepted, notes, is_deny=is_deny, is_anonymous=caller == "")
+    actions = map_actions(
+        named, excepted, notes, is_deny=is_deny, is_anonymous=caller == "", is_silo=is_silo
+    )
     of_sts = [name for name in named if is_deny and name.startswith("sts:")]
     of_sts = list(filter(action_names.matching_actions, of_sts))
     if not actions and not of_sts:
@@ -173,6 +193,11 @@ def _convert_statement(old: Statement, notes: list[str], caller: str | None) -> 
     if of_sts:
         # MinIO ignores the resources of these actions.
         yield base | {"Action": of_sts, "Resource": ["*"]}
+    bare_names = resources.buckets & resources.objects
+    if is_silo and not is_deny and element == "Resource" and bare_names != resources.buckets:
+        on_bare_names = Resources(bare_names, frozenset())
+        yield from _build_statements(base, actions & CHANGES_OF_BUCKET, element, on_bare_names)
+        actions -= CHANGES_OF_BUCKET
     yield from _build_statements(base, actions, element, resources)
 
 

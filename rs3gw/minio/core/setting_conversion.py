@@ -32,6 +32,7 @@ class Converter:
         targets: The notification targets that the bucket may use.
         target_names: The names here of MinIO's targets.
         keys: The names of the encryption keys of the bucket's account.
+        is_silo: Whether the bucket's policy was written for Silo, a fork of MinIO.
     """
 
     bucket: str
@@ -40,6 +41,7 @@ class Converter:
     targets: Collection[str]
     target_names: Mapping[MinioTarget, str] = field(default_factory=dict)
     keys: Collection[str] = ()
+    is_silo: bool = False
 
     def convert(self, setting: str, data: bytes) -> str:
         """Return the document of a setting, or raise `S3Error` if none of it fits."""
@@ -82,7 +84,9 @@ class Converter:
         return json.dumps({"quota_bytes": size_bytes}) if size_bytes > 0 else ""
 
     def _policy(self, data: bytes) -> str:
-        return policy_conversion.convert(json.loads(data), self.notes, bucket=self.bucket)
+        return policy_conversion.convert(
+            json.loads(data), self.notes, bucket=self.bucket, is_silo=self.is_silo
+        )
 
     def _replication(self, _: bytes) -> str:
         self.notes.append("Connect its destination as a region, and add a replication rule.")

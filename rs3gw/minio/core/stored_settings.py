@@ -6,26 +6,17 @@ Every function may raise `exports.SHAPE_ERRORS`.
 import base64
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from typing import Any
 
 import msgspec
 
-from rs3gw.minio.core import exports
+from rs3gw.minio.core import exports, known_settings, silo_revocations
+from rs3gw.minio.core.known_settings import Treatment
+from rs3gw.minio.core.restrictions import Restriction, Scope, because_unknown
 from rs3gw.minio.core.server_config import DEFAULT_ID, ServerConfig
 
-# The file of an export for each field of a bucket's `.metadata.bin`.
-_BUCKET_FILES = {
-    "PolicyConfigJSON": "policy.json",
-    "NotificationConfigXML": "notification.xml",
-    "LifecycleConfigXML": "lifecycle.xml",
-    "ObjectLockConfigXML": "object-lock.xml",
-    "VersioningConfigXML": "versioning.xml",
-    "EncryptionConfigXML": "bucket-encryption.xml",
-    "TaggingConfigXML": "tagging.xml",
-    "QuotaConfigJSON": "quota.json",
-    "ReplicationConfigXML": "replication.xml",
-}
 # What an old flag for Object Lock stands for.
 _WITH_LOCK = {
     "versioning.xml": b"<VersioningConfiguration><Status>Enabled</Status>"
@@ -50,13 +41,36 @@ _BUILT_IN_ACTIONS = {
     "readonly": ["s3:GetBucketLocation", "s3:GetObject"],
     "writeonly": ["s3:PutObject"],
 }
+# Whom an unknown file concerns, by the folder below `config` that it is in.
+_OWNERS_OF_FILES = {
+    Scope.USER: re.compile(r"iam/users/([^/]+)/.+"),
+    Scope.KEY: re.compile(r"iam/(?:policydb/)?service-accounts/([^/]+?)(?:/.+|\.json)"),
+    Scope.GROUP: re.compile(r"iam/groups/([^/]+)/.+"),
+    Scope.POLICY: re.compile(r"iam/policies/([^/]+)/.+"),
+}
 _VERSION_BYTES = 4
+# A bucket's `.metadata.bin` begins with its format and its version, which are both 1.
+_BUCKET_HEADER = b"\x01\x00\x01\x00"
 DEFAULT_PARITY_MAX = 4
 
 
 def bucket_files(data: bytes) -> dict[str, bytes]:
-    fields = msgspec.msgpack.decode(data[_VERSION_BYTES:])
-    files = {file: bytes(fields[name]) for name, file in _BUCKET_FILES.items() if fields.get(name)}
+    """Return the files that an export would have for a bucket's `.metadata.bin`.
+
+    An unknown field with a value becomes an empty file with the name of the field.
+    """
+    if not data.startswith(_BUCKET_HEADER):
+        raise ValueError("it has a newer format than rs3gw knows")
+    fields, files = msgspec.msgpack.decode(data[_VERSION_BYTES:]), {}
+    for name, value in fields.items():
+        if file := known_settings.BUCKET_FILES.get(name):
+            # The field for CORS shows that Silo wrote the bucket, even if the field is empty.
+            if value or file in known_settings.NAMES_OF_SILO:
+                files[file] = bytes(value or b"")
+        elif value and (
+            known_settings.look_up(known_settings.BUCKET_FIELDS, name) is Treatment.UNKNOWN
+        ):
+            files[name] = b""
     return _WITH_LOCK | files if fields.get("LockEnabled") else files
 
 
@@ -87,21 +101,56 @@ def is_iam_file(name: str) -> bool:
     return any(pattern.fullmatch(name) for pattern in _IAM_FILES.values())
 
 
-def iam(stored: Mapping[str, bytes]) -> exports.Iam:
-    """Take the files by their names below `config/iam`."""
-    files: dict[str, dict[str, Any]] = {
-        kind: {
-            found[1]: json.loads(data)
-            for name, data in stored.items()
-            if (found := pattern.fullmatch(name))
-        }
-        for kind, pattern in _IAM_FILES.items()
-    }
+def check_iam_format(data: bytes) -> None:
+    """Raise `ValueError` unless `config/iam/format.json` names the layout that `iam` reads."""
+    if data and json.loads(data) != {"version": 1}:
+        raise ValueError("it names a newer format of users and policies than rs3gw knows")
+
+
+def iam(stored: Mapping[str, bytes], unknown_files: Iterable[str] = ()) -> exports.Iam:
+    """Return the policies, groups, users and keys on MinIO's drives.
+
+    Args:
+        stored: The content of each file, by its name below `config/iam`.
+        unknown_files: The names below `config` of the files that the import does not know.
+    """
+    files: dict[str, dict[str, Any]] = {kind: {} for kind in _IAM_FILES}
+    has_deleted_records = False
+    for name, data in stored.items():
+        for kind, pattern in _IAM_FILES.items():
+            if found := pattern.fullmatch(name):
+                record = json.loads(data)
+                if silo_revocations.is_deleted(record):
+                    has_deleted_records = True
+                else:
+                    files[kind][found[1]] = record
     built_in = {name: _allow(actions) for name, actions in _BUILT_IN_ACTIONS.items()}
-    own = {name: value.get("Policy", value) for name, value in files["policies"].items()}
-    users = {name: _user(value["credentials"]) for name, value in files["users"].items()}
-    keys = {name: _service_account(one["credentials"]) for name, one in files["svcaccts"].items()}
-    return exports.parse_iam(files | {"policies": built_in | own, "users": users, "svcaccts": keys})
+    own = {name: _policy(value) for name, value in files["policies"].items()}
+    users = {name: _user(value) for name, value in files["users"].items()}
+    keys = {name: _service_account(value) for name, value in files["svcaccts"].items()}
+    read = exports.parse_iam(files | {"policies": built_in | own, "users": users, "svcaccts": keys})
+    return replace(
+        read,
+        restrictions=(*read.restrictions, *_of_unknown_files(unknown_files)),
+        is_of_silo=read.is_of_silo or has_deleted_records,
+    )
+
+
+def _of_unknown_files(names: Iterable[str]) -> Iterator[Restriction]:
+    for name in sorted(names):
+        scope, owner = Scope.EVERYONE, ""
+        for kind, pattern in _OWNERS_OF_FILES.items():
+            if found := pattern.fullmatch(name):
+                scope, owner = kind, found[1]
+        yield from because_unknown(scope, owner, "MinIO has files", [f"config/{name}"])
+
+
+def _policy(record: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the policy in a file, with the file's unknown fields as further elements."""
+    if "Policy" not in record:
+        return record
+    unknown = known_settings.unknown_fields(known_settings.POLICY_FILE_FIELDS, record)
+    return {**record["Policy"], **{name: record[name] for name in unknown}}
 
 
 def _allow(actions: list[str]) -> dict[str, Any]:
@@ -109,20 +158,22 @@ def _allow(actions: list[str]) -> dict[str, Any]:
     return {"Version": "2012-10-17", "Statement": [statement]}
 
 
-def _user(credentials: Mapping[str, Any]) -> dict[str, Any]:
-    is_off = credentials.get("status") in ("off", "disabled")
-    return {"secretKey": credentials["secretKey"], "status": "disabled" if is_off else "enabled"}
+def _flattened(record: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of an `identity.json` and of its credentials in one record."""
+    outer = {name: value for name, value in record.items() if name != "credentials"}
+    return {**outer, **record["credentials"]}
 
 
-def _service_account(credentials: Mapping[str, Any]) -> dict[str, Any]:
-    """Its own policy is a claim of its token."""
-    claims = json.loads(base64.urlsafe_b64decode(credentials["sessionToken"].split(".")[1] + "=="))
+def _user(record: Mapping[str, Any]) -> dict[str, Any]:
+    fields = _flattened(record)
+    is_on = fields.get("status", "") in ("", "on", "enabled")
+    return {"secretKey": "", **fields, "status": "enabled" if is_on else "disabled"}
+
+
+def _service_account(record: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a service account as an export has it. Its own policy is a claim of its token."""
+    fields = _flattened(record)
+    claims = json.loads(base64.urlsafe_b64decode(fields["sessionToken"].split(".")[1] + "=="))
     policy = json.loads(base64.b64decode(claims.get("sessionPolicy", "")) or "null")
-    parent = credentials["parentUser"]
-    return {
-        "status": "on",
-        **credentials,
-        "parent": parent,
-        "claims": claims,
-        "sessionPolicy": policy,
-    }
+    parent = fields["parentUser"]
+    return {"status": "on", **fields, "parent": parent, "claims": claims, "sessionPolicy": policy}

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping
 
+from django.conf import settings
 from django.http import HttpResponse
 
 from replication.log.writes import bucket_consistency, object_writes
@@ -52,7 +53,8 @@ def put_object(request: S3Request) -> HttpResponse:
     bucket = request.bucket
     quota_checks.check_request(request)
     config, sealing = request.settings, encryption.UNENCRYPTED
-    if "encryption" in config.texts or not encryption.REQUEST_HEADERS.isdisjoint(request.headers):
+    has_default = "encryption" in config.texts or settings.RS3GW_ENCRYPT_NEW_OBJECTS
+    if has_default or not encryption.REQUEST_HEADERS.isdisjoint(request.headers):
         sealing = encryption.for_new_object(request.headers, bucket, request.caller.owner)
     headers = new_object_headers(request, sealing)
     condition = write_condition(request.headers)

@@ -119,7 +119,7 @@ OPERATED_BY_STAFF = re.compile(
     | replication | resume | s3 | s3-groups | s3-policies | s3-sessions | s3-users | storage
     | storage-classes | teams/new | test-object | token | trace | unknown-files | week | work
     | buckets/files/(backpressure | conflict-resolution | consistency | delete-guard)
-    | buckets/(open | close) | encryption-keys/test | rehearsal | instances
+    | buckets/(open | close) | encryption-keys/test | rehearsal | instances | takeover
     )/""",
     re.VERBOSE,
 )

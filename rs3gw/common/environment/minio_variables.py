@@ -1,0 +1,106 @@
+"""Brings MinIO's environment variables to the values that MinIO itself would use.
+
+MinIO also reads variables from the file in `MINIO_CONFIG_ENV_FILE`, and it accepts older names for
+its root user. After `resolve`, the rest of rs3gw needs to know neither.
+"""
+
+import os
+from pathlib import Path
+
+from rs3gw.common.environment import minio_drives
+from rs3gw.common.errors import SettingError
+from rs3gw.common.text_files import decode_text
+
+CONFIG_FILE = "MINIO_CONFIG_ENV_FILE"
+# rs3gw sets these two variables for itself, so that they outlast a restart of the process.
+# The first one says that the process has all of MinIO's variables, not only those of a setup.
+ARE_COMPLETE = "_RS3GW_HAS_MINIO_VARIABLES"
+# The second one names the root user of the environment, if the file has replaced it.
+REPLACED_ROOT_USER = "_RS3GW_REPLACED_MINIO_ROOT_USER"
+# MinIO's image sets these variables, and MinIO ignores each one whose file does not exist.
+_DEFAULTS_OF_IMAGE = {
+    "MINIO_ACCESS_KEY_FILE": "access_key",
+    "MINIO_SECRET_KEY_FILE": "secret_key",
+    "MINIO_ROOT_USER_FILE": "access_key",
+    "MINIO_ROOT_PASSWORD_FILE": "secret_key",
+    "MINIO_KMS_SECRET_KEY_FILE": "kms_master_key",
+}
+_OLDER_NAMES = {"MINIO_ACCESS_KEY": "MINIO_ROOT_USER", "MINIO_SECRET_KEY": "MINIO_ROOT_PASSWORD"}
+# MinIO has used these variables before it reads the file, so they have no effect in the file.
+_USED_BEFORE_FILE = frozenset(
+    {
+        *(f"{name}_FILE" for name in (*_OLDER_NAMES, *_OLDER_NAMES.values())),
+        *("MINIO_ADDRESS", CONFIG_FILE),
+    }
+)
+
+
+def current() -> dict[str, str]:
+    """Return the variables of this process whose names begin with `MINIO_`."""
+    return {name: value for name, value in os.environ.items() if name.startswith("MINIO_")}
+
+
+def resolve() -> None:
+    """Change this process's variables as MinIO does when it starts. A second call changes nothing.
+
+    Raises:
+        SettingError: The file of variables exists, but it cannot be read.
+    """
+    for name, default in _DEFAULTS_OF_IMAGE.items():
+        places = (default, minio_drives.SECRETS / default)
+        if os.environ.get(name) == default and not any(os.access(p, os.F_OK) for p in places):
+            del os.environ[name]
+    for older, newer in _OLDER_NAMES.items():
+        if file := os.environ.pop(f"{older}_FILE", ""):
+            os.environ.setdefault(f"{newer}_FILE", file)
+    # The variable is removed, because the process may lose the right to read the file.
+    if file := os.environ.pop(CONFIG_FILE, ""):
+        _apply(_read_file(file))
+    for older, newer in _OLDER_NAMES.items():
+        if os.environ.get(older) and not os.environ.get(newer):
+            os.environ[newer] = os.environ[older]
+
+
+def _apply(values: dict[str, str]) -> None:
+    """Set the variables of the file. They replace those of the environment and of secret files."""
+    if not values.keys().isdisjoint((*minio_drives.ROOT_KEY, *_OLDER_NAMES)):
+        user = minio_drives.variable("MINIO_ROOT_USER") or os.environ.get("MINIO_ACCESS_KEY", "")
+        os.environ[REPLACED_ROOT_USER] = user
+    for name, value in values.items():
+        if name.startswith("MINIO_") and name not in _USED_BEFORE_FILE:
+            os.environ[name] = value
+            if name in (*minio_drives.ROOT_KEY, minio_drives.MASTER_KEY):
+                os.environ.pop(f"{name}_FILE", None)
+
+
+def _read_file(name: str) -> dict[str, str]:
+    try:
+        return parse(decode_text(Path(name).read_bytes()))
+    except FileNotFoundError:
+        return {}
+    except (OSError, ValueError) as error:
+        why = f"the file cannot be read: {error}. Correct the file, or remove this variable"
+        raise SettingError(CONFIG_FILE, name, why) from None
+
+
+def parse(text: str) -> dict[str, str]:
+    """Return the variables in the text of such a file, or raise `ValueError`.
+
+    As in MinIO, a line is `NAME=value` with an optional `export`. A pair of quotes around the value
+    is removed, and all other characters belong to the value.
+    """
+    values = {}
+    for number, line in enumerate(map(str.strip, text.split("\n")), start=1):
+        if not line or line.startswith("#"):
+            continue
+        name, sign, value = line.removeprefix("export").strip().partition("=")
+        if not sign or "\0" in line:
+            raise ValueError(f"line {number} is not NAME=value")
+        is_quoted = len(value) > 1 and value[0] == value[-1] and value[0] in "'\""
+        values[name] = value[1:-1] if is_quoted else value
+    return values
+
+
+def wants_encryption() -> bool:
+    """Return whether MinIO has encrypted every new object."""
+    return os.environ.get("MINIO_KMS_AUTO_ENCRYPTION", "").lower() in ("on", "true", "1")

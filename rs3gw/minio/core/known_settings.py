@@ -1,0 +1,224 @@
+"""Lists every setting, variable, file and field of MinIO that the import knows.
+
+A name is carried over, harmless, or known to decide about access in a way that rs3gw does not
+support. Every name that no table lists is unknown, and the import assumes that it restricts access.
+The tables hold regular expressions, separated by white space. They cover MinIO's releases of
+2023-08-23 and 2025-01-20, and the additions of its fork Silo.
+"""
+
+import re
+from collections.abc import Mapping
+from enum import Enum, auto
+
+
+class Treatment(Enum):
+    """What the import does with a setting, a variable, a file or a field."""
+
+    # It has the same effect here.
+    CARRIED_OVER = auto()
+    # It is left out, which gives nobody more rights and changes no object.
+    HARMLESS = auto()
+    # It can lock clients out. The module `access_rules` says which ones.
+    DECIDES_ACCESS = auto()
+    UNKNOWN = auto()
+
+
+Table = Mapping[Treatment, str]
+
+# The settings of `config.json`, as `section_key`. MinIO also reads each from the variable
+# `MINIO_SECTION_KEY`. A pattern that ends in `.+` covers a whole section.
+SETTINGS: Table = {
+    Treatment.DECIDES_ACCESS: """
+        api_root_access  policy_(plugin|opa)_url  iam_opa_url
+        identity_ldap_(enable|server_addr)  etcd_endpoints  cache_(drives|commit)
+    """,
+    Treatment.CARRIED_OVER: """
+        api_cors_allow_origin  notify_.+  storage_class_standard
+    """,
+    Treatment.HARMLESS: """
+        api_requests_(max|deadline)  api_(cluster|remote_transport)_deadline  api_list_quorum
+        api_replication_.+  api_transition_workers  api_stale_uploads_.+  api_multipart_listing.*
+        api_delete_cleanup_interval  api_(disable_)?odirect  api_gzip_objects  api_sync_events
+        api_object_max_versions  api_secure_ciphers  api_select_parquet  api_ready_deadline
+        api_extend_list_cache_life  api_trusted_proxies  api_legacy_bucket_resource_match
+
+        identity_(ldap|openid|plugin|tls)_.+  iam_opa_authtoken  etcd_.+
+        policy_(plugin|opa)_(auth_token|enable_http2)  credentials_(access|secret)_key
+
+        audit_.+  logger_.+  lambda_.+  callhome_.+  subnet_.+  browser_.+
+        batch_.+  cache_.+  crawler_.+  drive_.+  heal_.+  ilm_.+  scanner_.+
+        compression_.+  storage_class_.+  site_(name|region)  region_name  .+_comment
+    """,
+}
+
+# The variables that are no settings, without `MINIO_`.
+VARIABLES: Table = {
+    Treatment.CARRIED_OVER: """
+        (ROOT_USER|ROOT_PASSWORD|ACCESS_KEY|SECRET_KEY|KMS_SECRET_KEY|CONFIG_ENV)(_FILE)?
+        KMS_AUTO_ENCRYPTION
+    """,
+    Treatment.HARMLESS: """
+        ADDRESS  ARGS  OPTS  CONFIG  VOLUMES  ENDPOINTS  DOMAIN  REGION  PUBLIC_IPS  INTERFACE
+        BROWSER  CONSOLE_.+  PROMETHEUS_.+  LOG_.+  UPDATE(_.+)?  CI_CD  SERVER_(URL|DEBUG)
+        CERT_PASSWD  CROSSDOMAIN_XML  DNS_.+  NTP_SERVER  STS_DURATION  SYNC_BOOT  FS_OSYNC
+        KMS_(KES_.+|SERVER|ENCLAVE|API_KEY|SSE_KEY)  COMPRESS(_.+)?  ERASURE_SET_DRIVE_COUNT
+        ROOT(DISK|DRIVE)_THRESHOLD_SIZE  MEMLIMIT  .+_TIMEOUT  .+_BUF_SIZE  .+_WORKERS
+        MAX_IDLE_CONNS_PER_HOST  DELETE_CLEANUP_INTERVAL  DISK_USAGE_CRAWL_ENABLE  CACHE
+        (ACCESS_KEY|SECRET_KEY|ROOT_USER|ROOT_PASSWORD)_OLD  HTTP_TRACE  OPERATOR_.+  JSON  QUIET
+
+        DEFAULT_BUCKETS  SCHEME  SKIP_CLIENT  FORCE_NEW_KEYS  DISTRIBUTED_.+  DAEMON_(USER|GROUP)
+        (DEFAULT_)?BUCKET_POLICY  USERNAME  GROUPNAME  UID  GID  ENABLED?
+    """,
+}
+
+# Kubernetes sets these variables for each service of the namespace whose name begins with `minio`.
+_OF_KUBERNETES = re.compile(r"(.+_)?(SERVICE_(HOST|PORT(_.+)?)|PORT(_\d+_(TCP|UDP|SCTP)(_.+)?)?)")
+# Compose files share their variables with applications and set-up jobs. A variable with one of
+# these words tells such a client how to reach MinIO, or tells a script where MinIO's files are.
+_WORDS_OF_CLIENTS = re.compile(
+    r"BUCKETS?|HOST(NAME)?|PORTS?|UR[LI]|END(POINT)?|ADDR(ESS)?|SERVER|DOMAIN|REGION|LOCATION"
+    r"|SSL|SECURE|INSECURE|HTTPS?|PROTOCOL|SCHEME|ALIAS|NAME|PREFIX|FOLDER|CLIENT|EXPIR[A-Z]+"
+    r"|USER(NAME)?|PASS(WORD)?|PWD|(ACCESS|SECRET)?KEY|SECRET|ID"
+    r"|VER(SION)?|RELEASE|IMAGE|TAG|DIR|PATH|HOME|DATA|VOLUME|FILE|SIZE|CPUS?|MEM(ORY)?"
+)
+# No variable with one of these words counts as a client's.
+_WORDS_OF_ACCESS = re.compile(
+    r"IDENTITY|IAM|STS|POLICY|POLICIES|PLUGIN|AUTH[A-Z]*|ACL|ALLOW[A-Z]*|DENY[A-Z]*|DENIED"
+    r"|BLOCK[A-Z]*|RESTRICT[A-Z]*|REQUIRE[A-Z]*|DISABLE[A-Z]*|(READ)?ONLY|(WHITE|BLACK)LIST|WORM"
+)
+# An unknown name with one of these parts may change the names or the bytes of objects.
+_CHANGES_OBJECTS = re.compile(
+    r"compress|crypt|cipher|dedup|encod|transform|rewrite|normali[sz]|case_?(in)?sensitiv"
+    r"|case_?fold|gateway",
+    re.IGNORECASE,
+)
+
+# The fields of a bucket's `.metadata.bin` that are carried over, with their files in an export.
+BUCKET_FILES = {
+    "PolicyConfigJSON": "policy.json",
+    "NotificationConfigXML": "notification.xml",
+    "LifecycleConfigXML": "lifecycle.xml",
+    "ObjectLockConfigXML": "object-lock.xml",
+    "VersioningConfigXML": "versioning.xml",
+    "EncryptionConfigXML": "bucket-encryption.xml",
+    "TaggingConfigXML": "tagging.xml",
+    "QuotaConfigJSON": "quota.json",
+    "ReplicationConfigXML": "replication.xml",
+    "CorsConfigXML": "cors.xml",
+}
+BUCKET_FIELDS: Table = {
+    Treatment.CARRIED_OVER: " ".join([*BUCKET_FILES, *BUCKET_FILES.values(), "LockEnabled"]),
+    Treatment.HARMLESS: """
+        Name  Created  .+UpdatedAt  BucketTargetsConfig(Meta)?JSON  bucket-targets.json
+    """,
+}
+
+# The files below `.minio.sys/config`.
+CONFIG_FILES: Table = {
+    Treatment.CARRIED_OVER: r"""
+        config\.json  iam/format\.json
+        iam/(users|service-accounts)/.+/identity\.json  iam/groups/.+/members\.json
+        iam/policies/.+/policy\.json  iam/policydb/(users|groups|sts-users)/.+\.json
+    """,
+    Treatment.HARMLESS: r"""
+        config\.json\.backup  history/.+\.kv  tier-config\.bin  site-replication/state\.json
+        iam/sts/.+/identity\.json
+    """,
+}
+
+# The files of an IAM export, without `.json`.
+EXPORT_FILES: Table = {
+    Treatment.CARRIED_OVER: "policies  users  groups  svcaccts  (user|group)_mappings",
+    Treatment.HARMLESS: "sts(user|group)_mappings",
+}
+
+# The fields of MinIO's IAM records, on its drives and in an export.
+USER_FIELDS: Table = {
+    Treatment.CARRIED_OVER: "accessKey  secretKey  status  expiration  deleted  revokedBefore",
+    Treatment.HARMLESS: "version  updatedAt  name  description  comment",
+}
+SERVICE_ACCOUNT_FIELDS: Table = {
+    Treatment.CARRIED_OVER: """
+        accessKey  secretKey  status  expiration  deleted  parent  parentUser  groups
+        sessionToken  claims  sessionPolicy  name  description
+    """,
+    Treatment.HARMLESS: "version  updatedAt  comment  revokedBefore",
+}
+CLAIMS: Table = {
+    Treatment.CARRIED_OVER: """
+        parent  exp  sa-policy  sessionPolicy(-extracted)?  siloParentRevocation
+    """,
+    Treatment.HARMLESS: "accessKey  iat",
+}
+GROUP_FIELDS: Table = {
+    Treatment.CARRIED_OVER: "status  members  deleted  memberGrants  revokedBefore",
+    Treatment.HARMLESS: "version  updatedAt",
+}
+MAPPING_FIELDS: Table = {
+    Treatment.CARRIED_OVER: "policy  deleted  updatedAt",
+    Treatment.HARMLESS: "version",
+}
+POLICY_FILE_FIELDS: Table = {
+    Treatment.CARRIED_OVER: "Policy  [Dd]eleted",
+    Treatment.HARMLESS: "Version  CreateDate  UpdateDate",
+}
+POLICY_ELEMENTS: Table = {Treatment.CARRIED_OVER: "Statement", Treatment.HARMLESS: "Version  I[Dd]"}
+STATEMENT_ELEMENTS: Table = {
+    Treatment.CARRIED_OVER: "Sid  Effect  Principal  Condition  (Not)?(Action|Resource)"
+}
+
+# Silo writes these names, and MinIO does not.
+NAMES_OF_SILO = frozenset(
+    {
+        *("deleted", "revokedBefore", "memberGrants", "siloParentRevocation", "cors.xml"),
+        *("MINIO_API_LEGACY_BUCKET_RESOURCE_MATCH", "MINIO_API_TRUSTED_PROXIES"),
+    }
+)
+# How Go writes a time that was never set.
+ZERO_TIME = "0001-01-01T00:00:00Z"
+
+
+def look_up(table: Table, name: str) -> Treatment:
+    """Return the first treatment in a table that has a pattern for the name."""
+    for treatment, patterns in table.items():
+        if re.fullmatch("|".join(patterns.split()), name, re.DOTALL):
+            return treatment
+    return Treatment.UNKNOWN
+
+
+def look_up_variable(variable: str) -> Treatment:
+    """Return the treatment of an environment variable whose name begins with `MINIO_`."""
+    name = variable.removeprefix("MINIO_")
+    if _OF_KUBERNETES.fullmatch(name):
+        return Treatment.HARMLESS
+    for treatment in (look_up(VARIABLES, name), look_up(SETTINGS, name.lower())):
+        if treatment is not Treatment.UNKNOWN:
+            return treatment
+    words = name.split("_")
+    if any(map(_WORDS_OF_ACCESS.fullmatch, words)) or may_change_objects(name):
+        return Treatment.UNKNOWN
+    if any(map(_WORDS_OF_CLIENTS.fullmatch, words)):
+        return Treatment.HARMLESS
+    return Treatment.UNKNOWN
+
+
+def is_read_by_takeover(variable: str) -> bool:
+    """Return whether a variable of MinIO can change what a takeover of its drives does."""
+    return variable in NAMES_OF_SILO or look_up_variable(variable) is not Treatment.HARMLESS
+
+
+def unknown_fields(table: Table, record: Mapping[str, object]) -> list[str]:
+    """Return the names of the fields of a JSON record that are unknown and have a value."""
+    return sorted(
+        name
+        for name, value in record.items()
+        if value not in (None, "", [], {}, ZERO_TIME) and look_up(table, name) is Treatment.UNKNOWN
+    )
+
+
+def may_change_objects(unknown_name: str) -> bool:
+    """Return whether an unknown name suggests that objects are stored under other names or bytes.
+
+    Such a volume is refused, because turning keys off would not make its objects right.
+    """
+    return _CHANGES_OBJECTS.search(unknown_name) is not None

@@ -1,0 +1,52 @@
+"""Describes something at MinIO that has, or may have, locked clients out."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import Enum, auto
+
+
+class Scope(Enum):
+    """The clients that a restriction concerns. A user includes the user's service accounts."""
+
+    # All keys, and anonymous requests.
+    EVERYONE = auto()
+    ROOT = auto()
+    # All users except the root user.
+    ALL_USERS = auto()
+    USER = auto()
+    GROUP = auto()
+    POLICY = auto()
+    KEY = auto()
+    # The keys whose policies may reach the bucket, and anonymous requests to the bucket.
+    BUCKET = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Restriction:
+    """A reason to import some keys turned off.
+
+    Attributes:
+        name: The name of the user, group, policy, key or bucket that `scope` refers to.
+        reason: Whole sentences for the log and the admin. They contain no value of a setting.
+        is_certain: Whether MinIO is known to have refused these keys. Otherwise it may have.
+    """
+
+    scope: Scope
+    name: str
+    reason: str
+    is_certain: bool = False
+
+
+def because_unknown(
+    scope: Scope, name: str, what: str, unknown: Iterable[str]
+) -> list[Restriction]:
+    """Return a restriction for the unknown names, or an empty list if there are none.
+
+    Args:
+        what: Begins the sentence that lists the names, such as "The group staff has fields".
+    """
+    names = ", ".join(one if one.isprintable() else ascii(one) for one in unknown)
+    if not names:
+        return []
+    reason = f"{what} that rs3gw does not know, and that may restrict access: {names}."
+    return [Restriction(scope, name, reason)]

@@ -1,0 +1,33 @@
+"""Turns the settings that MinIO has for all buckets into settings of each bucket."""
+
+from collections.abc import Mapping
+from xml.etree.ElementTree import Element, SubElement, tostring
+
+Files = Mapping[str, bytes]
+ENCRYPTION = (
+    b"<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>"
+    b"<SSEAlgorithm>AES256</SSEAlgorithm>"
+    b"</ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>"
+)
+_METHODS = ("GET", "HEAD", "PUT", "POST", "DELETE")
+
+
+def cors_rule(origins: str) -> bytes:
+    """Return a CORS document that allows all requests from these comma-separated origins."""
+    document = Element("CORSConfiguration")
+    rule = SubElement(document, "CORSRule")
+    for origin in origins.replace(",", " ").split():
+        SubElement(rule, "AllowedOrigin").text = origin
+    for method in _METHODS:
+        SubElement(rule, "AllowedMethod").text = method
+    SubElement(rule, "AllowedHeader").text = "*"
+    SubElement(rule, "ExposeHeader").text = "ETag"
+    return tostring(document, encoding="unicode").encode()
+
+
+def with_defaults(buckets: Mapping[str, Files], defaults: Files) -> dict[str, Files]:
+    """Return the files of each bucket, with the defaults for those that are missing or empty."""
+    return {
+        name: {**files, **{file: data for file, data in defaults.items() if not files.get(file)}}
+        for name, files in buckets.items()
+    }

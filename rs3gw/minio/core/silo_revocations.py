@@ -1,0 +1,43 @@
+"""Applies the deletions that Silo, a fork of MinIO, records in its IAM files.
+
+Silo keeps a file with the field `deleted` for each deleted user, key, group, policy and mapping.
+If the name of a user or a group is used again, its field `revokedBefore` has the time of the
+deletion, and the memberships, policy mappings and service accounts from before that time are void.
+"""
+
+import re
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Any
+
+from rs3gw.minio.core.known_settings import ZERO_TIME
+
+Record = Mapping[str, Any]
+_FRACTION = re.compile(r"\.(\d{1,9})")
+
+
+def is_deleted(record: Record) -> bool:
+    return bool(record.get("deleted") or record.get("Deleted"))
+
+
+def is_granted_after_revocation(granted_at: str | None, *principals: Record) -> bool:
+    """Return whether a membership or a mapping is newer than each principal's last deletion."""
+    revocations = (one.get("revokedBefore") or ZERO_TIME for one in principals)
+    return all(
+        revoked_at == ZERO_TIME or _exact_time(granted_at) > _exact_time(revoked_at)
+        for revoked_at in revocations
+    )
+
+
+def is_key_revoked(claims: Record, user: Record) -> bool:
+    """Return whether a service account belongs to an earlier, deleted user of the same name."""
+    seen_revocation = claims.get("siloParentRevocation")
+    return _exact_time(seen_revocation) < _exact_time(user.get("revokedBefore"))
+
+
+def _exact_time(text: str | None) -> tuple[datetime, int]:
+    """Return a time as its second and its nanoseconds; Silo orders changes by one nanosecond."""
+    text = text or ZERO_TIME
+    fraction = _FRACTION.search(text)
+    nanoseconds = int(fraction[1].ljust(9, "0")) if fraction else 0
+    return datetime.fromisoformat(_FRACTION.sub("", text)), nanoseconds

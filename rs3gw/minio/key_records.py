@@ -1,0 +1,96 @@
+"""Stores which keys from MinIO's drives need a person's decision, and what was decided.
+
+The records are registers. So every node of the region shows them, backups contain them, and they
+outlast MinIO's files and the catalog of its objects.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+
+from cluster import selectors as cluster_selectors
+from replication.log import registers
+from replication.log.writes.register_writes import (
+    repeat_write,
+    write_local_register,
+    write_registers,
+)
+from rs3gw.common.releases import Level
+
+# The author of everything that a takeover creates.
+AUTHOR = "the takeover of MinIO's drives"
+WRITTEN_AT_ONCE = 100
+
+
+class Subject(StrEnum):
+    KEY = "key"
+    # The policy of a bucket, which admits anonymous requests.
+    BUCKET = "bucket"
+    # The review as a whole. Its record has a reason only if the review is incomplete.
+    REVIEW = "review"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Record:
+    """A key or a public bucket that MinIO may have restricted.
+
+    Attributes:
+        reason: What may have restricted it.
+        is_certain: Whether MinIO is known to have refused the key.
+        has_arrived_off: False if release 0.5.0 has imported it, so that clients may be using it.
+        decided_by: The person who has turned it on or off, or has said that it is to stay.
+        removed_policy: The policy of a bucket that was made private.
+    """
+
+    reason: str = ""
+    is_certain: bool = False
+    has_arrived_off: bool = False
+    decided_by: str = ""
+    removed_policy: str = ""
+
+
+# A record is named by its subject, and by the name of the key or the bucket.
+Name = tuple[Subject, str]
+WHOLE_REVIEW: Name = (Subject.REVIEW, "")
+RECORDS = registers.Kind("minio-key", Record)
+
+
+def read_all() -> dict[Name, Record]:
+    found = {}
+    for text, record in sorted(RECORDS.read_all().items()):
+        subject, _, name = text.partition("/")
+        found[Subject(subject), name] = record
+    return found
+
+
+def save(records: Mapping[Name, Record], *, author: str) -> None:
+    """Write records in their order. If they cannot be sent now, `publish` sends them later."""
+    named = [(f"{subject}/{name}", record) for (subject, name), record in records.items()]
+    if not _can_send():
+        for name, record in named:
+            write_local_register(RECORDS, name, record, author=author)
+        return
+    for start in range(0, len(named), WRITTEN_AT_ONCE):
+        write_registers(RECORDS, dict(named[start : start + WRITTEN_AT_ONCE]), author=author)
+
+
+def publish() -> bool:
+    """Send the records that only this node has; return False if that must be tried again."""
+    # A register that was written on this node only has no writer.
+    unpublished = RECORDS.current(actor=0)
+    if unpublished and not _can_send():
+        return False
+    for write in unpublished:
+        if RECORDS.last_write_hlc(write.name) == write.hlc:
+            repeat_write(write, author=write.author)
+    return True
+
+
+def _can_send() -> bool:
+    """Return whether this node takes writes, and all other nodes know these records.
+
+    The review runs while a node starts, and a node of a cluster takes no writes at that time.
+    """
+    return not (
+        cluster_selectors.write_refusal_reason() or cluster_selectors.nodes_below(Level.V0_6_0)
+    )
