@@ -1,14 +1,17 @@
-"""What the names of a destination's files say about its backups, without a key."""
+"""What the names of a destination's files say about its backups, and what a key adds to that."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 
+from rs3gw.backup.core import unfinished_imports
+from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.core.backup_names import SUFFIX
 from rs3gw.backup.core.region_format import HEAD_SUFFIX, HeadName, pack_folder
 from rs3gw.backup.destinations import Destination
 from rs3gw.backup.packs.pack_store import PACK_SUFFIX
 from rs3gw.backup.region import finding
+from rs3gw.backup_status.core import import_notices
 from rs3gw.backup_status.core.backup_lines import line_of
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.units import format_bytes
@@ -16,7 +19,13 @@ from rs3gw.common.units import format_bytes
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Listed:
-    """`packs` is the folder that has the contents of a region's backup."""
+    """A backup at a destination.
+
+    Attributes:
+        packs: The folder that has the contents of a region's backup.
+        importing_buckets: The buckets that lack objects which an import had not copied yet; None
+            unless the backup was opened with its key.
+    """
 
     file: str
     size_bytes: int
@@ -24,6 +33,7 @@ class Listed:
     packs: str
     is_deleted: bool
     problem: str
+    importing_buckets: list[str] | None = None
 
 
 def backups_in(destination: Destination, place: str) -> list[Listed]:
@@ -53,6 +63,16 @@ def backups_in(destination: Destination, place: str) -> list[Listed]:
     return found
 
 
+def with_imports(backup: Listed, location: finding.Location) -> Listed:
+    """Open a backup to learn of its unfinished imports; return it as it is if it does not open."""
+    try:
+        found = finding.by_name(location, backup.file.rpartition("/")[2])
+        manifest = finding.with_imports(location, found).manifest
+    except BackupError:
+        return backup
+    return replace(backup, importing_buckets=unfinished_imports.buckets_in(manifest))
+
+
 def lines(backups: list[Listed]) -> Iterator[str]:
     has_lines = any(one.instance for one in backups)
     for one in backups:
@@ -63,3 +83,5 @@ def lines(backups: list[Listed]) -> Iterator[str]:
         facts += ["behind a delete marker"] * one.is_deleted
         text = f"cannot be restored: {one.problem}" if one.problem else ", ".join(facts)
         yield f"{printable(one.file)}  {text}"
+        if one.importing_buckets:
+            yield f"  {import_notices.describe(one.importing_buckets)}"

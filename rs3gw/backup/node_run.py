@@ -15,6 +15,7 @@ from rs3gw.backup import (
     services,
 )
 from rs3gw.backup.backup_encryption import BackupKey, WrongKey
+from rs3gw.backup.core import unfinished_imports
 from rs3gw.backup.core.backup_format import BackupError, DamagedBackup
 from rs3gw.backup.core.backup_names import Series
 from rs3gw.backup.destinations import Destination
@@ -104,21 +105,25 @@ class NodeRun(Run):
 
     def _record_losses(self, stream: services.BackupStream, earlier: Iterable[str]) -> None:
         report, previous = self.report, max(earlier, default="")
+        is_incomplete = stream.left_out or unfinished_imports.buckets_in(stream.summary.manifest)
         self._update(
-            whole_file=report.whole_file if stream.left_out else report.file,
+            whole_file=report.whole_file if is_incomplete else report.file,
             losses=retention.losses_after(report.losses, stream.left_out, previous=previous),
         )
 
     def _finish(self, destination: Destination, stream: services.BackupStream) -> None:
         size_bytes, damaged = self.report.total_bytes, len(stream.left_out)
         notes = [*self._limits(stream), *self._delete_expired(destination, self.report.file)]
-        problem = (
-            f"It is incomplete. Files that are damaged or missing were left out: {damaged:,}. The "
-            "last backups that have them are kept. Get those objects out with `rs3gw backup open`, "
-            "or delete them, and back up again."
-        )
+        problem = ""
+        if damaged:
+            problem = (
+                f"It is incomplete. Files that are damaged or missing were left out: {damaged:,}. "
+                "The last backups that have them are kept. Get those objects out with "
+                "`rs3gw backup open`, or delete them, and back up again."
+            )
+        importing = unfinished_imports.buckets_in(stream.summary.manifest)
         self._succeed(
-            destination, size_bytes, notes, problem if damaged else "", sent_bytes=size_bytes
+            destination, size_bytes, notes, problem, sent_bytes=size_bytes, importing=importing
         )
 
     def _limits(self, stream: services.BackupStream) -> Iterator[str]:

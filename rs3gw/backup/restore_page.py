@@ -9,6 +9,7 @@ from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from rs3gw.backup.region import object_restore
 from rs3gw.backup.region.contents import backed_up_index, content_listing, path_search
 from rs3gw.backup.scheduling import MAY_CHANGE
+from rs3gw.backup_status import kept_backups
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import page, respond
 from rs3gw.s3.admin.addresses import admin_url, require_permission
@@ -35,6 +36,7 @@ def show_contents(request: HttpRequest) -> HttpResponse:
     bucket, prefix = request.GET.get("bucket", ""), request.GET.get("prefix", "")
     context: dict[str, Any] = {"title": "Contents of a backup", "backups": backups}
     context |= {"backup": backup, "bucket": bucket, "prefix": prefix}
+    context["import_notice"] = kept_backups.import_notice(backup, bucket)
     context["trail"] = _trail(backup, bucket, prefix)
     try:
         context |= _listing(backup, bucket, prefix, request.GET.get("after", ""))

@@ -44,6 +44,8 @@ serializer_of(
     problem="Why the last backup failed or is incomplete. It stays until one succeeds.",
     last_backup_at="When the last backup that passed its check began.",
     notes="Limits of that backup.",
+    importing_buckets="Up to 20 buckets of which that backup lacks objects, because an import had "
+    "not copied them yet.",
     scope="With `region`, the schedule has one entry, for the node that is in charge.",
     last_sent_bytes="What that backup has added to the destination.",
     needed_keys="The encryption keys that objects needed at the last trial restore.",
@@ -57,6 +59,8 @@ serializer_of(
     health="Only a `whole` one restores everything; `problem` says why another does not.",
     size_bytes="Of its objects. Backups share them at the destination.",
     lost_count="The versions that it cannot restore; `lost` names the first.",
+    importing_count="The buckets of which it lacks objects, because an import had not copied them "
+    "yet; `importing_buckets` names the first 20.",
     key_arns="The encryption keys that its objects need; null if it does not say.",
     needs_attention="Whether it raises the condition `backup_damaged`.",
 )

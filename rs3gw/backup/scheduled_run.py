@@ -3,7 +3,7 @@
 import logging
 import threading
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -16,7 +16,8 @@ from rs3gw.backup import folder_mounts, scheduling
 from rs3gw.backup.destinations import Destination
 from rs3gw.backup_status import node_backups, other_instances
 from rs3gw.backup_status.backup_registers import REPORTS, key_of
-from rs3gw.backup_status.core import backup_lines, backup_states
+from rs3gw.backup_status.core import backup_lines, backup_states, import_notices
+from rs3gw.backup_status.core.backup_health import IMPORTING_NAMED_MAX
 from rs3gw.backup_status.core.backup_plans import Schedule
 from rs3gw.backup_status.core.backup_states import SAME_DISK, BackupState, Checked, Report
 from rs3gw.common import clock, identity
@@ -136,7 +137,13 @@ class Run(threading.Thread, ABC):
         problem: str,
         *,
         sent_bytes: int,
+        importing: Sequence[str],
     ) -> None:
+        """Report a backup that is written and checked.
+
+        Args:
+            importing: The buckets that lack objects which an import had not copied yet.
+        """
         notes = [*notes, *self._lasting_lines()]
         last = Checked(
             destination=self.schedule.destination,
@@ -145,11 +152,13 @@ class Run(threading.Thread, ABC):
             ended_at=clock.now(),
             size_bytes=size_bytes,
             sent_bytes=sent_bytes,
+            importing_buckets=tuple(importing[:IMPORTING_NAMED_MAX]),
             notes=[SAME_DISK, *notes] if place.shares_disk_with_index() else notes,
         )
         logger.info("the backup %s is written and checked", last.file)
         self._update(last=last)
-        self._end(BackupState.DONE, problem)
+        of_imports = import_notices.with_advice(importing, import_notices.BACK_UP_AGAIN)
+        self._end(BackupState.DONE, f"{of_imports} {problem}".strip())
 
     def _lasting_lines(self) -> Iterator[str]:
         if backup_states.kept_through(self.schedule, self.report):

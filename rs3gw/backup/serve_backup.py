@@ -22,6 +22,7 @@ from typing import IO, Any
 
 from rs3gw.backup import services
 from rs3gw.backup.backup_encryption import BackupKey
+from rs3gw.backup.core import unfinished_imports
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup_status.core.backup_plans import Plan
 from rs3gw.common import clock
@@ -45,6 +46,7 @@ class OpenBackup:
     created_at: str
     has_bodies: bool
     has_index: bool
+    importing_buckets: list[str]
     directory: Path
     s3_url: str
     admin_url: str
@@ -106,7 +108,7 @@ def serve_backup(
 def _from_file(file: Path | IO[bytes], key: BackupKey, folder: Path) -> Restorable:
     path = _as_regular_file(file, folder)
     with path.open("rb") as stream:
-        return Restorable(services.read_manifest(stream, key), [str(path)], key)
+        return Restorable(services.read_manifest_with_imports(stream, key), [str(path)], key)
 
 
 def _as_regular_file(source: Path | IO[bytes], folder: Path) -> Path:
@@ -136,6 +138,7 @@ def _build_open_backup(manifest: Mapping[str, Any], folder: Path, port: int) -> 
         created_at=str(manifest["created_at"]),
         has_bodies=bool(manifest["has_bodies"]),
         has_index=services.has_index(manifest),
+        importing_buckets=unfinished_imports.buckets_in(manifest),
         directory=folder,
         s3_url=f"http://{HOST}:{port}",
         admin_url=f"http://{HOST}:{port}/admin/",

@@ -15,6 +15,7 @@ from django.core.management import call_command
 from django.db import DatabaseError, transaction
 
 from replication.bodies import body_holders
+from replication.log.status.selectors import buckets_lacking_imported_objects
 from replication.repair import writer_ids
 from rs3gw.backup import (
     backup_encryption,
@@ -41,6 +42,8 @@ from rs3gw.backup.core.backup_format import (
     read,
 )
 from rs3gw.backup.core.backup_names import SUFFIX
+from rs3gw.backup.core.region_format import IMPORTING
+from rs3gw.backup.core.unfinished_imports import ImportFinder
 from rs3gw.backup.journal import notes as journal_notes
 from rs3gw.backup.journal import opening
 from rs3gw.backup.restored_bodies import RestoredBodies
@@ -102,7 +105,18 @@ def new_manifest(*, has_bodies: bool, has_index: bool) -> dict[str, Any]:
         "has_index": has_index or has_bodies,
         "disks": [disk.path for disk in disk_list.all_disks() if disk.path],
         "tables": tables.last_migrations(),
+        IMPORTING: [],
     }
+
+
+def with_present_imports(manifest: Mapping[str, Any]) -> dict[str, Any]:
+    """Add to a manifest the buckets that lack objects now which an import has not copied yet.
+
+    A backup calls this when it begins, and again within its snapshot, because an import may begin
+    in between. A backup without the index has no objects, and so lacks none.
+    """
+    present = buckets_lacking_imported_objects() if manifest["has_index"] else frozenset()
+    return {**manifest, IMPORTING: sorted(present.union(manifest[IMPORTING]))}
 
 
 def with_secrets(manifest: Mapping[str, Any]) -> dict[str, Any]:
@@ -122,7 +136,7 @@ class BackupStream:
     def __init__(
         self, key: BackupKey, *, has_bodies: bool, has_index: bool = False, has_moved: bool = True
     ) -> None:
-        manifest = new_manifest(has_bodies=has_bodies, has_index=has_index)
+        manifest = with_present_imports(new_manifest(has_bodies=has_bodies, has_index=has_index))
         self._writer, self._has_moved = Writer(), has_moved
         self.left_out = self._writer.left_out
         self.key, self.summary, self.needed_files = key, Summary(manifest, self._writer.totals), b""
@@ -133,12 +147,14 @@ class BackupStream:
             yield from backup_encryption.seal(records, self.key)
 
     def _records(self) -> Generator[bytes, None, None]:
-        writer, manifest = self._writer, self.summary.manifest
-        yield writer.manifest(with_secrets(manifest))
+        writer = self._writer
         # Bodies that are deleted meanwhile stay until they are written.
         with collector_lock.pause_collection():
             began = clock.now()
             with tables.snapshot():
+                manifest = with_present_imports(self.summary.manifest)
+                self.summary = Summary(manifest, writer.totals)
+                yield writer.manifest(with_secrets(manifest))
                 yield from tables.dump(writer, has_index=manifest["has_index"])
                 if manifest["has_index"]:
                     self.needed_files = body_inventory.needed_files()
@@ -303,6 +319,30 @@ def read_manifest(file: IO[bytes], key: BackupKey) -> Mapping[str, Any]:
     return reader.manifest
 
 
+class _IndexRead(Exception):
+    """Ends the reading of a backup before its first body."""
+
+
+class _IndexReader(Consumer):
+    """Reads a backup only as far as it takes to learn of its unfinished imports."""
+
+    def on_manifest(self, manifest: Mapping[str, Any]) -> None:
+        self.manifest = manifest
+        if IMPORTING in manifest or not has_index(manifest):
+            raise _IndexRead
+
+    def on_body(self, sha256: str, chunks: Iterator[bytes]) -> None:
+        raise _IndexRead
+
+
+def read_manifest_with_imports(file: IO[bytes], key: BackupKey) -> Mapping[str, Any]:
+    """Like `read_manifest`, but read the index too if the manifest does not name the imports."""
+    reader = _IndexReader()
+    with suppress(_IndexRead):
+        read_file(file, key, reader)
+    return reader.manifest
+
+
 def known_secrets(secrets: Mapping[str, str]) -> dict[str, str]:
     return {name: secrets[name] for name in _SECRETS if secrets.get(name)}
 
@@ -329,7 +369,20 @@ def summarize(reader: Reader, consumer: Consumer) -> Summary:
 
 def _read_records(file: IO[bytes], key: BackupKey, consumer: Consumer) -> Totals:
     head = file.read(backup_encryption.HEAD_BYTES)
-    return read(backup_encryption.unseal(head, _chunks(file), key), consumer)
+    finder = ImportFinder(consumer)
+    try:
+        totals = read(backup_encryption.unseal(head, _chunks(file), key), finder)
+    except _IndexRead:
+        _add_found_imports(consumer, finder)
+        raise
+    _add_found_imports(consumer, finder)
+    return totals
+
+
+def _add_found_imports(consumer: Consumer, finder: ImportFinder) -> None:
+    """Complete the manifest of a backup that was stored before 0.6.0, which names no imports."""
+    if IMPORTING not in consumer.manifest and has_index(consumer.manifest):
+        consumer.manifest = {**consumer.manifest, IMPORTING: finder.buckets()}
 
 
 class Restorer(Consumer):

@@ -6,7 +6,7 @@ from datetime import datetime
 
 from cluster import selectors as cluster
 from rs3gw.backup_status import node_backups
-from rs3gw.backup_status.core import backup_lines
+from rs3gw.backup_status.core import backup_lines, import_notices
 from rs3gw.backup_status.core.backup_health import BackupHealth, Verdict, from_bits
 from rs3gw.backup_status.core.backup_plans import Contents, Scope, Source
 from rs3gw.common import identity
@@ -26,6 +26,8 @@ class KeptBackup:
     size_bytes: int = 0
     lost_count: int = 0
     lost: list[str] = field(default_factory=list)
+    importing_count: int = 0
+    importing_buckets: list[str] = field(default_factory=list)
     key_arns: list[str] | None = None
     needs_attention: bool = False
 
@@ -49,6 +51,15 @@ def needing_attention() -> list[KeptBackup]:
     if all(one.health.is_as_written for one in verdicts):
         return []
     return [one for one in of_region() if one.needs_attention]
+
+
+def import_notice(name: str, bucket: str = "") -> str:
+    """Say that a backup lacks objects of an import, in this bucket or in any; "" if it does not."""
+    for one in of_region():
+        may_be_unnamed = one.importing_count > len(one.importing_buckets)
+        if one.name == name and (not bucket or bucket in one.importing_buckets or may_be_unnamed):
+            return import_notices.describe(one.importing_buckets, one.importing_count)
+    return ""
 
 
 def needing_key(arn: str) -> list[KeptBackup]:
@@ -89,12 +100,19 @@ def _describe(source: Source, found: Verdict, *, is_up: bool) -> KeptBackup:
         size_bytes=found.size_bytes,
         lost_count=found.lost_count,
         lost=list(found.lost),
+        importing_count=found.importing_count,
+        importing_buckets=list(found.importing),
         key_arns=None if found.key_bits is None else from_bits(found.key_bits, source.key_arns),
         needs_attention=is_loss and not found.is_accepted,
     )
 
 
 def _problem(found: Verdict) -> str:
+    of_imports = import_notices.describe(found.importing, found.importing_count)
+    return f"{_damage(found)} {of_imports}".strip()
+
+
+def _damage(found: Verdict) -> str:
     if found.lost_count:
         more = found.lost_count - len(found.lost)
         rest = f" and {more:,} more" if more > 0 else ""

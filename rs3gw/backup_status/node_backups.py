@@ -5,7 +5,7 @@ from datetime import datetime
 
 from cluster import selectors as cluster
 from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, SOURCES, key_of
-from rs3gw.backup_status.core import backup_states, read_budget
+from rs3gw.backup_status.core import backup_states, import_notices, read_budget
 from rs3gw.backup_status.core.backup_plans import Contents, Schedule, Scope, Source
 from rs3gw.backup_status.core.backup_states import SAME_DISK, BackupState, Order, Report
 from rs3gw.common import clock, identity, node_confirmation
@@ -34,6 +34,7 @@ class NodeBackup:
     last_size_bytes: int
     last_duration_seconds: float
     notes: list[str]
+    importing_buckets: list[str]
     scope: Scope
     last_sent_bytes: int
     trial_passed_at: datetime | None
@@ -170,6 +171,7 @@ def _status(
     is_waiting = not is_up if report.is_running else backup_states.is_ordered(report, order)
     reworded = {SAME_DISK: REGION_ON_SAME_DISK} if schedule.is_regional else {}
     reads = read_budget.estimate(schedule, last.size_bytes if last and schedule.is_regional else 0)
+    importing, problem = _imports_and_problem(report)
     return NodeBackup(
         schedule=name,
         node_id=node_id,
@@ -177,7 +179,7 @@ def _status(
         state=BackupState.WAITING if is_waiting else report.state,
         done_bytes=report.done_bytes,
         total_bytes=report.total_bytes and max(report.total_bytes, report.done_bytes),
-        problem=report.problem,
+        problem=problem,
         is_overdue=backup_states.is_overdue(schedule, known, order, now),
         next_backup_at=None if report.is_running or due_at <= now else _moment(due_at),
         last_backup_at=_moment(last.started_at) if last else None,
@@ -185,6 +187,7 @@ def _status(
         last_size_bytes=last.size_bytes if last else 0,
         last_duration_seconds=round(last.ended_at - last.started_at, 1) if last else 0.0,
         notes=[reworded.get(note, note) for note in last.notes] if last else [],
+        importing_buckets=list(importing),
         scope=schedule.scope,
         last_sent_bytes=last.sent_bytes if last else 0,
         needed_keys=list(report.needed_keys),
@@ -192,6 +195,23 @@ def _status(
         full_check_seconds=reads.pass_seconds,
         trial_passed_at=_moment(report.trial_passed_at) if report.trial_passed_at else None,
     )
+
+
+def _imports_and_problem(report: Report) -> tuple[tuple[str, ...], str]:
+    """Return the unfinished imports of a report's last backup, and the problem to show.
+
+    A report that was stored before 0.6.0 names no imports. The check of the destination finds them.
+    """
+    last = report.last
+    if last is None:
+        return (), report.problem
+    if not last.importing_buckets:
+        for one in (one for source in sources() for one in source.verdicts):
+            if one.importing and one.name == last.file:
+                advice = import_notices.BACK_UP_AGAIN
+                notice = import_notices.with_advice(one.importing, advice, one.importing_count)
+                return one.importing, report.problem or notice
+    return last.importing_buckets, report.problem
 
 
 def _moment(seconds: float) -> datetime:

@@ -6,12 +6,14 @@ from datetime import datetime
 from django.conf import settings
 
 from rs3gw.backup_status import object_check_state
+from rs3gw.backup_status.core import import_notices
 from rs3gw.backup_status.object_check_state import Check, CheckState, UnreadableObject
 from rs3gw.common import clock, node_confirmation
 from rs3gw.common.environment import rehearsal_mark
 from rs3gw.common.units import format_bytes, format_duration
 
 PAGE_OBJECTS = 100
+REHEARSE_AGAIN = "Back up production when the import has copied everything, and rehearse again."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -21,6 +23,8 @@ class Rehearsal:
     is_rehearsal: bool
     backup: str = ""
     backup_made_at: datetime | None = None
+    importing_buckets: list[str] = field(default_factory=list)
+    backup_problem: str = ""
     restore_seconds: float | None = None
     start_seconds: float | None = None
     serving_after_seconds: float | None = None
@@ -48,6 +52,8 @@ def current(cursor: int = 0) -> Rehearsal:
         is_rehearsal=True,
         backup=record.backup,
         backup_made_at=clock.from_ms(int(made_at * 1000)) if made_at else None,
+        importing_buckets=list(record.importing_buckets),
+        backup_problem=import_notices.with_advice(record.importing_buckets, REHEARSE_AGAIN),
         restore_seconds=record.restore_seconds,
         start_seconds=record.start_seconds,
         serving_after_seconds=record.serving_after_seconds,

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from rs3gw.backup_status import index_copies, kept_backups, node_backups, other_instances
+from rs3gw.backup_status.core.backup_states import BackupState
 from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
@@ -54,8 +55,15 @@ def _run_findings(statuses: list[node_backups.NodeBackup]) -> Iterator[Finding]:
         if one.last_backup_at:
             last = f"The last one is from {one.last_backup_at:%d %B %Y, %H:%M} UTC."
         if one.problem:
+            headline = ""
+            if one.importing_buckets and one.state is not BackupState.FAILED:
+                headline = f"The backup “{one.schedule}” of {one.node_id} is incomplete"
             yield declared.BACKUP_FAILED.finding(
-                detail=one.problem, advice=last, buttons=[OPEN_BACKUPS], about=one.schedule
+                headline,
+                detail=one.problem,
+                advice=last,
+                buttons=[OPEN_BACKUPS],
+                about=one.schedule,
             ).found_by(one.node_id)
         if one.is_overdue:
             yield declared.BACKUP_OVERDUE.finding(

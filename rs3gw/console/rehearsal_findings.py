@@ -24,6 +24,13 @@ def in_place_of(usual: Iterable[Finding]) -> Iterator[Finding]:
     report, buttons = rehearsal_report.current(), [Button("Open the check", "admin:rehearsal")]
     detail = f"{report.time_summary} {report.check_summary}"
     yield declared.REHEARSAL.finding(detail=detail, buttons=buttons)
+    if report.backup_problem:
+        yield declared.BACKUP_FAILED.finding(
+            "The backup of this rehearsal is incomplete",
+            advice=report.backup_problem,
+            buttons=buttons,
+            about="rehearsal",
+        )
     if count := report.unreadable_objects:
         yield declared.REHEARSAL_UNREADABLE.finding(value=count, buttons=buttons)
     yield from (one for one in usual if one.condition in _OWN_PROBLEMS)

@@ -14,6 +14,7 @@ from typing import Any
 
 from django.db.models import Count, Max, Min, OuterRef, Q, QuerySet, Subquery, Sum
 
+from replication.core import import_gaps
 from replication.core.failure_causes import PER_BUCKET_CAUSES
 from replication.core.rules import Rule, sort_by_priority
 from replication.log import job_owners
@@ -43,6 +44,11 @@ _own_numbers = prepared(ClockShard.objects.values_list("actor", "seq"))
 _lanes = prepared(Lane.objects.all())
 _open_imports = prepared(
     CopyJob.objects.filter(kind=CopyKind.IMPORT, state__in=[JobState.RUNNING, JobState.PAUSED])
+)
+_unfinished_imports = prepared(
+    CopyJob.objects.filter(
+        kind=CopyKind.IMPORT, state__in=[JobState.RUNNING, JobState.PAUSED, JobState.CANCELLED]
+    )
 )
 has_open_deliveries = prepared_exists(
     Delivery.objects.filter(state__in=[DeliveryState.RETRY, DeliveryState.PARKED])
@@ -139,6 +145,39 @@ def importing_buckets(region: str = "") -> frozenset[str]:
     """Return the buckets that are being imported from this S3 server, or from any."""
     jobs = [job for job in _open_imports() if region in ("", job.region)]
     return frozenset(job.bucket for job in jobs if not job_owners.bucket_status(job).is_lost)
+
+
+def buckets_lacking_imported_objects() -> frozenset[str]:
+    """Return the buckets that lack objects which an import has not copied yet.
+
+    Backups and mirrors call this, because a copy of such a bucket is incomplete too. Unlike
+    `importing_buckets`, it leaves out open imports that have copied everything, and includes
+    cancelled imports from MinIO's drives.
+    """
+    jobs = [job for job in _unfinished_imports() if not job_owners.bucket_status(job).is_lost]
+    for bucket in {job.bucket for job in jobs if _is_cancelled_takeover(job)}:
+        jobs += _finished_imports_of(bucket)
+    return import_gaps.buckets_lacking_objects(map(_import_progress, jobs))
+
+
+def _is_cancelled_takeover(job: CopyJob) -> bool:
+    return job.state == JobState.CANCELLED and bool(job.options.get("is_from_drives"))
+
+
+@prepared_for_arguments
+def _finished_imports_of(bucket: str) -> QuerySet[CopyJob]:
+    return CopyJob.objects.filter(kind=CopyKind.IMPORT, state=JobState.DONE, bucket=bucket)
+
+
+def _import_progress(job: CopyJob) -> import_gaps.ImportProgress:
+    return import_gaps.ImportProgress(
+        bucket=job.bucket,
+        state=job.state,
+        phase=job.phase,
+        left=job.left,
+        is_from_drives=bool(job.options.get("is_from_drives")),
+        started_at=job.started_at.timestamp(),
+    )
 
 
 def find_copy_job(name: str) -> CopyJob | None:

@@ -30,6 +30,8 @@ VERSIONS, BUCKETS = "storage.objectversion", "storage.bucket"
 KEPT_BODIES = "storage.keptbody"
 # The `table` of the blocks that name packs.
 PACKS = "packs"
+# The field of a manifest that names the buckets for which an import still had objects to copy.
+IMPORTING = "importing_buckets"
 _ID = "([0-9a-f]{8})"
 _NAME = re.compile(rf"({TIME_PATTERN})-{_ID}-{_ID}{LINE_PATTERN}\{HEAD_SUFFIX}")
 Row = Mapping[str, Any]
@@ -147,6 +149,16 @@ class Head:
     def lacking(self) -> list[str]:
         """The first objects whose bytes no node had, as `bucket/key`."""
         return list(self.manifest.get("lacking", ()))
+
+    @property
+    def importing_buckets(self) -> list[str]:
+        """The buckets that lack objects which an import had not copied when the backup began."""
+        return list(self.manifest.get(IMPORTING, ()))
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the backup had all objects of the region when it was written."""
+        return not (self.totals.damaged or self.importing_buckets)
 
     def was_apart_from(self, other: "Head") -> bool:
         """Return whether their nodes did not reach each other, so neither has all writes."""

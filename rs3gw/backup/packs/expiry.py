@@ -44,7 +44,7 @@ def _last_complete(
     bad = retired_packs(store)
     bad.update(one.name for one in inventory.catalog.in_doubt() if one.is_needed)
     for name, head in heads.outlines():
-        if name in names and not head.totals.damaged:
+        if name in names and head.is_complete:
             yield name
             if name.line == line and not heads.needs_any(name, bad):
                 return

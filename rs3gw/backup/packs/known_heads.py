@@ -7,19 +7,22 @@ backup has not dropped it. The packs that a head names itself count as one more 
 import hashlib
 import json
 from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial, reduce
 from operator import and_
 
 from rs3gw.backup.core import row_bits
 from rs3gw.backup.core.backup_format import DamagedBackup, DamagedFile
-from rs3gw.backup.core.region_format import Block, Head, HeadName, newest_first
+from rs3gw.backup.core.region_format import IMPORTING, Block, Head, HeadName, newest_first
 from rs3gw.backup.packs import pack_reads
 from rs3gw.backup.packs.inventory import Inventory
 from rs3gw.common import clock, json_codec
 
 # The rest of a manifest has secrets.
-_OUTLINED = ("node_id", "nodes", "absent_nodes", "lacking", "key_arns")
+OUTLINED = ("node_id", "nodes", "absent_nodes", "lacking", "key_arns", IMPORTING)
+# An outline that does not say which imports were unfinished has no stamp here, and is made again.
+_KNOWN_HEADS = "SELECT name, CASE WHEN instr(outline, ?) THEN stamp END, size FROM head"
 _CHANGE_NEEDS = """
 INSERT INTO file (name, needs) SELECT name, ? FROM listed WHERE list = ? AND position = ?
 ON CONFLICT (name) DO UPDATE SET needs = needs + excluded.needs
@@ -34,9 +37,8 @@ class KnownHeads:
     def update(self, expected: Iterable[HeadName] = ()) -> list[HeadName]:
         """Know exactly the heads that are listed or expected; return those that do not open."""
         sizes, damaged = dict.fromkeys(expected, 0) | self._store.head_sizes(), []
-        known = {
-            row[0]: row[1:] for row in self._file.execute("SELECT name, stamp, size FROM head")
-        }
+        rows = self._file.execute(_KNOWN_HEADS, (json.dumps(IMPORTING),))
+        known = {row[0]: row[1:] for row in rows}
         for name, size_bytes in sorted(sizes.items()):
             self._inventory.on_read(0)
             try:
@@ -86,7 +88,7 @@ class KnownHeads:
         )
 
     def _learn(self, name: HeadName, stamp: bytes, size_bytes: int) -> None:
-        head = self._store.read_head(name)
+        head = self._with_imports(self._store.read_head(name))
         own = hashlib.sha256(" ".join(head.packs).encode()).hexdigest()
         lists = [(self._list_id(own, lambda: head.packs), "")]
         self._inventory.read_tables(head.packs if head.pack_lists else ())
@@ -94,7 +96,7 @@ class KnownHeads:
             (self._list_id(block.sha256, partial(self._read_list, block)), block.dropped)
             for block in head.pack_lists
         ]
-        manifest = {field: head.manifest[field] for field in head.manifest.keys() & _OUTLINED}
+        manifest = {field: head.manifest[field] for field in head.manifest.keys() & OUTLINED}
         outline = json.dumps(json_codec.encode(Head(manifest=manifest, totals=head.totals)))
         with self._file.transaction():
             self._forget(str(name))
@@ -105,6 +107,15 @@ class KnownHeads:
             self._file.execute(query, (str(name), stamp, size_bytes, outline))
             rows = [(str(name), *one) for one in lists]
             self._file.executemany("INSERT INTO head_list VALUES (?, ?, ?)", rows)
+
+    def _with_imports(self, head: Head) -> Head:
+        """Complete a head that was stored before 0.6.0. The check reports damage to its index."""
+        if IMPORTING not in head.manifest:
+            self._inventory.read_tables(head.packs)
+            read = pack_reads.body_reader(self._store, self._inventory.catalog)
+            with suppress(DamagedBackup):
+                return pack_reads.with_imports(read, head)
+        return head
 
     def _read_list(self, block: Block) -> list[str]:
         self._inventory.on_read(block.base.size_bytes)

@@ -14,7 +14,12 @@ from rs3gw.backup.packs.known_damage import KnownDamage
 from rs3gw.backup.packs.known_heads import KnownHeads
 from rs3gw.backup.packs.pack_claims import retired_packs
 from rs3gw.backup.packs.pack_store import PACK_SUFFIX
-from rs3gw.backup_status.core.backup_health import LOST_NAMED_MAX, BackupHealth, Verdict
+from rs3gw.backup_status.core.backup_health import (
+    IMPORTING_NAMED_MAX,
+    LOST_NAMED_MAX,
+    BackupHealth,
+    Verdict,
+)
 from rs3gw.common.connection_errors import printable
 
 NAME_CHARS_MAX = 120
@@ -97,10 +102,12 @@ class Check:
             self.key_arns[str(name)] = head.manifest["key_arns"]
         verdict = Verdict(
             name=str(name),
-            health=BackupHealth.INCOMPLETE if head.totals.damaged else BackupHealth.WHOLE,
+            health=BackupHealth.WHOLE if head.is_complete else BackupHealth.INCOMPLETE,
             size_bytes=head.totals.body_bytes,
             lost_count=head.totals.damaged,
             lost=tuple(printable(one)[:NAME_CHARS_MAX] for one in head.lacking[:LOST_NAMED_MAX]),
+            importing_count=len(head.importing_buckets),
+            importing=tuple(head.importing_buckets[:IMPORTING_NAMED_MAX]),
         )
         is_harmed = name not in self._listed or self._heads.needs_any(name, self.bad_packs)
         return self._with_losses(verdict, name) if is_harmed else verdict

@@ -3,12 +3,14 @@
 import json
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from dataclasses import replace
 
-from rs3gw.backup.core import row_bits
+from rs3gw.backup.core import row_bits, unfinished_imports
 from rs3gw.backup.core.backup_format import DamagedBackup, DamagedFile
 from rs3gw.backup.core.pack_format import PIECE_BYTES, Place
 from rs3gw.backup.core.region_format import (
     BUCKETS,
+    IMPORTING,
     VERSIONS,
     Block,
     Head,
@@ -66,6 +68,17 @@ def read_rows(read: ReadBody, index: Index, table: str) -> Iterator[Row]:
         if block.table == table:
             for values in read_block(read, block):
                 yield dict(zip(index.columns[table], values, strict=True))
+
+
+def with_imports(read: ReadBody, head: Head) -> Head:
+    """Return a head whose manifest names the unfinished imports that its index shows.
+
+    This is for heads that were stored before 0.6.0. It raises `DamagedBackup` if the rows cannot
+    be read.
+    """
+    jobs = read_rows(read, head.index, unfinished_imports.JOBS)
+    buckets = unfinished_imports.buckets_by_rows(jobs, read_rows(read, head.index, BUCKETS))
+    return replace(head, manifest={**head.manifest, IMPORTING: buckets})
 
 
 def versions(read: ReadBody, head: Head) -> Iterator[tuple[str, list[tuple[str, int]]]]:

@@ -9,13 +9,14 @@ from typing import IO, Any
 
 from rs3gw.backup import chunk_reader, services
 from rs3gw.backup.backup_encryption import BackupKey, WrongKey
+from rs3gw.backup.core import unfinished_imports
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile
 from rs3gw.backup.core.backup_names import NAME_ONE, SUFFIX, Series
 from rs3gw.backup.core.region_format import HeadName, newest_first
 from rs3gw.backup.destinations import Destination
 from rs3gw.backup.packs.pack_store import Store, key_id
 from rs3gw.backup.region.stored_backup import RegionBackup
-from rs3gw.backup_status.core import backup_lines
+from rs3gw.backup_status.core import backup_lines, import_notices
 from rs3gw.backup_status.core.backup_lines import line_of, time_of
 from rs3gw.backup_status.core.backup_plans import Plan
 from rs3gw.common import clock
@@ -59,6 +60,15 @@ def by_name(location: Location, file: str) -> Found:
         return Found(file, backup.head.manifest, backup)
     with location.open(file) as stream:
         return Found(file, services.read_manifest(stream, location.key))
+
+
+def with_imports(location: Location, found: Found) -> Found:
+    """Return a backup whose manifest names the unfinished imports, whichever release made it."""
+    if found.of_region:
+        found.of_region.find_imports()
+        return replace(found, manifest=found.of_region.head.manifest)
+    with location.open(found.file) as stream:
+        return replace(found, manifest=services.read_manifest_with_imports(stream, location.key))
 
 
 def newest(location: Location, at: datetime | None = None, region: str = "") -> Found:
@@ -159,6 +169,8 @@ def _sentences(location: Location, found: Found) -> Iterator[str]:
     yield f"Found a backup of {manifest['region']} from {found.made_at:%F %T} UTC."
     if line_of(found.file):
         yield f"It was made {made_by(found.file)}."
+    if importing := unfinished_imports.buckets_in(manifest):
+        yield import_notices.with_advice(importing, import_notices.AFTER_RESTORE)
     if found.of_region is None:
         yield f"It is the file of {manifest['node_id']}; the files beside it add their objects."
         return

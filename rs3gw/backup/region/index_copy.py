@@ -45,9 +45,11 @@ class IndexCopy:
         with self._copying():
             self._copy_changes(marks, is_snapshot=False)
 
-    def take_snapshot(self) -> None:
+    def take_snapshot(self, on_snapshot: Callable[[], None] = lambda: None) -> None:
+        """Copy the remaining changes; `on_snapshot` sees the database at the same moment."""
         marks = row_changes.settled_marks(self._pause)
         with self._copying(), tables.snapshot():
+            on_snapshot()
             self._copy_changes(marks, is_snapshot=True)
             with self._file.transaction():
                 for table, rows in self._tables.items():

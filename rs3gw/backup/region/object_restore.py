@@ -20,6 +20,7 @@ from rs3gw.backup.region.contents import backed_up_index, path_search, restore_t
 from rs3gw.backup.region.contents.backed_up_index import BackedUpIndex, NotInBackups
 from rs3gw.backup.region.contents.content_listing import LACKS_BYTES
 from rs3gw.backup.region.contents.path_search import PathInBackup
+from rs3gw.backup_status import kept_backups
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.people import current_login
@@ -91,7 +92,9 @@ def _why_not_found(bucket: str, path: str, backup: str, searched: list[PathInBac
     else:
         what = f"object or folder {printable(path)} in {bucket}" if path else f"object in {bucket}"
     if backup:
-        return f"The backup has no {what}. Check the name, or try another backup."
+        of_imports = kept_backups.import_notice(backup.rpartition("/")[2], bucket)
+        text = f"The backup has no {what}. Check the name, or try another backup. {of_imports}"
+        return text.strip()
     unread = sum(bool(one.problem) for one in searched)
     more = f" Backups that cannot be read now: {unread:,}." if unread else ""
     return f"The backups have no {what}. Check the name.{more}"
@@ -130,7 +133,9 @@ def _restore_all(turn: Turn[CopyJob], bucket: Bucket, index: BackedUpIndex) -> N
         job.cursor_key = cursor
         if not turn.should_continue():
             return
-    turn.finish(f"Objects that could not be restored: {job.left:,}." if job.left else "")
+    skipped = f"Objects that could not be restored: {job.left:,}." if job.left else ""
+    of_imports = kept_backups.import_notice(job.tally["backup"], bucket.name)
+    turn.finish(f"{skipped} {of_imports}".strip())
 
 
 def _versions_after(index: BackedUpIndex, cursor: str) -> Iterator[tuple[str, Row]]:

@@ -6,10 +6,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from typing import Any
 
+from replication.log.status.selectors import buckets_lacking_imported_objects
 from replication.repair.anti_entropy import missing_events
 from rs3gw.backup import folder_mounts, restored_schedules, scheduling, services
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile, DestinationFull
-from rs3gw.backup.core.region_format import Head, HeadName, Index, newest_first
+from rs3gw.backup.core.region_format import IMPORTING, Head, HeadName, Index, newest_first
 from rs3gw.backup.destinations import Destination, using_reserve
 from rs3gw.backup.packs.pack_set import PackSet
 from rs3gw.backup.packs.pack_store import Store
@@ -42,8 +43,10 @@ class RegionRun(Run):
         self._update(holds_bodies=False)
         self._is_short_of_room = False
         self._compacted_at: float | None = None
+        self._importing: set[str] = set()
 
     def _back_up(self, destination: Destination, key: str) -> None:
+        self._note_imports()
         # However often a backup fails, all its attempts read less than two shares.
         budget_bytes = read_budget.bytes_per_backup(self.schedule) / self.report.attempts**2
         care = Care(self.schedule, destination, self._count, budget_bytes)
@@ -68,9 +71,24 @@ class RegionRun(Run):
                     notes.append(NEARLY_FULL)
         problem = " ".join(filter(None, [_problem(head), *problems]))
         notes += self._notes(head)
-        self._succeed(destination, size_bytes, notes, problem, sent_bytes=sent_bytes)
+        self._succeed(
+            destination,
+            size_bytes,
+            notes,
+            problem,
+            sent_bytes=sent_bytes,
+            importing=head.importing_buckets,
+        )
         if not 0 <= clock.now() - self.report.trial_passed_at < TRIAL_SECONDS:
             self._try_restore(name, head)
+
+    def _note_imports(self) -> None:
+        """Remember the buckets that lack objects now which an import has not copied yet.
+
+        This runs when the backup begins and within each snapshot, so that the backup also names an
+        import that begins or ends in between.
+        """
+        self._importing |= buckets_lacking_imported_objects()
 
     def _check_and_prepare(self, care: Care) -> None:
         """Check the kept backups and make room, also at a destination that takes no writes."""
@@ -186,9 +204,9 @@ class RegionRun(Run):
         absent = missing_events.catch_up_with_members(CATCH_UP_SECONDS_MAX, self._pause)
         name = self._new_name(packs.inventory.store)
         manifest = _manifest(name, absent)
-        index.take_snapshot()
+        index.take_snapshot(on_snapshot=self._note_imports)
         packs.settle()
-        return name, manifest
+        return name, manifest | {IMPORTING: sorted(self._importing)}
 
     def _new_name(self, store: Store) -> HeadName:
         # The last one may be missing there, and must stay known as that.

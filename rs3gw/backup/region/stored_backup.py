@@ -4,6 +4,7 @@ import math
 import shutil
 import tempfile
 from collections.abc import Callable, Collection, Iterator
+from contextlib import suppress
 from functools import partial
 from itertools import chain, islice
 from pathlib import Path
@@ -13,7 +14,7 @@ from django.db import connection
 
 from rs3gw.backup import services
 from rs3gw.backup.core.backup_format import BackupError, Consumer, DamagedBackup, Totals
-from rs3gw.backup.core.region_format import HeadName
+from rs3gw.backup.core.region_format import IMPORTING, HeadName
 from rs3gw.backup.packs import pack_reads
 from rs3gw.backup.packs.inventory import Inventory
 from rs3gw.backup.packs.pack_catalog import Catalog, open_catalog
@@ -36,6 +37,22 @@ class RegionBackup:
 
     def keep_sample(self, row_count: int) -> None:
         self.head = index_sample.of(self.head, row_count, self.name.made_at)
+
+    def find_imports(self) -> None:
+        """Add the unfinished imports to the manifest of a backup that was stored before 0.6.0.
+
+        A damaged index raises no error here, because the check or the restore reports it.
+        """
+        if IMPORTING in self.head.manifest:
+            return
+        with (
+            tempfile.TemporaryDirectory() as folder,
+            open_catalog(Path(folder, "packs")) as catalog,
+            suppress(DamagedBackup),
+        ):
+            Inventory(self.store, catalog).read_tables(self.head.packs)
+            read = pack_reads.body_reader(self.store, catalog)
+            self.head = pack_reads.with_imports(read, self.head)
 
     def verify(self) -> services.Summary:
         """Read every pack, and look for each body that the index names."""

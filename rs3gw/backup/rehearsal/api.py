@@ -14,6 +14,8 @@ from rs3gw.common.rest.api_paths import api_path
 RehearsalSerializer = serializer_of(
     Rehearsal,
     backup="The backup that was restored.",
+    importing_buckets="The buckets of which it lacks objects that an import had not copied yet.",
+    backup_problem="Why that backup is incomplete, whatever the check finds; empty if it is not.",
     serving_after_seconds="The restore and the first start, without the pause between them.",
     check_state="`not_started`, `running`, `stopped` or `done`.",
     total_objects="Each version counts as an object.",

@@ -6,6 +6,7 @@ from replication.log import write_holds
 from replication.models import ReplicationRegion
 from replication.regions.read_through import allowed_buckets
 from rs3gw.backup import services
+from rs3gw.backup.core import unfinished_imports
 from rs3gw.backup.region import first_node
 from rs3gw.backup.region.finding import Found, Location
 from rs3gw.backup_status import object_check_state
@@ -40,6 +41,7 @@ def restore(
         backup_made_at=found.made_at.timestamp(),
         restored_at=clock.now(),
         restore_seconds=round(clock.monotonic() - began_at, 1),
+        importing_buckets=tuple(unfinished_imports.buckets_in(outcome[0].manifest)),
     )
     rehearsal_mark.save(folder, record)
     return outcome

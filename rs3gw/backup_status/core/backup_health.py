@@ -5,6 +5,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 LOST_NAMED_MAX = 5
+# Statuses travel to all nodes, so they name only so many of a backup's unfinished imports.
+IMPORTING_NAMED_MAX = 20
 
 
 class BackupHealth(StrEnum):
@@ -34,6 +36,8 @@ class Verdict:
     Attributes:
         lost_count: How many versions cannot be restored from it.
         lost: The first of them, as `bucket/key`.
+        importing_count: How many buckets lack objects that an import had not copied yet.
+        importing: The first of those buckets.
         key_bits: Which of its source's encryption keys it needs; None if that is unknown.
         is_accepted: A person has seen this loss, so it is no condition any more.
     """
@@ -43,6 +47,8 @@ class Verdict:
     size_bytes: int = 0
     lost_count: int = 0
     lost: tuple[str, ...] = ()
+    importing_count: int = 0
+    importing: tuple[str, ...] = ()
     key_bits: str | None = None
     is_accepted: bool = False
 

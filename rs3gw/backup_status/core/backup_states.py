@@ -43,7 +43,11 @@ class Order:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Checked:
-    """A backup that was written and checked."""
+    """A backup that was written and checked.
+
+    Attributes:
+        importing_buckets: The first buckets that lack objects which an import had not copied yet.
+    """
 
     destination: str
     file: str
@@ -52,6 +56,7 @@ class Checked:
     size_bytes: int
     sent_bytes: int = 0
     notes: list[str] = field(default_factory=list)
+    importing_buckets: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

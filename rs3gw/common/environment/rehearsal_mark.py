@@ -47,13 +47,19 @@ class WrongDirectory(Rs3gwError):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Record:
-    """What was restored, and how long that took. Times are Unix seconds; None is unknown."""
+    """What was restored, and how long that took. Times are Unix seconds; None is unknown.
+
+    Attributes:
+        importing_buckets: The buckets of which the backup lacks objects, because an import had not
+            copied them yet.
+    """
 
     backup: str = ""
     backup_made_at: float | None = None
     restored_at: float | None = None
     restore_seconds: float | None = None
     start_seconds: float | None = None
+    importing_buckets: tuple[str, ...] = ()
 
     @property
     def serving_after_seconds(self) -> float | None:

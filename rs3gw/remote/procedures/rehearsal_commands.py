@@ -34,6 +34,8 @@ def check(*, no_wait: bool) -> None:
         raise RemoteError(f"Objects that cannot be read: {count:,}.")
     if report["check_state"] != "done":
         raise RemoteError("The check was stopped before it had read all objects.")
+    if report.get("backup_problem"):
+        raise RemoteError("The backup is incomplete, because it began during an import.")
     if not report["total_objects"]:
         raise RemoteError("Nothing was checked. Rehearse with a backup that has the objects.")
 
@@ -71,6 +73,8 @@ def _lines(report: Report) -> Iterator[str]:
     yield f"This node is a rehearsal of {report['backup'] or 'a restore'}."
     yield report["time_summary"]
     yield report["check_summary"]
+    if problem := report.get("backup_problem"):
+        yield problem
     for one in report["unreadable"]:
         version = "" if one["version_id"] == "null" else f" (version {one['version_id']})"
         yield f"  {one['bucket']}/{printable(one['key'])}{version}: {one['reason']}"

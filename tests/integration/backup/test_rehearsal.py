@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 import requests
-from django.contrib.auth import get_user_model
 from django.core.management import CommandError
 from django.test import Client
 
@@ -21,17 +20,17 @@ from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.rehearsal import object_check, tasks
 from rs3gw.backup_status import rehearsal_report
 from rs3gw.backup_status.core.backup_plans import Plan
-from rs3gw.common import identity, node_confirmation, process_state
+from rs3gw.common import node_confirmation
 from rs3gw.common.environment import rehearsal_mark
 from rs3gw.common.node_confirmation import CannotConfirm, Cause
 from rs3gw.common.trusting_session import session_with_extra_cas
-from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.storage import selectors
 from rs3gw.storage.disks import disk_changes
 from rs3gw.storage.errors import DiskError
 from tests.command_lines import CommandFailed, call_rs3gw
 from tests.integration.backup.schedules import command, schedule, work
+from tests.integration.backup.spare_machines import logged_in, move_to_spare_machine
 from tests.integration.storage.disks.disk_helpers import put, read_all
 
 NOBODY = "127.0.0.1:9"
@@ -40,20 +39,6 @@ MARKS = (rehearsal_mark.FILE_NAME, node_confirmation.FILE_NAME)
 
 def files_in(folder):
     return {path: path.stat().st_mtime_ns for path in folder.rglob("*")}
-
-
-def logged_in(role=Role.ADMIN):
-    person = get_user_model().objects.create_user(role.value, is_staff=True)
-    people.change_person(person, role=role)
-    (client := Client()).force_login(person)
-    return client
-
-
-def move_to_spare_machine(settings, disks=()):
-    identity.path().unlink()
-    (settings.RS3GW_DATA_DIR / "disks.json").unlink()
-    settings.RS3GW_BODY_DIRS = list(disks)
-    process_state.reset()
 
 
 @pytest.fixture

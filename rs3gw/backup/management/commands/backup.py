@@ -27,6 +27,7 @@ from rs3gw.backup import (
     services,
 )
 from rs3gw.backup.backup_encryption import BackupKey, read_key
+from rs3gw.backup.core import unfinished_imports
 from rs3gw.backup.core.backup_names import SUFFIX
 from rs3gw.backup.core.region_format import HEAD_SUFFIX
 from rs3gw.backup.destinations import Destination
@@ -37,7 +38,9 @@ from rs3gw.backup.region.finding import Found, Location
 from rs3gw.backup.rehearsal import rehearsal_node
 from rs3gw.backup.services import Summary
 from rs3gw.backup_status import index_copies
+from rs3gw.backup_status.core import import_notices
 from rs3gw.backup_status.core.backup_plans import Plan, with_valid_destination
+from rs3gw.backup_status.core.import_notices import AFTER_RESTORE, BACK_UP_AGAIN
 from rs3gw.common import clock, node_confirmation, typed_values
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.environment import rehearsal_mark
@@ -57,6 +60,10 @@ REGION_UNCONFIRMED = f"The node is unconfirmed. {node_confirmation.EFFECT}"
 WHOLE = "Its index has every change that it has answered, so it needs no confirmation."
 FILE_HELP = (
     "a name from `backup list`, a destination for its newest backup, or - for standard input"
+)
+NOT_OPENED = (
+    "A backup that began during an import is incomplete. Only its key shows that: list the "
+    "backups with the right --key-file, or run `rs3gw backup status` on a node."
 )
 KEYS_SHOWN = 20
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
@@ -82,7 +89,6 @@ class Command(ReportCommand):
         )
         listing = actions.add_parser("list", help="list the backups in a folder or a bucket")
         listing.add_argument("file", metavar="place", help="a folder, or s3://bucket/prefix")
-        add_json_option(listing)
         add_json_option(actions.add_parser("disk-key", help="print the key of the index on disks"))
         verify = actions.add_parser("verify", help="check a whole backup")
         open_action = actions.add_parser("open", help="serve a backup from a temporary folder")
@@ -125,7 +131,7 @@ class Command(ReportCommand):
             action.add_argument("--signing-region", default=Plan.signing_region)
             action.add_argument("--access-key", default="", help="or AWS_ACCESS_KEY_ID")
             action.add_argument("--secret-key-file", default="", help="or AWS_SECRET_ACCESS_KEY")
-        for action in (create, verify, open_action, restore, secrets):
+        for action in (create, listing, verify, open_action, restore, secrets):
             action.add_argument("--key-file", default="")
             action.add_argument("--passphrase-file", default="")
             add_json_option(action)
@@ -195,7 +201,7 @@ class Command(ReportCommand):
         action = options["action"]
         with _open_input(options) as file:
             if action == "verify":
-                self._show_summary("The backup is intact", services.verify(file, key))
+                self._show_verified(services.verify(file, key))
             elif action == "restore":
                 summary = services.restore(file, key, is_replacing=options["replace"])
                 self._show_summary("The node is restored. Start it", summary)
@@ -225,10 +231,10 @@ class Command(ReportCommand):
             self.progress(*lines, *unreadable, *region_settings.changes(), REGION_UNCONFIRMED)
             self.progress(*newer_index.warnings())
         elif found.of_region:
-            self._show_summary("The backup is intact", found.of_region.verify())
+            self._show_verified(found.of_region.verify())
         else:
             with location.open(found.file) as file:
-                self._show_summary("The backup is intact", services.verify(file, location.key))
+                self._show_verified(services.verify(file, location.key))
 
     def _rehearse(self, key: BackupKey, options: dict[str, Any]) -> None:
         if options["file"] == "-":
@@ -251,10 +257,15 @@ class Command(ReportCommand):
     def _list(self, options: dict[str, Any]) -> None:
         place = options["file"].rstrip("/") or "/"
         found = listed_backups.backups_in(_destination(place, options), place)
+        if options["key_file"] or options["passphrase_file"]:
+            location = _location(place, _given_key(options), options)
+            found = [listed_backups.with_imports(one, location) for one in found]
         self.show(
             {"backups": list(map(asdict, found))},
             list(listed_backups.lines(found)) or [f"There are no backups in {place}."],
         )
+        if any(one.importing_buckets is None for one in found):
+            self.stderr.write(NOT_OPENED, style_func=str)
 
     def _create(self, key: BackupKey, options: dict[str, Any]) -> None:
         if node_confirmation.is_rehearsal():
@@ -266,10 +277,12 @@ class Command(ReportCommand):
         if options["file"].startswith("s3://"):
             raise CommandError("`rs3gw backup schedule` sends backups to an S3 endpoint.")
         if options["file"] == "-":
-            services.create(sys.stdout.buffer, key, **wanted)
+            summary = services.create(sys.stdout.buffer, key, **wanted)
+            if importing := unfinished_imports.buckets_in(summary.manifest):
+                self.stderr.write(import_notices.with_advice(importing, BACK_UP_AGAIN))
             return
         path, summary = services.create_file(Path(options["file"]), key, **wanted)
-        self._show_summary(f"Created {path}", summary)
+        self._show_summary(f"Created {path}", summary, BACK_UP_AGAIN)
 
     def _serve(self, key: BackupKey, options: dict[str, Any]) -> None:
         for number in STOP_SIGNALS:
@@ -286,7 +299,17 @@ class Command(ReportCommand):
                     f"The node has stopped: {serve_backup.child_log_tail(backup.directory)}"
                 )
 
-    def _show_summary(self, headline: str, summary: Summary) -> None:
+    def _show_verified(self, summary: Summary) -> None:
+        """Show the result of a check, and fail if the backup lacks the objects of an import."""
+        if not unfinished_imports.buckets_in(summary.manifest):
+            self._show_summary("The backup is intact", summary)
+            return
+        self._show_summary("The backup's files are undamaged", summary, BACK_UP_AGAIN)
+        raise CommandError("The backup is incomplete, because it began during an import.")
+
+    def _show_summary(
+        self, headline: str, summary: Summary, import_advice: str = AFTER_RESTORE
+    ) -> None:
         manifest, totals = summary.manifest, summary.totals
         lines = [
             f"{headline}: {manifest['node_id']} at {manifest['created_at']}, {totals.rows} rows, "
@@ -298,6 +321,8 @@ class Command(ReportCommand):
                 "out. Other nodes or earlier backups may have them."
             )
             lines += [f"  {printable(name)}" for name in manifest.get("lacking", ())]
+        if importing := unfinished_imports.buckets_in(manifest):
+            lines.append(import_notices.with_advice(importing, import_advice))
         shown = {name: value for name, value in manifest.items() if name != "tables"}
         self.show({**shown, **totals.to_json()}, lines)
 
@@ -327,6 +352,8 @@ def _usage_lines(backup: serve_backup.OpenBackup) -> Iterator[str]:
         yield "It lists all objects, but has the contents of small ones only."
     elif not backup.has_bodies:
         yield "It has no objects, because it was made without --with-bodies."
+    if backup.importing_buckets:
+        yield import_notices.describe(backup.importing_buckets)
     yield ""
     yield f"admin       {backup.admin_url}"
     yield f"user        {backup.admin_user}"
@@ -374,13 +401,17 @@ def _find(key: BackupKey, options: dict[str, Any]) -> tuple[Location, Found]:
         place, file = os.path.split(place)
     if file and options["at"]:
         raise CommandError("With --at, give the folder or the bucket, and not one backup in it.")
-    plan, secret_key = _plan_and_secret(place, options)
-    location = Location(plan, _destination(place, options), key, secret_key)
+    location = _location(place, key, options)
     if file:
         found = finding.by_name(location, file)
     else:
         found = finding.newest(location, options["at"], options["region"])
-    return finding.with_exact_key(location, found), found
+    return finding.with_exact_key(location, found), finding.with_imports(location, found)
+
+
+def _location(place: str, key: BackupKey, options: dict[str, Any]) -> Location:
+    plan, secret_key = _plan_and_secret(place, options)
+    return Location(plan, _destination(place, options), key, secret_key)
 
 
 def _to_serve(

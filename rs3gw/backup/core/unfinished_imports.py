@@ -1,0 +1,65 @@
+"""Reads from a backup which buckets were still being imported when it began.
+
+Since 0.6.0, the manifest names those buckets. For a backup that was stored before, the rows of its
+import jobs tell.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
+from typing import Any
+
+from replication.core import import_gaps
+from rs3gw.backup.core.backup_format import Consumer
+from rs3gw.backup.core.region_format import BUCKETS, IMPORTING, Row
+
+JOBS = "replication.copyjob"
+_SERVED_STATES = ("live", "delete_conflict")
+
+
+def buckets_in(manifest: Mapping[str, Any]) -> list[str]:
+    """Return the buckets that a manifest names as still being imported."""
+    return list(manifest.get(IMPORTING, ()))
+
+
+def buckets_by_rows(jobs: Iterable[Row], buckets: Iterable[Row]) -> list[str]:
+    """Return the buckets that lack imported objects, by a backup's rows of jobs and of buckets."""
+    imports = (_progress_of(row) for row in jobs if row["kind"] == "import")
+    lacking = import_gaps.buckets_lacking_objects(imports)
+    if not lacking:
+        return []
+    return sorted(lacking & {row["name"] for row in buckets if row["state"] in _SERVED_STATES})
+
+
+def _progress_of(job: Row) -> import_gaps.ImportProgress:
+    return import_gaps.ImportProgress(
+        bucket=job["bucket"],
+        state=job["state"],
+        phase=job.get("phase", ""),
+        left=job["left"],
+        is_from_drives=bool(job.get("options", {}).get("is_from_drives")),
+        started_at=datetime.fromisoformat(job["started_at"]).timestamp(),
+    )
+
+
+class ImportFinder(Consumer):
+    """Passes the file of a node on to a consumer, and keeps the rows that tell of imports."""
+
+    def __init__(self, consumer: Consumer) -> None:
+        self._consumer = consumer
+        self._rows: dict[str, list[Row]] = {JOBS: [], BUCKETS: []}
+
+    def on_manifest(self, manifest: Mapping[str, Any]) -> None:
+        self.manifest = manifest
+        self._consumer.on_manifest(manifest)
+
+    def on_rows(self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
+        self._consumer.on_rows(table, columns, rows)
+        if table in self._rows and IMPORTING not in self.manifest:
+            self._rows[table] += (dict(zip(columns, row, strict=False)) for row in rows)
+
+    def on_body(self, sha256: str, chunks: Iterator[bytes]) -> None:
+        self._consumer.on_body(sha256, chunks)
+
+    def buckets(self) -> list[str]:
+        """Return the buckets that lack imported objects, by the rows that were read so far."""
+        return buckets_by_rows(self._rows[JOBS], self._rows[BUCKETS])

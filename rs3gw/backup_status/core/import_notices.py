@@ -1,0 +1,31 @@
+"""Words for a backup that lacks objects because an import had not copied them yet."""
+
+from collections.abc import Sequence
+
+NAMES_SHOWN = 5
+BACK_UP_AGAIN = "Keep the import's source, and back up again when the import has copied everything."
+AFTER_RESTORE = "Keep the import's source, which has those objects, or use a later backup."
+
+
+def describe(buckets: Sequence[str], count: int = 0) -> str:
+    """Return the sentence that says what such a backup lacks; "" if there are no such buckets.
+
+    Args:
+        buckets: The buckets that were still being imported, or the first of them.
+        count: The number of all those buckets, if `buckets` has only the first.
+    """
+    if not buckets:
+        return ""
+    shown = buckets[:NAMES_SHOWN]
+    names = ", ".join(shown)
+    if (more := max(count, len(buckets)) - len(shown)) > 0:
+        names += f" and {more:,} more"
+    return (
+        f"The backup is incomplete: it lacks objects of {names} that an import had not copied yet "
+        "when the backup began."
+    )
+
+
+def with_advice(buckets: Sequence[str], advice: str, count: int = 0) -> str:
+    """Return `describe` followed by advice; "" if there are no such buckets."""
+    return f"{describe(buckets, count)} {advice}" if buckets else ""
