@@ -236,8 +236,11 @@ def missing_copy_findings(copies: RemoteCopies) -> Iterator[Finding]:
         )
     if copies.under_way:
         headline = f"Existing objects are still being copied: {abbreviated_list(copies.under_way)}"
+        detail = ""
+        if copies.importing:
+            detail = f"An import has yet to copy objects of {abbreviated_list(copies.importing)}."
         yield declared.FIRST_COPY_RUNNING.finding(
-            headline, buttons=[OPEN_WORK], value=len(copies.under_way)
+            headline, detail, [OPEN_WORK], value=len(copies.under_way)
         )
 
 

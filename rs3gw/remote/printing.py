@@ -111,6 +111,9 @@ def mirror(response: Mapping[str, Any]) -> Iterator[str]:
             names = ", ".join(buckets[name]["names"][:NAMES_SHOWN])
             more = ", ..." if names and count > NAMES_SHOWN else ""
             lines.append(f"  {name.replace('_', ' ').capitalize()} ({count}): {names or '-'}{more}")
+    if importing := buckets.get("importing", {}).get("names"):
+        names = ", ".join(importing[:NAMES_SHOWN])
+        lines.append(f"  The standby lacks objects that an import has not copied yet: {names}")
     lines += [f"  Not copied, {name}: {reason}" for name, reason in buckets["reasons"].items()]
     yield from map(format_cell, filter(None, [*lines, response["problem"], response["next_step"]]))
 

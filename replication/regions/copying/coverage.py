@@ -19,6 +19,7 @@ from django.db.models import Q, QuerySet, Sum
 from replication.core.index_digest import Cause
 from replication.core.rules import Rule
 from replication.log.status import rule_index
+from replication.log.status.selectors import buckets_lacking_imported_objects
 from replication.models import (
     OPEN_STATES,
     BucketReplicationConfig,
@@ -39,7 +40,7 @@ from replication.regions.core.receipt_values import Receipt, Statement
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 from rs3gw.storage.models import Bucket
-from rs3gw.storage.selectors import SERVED_STATES
+from rs3gw.storage.selectors import SERVED_STATES, find_bucket
 
 _KINDS = (CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.VERIFY, CopyKind.LEAVE)
 # Jobs that were stored up to 807d75d1 may have the first of these causes.
@@ -158,7 +159,19 @@ def unsent_buckets(region: str) -> set[str]:
     if mirror_terms.roles(mirror).takes_writes(settings.RS3GW_REGION):
         without_rule = _buckets_without_rule(region)
         names |= {one.name for one in without_rule if mirror_terms.includes_bucket(mirror, one)}
-    return names
+    return names | importing_mirrored_buckets(region)
+
+
+def importing_mirrored_buckets(region: str) -> set[str]:
+    """Return the buckets of a region's mirror for which an import here still has objects to copy.
+
+    The other region lacks those objects too, even if no change waits for it.
+    """
+    mirror = mirror_terms.active_mirror_with(region)
+    if mirror is None:
+        return set()
+    buckets = filter(None, map(find_bucket, buckets_lacking_imported_objects()))
+    return {bucket.name for bucket in buckets if mirror_terms.includes_bucket(mirror, bucket)}
 
 
 @prepared_for_arguments

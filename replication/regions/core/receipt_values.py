@@ -46,6 +46,7 @@ class Statement:
         absent: Buckets that it does not have.
         unreadable: By bucket, the hashes of bodies that it cannot read; none if they are too many.
         unsent: Buckets of its mirror that it has not completely copied to this region.
+        importing: Those of `unsent` that lack objects there, which an import has not copied yet.
         received_count: How many buckets had come from there when it was asked.
         obstacle: Why it does not send everything to this region; "" if it does.
     """
@@ -55,6 +56,7 @@ class Statement:
     absent: tuple[str, ...] = ()
     unreadable: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     unsent: tuple[str, ...] = ()
+    importing: tuple[str, ...] = ()
     received_count: int = 0
     obstacle: str = ""
 

@@ -45,6 +45,7 @@ def node_reports(
         is_copying=_is_initial_copy_pending(inventory, decision)
         or bool(mirror_notices.catch_up_problem(mirror.region)),
         missing=missing_copies.describe_uncopied(inventory),
+        notes=tuple(_import_notes(inventory)),
     )
     if third := _third_region_with_writes(inventory):
         local = settings.RS3GW_REGION
@@ -55,6 +56,15 @@ def node_reports(
     elif is_sending:
         total = _with_sending_blocker(total, mirror, inventory, counts)
     return [total, *details[:NAMES_MAX]]
+
+
+def _import_notes(inventory: Inventory) -> Iterator[str]:
+    """Yield a note if mirrored buckets lack objects that an import has not copied yet.
+
+    An open import also blocks a planned fail-over. A cancelled one does not, and needs this note.
+    """
+    if names := selectors.buckets_lacking_imported_objects() & inventory.mirrored.keys():
+        yield missing_copies.describe_unimported(names)
 
 
 def _active_bucket_reports(inventory: Inventory, counts: BacklogCounts) -> list[BucketReport]:

@@ -31,6 +31,14 @@ def describe_unreadable(names: Collection[str]) -> str:
     )
 
 
+def describe_unimported(names: Collection[str]) -> str:
+    """Say that an import in this region still has objects to copy into these buckets."""
+    return (
+        f"An import in {settings.RS3GW_REGION} has not copied all objects of {_listed(names)} yet. "
+        "No region has those objects, and they are not counted here."
+    )
+
+
 def describe_partial(names: Collection[str], region: str) -> str:
     return (
         f"{_listed(names)} {'is' if len(names) == 1 else 'are'} copied in part: {region} lacks the "

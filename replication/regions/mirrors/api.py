@@ -23,6 +23,7 @@ serializer_of(
     progress.MirrorBuckets,
     copied="Their existing objects have arrived; new writes follow as by any rule.",
     waiting="Their existing objects have not all arrived yet.",
+    importing="The waiting buckets that lack objects which an import has not copied yet.",
     name_taken="The other region has another bucket with that name.",
     blocked="An existing rule is in the way.",
     left_out="Buckets of the origin that are not covered. Only the origin lists their names.",

@@ -27,7 +27,7 @@ from replication.regions.copying import coverage
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.core.mirror_agreement import Offer
 from replication.regions.core.mirror_membership import Reason
-from replication.regions.core.receipt_values import Statement
+from replication.regions.core.receipt_values import Statement, is_listed
 from replication.regions.mirrors import (
     core,
     mirror_rules,
@@ -65,6 +65,7 @@ class Report(TypedDict):
     """The buckets that a region made. Names that are left out are not sent to the other one.
 
     `fed` has the owners of the covered buckets that an ordinary rule already copies there.
+    `importing` has the waiting buckets for which an import there still has objects to copy.
     `inherited` has the third regions in which covered buckets were made.
     `returned` is in the report of an offer if the asking region has lost data, and else `resumed`
     if an ended mirror had buckets of that region.
@@ -78,6 +79,7 @@ class Report(TypedDict):
     inherited: list[str]
     left_out_count: int
     has_mirror: bool
+    importing: NotRequired[list[str]]
     returned: NotRequired[returning_regions.MadeThere]
     resumed: NotRequired[returning_regions.MadeThere]
 
@@ -115,6 +117,7 @@ class MirrorBuckets:
     covered: BucketGroup
     copied: BucketGroup
     waiting: BucketGroup
+    importing: BucketGroup
     name_taken: BucketGroup
     blocked: BucketGroup
     left_out: BucketGroup
@@ -257,10 +260,12 @@ def _classify_buckets(mirror: Mirror, *, for_offer: bool) -> tuple[MirrorBuckets
         copied, waiting = copied - doubtful, waiting | doubtful
     if mirror_notices.catch_up_problem(mirror.region):
         copied, waiting = set(), waiting | copied
+    importing = {*ours.get("importing", ()), *theirs.get("importing", ())}
     buckets = MirrorBuckets(
         covered=_bucket_group(copied | waiting | stuck),
         copied=_bucket_group(copied),
         waiting=_bucket_group(waiting),
+        importing=_bucket_group(importing & waiting),
         name_taken=_bucket_group(taken),
         blocked=_bucket_group(blocked.keys() - taken.keys()),
         left_out=replace(_bucket_group(left_out), count=len(left_out) + theirs["left_out_count"]),
@@ -422,6 +427,7 @@ def _own_report(mirror: Mirror, local: Sequence[Bucket]) -> tuple[Report, list[s
             if any(rule.is_enabled and not rule.is_mirror for rule in own_rules):
                 report["fed"][name] = bucket.owner
     report["waiting"] += [name for name in received if name in unsent or statement.lacks(name)]
+    report["importing"] = sorted(coverage.importing_mirrored_buckets(mirror.region))
     report["inherited"] = sorted(mirror.inherited)
     report["left_out_count"] = len(left_out)
     return report, left_out
@@ -445,6 +451,8 @@ def _report_from_copies(mirror: Mirror, local: Sequence[Bucket]) -> Report:
     report["waiting"] = sorted(
         region_statements.incomplete_copies(mirror.region) & {*report["copied"]}
     )
+    importing = receipts.last_statement(mirror.region).importing
+    report["importing"] = [name for name in report["waiting"] if is_listed(name, importing)]
     refusals = Refusal.objects.filter(region=mirror.region, cause=RefusalCause.NOT_ALLOWED)
     for name in filter(mirror.covers, refusals.values_list("bucket", flat=True)):
         report["name_taken"][name] = _name_conflict_message(name)

@@ -264,8 +264,7 @@ def _copy_obstacles(region: str, rules: Sequence[Rule], incomplete: Incomplete) 
         yield problem
     elif coverage.is_mirror_behind(region):
         yield f"{region} does not know the mirror."
-    if new := coverage.unsent_buckets(region) - {rule.bucket for rule, _ in incomplete}:
-        yield f"Buckets that the mirror has not copied yet: {_listed(sorted(new))}."
+    yield from _uncopied_mirrored_buckets(region, incomplete)
     statement = receipts.current_statement(region)
     if statement is None:
         yield f"{region} has not said yet which buckets it still has."
@@ -276,6 +275,17 @@ def _copy_obstacles(region: str, rules: Sequence[Rule], incomplete: Incomplete) 
         yield f"{region} cannot read some objects of {_listed(list(statement.unreadable))}."
     if statement.obstacle:
         yield statement.obstacle
+
+
+def _uncopied_mirrored_buckets(region: str, incomplete: Incomplete) -> Iterator[str]:
+    """Yield the reasons for those incomplete buckets of a mirror that no rule accounts for."""
+    if importing := coverage.importing_mirrored_buckets(region):
+        yield (
+            f"An import has not copied all objects of {_listed(sorted(importing))} yet, so "
+            f"{region} lacks them too."
+        )
+    if new := coverage.unsent_buckets(region) - importing - {rule.bucket for rule, _ in incomplete}:
+        yield f"Buckets that the mirror has not copied yet: {_listed(sorted(new))}."
 
 
 def _listed(names: Sequence[str]) -> str:

@@ -139,6 +139,7 @@ def _ask(question: _Question) -> Statement:
         identity=answer["identity"][:TEXT_CHARS_MAX],
         obstacle=answer["obstacle"][:TEXT_CHARS_MAX],
         unsent=bounded([bucket[:63] for bucket in answer["unsent"]]),
+        importing=bounded([bucket[:63] for bucket in answer.get("importing", ())]),
     )
 
 

@@ -17,6 +17,7 @@ from replication.core.filters import ReplicationFilter
 from replication.core.rules import Rule
 from replication.log import registers
 from replication.log.status import rule_index
+from replication.log.status.selectors import buckets_lacking_imported_objects
 from replication.models import (
     OPEN_STATES,
     BucketReplicationConfig,
@@ -34,6 +35,7 @@ from replication.regions.copying.coverage import (
     is_mirror_behind,
 )
 from replication.regions.core.drill_names import DRILL_PREFIX
+from replication.regions.core.receipt_values import is_listed
 from rs3gw.common import clock
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared, prepared_for_arguments
@@ -64,7 +66,7 @@ class _Copy(IntEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemoteCopies:
-    """The buckets without a complete copy, by name; each is in one list.
+    """The buckets without a complete copy, by name; each is in one list besides `importing`.
 
     Attributes:
         total: The number of all buckets.
@@ -72,6 +74,8 @@ class RemoteCopies:
         partial: Their rules leave out objects, by a filter or by age.
         lacking: The other region reports that it lacks them, or some of their objects.
         under_way: The other region has yet to get or to count their existing objects.
+        importing: Those of `under_way` for which an import, here or in a mirror's other region,
+            still has objects to copy.
         not_needed: They have no complete copy, and are marked "needs no copy".
     """
 
@@ -80,6 +84,7 @@ class RemoteCopies:
     partial: Sequence[str] = ()
     lacking: Sequence[str] = ()
     under_way: Sequence[str] = ()
+    importing: Sequence[str] = ()
     not_needed: Sequence[str] = ()
 
     @property
@@ -114,6 +119,9 @@ def summary(region: str = "", *, received: Collection[str] = ()) -> RemoteCopies
             copies[name] = max(copies[name], _Copy.PARTIAL if name in partial else _Copy.COMPLETE)
     for name in _awaiting_mirror_rule(region):
         copies[name] = copies[name] or _Copy.UNDER_WAY
+    importing = _importing_buckets(homes.keys(), paired)
+    for name in importing:
+        copies[name] = min(copies[name], _Copy.UNDER_WAY)
     marked = _buckets_needing_no_copy()
     names: dict[_Copy | None, list[str]] = defaultdict(list)
     for name in sorted(homes):
@@ -125,8 +133,18 @@ def summary(region: str = "", *, received: Collection[str] = ()) -> RemoteCopies
         partial=names[_Copy.PARTIAL],
         lacking=names[_Copy.LACKING],
         under_way=names[_Copy.UNDER_WAY],
+        importing=[name for name in names[_Copy.UNDER_WAY] if name in importing],
         not_needed=names[None],
     )
+
+
+def _importing_buckets(names: Collection[str], regions: Collection[str]) -> set[str]:
+    """Return the buckets that lack objects of an import, here or in one of these regions."""
+    found = set(buckets_lacking_imported_objects())
+    for statement in map(receipts.current_statement, regions):
+        if statement is not None and statement.importing:
+            found.update(name for name in names if is_listed(name, statement.importing))
+    return found
 
 
 def is_copied_in_part(bucket: Bucket, rules: Sequence[Rule]) -> bool:

@@ -2,7 +2,7 @@
 
 import hashlib
 from collections.abc import Mapping, Sequence
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 from uuid import UUID
 
 from django.conf import settings
@@ -46,14 +46,15 @@ class StatementAnswer(TypedDict):
     version: str
     obstacle: str
     unsent: list[str]
+    importing: NotRequired[list[str]]
     unknown: list[int]
     deleted: list[int]
     unreadable: list[tuple[int, list[str]]]
 
 
-#: Answers the region's `identity`, the mirror's buckets that are `unsent` to the caller, and which
-#: of up to 500 `buckets` are `unknown`, `deleted` or `unreadable` here. Those need no new question
-#: while `version` stays.
+#: Answers the region's `identity`, the mirror's buckets that are `unsent` to the caller, those of
+#: them that it is still `importing`, and which of up to 500 `buckets` are `unknown`, `deleted` or
+#: `unreadable` here. Those need no new question while `version` stays.
 STATEMENT = Endpoint(
     "POST",
     "/_cluster/copies/statement",
@@ -74,7 +75,7 @@ class NotJoined(RequestRefused):
 def handle_statement(caller: Caller, query: StatementQuery) -> StatementAnswer:
     if not member_progress.is_active_member():
         raise NotJoined
-    identity, buckets, unsent, obstacle = _own_state(caller.region)
+    identity, buckets, unsent, importing, obstacle = _own_state(caller.region)
     lost = unreadable_bodies.known_by_bucket()
     answer = StatementAnswer(
         identity=identity,
@@ -83,6 +84,7 @@ def handle_statement(caller: Caller, query: StatementQuery) -> StatementAnswer:
         ).hexdigest()[:16],
         obstacle=obstacle,
         unsent=list(unsent),
+        importing=list(importing),
         unknown=[],
         deleted=[],
         unreadable=[],
@@ -104,16 +106,28 @@ _buckets_by_state = cached_while_quiet(_read_buckets_by_state, marks=bucket_mark
 
 
 @cached_while_quiet
-def _own_state(region: str) -> tuple[str, object, tuple[str, ...], str]:
+def _own_state(region: str) -> tuple[str, object, tuple[str, ...], tuple[str, ...], str]:
     buckets = _buckets_by_state()
     unsent, obstacle = coverage.unsent_buckets(region), ""
+    importing = coverage.importing_mirrored_buckets(region)
     if any(rule.is_paused for rule in rule_index.rules_to_region(region).ranked):
         obstacle = f"{settings.RS3GW_REGION} has paused a rule to this region."
-    elif unsent:
+    elif unsent - importing:
         obstacle = f"{settings.RS3GW_REGION} has not copied all its buckets to this region yet."
+    elif importing:
+        obstacle = (
+            f"An import in {settings.RS3GW_REGION} has not copied all objects of {min(importing)} "
+            "yet, so this region lacks them too."
+        )
     mirror = mirror_terms.active_mirror_with(region)
     is_refilling = mirror is not None and lost_changes.is_refilling_here(mirror)
-    return region_identity.own(), (buckets, is_refilling), bounded(unsent), obstacle
+    return (
+        region_identity.own(),
+        (buckets, is_refilling),
+        bounded(unsent),
+        bounded(importing),
+        obstacle,
+    )
 
 
 def _add_buckets(

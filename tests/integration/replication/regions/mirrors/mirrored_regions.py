@@ -124,6 +124,15 @@ def findings(region):
     return str([overview["headline"], overview["findings"]])
 
 
+def page(region, path):
+    with region.entered():
+        client = Client()
+        client.force_login(get_user_model().objects.get(username=f"admin-{region.region}"))
+        response = client.get(f"/admin/{path}")
+    assert response.status_code == 200
+    return response.text
+
+
 def exchange_reports(*links):
     for region, other in links:
         with region.entered():

@@ -1,27 +1,17 @@
 """The admin's pages for a mirror with a taken bucket name, and for one where both regions write."""
 
 import pytest
-from django.contrib.auth import get_user_model
-from django.test import Client
 
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
     mirror,
+    page,
     restore,
     work,
 )
 
 BROWSE = "buckets/browse/?bucket=photos"
-
-
-def page(region, path):
-    with region.entered():
-        client = Client()
-        client.force_login(get_user_model().objects.get(username=f"admin-{region.region}"))
-        response = client.get(f"/admin/{path}")
-    assert response.status_code == 200
-    return response.text
 
 
 def mirror_with_taken_name(us, eu, account):
