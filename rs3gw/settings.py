@@ -577,6 +577,9 @@ RS3GW_MINIO_DRIVES = envlist("RS3GW_MINIO_DRIVES", pattern="/.*", allowed="absol
 #: Whether an import reads policies [as Silo does](minio-rights.md#silo), even if its files do not
 #: show that Silo has written them. `silo server` sets it.
 RS3GW_MINIO_IS_SILO = envbool("RS3GW_MINIO_IS_SILO", default=False)
+#: Set this if MinIO ran with `--no-compat`, which makes its entity tags random. An object that does
+#: not give its entity tag is then [served as unverified](takeover.md#what-verified-means).
+RS3GW_MINIO_RANDOM_ETAGS = envbool("RS3GW_MINIO_RANDOM_ETAGS", default=False)
 #: A disk of `RS3GW_BODY_DIRS` that does not answer for this long has failed. Allow for the time
 #: that it needs to wake up.
 RS3GW_DISK_TIMEOUT_SECONDS = envduration("RS3GW_DISK_TIMEOUT", 20, minimum=0.1, maximum=600)

@@ -48,7 +48,7 @@ from replication.log.receiving import applier, body_receivers
 from replication.log.sending import drain, event_transport, lane_routes
 from replication.log.status import link_reports, member_progress
 from replication.log.writes import bucket_consistency, bucket_writes, upload_sharing
-from replication.models import Comparison, CopyJob, CopyKind, JobKind
+from replication.models import Comparison, CopyJob, CopyKind, HealingJob, JobKind
 from replication.regions import applied_registers
 from replication.regions.agreed import (
     grant_rows,
@@ -608,9 +608,33 @@ def _define_jobs() -> None:
     node_jobs: dict[str, JobHandler] = {
         JobKind.SCRUB: JobHandler(work=scrub.run_scrub, is_due=scrub.is_due),
         JobKind.TIERS: JobHandler(work=transition_job.work),
+        JobKind.RECHECK: JobHandler(work=_recheck_takeover),
+        JobKind.REMOVAL: JobHandler(work=_remove_files_of_minio, is_due=_may_remove_files_of_minio),
         Comparison.kind: JobHandler(work=comparison_jobs.compare, ends_on_error=True),
     }
     kinds.update(region_jobs | node_jobs)
+
+
+# These three import at the first call, because few nodes have taken over MinIO's drives.
+
+
+def _recheck_takeover(turn: Turn[HealingJob]) -> None:
+    from replication.regions.importing.takeover import recheck
+
+    recheck.work(turn)
+
+
+def _remove_files_of_minio(turn: Turn[HealingJob]) -> None:
+    from replication.regions.importing.takeover import file_removal
+
+    file_removal.work(turn)
+
+
+def _may_remove_files_of_minio(_: HealingJob) -> bool:
+    """A worker without the right to delete leaves the job to the command that root runs."""
+    from replication.regions.importing.takeover import removal_plan
+
+    return removal_plan.may_delete()
 
 
 # These two import at the first call, because not every process serves S3.

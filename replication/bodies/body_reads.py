@@ -1,7 +1,7 @@
 """Reads an object's bytes: joins its parts and decrypts them. `sources` finds each body."""
 
 import logging
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import partial
 
 from django.conf import settings
@@ -15,7 +15,8 @@ from rs3gw.common import crowd
 from rs3gw.common.crypto import named_keys
 from rs3gw.storage import commit, rows
 from rs3gw.storage.core import encrypted_bodies
-from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.checksums import md5_of
+from rs3gw.storage.core.objects import WRONG_BYTES, Entry
 from rs3gw.storage.core.pieces import CODED_BYTES_MIN
 from rs3gw.storage.disks import blobs, body_locations
 from rs3gw.storage.disks.body_folders import BodyFile, Wait
@@ -23,11 +24,14 @@ from rs3gw.storage.errors import (
     BodyUndecryptable,
     DiskUnavailable,
     EncryptionKeyRequired,
+    WrongBytes,
 )
 
 logger = logging.getLogger(__name__)
 # So many bytes can be checked before the response begins.
 VERIFY_UPFRONT_BYTES_MAX = 64 * 2**20
+# Yields a range of a body, given its SHA-256 and size, the first byte and the number of bytes.
+_ReadRange = Callable[[str, int, int, int], Iterator[bytes]]
 
 
 def is_inline(size_bytes: int) -> bool:
@@ -67,6 +71,7 @@ def local_file(entry: Entry, start: int, length: int) -> BodyFile | None:
     Args:
         length: Number of bytes. All are checked now, so very long ranges return None.
     """
+    require_right_bytes(entry)
     is_one = entry.sha256 and not entry.parts and not entry.headers.encryption
     if not is_one or is_inline(entry.size_bytes) or length > VERIFY_UPFRONT_BYTES_MAX:
         return None
@@ -83,6 +88,7 @@ def modest_remote_body(entry: Entry, start: int, length: int) -> bytes | None:
 
     None means that `open_body` has to read it, which also knows what to do after a failure.
     """
+    require_right_bytes(entry)
     sha256, size_bytes = entry.sha256, entry.size_bytes
     is_one = sha256 and not entry.parts and not entry.headers.encryption
     # In a crowd, each slow client would keep a whole body in memory.
@@ -116,10 +122,46 @@ def open_body(
         BodySealed: The writer's own key is missing.
         BodyBroken: The encrypted bytes are damaged.
         SealError: This node cannot decrypt the object's key.
+        WrongBytes: The object is known to have other bytes than were written.
     """
+    require_right_bytes(entry)
     wanted = entry.size_bytes - start if length is None else length
-    chunks = _open_bodies(entry, start, wanted, _data_key(entry, key))
+    chunks = _open_bodies(entry, start, wanted, _data_key(entry, key), read_body_range)
     return prepend_chunk(next(chunks, b""), chunks)
+
+
+def require_right_bytes(entry: Entry) -> None:
+    if WRONG_BYTES in entry.headers.imported:
+        raise WrongBytes
+
+
+def stored_md5s(
+    entry: Entry,
+    *,
+    pace: Callable[[Iterator[bytes]], Iterator[bytes]] = iter,
+    arriving: Mapping[str, bytes] | None = None,
+) -> list[str]:
+    """Read an object, and return the MD5s that should give its entity tag. Raises as `open_body`.
+
+    These are the MD5 of each part if the entity tag has parts, and otherwise that of the whole.
+
+    Args:
+        pace: Passes the chunks on, and may raise to end the reading.
+        arriving: Bodies that are not stored yet, by their SHA-256.
+    """
+
+    def read(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
+        if arriving and sha256 in arriving:
+            return iter([arriving[sha256][start : start + length]])
+        return read_body_range(sha256, size_bytes, start, length)
+
+    has_parts = entry.parts and "-" in entry.etag
+    sizes = [part.size_bytes for part in entry.parts] if has_parts else [entry.size_bytes]
+    key, start, md5s = _data_key(entry, None), 0, []
+    for size_bytes in sizes:
+        md5s.append(md5_of(pace(_open_bodies(entry, start, size_bytes, key, read))))
+        start += size_bytes
+    return md5s
 
 
 def prepend_chunk(first: bytes, rest: Iterator[bytes]) -> Iterator[bytes]:
@@ -141,7 +183,9 @@ def _data_key(entry: Entry, key: bytes | None) -> bytes | None:
     return key
 
 
-def _open_bodies(entry: Entry, start: int, length: int, key: bytes | None) -> Iterator[bytes]:
+def _open_bodies(
+    entry: Entry, start: int, length: int, key: bytes | None, read: _ReadRange
+) -> Iterator[bytes]:
     for sha256, size_bytes in entry.contents():
         if length <= 0:
             return
@@ -150,14 +194,14 @@ def _open_bodies(entry: Entry, start: int, length: int, key: bytes | None) -> It
             continue
         piece = min(length, size_bytes - start)
         if key is None:
-            yield from read_body_range(sha256, size_bytes, start, piece)
+            yield from read(sha256, size_bytes, start, piece)
         else:
-            yield from _decrypt_range(sha256, size_bytes, start, piece, key)
+            yield from _decrypt_range(sha256, size_bytes, start, piece, key, read)
         start, length = 0, length - piece
 
 
 def _decrypt_range(
-    sha256: str, size_bytes: int, start: int, length: int, key: bytes
+    sha256: str, size_bytes: int, start: int, length: int, key: bytes, read: _ReadRange
 ) -> Iterator[bytes]:
     """Decrypt a range of a body, reading only the frames that it needs.
 
@@ -168,9 +212,9 @@ def _decrypt_range(
     span = encrypted_bodies.frame_span(start, length, size_bytes)
     try:
         salt = encrypted_bodies.salt_of(
-            b"".join(read_body_range(sha256, stored_bytes, 0, encrypted_bodies.HEAD_BYTES))
+            b"".join(read(sha256, stored_bytes, 0, encrypted_bodies.HEAD_BYTES))
         )
-        stored = read_body_range(sha256, stored_bytes, span.offset, span.length)
+        stored = read(sha256, stored_bytes, span.offset, span.length)
         yield from encrypted_bodies.decrypt_range(
             stored, key, salt, start=start, length=length, size_bytes=size_bytes
         )

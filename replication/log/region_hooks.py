@@ -26,6 +26,11 @@ class Gate(Protocol):
     def restore(self, events: Sequence[ReplicationEvent]) -> tuple[Events, list[ItemResult]]:
         """Write back the versions of undone deletes; return the other events, and the results."""
 
+    def prove_corrections(
+        self, events: Sequence[ReplicationEvent]
+    ) -> tuple[Events, list[ItemResult]]:
+        """Verify new bytes of protected versions; return the events that pass, and the results."""
+
     def hold_deletes(self, events: Sequence[ReplicationEvent]) -> tuple[Events, Events]:
         """Return the events to apply now, and the deletes that wait for a decision."""
 

@@ -72,8 +72,13 @@ from replication.models.regions import (
 from replication.models.rules import BucketReplicationConfig, RulePause
 from replication.models.s3_endpoints import ForeignPart, ForeignUpload, RegionTest, UnconfirmedKey
 from replication.models.storage_classes import StorageClass, UnusedCopy
+from replication.models.takeover import CheckStage, TakenBucket, TakenState, TakenVersion
 
 __all__ = [
+    "CheckStage",
+    "TakenBucket",
+    "TakenState",
+    "TakenVersion",
     "OPEN_STATES",
     "Addressing",
     "AbsentChanges",

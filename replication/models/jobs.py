@@ -146,6 +146,12 @@ class JobKind(models.TextChoices):
     REFILL = "refill", "Copy again what a failed disk had"
     UNLOAD = "unload", "Drain a disk"
     SPREAD = "spread", "Move objects to a new disk"
+    RECHECK = "recheck", "Check the objects from MinIO"
+    REMOVAL = "removal", "Remove MinIO's files"
+
+
+# The jobs that end a takeover of MinIO's drives. They count versions, not bodies.
+TAKEOVER_KINDS = (JobKind.RECHECK, JobKind.REMOVAL)
 
 
 # Fields ask for their choices by functions, so that a new kind needs no migration.
@@ -216,8 +222,9 @@ class HealingJob(Job):
     @property
     def is_advancing(self) -> bool:
         """Whether the job has got further lately. Only then does it have a rate and a time left."""
-        # A scrub does not use the queue, and each of its rounds reads something.
-        moment = self.worked_at if self.kind == JobKind.SCRUB else self.advanced_at
+        # These jobs do not use the queue, and each of their turns reads something.
+        has_turns = self.kind in (JobKind.SCRUB, *TAKEOVER_KINDS)
+        moment = self.worked_at if has_turns else self.advanced_at
         if self.state != JobState.RUNNING or moment is None:
             return False
         if self.disk and self.last_error:

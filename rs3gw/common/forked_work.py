@@ -7,6 +7,10 @@ from collections.abc import Callable, Sequence
 from multiprocessing.connection import Connection, Pipe
 from typing import TypeVar
 
+from rs3gw.common import clock
+
+EXIT_SECONDS_MAX = 1.0
+POLL_SECONDS = 0.001
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 
@@ -26,7 +30,14 @@ def map_in_forks(work: Callable[[Item], Result], items: Sequence[Item]) -> list[
         for _, pipe in children:
             pipe.close()
         for child, _ in reversed(children):
-            os.waitpid(child, 0)
+            _wait_briefly(child)
+
+
+def _wait_briefly(child: int) -> None:
+    """Wait for the end of a child, unless a thread that hangs on a drive keeps it alive."""
+    deadline = clock.monotonic() + EXIT_SECONDS_MAX
+    while not os.waitpid(child, os.WNOHANG)[0] and clock.monotonic() < deadline:
+        clock.sleep(POLL_SECONDS)
 
 
 def _start(work: Callable[[Item], Result], item: Item) -> tuple[int, Connection]:

@@ -8,6 +8,7 @@ from replication.log.writes import bucket_writes
 from replication.models import OPEN_STATES, CopyJob, CopyKind, JobState, StorageClass
 from replication.regions.importing import import_jobs
 from replication.regions.importing.core.import_plan import Deletes, Options, Phase
+from replication.regions.importing.drives import takeover_status
 from replication.regions.importing.import_runs import room_for_objects
 from rs3gw.common.crypto import named_keys
 from rs3gw.common.units import format_bytes
@@ -99,6 +100,8 @@ def _check_importable(
             raise Skipped(f"{problem} {rename}")
         if job is not None and (job.state != JobState.CANCELLED or spec.scanned_ms):
             raise Skipped("It was imported before, and deleted here.")
+    elif spec.scanned_ms and job is not None and takeover_status.bucket_of(job) is None:
+        raise Skipped("It was imported before, and deleted here. Another bucket has its name now.")
     elif bucket.owner != spec.name or (job is None and not selectors.is_bucket_empty(bucket)):
         raise Skipped(f"{bucket.owner} already has a bucket with this name here. {rename}")
 
@@ -146,15 +149,13 @@ def _start_import_job(spec: ImportRequest, name: str, earlier: CopyJob | None) -
     limit = spec.bytes_per_second
     options = Options(source=name, has_versions=True, is_exact=True, bytes_per_second=limit)
     if spec.scanned_ms:
-        before = Options.from_json(earlier.options) if earlier else options
-        is_done = earlier is not None and earlier.state == JobState.DONE
         options = replace(
             options,
             is_from_drives=True,
             # Somebody may have started MinIO after deleting some of its files.
             deletes=Deletes.KEEP.value,
             scanned_ms=spec.scanned_ms,
-            since_ms=before.scanned_ms if is_done else before.since_ms,
+            verifies_all=earlier is None or Options.from_json(earlier.options).verifies_all,
         )
     import_jobs.start(
         bucket=name, region=spec.region, options=options, author=spec.author, restart=True

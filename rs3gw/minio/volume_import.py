@@ -4,18 +4,25 @@ The first start refuses what it cannot take whole. A later one serves what is he
 may have written to it, and the overview says what is missing.
 """
 
-from collections.abc import Callable
+import sqlite3
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 
 import msgspec
 from django.conf import settings
 
-from replication.models import JobState
+from replication.models import CopyJob, JobState, TakenState
 from replication.regions.importing import import_jobs
 from replication.regions.importing.core.import_plan import Options, Phase
-from replication.regions.importing.drives import minio_catalog, takeover_status, traces
-from replication.regions.importing.drives.volume import VolumeUnusable
-from rs3gw.common.environment import minio_drives
+from replication.regions.importing.drives import (
+    minio_catalog,
+    scan,
+    taken_versions,
+    takeover_status,
+    traces,
+)
+from replication.regions.importing.drives.volume import VolumeUnusable, open_volume
+from replication.regions.importing.takeover import recheck
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.minio import volume_contents, volume_survey
 from rs3gw.minio.import_report import Report, Result
@@ -48,22 +55,71 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
     if is_open and settings.RS3GW_CLUSTER_ENABLED:
         raise Refused(volume_survey.NOT_ALONE)
     volume_contents.review_earlier_takeover(say)
-    if not now:
-        if not is_open:
-            minio_catalog.path().unlink(missing_ok=True)
-        return
+    unrecorded = recheck.adopt_unrecorded_imports()
+    if now:
+        _update_old_catalog(say, was_served=bool(jobs))
+        _import_what_is_new(say, protect, jobs, now)
+        _retry_unfinished({job.bucket for job in unrecorded})
+    elif not is_open:
+        minio_catalog.delete()
+    if now or settings.RS3GW_MINIO_RANDOM_ETAGS:
+        _retry_unsettled()
+    if recheck.start_if_needed():
+        say(
+            "The objects from MinIO are being checked. Keep MinIO's files until the admin says more"
+        )
+
+
+def _import_what_is_new(
+    say: Say, protect: Callable[[int], None], jobs: Sequence[CopyJob], now: traces.Traces
+) -> None:
     state = minio_catalog.state()
     was_served = bool(jobs and state and state.report) or any(job.worked_at for job in jobs)
+    has_minio_run = bool(state and traces.have_changed(state.traces, now))
     if state and _is_imported(state, now):
-        _retry_unfinished()
-    elif not was_served:
+        return
+    if not was_served:
         survey = look_first(say)
         if not selectors.list_buckets():
             protect(parity := volume_survey.parity_that_fits(survey))
             survey.notes.extend(volume_survey.parity_notes(survey, parity))
         _import(survey, say, is_first=True)
     elif not settings.RS3GW_CLUSTER_ENABLED:
-        _import_changes(say, has_minio_run=bool(state and traces.have_changed(state.traces, now)))
+        _import_changes(say, has_minio_run=has_minio_run)
+    elif not has_minio_run and not (
+        state and state.report and volume_survey.is_current(state, now)
+    ):
+        _list_again_in_cluster(say, state)
+
+
+def _update_old_catalog(say: Say, *, was_served: bool) -> None:
+    """Correct a catalog of 0.5.0, and keep the old one, which shows what that release has seen."""
+    state = minio_catalog.state()
+    if state is None or state.format == minio_catalog.FORMAT:
+        return
+    if not was_served:
+        minio_catalog.delete()
+        return
+    try:
+        minio_catalog.keep_as_earlier()
+        scan.update_old_catalog(open_volume(settings.RS3GW_MINIO_DRIVES), say)
+    except (OSError, sqlite3.Error, VolumeUnusable) as error:
+        say(f"MinIO's drives cannot be listed now: {error}")
+
+
+def _list_again_in_cluster(say: Say, before: minio_catalog.State | None) -> None:
+    """List the drives after one has returned or the catalog was lost, and let the check fetch.
+
+    An import cannot run in a cluster, because the other nodes cannot read the drives.
+    """
+    recheck.check_again()
+    try:
+        survey = volume_survey.look(say)
+    except Rs3gwError as error:
+        say(f"MinIO's drives cannot be listed now. {error.message}")
+        return
+    no_report = msgspec.json.encode(Report(is_dry_run=False)).decode()
+    _save_state(survey, (before and before.report) or no_report)
 
 
 def _import_changes(say: Say, *, has_minio_run: bool) -> None:
@@ -83,14 +139,27 @@ def _is_imported(state: minio_catalog.State, now: traces.Traces) -> bool:
     return bool(has_all) and volume_survey.is_current(state, now)
 
 
-def _retry_unfinished() -> None:
-    for job in takeover_status.jobs():
+def _retry_unfinished(unrecorded: Collection[str]) -> None:
+    """Start the imports again that have stopped, and the open ones of 0.5.0, from the first key."""
+    for job in () if settings.RS3GW_CLUSTER_ENABLED else takeover_status.jobs():
         has_stopped = job.state == JobState.CANCELLED or (job.is_open and job.phase == Phase.READY)
-        if has_stopped and selectors.find_bucket(job.bucket) and not settings.RS3GW_CLUSTER_ENABLED:
+        is_unchecked = takeover_status.is_copying(job) and job.bucket in unrecorded
+        if (has_stopped or is_unchecked) and takeover_status.bucket_of(job):
             options = replace(Options.from_json(job.options), is_finishing=False)
             import_jobs.start(
                 bucket=job.bucket, region="", options=options, author=AUTHOR, restart=True
             )
+
+
+def _retry_unsettled() -> None:
+    """Check the wrong and missing versions again: a drive, a key or a setting may be back."""
+    retrying = {job.bucket for job in takeover_status.jobs() if job.is_open}
+    wrong, missing = (
+        set(taken_versions.in_state(state).values_list("bucket", flat=True).distinct())
+        for state in (TakenState.WRONG, TakenState.MISSING)
+    )
+    if wrong or missing - retrying:
+        recheck.check_again((wrong | missing) - retrying)
 
 
 def _import(survey: Survey, say: Say, *, is_first: bool) -> None:
@@ -100,12 +169,14 @@ def _import(survey: Survey, say: Say, *, is_first: bool) -> None:
         skipped = (item for item in report.items if item.result == Result.SKIPPED)
         raise Refused(*(f"The {i.kind} {i.name}: {' '.join(i.notes)}" for i in skipped))
     volume_contents.log_notes(report, say)
-    kept = minio_catalog.buckets_with_remark(minio_catalog.OTHER_FILE)
-    state.report = msgspec.json.encode(report).decode()
-    state.unused_folders = [minio_drives.SYSTEM_FOLDER, *sorted(set(state.buckets) - kept)]
+    _save_state(survey, msgspec.json.encode(report).decode())
+    say("MinIO's buckets are here. Their objects are copied while clients use them; see the admin")
+
+
+def _save_state(survey: Survey, report: str) -> None:
+    state = replace(survey.state, buckets=sorted(survey.contents.buckets), report=report)
     state.total_keys, state.total_bytes = minio_catalog.totals()
     minio_catalog.save_state(state)
-    say("MinIO's buckets are here. Their objects are copied while clients use them; see the admin")
 
 
 def last_report() -> Report | None:

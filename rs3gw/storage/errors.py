@@ -209,6 +209,16 @@ class NodesUnreachable(StorageError):
     )
 
 
+class WrongBytes(StorageError):
+    """A version that was taken over from MinIO has other bytes than were written there."""
+
+    code = "InternalError"
+    default_message = (
+        "This object was taken over from MinIO with wrong bytes, so it is not served. Upload it "
+        "again. The page Move from MinIO in the admin lists all such objects."
+    )
+
+
 class BodyUndecryptable(StorageError):
     """An encrypted body cannot be decrypted."""
 

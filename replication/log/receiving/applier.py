@@ -256,7 +256,8 @@ def _validate_events(
     accepted = [event for event in accepted if (event.actor, event.seq) not in refused]
     if gate is not None:
         accepted, restored = gate.restore(accepted)
-        refused |= {(result.actor, result.seq): result for result in restored}
+        accepted, unproven = gate.prove_corrections(accepted)
+        refused |= {(result.actor, result.seq): result for result in (*restored, *unproven)}
         accepted, held_deletes = gate.hold_deletes(accepted)
         for held in held_deletes:
             # This delete waits for a decision here; the sender has delivered it.

@@ -11,7 +11,7 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
-from replication.bodies import coded_counts
+from replication.bodies import body_reads, coded_counts
 from replication.bodies.core import holdings
 from replication.bodies.placing import arriving_bodies
 from replication.bodies.placing.arriving_bodies import NewBody
@@ -126,6 +126,7 @@ def copy_object(
         NoSuchBucket: The bucket was deleted in the meantime.
         WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
     """
+    body_reads.require_right_bytes(source)
     if source.headers.tier:
         arriving_bodies.restore_absent(list(source.bodies()), is_accepted=False)
     # The copy is a local write, even if its source was imported.
@@ -225,7 +226,8 @@ def write_entries(bucket: Bucket, key: str, make: EntriesFactory, inline: bytes 
             stamp, position = rows.allocate_stamp(shard, clock.now_ms())
             entry.row_id, entry.bucket_id = None, current.id
             entry.origin_node, entry.origin_region = node, settings.RS3GW_REGION
-            stored = versions.write_entry(entry, stamp=stamp, inline=None if events else inline)
+            body = None if events else inline
+            stored = versions.write_entry(entry, stamp=stamp, inline=body, stays_kept=True)
             events.append(_append_to_log(stored, current, shard, position))
         return events
 

@@ -1,7 +1,8 @@
 """Passes another region's batch through the gate, and records the refusals."""
 
-from collections import Counter
+from collections import ChainMap, Counter
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 from uuid import UUID
@@ -25,6 +26,7 @@ from replication.regions.agreed import (
 from replication.regions.delete_guard import delete_counts
 from replication.regions.gate import (
     change_rights,
+    corrected_versions,
     deleted_buckets,
     destination_buckets,
     lock_and_history_checks,
@@ -52,6 +54,7 @@ from rs3gw.storage.models import Bucket
 
 # A batch from outside may have anything in the place of a record or a payload.
 _MALFORMED = (AttributeError, LookupError, TypeError, ValueError)
+_BEING_READ = "its stored bytes are being read, to see whether they are wrong"
 _NOT_KEPT = "what it deletes cannot be kept for an undo just now"
 
 
@@ -76,6 +79,8 @@ class Gate:
         self._kept: list[ReplicationEvent] = []
         self._keeper = Keeper(self._mirror)
         self._inline_bodies = batch.inline_bodies
+        self._arriving_bodies = ChainMap(dict(batch.inline_bodies), dict(batch.attached_bodies))
+        self._corrections: set[Dot] = set()
         self._deleted: dict[str, VectorClock] = {}
         self._deletions: list[ReplicationEvent] = []
         self._held_locks: dict[Dot, tuple[Bucket, ReplicationEvent]] = {}
@@ -117,6 +122,26 @@ class Gate:
         others = [event for event in events if RESTORES not in event.payload]
         return others, returning_versions.restore_events(self._mirror, kept, self._inline_bodies)
 
+    def prove_corrections(
+        self, events: Sequence[ReplicationEvent]
+    ) -> tuple[list[ReplicationEvent], list[ItemResult]]:
+        passing, waiting = list[ReplicationEvent](), list[ItemResult]()
+        for event in events:
+            is_proven: bool | None = False
+            # A malformed event is refused when it is applied.
+            with suppress(*_MALFORMED):
+                # The batch waits for one reading at most.
+                is_proven = corrected_versions.is_proven(
+                    event, self._arriving_bodies, may_wait=not waiting
+                )
+            if is_proven is None:
+                waiting.append(self._result(event, Refusal("retry", Cause.LOCKED, _BEING_READ)))
+                continue
+            passing.append(event)
+            if is_proven:
+                self._corrections.add((event.actor, event.seq))
+        return passing, waiting
+
     def hold_deletes(
         self, events: Sequence[ReplicationEvent]
     ) -> tuple[list[ReplicationEvent], list[ReplicationEvent]]:
@@ -129,7 +154,8 @@ class Gate:
         return self._keeper.mark_unkept(passing), held
 
     def protect(self, event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | ItemResult:
-        checked = lock_and_history_checks.check_change(event, bucket)
+        is_correction = (event.actor, event.seq) in self._corrections
+        checked = lock_and_history_checks.check_change(event, bucket, is_correction=is_correction)
         if isinstance(checked, Refusal) and checked.cause == Cause.LOCKED:
             self._kept.append(event)
             checked = self._hold_end_of_lock(event, bucket) or checked

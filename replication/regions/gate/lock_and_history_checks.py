@@ -18,7 +18,7 @@ from rs3gw.common import clock, database
 from rs3gw.storage import key_heads, past_versions, rows, version_attributes, versions
 from rs3gw.storage.core.attribute_merging import LEGAL_HOLD, RETENTION, Attribute, supersedes
 from rs3gw.storage.core.copy_wanted import is_removed
-from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.objects import WRONG_BYTES, Entry
 from rs3gw.storage.core.siblings import NULL_VERSION, Sibling, Stamp, join
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.version_attributes import VersionDot
@@ -56,14 +56,19 @@ def retained_until_ms(entry: Entry) -> int:
     return 0
 
 
-def check_change(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | Refusal:
+def check_change(
+    event: ReplicationEvent, bucket: Bucket, *, is_correction: bool = False
+) -> ReplicationEvent | Refusal:
     """Return a change of a key as it is applied here, or why it is not.
 
     Call this in the transaction that applies it: the event before it may have ended a lock.
+
+    Args:
+        is_correction: Whether `corrected_versions` has proven that it only mends wrong bytes.
     """
     if event.kind in entry_conversion.ATTRIBUTE_NAMES:
         return _check_attribute(event, bucket)
-    checked = check_replacement(event, bucket)
+    checked = check_replacement(event, bucket, is_correction=is_correction)
     if not isinstance(checked, Refusal) and "changes" in checked.payload:
         return _without_weaker_locks(checked, bucket)
     return checked
@@ -87,7 +92,9 @@ def can_be_approved(event: ReplicationEvent, bucket: Bucket) -> bool:
     )
 
 
-def check_replacement(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | Refusal:
+def check_replacement(
+    event: ReplicationEvent, bucket: Bucket, *, is_correction: bool = False
+) -> ReplicationEvent | Refusal:
     """Refuse a write or delete that would replace a protected version.
 
     The same version may arrive again, and then keeps its lock: a rule may confirm its copy, and a
@@ -103,8 +110,9 @@ def check_replacement(event: ReplicationEvent, bucket: Bucket) -> ReplicationEve
             continue
         written = old.as_written()
         is_same_write = (written.actor, written.seq) == (change.actor, change.seq)
-        has_same_bytes = event.kind == EventKind.PUT_OBJECT and _has_same_bytes(old, change)
-        if not has_same_bytes or (old.version_id == NULL_VERSION and not is_same_write):
+        is_same = event.kind == EventKind.PUT_OBJECT and has_same_content(old, change)
+        is_repetition = is_same and (old.version_id != NULL_VERSION or is_same_write)
+        if not is_repetition and not (is_correction and old.etag == change.etag):
             return _protection_refusal(old, change, protection)
         if protection == _HISTORY:
             continue
@@ -165,8 +173,17 @@ def _replaced_siblings(same: Sequence[Sibling], entry: Entry) -> Sequence[Siblin
     return result.dropped if change.is_removed else same
 
 
-def _has_same_bytes(old: Entry, new: Entry) -> bool:
-    return (old.sha256, old.parts) == (new.sha256, new.parts) and not old.is_delete_marker
+def has_same_content(old: Entry, new: Entry) -> bool:
+    """Return whether a version that is written again gives readers the same bytes as before.
+
+    Its entity tags must stay too, because a later correction of its bytes is judged by them.
+    """
+
+    def content(entry: Entry) -> tuple[object, ...]:
+        return entry.sha256, entry.parts, entry.etag, entry.headers.imported.get("etag")
+
+    is_withheld = WRONG_BYTES in new.headers.imported and WRONG_BYTES not in old.headers.imported
+    return content(old) == content(new) and not old.is_delete_marker and not is_withheld
 
 
 def _protection_refusal(old: Entry, change: Entry, protection: str) -> Refusal:

@@ -20,7 +20,7 @@ from replication.regions.importing.core.version_comparison import (
     is_missing,
     version_sort_key,
 )
-from replication.regions.importing.fetched_objects import Transfer, import_version
+from replication.regions.importing.fetched_objects import ExactCopy, Transfer, import_version
 from replication.regions.importing.import_source import Source
 from replication.repair import read_repair
 from rs3gw.common import clock
@@ -120,9 +120,8 @@ class KeyHistory:
         if listed.is_delete:
             self._write(partial(self._insert, listed, listed_entry(self.bucket, listed)))
         else:
-            import_version(
-                self.source, self.bucket, listed, self.transfer, partial(self._save, listed)
-            )
+            exact = ExactCopy(partial(self._save, listed))
+            import_version(self.source, self.bucket, listed, self.transfer, exact)
         self.fetched += (listed,)
 
     def _save(

@@ -120,7 +120,7 @@ def find_at_source(
     if held or version_id or key_heads.has_values(bucket.pk, key):
         # The key has arrived, or was deleted here.
         return held
-    with _source_connection(job, bucket) as source:
+    with _source_connection(job) as source:
         source_object = source.head(key)
         if source_object is None:
             return None
@@ -145,7 +145,7 @@ def _find_exact_version(
     if is_deleted_here and (version_id or not bucket.versioning):
         return None
     deletes = Deletes.KEEP if import_jobs.keeps_deleted(job) else Deletes.APPLY
-    with _source_connection(job, bucket) as source:
+    with _source_connection(job) as source:
         versions = source.versions_of(key)
         if is_stored:
             bucket_consistency.preflight(bucket)
@@ -193,7 +193,7 @@ def open_at_source(bucket: Bucket, entry: Entry, start: int, length: int) -> Ite
     job = open_import(bucket)
     if job is None:
         raise SourceUnavailable
-    with _source_connection(job, bucket) as source:
+    with _source_connection(job) as source:
         head = source.head(entry.key, entry.headers.imported.get("version", ""))
         if head is None or head.listed.mark != entry.headers.imported:
             raise SourceUnavailable
@@ -203,12 +203,12 @@ def open_at_source(bucket: Bucket, entry: Entry, start: int, length: int) -> Ite
 
 
 @contextmanager
-def _source_connection(job: CopyJob, bucket: Bucket) -> Iterator[Source]:
+def _source_connection(job: CopyJob) -> Iterator[Source]:
     """Open the source of an import; turn its errors into `SourceUnavailable`."""
     options = Options.from_json(job.options)
     try:
         if options.is_from_drives:
-            yield import_jobs.open_drives(bucket, options)
+            yield import_jobs.open_drives(options)
         else:
             with _server_connection(job) as source:
                 yield source

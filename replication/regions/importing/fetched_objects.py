@@ -1,30 +1,31 @@
 """Stores the objects that an import fetches, as if the bucket's owner had written them here."""
 
-import hashlib
 import math
 import threading
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from itertools import accumulate
 
+from replication.bodies import body_reads
 from replication.bodies.transfers.rate_limiter import RateLimiter
 from replication.log.errors import EventRefused
 from replication.log.writes import multipart_uploads, new_bodies, object_writes, part_writes
 from replication.regions.importing.core.import_plan import (
     ListedVersion,
     LocalKeyState,
+    PartDigest,
     SourceObject,
-    is_md5,
     part_count_of,
+    source_mark,
 )
-from replication.regions.importing.import_source import Source
+from replication.regions.importing.import_source import BytesMismatch, Source
 from replication.regions.s3_endpoints.parallel_transfers import ParallelTransfers
 from rs3gw.common.crypto.named_keys import stored_data_key
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.slots import Slot
 from rs3gw.storage import key_heads, multipart_parts, selectors
-from rs3gw.storage.core.checksums import multipart_etag
-from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders
+from rs3gw.storage.core.checksums import gives_etag
+from rs3gw.storage.core.objects import UNVERIFIED, Entry, ObjectHeaders
 from rs3gw.storage.errors import InvalidPart
 from rs3gw.storage.models import Bucket, MultipartUpload, UploadPart
 from rs3gw.storage.multipart_parts import upload_headers
@@ -59,12 +60,37 @@ def with_bucket_defaults(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeader
 Save = Callable[[SourceObject, Entry, bytes | None], None]
 
 
+@dataclass(frozen=True, slots=True)
+class ExactCopy:
+    """How a version is stored that keeps its id and date.
+
+    Attributes:
+        encryption: As in `ObjectHeaders`, for bytes that replace those of a stored version. With
+            None, the source and the bucket decide.
+    """
+
+    save: Save
+    encryption: Mapping[str, str] | None = None
+
+
 def headers_of(bucket: Bucket, source_object: SourceObject, *, is_exact: bool) -> ObjectHeaders:
     """Return the headers to store; SSE-KMS stays encrypted, and SSE-S3 in an exact import."""
     encryption = {"alg": "AES256"} if is_exact and source_object.is_encrypted else {}
     if source_object.key_name is not None:
         encryption = {"alg": "aws:kms", "key_name": source_object.key_name}
     return with_bucket_defaults(bucket, replace(source_object.headers, encryption=encryption))
+
+
+def _headers_for(
+    bucket: Bucket, source_object: SourceObject, exact: ExactCopy | None
+) -> ObjectHeaders:
+    if exact is not None and exact.encryption is not None:
+        return replace(source_object.headers, encryption=exact.encryption)
+    return headers_of(bucket, source_object, is_exact=exact is not None)
+
+
+def _marked_as_unverified(headers: ObjectHeaders) -> ObjectHeaders:
+    return replace(headers, imported={**headers.imported, UNVERIFIED: "true"})
 
 
 class Transfer(RateLimiter):
@@ -85,6 +111,10 @@ class Transfer(RateLimiter):
         """Yield chunks within the limit; raise `Halted` when the transfer is aborted."""
         return self.paced(chunks, self.halted.is_set)
 
+    def read_stored(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
+        """Like `read`, without the limit, for bytes that this region has already."""
+        return RateLimiter(lambda: 0).paced(chunks, self.halted.is_set)
+
 
 def local_key_state(entry: Entry | None) -> LocalKeyState | None:
     """Return the local state of a key for an import; None if it has no version."""
@@ -93,7 +123,7 @@ def local_key_state(entry: Entry | None) -> LocalKeyState | None:
     return LocalKeyState(
         tag=entry.etag,
         is_deleted=entry.is_tombstone or entry.is_delete_marker,
-        mark={name: text for name, text in entry.headers.imported.items() if name != MODIFIED_MS},
+        mark=source_mark(entry.headers.imported),
     )
 
 
@@ -102,14 +132,16 @@ def import_version(
     bucket: Bucket,
     listed: ListedVersion,
     transfer: Transfer,
-    save: Save | None = None,
+    exact: ExactCopy | None = None,
 ) -> int:
     """Fetch a version and store it, unless its key was written here; return its size.
 
+    A version whose bytes nothing at the source can verify is stored with the mark `UNVERIFIED`.
+
     Raises:
         PeerError: The source stopped answering.
-        EventRefused: The source refuses this object, or its bytes do not match its headers.
-        Overtaken: The key was changed here in the meantime.
+        EventRefused: The source refuses this object; `BytesMismatch` if its bytes are wrong.
+        KeyChangedLocally: The key was changed here in the meantime.
         Halted: The transfer was aborted; the parts that have arrived are kept.
         Rs3gwError: The object cannot be stored.
     """
@@ -121,22 +153,22 @@ def import_version(
         return 0
     transfer.take_room(listed.size_bytes)
     if part_sizes := source.part_sizes(listed):
-        return _import_in_parts(source, bucket, listed, part_sizes, transfer, save=save)
-    return _import_whole(source, bucket, listed, transfer, save)
+        return _import_in_parts(source, bucket, listed, part_sizes, transfer, exact=exact)
+    return _import_whole(source, bucket, listed, transfer, exact)
 
 
 def _import_whole(
-    source: Source, bucket: Bucket, listed: ListedVersion, transfer: Transfer, save: Save | None
+    source: Source,
+    bucket: Bucket,
+    listed: ListedVersion,
+    transfer: Transfer,
+    exact: ExactCopy | None,
 ) -> int:
-    """Fetch an object in one request.
-
-    If its bytes do not match the ETag, read them again: some servers have ETags that are no MD5,
-    and two reads that agree are as good.
-    """
+    """Fetch an object in one request."""
     key = listed.key
     source_object, chunks = source.open(key, listed.version_id)
     size_bytes, etag = source_object.listed.size_bytes, source_object.listed.tag
-    headers = headers_of(bucket, source_object, is_exact=bool(save))
+    headers = _headers_for(bucket, source_object, exact)
     body = new_bodies.receive(
         transfer.read(chunks),
         bucket,
@@ -146,17 +178,16 @@ def _import_whole(
     try:
         if body.size_bytes != size_bytes:
             raise EventRefused(f"{key}: {body.size_bytes} of {size_bytes} bytes arrived")
-        is_suspect = source_object.has_md5 and is_md5(etag) and body.md5_hex != etag
-        again = source.read_again(source_object.listed, 0, size_bytes)
-        if is_suspect and _md5_of(again) != body.md5_hex:
-            raise EventRefused(f"{key}: its bytes arrived damaged")
+        digests = [PartDigest(size_bytes, body.md5_hex)]
+        if not _is_verified(source, source_object, digests, transfer):
+            headers = _marked_as_unverified(headers)
         # Keep the ETag, so that clients find the object unchanged.
         body.md5_hex = etag or body.md5_hex
-        if save:
+        if exact:
             body.install()
             entry = Entry(bucket_id=bucket.pk, key=key, headers=headers, etag=body.md5_hex)
             entry.sha256, entry.size_bytes = body.sha256_hex, body.size_bytes
-            save(source_object, entry, body.inline)
+            exact.save(source_object, entry, body.inline)
         else:
             condition = _unchanged_condition(bucket, key)
             object_writes.put_object(
@@ -167,11 +198,12 @@ def _import_whole(
         body.discard()
 
 
-def _md5_of(chunks: Iterable[bytes]) -> str:
-    digest = hashlib.md5(usedforsecurity=False)
-    for chunk in chunks:
-        digest.update(chunk)
-    return digest.hexdigest()
+def _is_verified(
+    source: Source, found: SourceObject, digests: Sequence[PartDigest], transfer: Transfer
+) -> bool:
+    """Return whether bytes match what their source recorded; raise `BytesMismatch` if wrong."""
+    md5s = [part.md5 for part in digests]
+    return gives_etag(md5s, found.listed.tag) or source.verify(found, digests, transfer.read)
 
 
 def _unchanged_condition(bucket: Bucket, key: str) -> Callable[[Entry | None], None]:
@@ -193,7 +225,7 @@ def _import_in_parts(
     part_sizes: Sequence[int],
     transfer: Transfer,
     *,
-    save: Save | None,
+    exact: ExactCopy | None,
 ) -> int:
     """Fetch a large object in parts; after an interruption, fetch only the missing ones."""
     source_object = source.head(listed.key, listed.version_id)
@@ -203,7 +235,7 @@ def _import_in_parts(
         bucket=bucket,
         new=multipart_parts.NewUpload(
             key=listed.key,
-            headers=headers_of(bucket, source_object, is_exact=bool(save)),
+            headers=_headers_for(bucket, source_object, exact),
             owner=bucket.owner,
         ),
     )
@@ -220,9 +252,6 @@ def _import_in_parts(
     downloads = ParallelTransfers(source.window, transfer.bytes_per_second())
     downloads.run(fetch, missing, lambda number: lengths[number], are_parts=True)
     parts = list(UploadPart.objects.filter(upload=upload).order_by("number"))
-    if source_object.has_md5 and not _parts_are_intact(source, listed, parts, transfer):
-        multipart_uploads.abort_upload(upload=upload)
-        raise EventRefused(f"{listed.key}: its bytes arrived damaged")
     etags = [(part.number, part.etag) for part in parts]
     completion = multipart_uploads.Completion(
         parts=etags,
@@ -230,13 +259,17 @@ def _import_in_parts(
         condition=_unchanged_condition(bucket, listed.key),
     )
     try:
-        if save:
-            save(source_object, _entry_of(upload, etags), None)
+        entry = _entry_of(upload, etags)
+        if not _is_verified(source, source_object, _digests_of(entry, listed, transfer), transfer):
+            entry.headers = _marked_as_unverified(entry.headers)
+            upload.headers = entry.headers.to_json()
+        if exact:
+            exact.save(source_object, entry, None)
             multipart_uploads.end_saved_upload(upload)
         else:
             multipart_uploads.complete_upload(upload=upload, completion=completion)
-    except (KeyChangedLocally, InvalidPart):
-        # After the loss of a part, the next attempt must fetch it again.
+    except (KeyChangedLocally, InvalidPart, BytesMismatch):
+        # After a part was lost or is wrong, the next attempt must fetch the parts again.
         multipart_uploads.abort_upload(upload=upload)
         raise
     return listed.size_bytes
@@ -248,22 +281,15 @@ def _entry_of(upload: MultipartUpload, etags: Sequence[tuple[int, str]]) -> Entr
     return multipart_parts.multipart_entry(upload, chosen)
 
 
-def _parts_are_intact(
-    source: Source, listed: ListedVersion, parts: Sequence[UploadPart], transfer: Transfer
-) -> bool:
-    """Return whether the parts match the source's ETag.
+def _digests_of(entry: Entry, listed: ListedVersion, transfer: Transfer) -> list[PartDigest]:
+    """Return the digests of an object that was fetched in parts, in the form of its entity tag.
 
-    Some servers compute ETags differently: then a second read must agree.
+    If the source has no parts, its entity tag is the MD5 of the whole, so the parts are read back.
     """
-    has_same_parts = part_count_of(listed.tag) == len(parts)
-    if not has_same_parts or multipart_etag([part.etag for part in parts]) == listed.tag:
-        return True
-    start = 0
-    for part in parts:
-        if _md5_of(transfer.read(source.read_again(listed, start, part.size_bytes))) != part.etag:
-            return False
-        start += part.size_bytes
-    return True
+    if listed.tag and not part_count_of(listed.tag):
+        [md5] = body_reads.stored_md5s(replace(entry, etag=listed.tag), pace=transfer.read_stored)
+        return [PartDigest(entry.size_bytes, md5)]
+    return [PartDigest(part.size_bytes, part.etag) for part in entry.parts]
 
 
 def _find_open_upload(bucket: Bucket, listed: ListedVersion) -> MultipartUpload | None:

@@ -11,13 +11,16 @@ from replication.log.errors import (
 from replication.log.writes import bucket_writes
 from replication.models import (
     OPEN_STATES,
+    CheckStage,
     CopyJob,
     CopyKind,
     JobState,
     RegionKind,
     ReplicationRegion,
+    TakenBucket,
 )
 from replication.regions.importing.core.import_plan import (
+    MISMATCH,
     Deletes,
     Options,
     Phase,
@@ -59,6 +62,8 @@ def start(
         bucket_writes.put_bucket_setting(
             bucket=target, name="versioning", value="Enabled", author=author
         )
+    if options.verifies_all:
+        TakenBucket.objects.get_or_create(name=bucket, defaults={"stage": CheckStage.CHECKED})
     order = JobSpec(kind=CopyKind.IMPORT, region=region, bucket=bucket, options=options.to_json())
     return controls.start(order, f"import of {options.source}", author=author, restart=restart)
 
@@ -124,10 +129,16 @@ def operator_advice(job: CopyJob) -> str:
             "--deletes keep`. If clients have deleted them, use `--deletes apply`."
         )
     if job.options.get("is_from_drives"):
-        return (
+        advice = (
             f"All objects are here except {job.left:,}. If a drive or a key is missing, bring it "
             "back and restart the node. To go on without them, finish the import."
         )
+        if MISMATCH in job.causes:
+            advice += (
+                " If MinIO ran with --no-compat, its entity tags are random: restart the node with "
+                "RS3GW_MINIO_RANDOM_ETAGS=true."
+            )
+        return advice
     missing = f" except {job.left} that cannot be copied" if job.left else ""
     return (
         f"All objects are here{missing}. Switch all clients to this region, then finish the import."
@@ -143,8 +154,8 @@ def check_deletion(bucket: Bucket) -> None:
         )
 
 
-def open_drives(bucket: Bucket, options: Options) -> "DriveSource":
+def open_drives(options: Options) -> "DriveSource":
     # Few nodes need this code.
     from replication.regions.importing.drives.drive_source import DriveSource
 
-    return DriveSource(bucket, options)
+    return DriveSource(options.source)

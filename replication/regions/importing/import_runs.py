@@ -1,7 +1,7 @@
 """The turns of an import: each walks on in the source's listing, and fetches what is missing."""
 
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
 from django.conf import settings
@@ -21,10 +21,12 @@ from replication.log.writes import bucket_consistency
 from replication.models import (
     CopyJob,
     ReplicationRegion,
+    TakenState,
 )
 from replication.regions.delete_guard import delete_counts
 from replication.regions.importing import import_jobs
 from replication.regions.importing.core.import_plan import (
+    MISMATCH,
     Deletes,
     ListedVersion,
     Options,
@@ -34,6 +36,7 @@ from replication.regions.importing.core.import_plan import (
     key_problem,
     missing_versions,
     next_step,
+    source_mark,
 )
 from replication.regions.importing.core.version_comparison import (
     deleted_at_source,
@@ -48,7 +51,7 @@ from replication.regions.importing.fetched_objects import (
     import_version,
     local_key_state,
 )
-from replication.regions.importing.import_source import Source
+from replication.regions.importing.import_source import BytesMismatch, Source
 from replication.regions.s3_endpoints.core import SIDECAR_KEY
 from replication.regions.s3_endpoints.parallel_transfers import ParallelTransfers
 from replication.repair import read_repair
@@ -56,6 +59,7 @@ from replication.repair.placement import plan_room
 from replication.repair.protection import goal_progress, protection_goal
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import selectors
+from rs3gw.storage.core.objects import UNVERIFIED
 from rs3gw.storage.disks import disk_probes
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 
@@ -66,6 +70,10 @@ NOT_READ = "cannot be read there"
 NOT_STORED = "cannot be stored here"
 DELETED_AT_SOURCE = "deleted at the source"
 NOT_SEARCHED = "may hide keys that were not copied"
+WRONG_HERE = "have wrong bytes here"
+NOT_VERIFIED = "copied, but not verified"
+# The keys that are only unverified leave the rest of a job's sample to those that need an operator.
+UNVERIFIED_NAMED_MAX = 5
 CHANGED_ON_BOTH = "changed here, and later in MinIO"
 # In a job's tally: the copies that the source has deleted, whether they may follow, and how far the
 # wait for protection has come.
@@ -107,7 +115,7 @@ def run_import(turn: Turn[CopyJob]) -> None:
         _finish_when_protected(turn)
     elif region is None:
         turn.set_error("")
-        _DriveImportRun(turn, import_jobs.open_drives(bucket, options), bucket).run()
+        _DriveImportRun(turn, import_jobs.open_drives(options), bucket).run()
     else:
         _run_from_server(turn, region, bucket)
 
@@ -281,7 +289,8 @@ class _ImportRun:
 
     def _marks_of(self, key: str) -> list[dict[str, str]]:
         rows = ObjectVersion.objects.filter(bucket=self._bucket, key=key)
-        return [headers.get("imported", {}) for headers in rows.values_list("headers", flat=True)]
+        found = rows.values_list("headers", flat=True)
+        return [source_mark(headers.get("imported", {})) for headers in found]
 
     def _import_all(self, keys: Sequence[_KeyPlan]) -> bool:
         """Fetch the missing versions of these keys; return False if the job was halted."""
@@ -301,7 +310,23 @@ class _ImportRun:
                 self._note_difference(cause, key.newest.key)
             elif self._job.phase == Phase.LAST:
                 self._job.repaired += 1
+        self._account_for(keys)
         return True
+
+    def _account_for(self, keys: Sequence[_KeyPlan]) -> None:
+        """Count the keys with a copy that nothing at the source could verify."""
+        names = [key.newest.key for key in keys if not key_problem(key.newest.key)]
+        copies = ObjectVersion.objects.filter(bucket=self._bucket, key__in=names)
+        unverified = copies.filter(headers__imported__has_key=UNVERIFIED)
+        self._note_unverified(set(unverified.values_list("key", flat=True)))
+
+    def _note_unverified(self, keys: Collection[str]) -> None:
+        job = self._job
+        for key in sorted(keys):
+            sample = job.sample
+            job.note_difference(NOT_VERIFIED, self._bucket.name, key)
+            if job.causes[NOT_VERIFIED] > UNVERIFIED_NAMED_MAX:
+                job.sample = sample
 
     def _import_hidden(self, keys: Sequence[Sequence[ListedVersion]]) -> bool:
         """Fetch the keys that the source hides behind these; return False if the job was halted."""
@@ -332,6 +357,8 @@ class _ImportRun:
         except TransferInterrupted:
             return 0, TransferInterrupted.__name__
         except Rs3gwError as error:
+            if isinstance(error, BytesMismatch) and self._options.is_from_drives:
+                return 0, MISMATCH
             cause = _object_failure_cause(error)
             if cause is None:
                 raise
@@ -466,6 +493,27 @@ class _ExactImportRun(_ImportRun):
 class _DriveImportRun(_ExactImportRun):
     """One turn of an import from MinIO's drives. They do not change, so one pass is enough."""
 
+    def __init__(self, turn: Turn[CopyJob], source: Source, bucket: Bucket) -> None:
+        super().__init__(turn, source, bucket)
+        self._fetched: set[ListedVersion] = set()
+
+    def _sync(self, key: str, versions: Sequence[ListedVersion]) -> KeyHistory:
+        history = super()._sync(key, versions)
+        self._fetched.update(history.fetched)
+        return history
+
+    def _account_for(self, keys: Sequence[_KeyPlan]) -> None:
+        """Record each version, and check the copies that were here before this turn."""
+        # Few nodes need this code.
+        from replication.regions.importing.drives.key_checks import KeyChecks
+
+        checks = KeyChecks(self._options.source, self._bucket, self._transfer, self._downloads)
+        records = checks.check({key.newest.key: key.wanted for key in keys}, self._fetched)
+        self._fetched.clear()
+        self._note_unverified({one.key for one in records if one.state == TakenState.UNVERIFIED})
+        for key in sorted({one.key for one in records if one.state == TakenState.WRONG}):
+            self._note_difference(WRONG_HERE, key)
+
     @property
     def _is_last_pass(self) -> bool:
         return self._job.phase in (Phase.COPY, Phase.LAST)
@@ -473,7 +521,17 @@ class _DriveImportRun(_ExactImportRun):
     def _import_hidden(self, keys: Sequence[Sequence[ListedVersion]]) -> bool:
         return True
 
+    def _note_difference(self, cause: str, key: str) -> None:
+        from replication.regions.importing.drives import open_drives
+
+        # A drive that is missing or healing may be why the others lack a version.
+        if cause != DELETED_AT_SOURCE or open_drives.volume().is_whole:
+            super()._note_difference(cause, key)
+
     def _end_last_pass(self) -> bool:
+        from replication.regions.importing.drives import taken_versions
+
+        taken_versions.forget_unlisted(self._options.source)
         if self._job.left and not self._options.is_finishing:
             self._job.phase = Phase.READY.value
         else:

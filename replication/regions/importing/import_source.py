@@ -1,10 +1,18 @@
 """What an import reads: a bucket at an S3 server, or on the drives of a stopped MinIO."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Protocol
 
+from replication.log.errors import EventRefused
 from replication.regions.core.endpoint_window import EndpointWindow
-from replication.regions.importing.core.import_plan import ListedVersion, SourceObject
+from replication.regions.importing.core.import_plan import ListedVersion, PartDigest, SourceObject
+
+# Passes chunks on within the bandwidth limit of an import.
+Pace = Callable[[Iterable[bytes]], Iterator[bytes]]
+
+
+class BytesMismatch(EventRefused):
+    """The bytes of an object differ from what its source recorded when they were written."""
 
 
 class Source(Protocol):
@@ -40,8 +48,16 @@ class Source(Protocol):
     def read(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
         """Yield a range of an unchanged object, which the caller compares with its entity tag."""
 
-    def read_again(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
-        """Like `read`, for bytes that did not give their entity tag: if both agree, they count."""
+    def verify(self, found: SourceObject, parts: Sequence[PartDigest], pace: Pace) -> bool:
+        """Decide about fetched bytes that did not give their entity tag.
+
+        Returns:
+            True if something else that the source recorded verifies the bytes. False if they may
+            be stored, but nothing verifies them.
+
+        Raises:
+            BytesMismatch: The bytes are wrong, and must not be stored.
+        """
 
     def read_for_client(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
         """Like `read`, for bytes that are passed on without a check."""

@@ -1,6 +1,6 @@
 """Reads a bucket at another S3 server, and validates the server's responses."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC
 from typing import Any
@@ -20,6 +20,7 @@ from replication.regions.importing.core.import_plan import (
     TAGS_MAX,
     BadListing,
     ListedVersion,
+    PartDigest,
     SourceObject,
     check_page,
     clean_metadata,
@@ -28,6 +29,7 @@ from replication.regions.importing.core.import_plan import (
     normalize_etag,
     part_count_of,
 )
+from replication.regions.importing.import_source import BytesMismatch, Pace
 from replication.regions.s3_endpoints import endpoint_connection
 from replication.regions.s3_endpoints.core import CONTENT_NAME, IDENTITY_NAME
 from replication.regions.s3_endpoints.endpoint_connection import Connection
@@ -35,6 +37,7 @@ from replication.regions.s3_endpoints.errors import is_bucket_missing, translate
 from replication.regions.s3_endpoints.parallel_transfers import window_of
 from rs3gw.common import clock, crowd
 from rs3gw.common.s3_client.error_responses import is_absent
+from rs3gw.storage.core.checksums import md5_of
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, NULL_VERSION, ObjectHeaders
 
 # Most keys have few versions.
@@ -200,7 +203,21 @@ class S3Source:
         yield from self._read(answer["Body"], length)
 
     # The server verifies what it sends.
-    read_again = read_for_client = read
+    read_for_client = read
+
+    def verify(self, found: SourceObject, parts: Sequence[PartDigest], pace: Pace) -> bool:
+        """Refuse bytes that were damaged on their way; nothing else can verify them.
+
+        Some servers have entity tags that only look like an MD5. A second read tells those from a
+        damaged transfer, but it does not show that the server has the bytes that were written.
+        """
+        if found.can_compare_etag(len(parts)):
+            start = 0
+            for part in parts:
+                if md5_of(pace(self.read(found.listed, start, part.size_bytes))) != part.md5:
+                    raise BytesMismatch(f"{found.listed.key}: its bytes arrived damaged")
+                start += part.size_bytes
+        return False
 
     def _read(self, body: Any, size_bytes: int) -> Iterator[bytes]:
         address, waited_seconds, left = self._connection.address, 0.0, size_bytes

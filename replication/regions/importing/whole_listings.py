@@ -72,7 +72,7 @@ def list_versions(  # noqa: PLR0913  (the parameters of a listing)
 
 def _source_of(bucket: Bucket) -> "DriveSource | None":
     job = fetch_on_read.open_import(bucket)
-    return import_jobs.open_drives(bucket, Options.from_json(job.options)) if job else None
+    return import_jobs.open_drives(Options.from_json(job.options)) if job else None
 
 
 @dataclass(frozen=True, slots=True)

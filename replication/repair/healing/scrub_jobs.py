@@ -1,4 +1,4 @@
-"""Starts and runs scrubs, and runs the job of storage classes."""
+"""Starts and runs scrubs, and runs the other jobs of this node that work in turns."""
 
 import math
 from concurrent.futures import Future, wait
@@ -10,6 +10,7 @@ from django.conf import settings
 from replication.jobs.controls import start_local
 from replication.jobs.turns import run_jobs
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
+from replication.models.jobs import TAKEOVER_KINDS
 from replication.repair.healing import disk_workers, file_scrub, scrub, scrub_budget
 from replication.repair.healing.scrub_budget import REGULAR_SCRUB
 from rs3gw.common import check_hours, clock
@@ -20,6 +21,7 @@ from rs3gw.storage.disks import body_locations
 
 REGULAR_TRANSITIONS = "lifecycle rules"
 QUICK_SECONDS = 5.0
+_KINDS_WITH_TURNS = (JobKind.SCRUB, JobKind.TIERS, *TAKEOVER_KINDS)
 _last_scrub = prepared(HealingJob.objects.filter(kind=JobKind.SCRUB).order_by("-id")[:1])
 
 
@@ -33,7 +35,7 @@ def start_scrub(reason: str, *, author: str = "") -> HealingJob:
 
 
 def scrub_round() -> None:
-    """Start a scrub if one is due, and work on it and on the job of storage classes."""
+    """Start a scrub if one is due, and work on it and on the other jobs that have turns."""
     if check_hours.is_now() and _seconds_until_scrub() <= 0 and body_locations.is_whole():
         start_scrub(REGULAR_SCRUB)
     # The files of a small node are read in a moment, and the rest can follow in this round.
@@ -54,7 +56,7 @@ def next_scrub() -> NextRun:
     """Return when `scrub_round` next has work."""
     if 0 in map(_seconds_until_budget, _scrub_jobs_to_run().exclude(state=JobState.PAUSED)):
         return AGAIN
-    jobs = _open_jobs(JobKind.SCRUB, JobKind.TIERS).exclude(state=JobState.PAUSED)
+    jobs = _open_jobs(*_KINDS_WITH_TURNS).exclude(state=JobState.PAUSED)
     seconds = min(map(_seconds_until_budget, jobs)) if jobs else _seconds_until_scrub()
     return IDLE if seconds == math.inf else next_run.for_check(seconds)
 
@@ -66,7 +68,7 @@ def _seconds_until_budget(job: HealingJob) -> float:
 
 def _scrub_jobs_to_run() -> Any:
     """Return the open jobs; outside the check hours, only those that an operator has started."""
-    jobs = _open_jobs(JobKind.SCRUB, JobKind.TIERS)
+    jobs = _open_jobs(*_KINDS_WITH_TURNS)
     regular = (REGULAR_SCRUB, REGULAR_TRANSITIONS)
     return jobs if check_hours.is_now() else jobs.exclude(reason__in=regular)
 

@@ -155,7 +155,6 @@ def add_object_headers(response: HeaderTarget, entry: Entry) -> None:
     response["Accept-Ranges"] = "bytes"
     optional = {
         "Cache-Control": headers.cache_control,
-        "Content-Disposition": headers.content_disposition,
         "Content-Encoding": headers.content_encoding,
         "Content-Language": headers.content_language,
         "Expires": headers.expires,
@@ -164,6 +163,10 @@ def add_object_headers(response: HeaderTarget, entry: Entry) -> None:
     for name, value in optional.items():
         if value:
             response[name] = _encode_header_value(value)
+    if headers.content_disposition:
+        # Browsers read a file name in UTF-8, but not a value that is encoded as a whole.
+        text = headers.content_disposition.replace("\r", " ").replace("\n", " ")
+        response["Content-Disposition"] = text.encode(errors="replace").decode("latin-1")
     if (shown := headers.tier or headers.storage_class) != "STANDARD":
         if restored := restore_header(shown):
             response["x-amz-restore"] = restored

@@ -117,6 +117,18 @@ def multipart_etag(part_md5s_hex: Sequence[str]) -> str:
     return f"{digest}-{len(part_md5s_hex)}"
 
 
+def md5_of(chunks: Iterable[bytes]) -> str:
+    digest = hashlib.md5(usedforsecurity=False)
+    for chunk in chunks:
+        digest.update(chunk)
+    return digest.hexdigest()
+
+
+def gives_etag(md5s_hex: Sequence[str], etag: str) -> bool:
+    """Return whether the MD5 of an object, or those of its parts, give an entity tag."""
+    return etag == multipart_etag(md5s_hex) if "-" in etag else [etag] == list(md5s_hex)
+
+
 def is_hash(name: object) -> bool:
     """Return whether this can be the name of a body: a SHA-256 in hexadecimal digits."""
     return isinstance(name, str) and len(name) == 64 and not name.strip("0123456789abcdef")

@@ -15,6 +15,10 @@ from rs3gw.storage.core.siblings import Stamp
 
 DEFAULT_CONTENT_TYPE = "binary/octet-stream"
 MODIFIED_MS = "modified_ms"
+# In `headers.imported`: the source of an import had recorded nothing that could verify the bytes.
+UNVERIFIED = "unverified"
+# In `headers.imported`: the bytes do not give the version's entity tag, so they are not served.
+WRONG_BYTES = "wrong_bytes"
 CONCURRENT_WRITES_MAX = 1000
 AUTHOR_CHARS_MAX = 150
 TEXT_FIELDS = (
@@ -50,6 +54,7 @@ class ObjectHeaders:
             object there was.
         imported: Of a version that an import brought: `etag` and `version` at its source.
             `MODIFIED_MS` is the date that clients see instead of the time of the write.
+            `UNVERIFIED` and `WRONG_BYTES` say what is known of its bytes.
         original: Of a stand-in: `actor`, `seq`, `region` and `node` of the write it stands for.
         kept: Of a version that another region has deleted: its `KeptMark`.
     """

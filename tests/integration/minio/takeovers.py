@@ -8,8 +8,12 @@ from pathlib import Path
 
 import pytest
 
+from replication.jobs import turns
+from replication.models import JobKind
 from replication.regions.importing import fetch_on_read
 from replication.regions.importing.drives import minio_catalog, takeover_status, traces
+from replication.regions.importing.takeover import file_removal
+from replication.repair.healing import healing_jobs
 from rs3gw.common import process_state
 from rs3gw.minio import volume_import
 from rs3gw.storage.models import ObjectState, ObjectVersion
@@ -32,6 +36,15 @@ def filled(drives, *, is_oldest=False):
         seen = minio_volumes.fill(minio)
         minio.shut_down()
         yield Filled(minio, seen)
+
+
+def _run_to_end(job):
+    """Give a job turns until it has ended, or says what it waits for."""
+    for _ in range(100):
+        turns.run_time_slice(job)
+        if not job.is_open or job.last_error:
+            break
+    return job
 
 
 class Takeover:
@@ -60,7 +73,17 @@ class Takeover:
     def copy(self):
         jobs = {job.bucket: run_import(job) for job in takeover_status.jobs()}
         fetch_on_read.forget()
+        healing_jobs.count_round()
         return jobs
+
+    def check(self):
+        """Run the check that a start has begun, and return its job."""
+        job = _run_to_end(takeover_status.open_job(JobKind.RECHECK))
+        healing_jobs.count_round()
+        return job
+
+    def remove_files(self):
+        return _run_to_end(file_removal.start(author="admin"))
 
     def forget_deletes(self):
         ObjectVersion.objects.filter(state=ObjectState.TOMBSTONE).delete()
@@ -83,5 +106,5 @@ class Takeover:
 
 @pytest.fixture
 def takeover(node, settings, monkeypatch, tmp_path):
-    minio_catalog.path().unlink(missing_ok=True)
+    minio_catalog.delete()
     return Takeover(settings, monkeypatch, tmp_path / "drives")

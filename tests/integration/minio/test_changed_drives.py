@@ -3,7 +3,6 @@
 import shutil
 
 import pytest
-from botocore.exceptions import ClientError
 
 from replication.regions.importing.drives import takeover_status, traces
 from replication.regions.importing.drives.takeover_status import Stage
@@ -83,26 +82,9 @@ def test_outdated_drive_brings_nothing_back(takeover, tmp_path):
     assert everything(takeover.s3, ["files"]) == seen
     assert [one["Name"] for one in takeover.s3.list_buckets()["Buckets"]] == ["files"]
     assert all(name in "".join(takeover.log) for name in ("files/deleted", "files/notes.txt"))
-    assert "/files" not in takeover_status.current().command
-
-
-def test_object_with_a_foreign_entity_tag_is_verified_by_its_shards(takeover):
-    def add(request, **_):
-        request.headers["x-minio-source-etag"] = "f" * 32
-
-    with MinioServer() as minio:
-        minio.s3.create_bucket(Bucket="files")
-        minio.s3.meta.events.register("before-sign.s3.PutObject", add)
-        for key in ("damaged", "intact"):
-            put(minio.s3, key, content(200_021))
-        minio.shut_down()
-        takeover.use(minio).damage(0, "files/damaged/*/part.1")
-    takeover.start()
-    assert takeover.read("files", "intact") == content(200_021)
-    with pytest.raises(ClientError, match="ServiceUnavailable"):
-        takeover.read("files", "damaged")
-    assert [one["key"] for one in takeover.copy()["files"].sample] == ["damaged"]
-    assert takeover.s3.head_object(Bucket="files", Key="intact")["ETag"] == f'"{"f" * 32}"'
+    takeover.remove_files()
+    left = {str(file.relative_to(one)) for one in takeover.drives for file in one.glob("files/*")}
+    assert left == {"files/deleted", "files/notes.txt"}
 
 
 def test_what_cannot_be_read_is_refused_by_name_until_it_is_gone(takeover):

@@ -189,14 +189,14 @@ def test_object_that_is_damaged_beyond_repair_is_named_and_never_served(takeover
 
     assert (job.state, {one["key"] for one in job.sample}) == ("running", {"large", "a0", "a/b"})
     status = takeover_status.current()
-    assert (status.stage, status.command) == (Stage.INCOMPLETE, "")
+    assert (status.stage, status.may_remove) == (Stage.INCOMPLETE, False)
     takeover.damage(0, "plain/large/*/part.1", at=100)
     takeover.start()
     assert takeover.copy()["plain"].left == 2
     import_jobs.finish(import_jobs.find("plain"), author="")
     assert takeover.copy()["plain"].state == "done"
     assert takeover.read("plain", "large") == content(2 * MIB + 5)
-    assert "rm -rf" in takeover_status.current().command
+    assert takeover_status.current().may_remove
 
 
 def test_scan_goes_on_after_a_kill(takeover, volume, monkeypatch):
@@ -272,7 +272,7 @@ def bodies_in(data, path, drive, master):
             opened = stored_objects.open_object(
                 bucket, xl_meta.key_of(folder), held.version, master
             )
-            reader = VersionReader(opened, Found(held, [str(path.parent)], [data]))
+            reader = VersionReader(opened, Found(held, (str(drive),), [str(path.parent)], [data]))
             yield b"".join(reader.read(0, opened.describe().listed.size_bytes, is_strict=True))
 
 

@@ -10,9 +10,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from email.header import decode_header, make_header
 from enum import StrEnum
-from typing import Any
+from typing import Any, NamedTuple
 
-from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.core.objects import MODIFIED_MS, UNVERIFIED, ObjectHeaders
 
 LISTED_MAX = 1000
 KEY_BYTES_MAX = 1024
@@ -25,6 +25,8 @@ PARTS_MAX = 10_000
 WHOLE_BYTES_MAX = 64 * 2**20
 # So many copies may follow their source's deletes, however small the bucket is.
 DELETES_ALWAYS_ALLOWED = 5
+# In a job's causes: MinIO's drives give other bytes than were written.
+MISMATCH = "do not match their entity tags there"
 VERSION_ID = re.compile(r"[A-Za-z0-9._-]{1,64}")
 _TAG = re.compile(r"[0-9a-f]{32}(?:-([1-9]\d{0,4}))?")
 _HEADER_NAME = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]{1,256}")
@@ -73,7 +75,8 @@ class Options:
         deletes: One of `Deletes`.
         is_from_drives: Whether the source is a bucket on the drives of a stopped MinIO.
         scanned_ms: When these drives were listed.
-        since_ms: An earlier import has brought their versions up to this date.
+        verifies_all: Whether every copy from these drives was compared with what MinIO recorded.
+            The imports of 0.5.0 lack it.
     """
 
     source: str
@@ -85,7 +88,7 @@ class Options:
     deletes: str = Deletes.GUARDED.value
     is_from_drives: bool = False
     scanned_ms: int = 0
-    since_ms: int = 0
+    verifies_all: bool = False
 
     def to_json(self) -> dict[str, object]:
         return asdict(self)
@@ -196,9 +199,9 @@ def normalize_etag(text: object) -> str:
     return tag if _TAG.fullmatch(tag) else ""
 
 
-def is_md5(tag: str) -> bool:
-    """Return whether an entity tag may be the MD5 of the bytes."""
-    return len(tag) == 32
+def source_mark(imported: Mapping[str, str]) -> dict[str, str]:
+    """Return the `ListedVersion.mark` that a copy was stored with, given its `headers.imported`."""
+    return {name: text for name, text in imported.items() if name not in (MODIFIED_MS, UNVERIFIED)}
 
 
 def part_count_of(tag: str) -> int:
@@ -268,3 +271,15 @@ class SourceObject:
     key_name: str | None = None
     lock: Mapping[str, str] = field(default_factory=dict)
     part_sizes: Sequence[int] = ()
+
+    def can_compare_etag(self, part_count: int) -> bool:
+        """Return whether the MD5s of so many parts could give the object's entity tag."""
+        tag = self.listed.tag
+        return self.has_md5 and bool(tag) and (part_count_of(tag) or 1) == part_count
+
+
+class PartDigest(NamedTuple):
+    """The size and MD5 of one part of an object, or of the whole of an object without parts."""
+
+    size_bytes: int
+    md5: str

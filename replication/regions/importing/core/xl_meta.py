@@ -1,5 +1,6 @@
 """Parses `xl.meta`, the file in which one drive has the versions of one key."""
 
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Annotated, NamedTuple
 
@@ -21,7 +22,9 @@ _CHECKSUM_BYTES = 5
 _FORMAT_NUMBER_MAX = 3
 # MessagePack: how many bytes follow these first bytes of a number.
 _NUMBER_WIDTHS = {0xCC: 1, 0xCD: 2, 0xCE: 4, 0xCF: 8, 0xD0: 1, 0xD1: 2, 0xD2: 4, 0xD3: 8}
-_ARRAY_32 = b"\xdd"
+# MessagePack: how many bytes of length follow these first bytes of a map or a string.
+_LENGTH_WIDTHS = {0xDE: 2, 0xDF: 4, 0xD9: 1, 0xDA: 2, 0xDB: 4}
+_ARRAY_32, _NIL = b"\xdd", b"\xc0"
 
 _Id = Annotated[bytes, Meta(min_length=16, max_length=16)]
 _Size = Annotated[int, Meta(ge=0, le=2**50)]
@@ -53,7 +56,21 @@ class StoredObject(Struct, frozen=True):
     part_numbers: list[Annotated[int, Meta(ge=0, le=2**31)]] | None = field(name="PartNums")
     part_sizes: list[_Size] | None = field(name="PartSizes")
     internal: dict[str, bytes] | None = field(name="MetaSys", default=None)
-    headers: dict[str, str] | None = field(name="MetaUsr", default=None)
+    raw_headers: msgspec.Raw = field(name="MetaUsr", default=msgspec.Raw(_NIL))
+
+    def headers(self) -> dict[str, str]:
+        """Return the version's HTTP headers and its entity tag, or raise `BadFormat`.
+
+        MinIO stores the bytes that a client sent. Text that is not UTF-8 is read as Latin-1, as it
+        is when a client sends it to this node.
+        """
+        with suppress(msgspec.DecodeError, UnicodeDecodeError):
+            return _decode_texts(self.raw_headers) or {}
+        try:
+            texts = list(map(_as_text, _items_of_map(bytes(self.raw_headers))))
+            return dict(zip(texts[::2], texts[1::2], strict=True))
+        except msgspec.DecodeError as error:
+            raise BadFormat(str(error)) from None
 
     @property
     def parts(self) -> list[tuple[int, int]]:
@@ -108,6 +125,24 @@ _decode_byte_strings = msgspec.msgpack.Decoder(list[bytes]).decode
 _decode_header = msgspec.msgpack.Decoder(_Header).decode
 _decode_details = msgspec.msgpack.Decoder(_Details).decode
 _decode_inline = msgspec.msgpack.Decoder(dict[str, bytes]).decode
+_decode_texts = msgspec.msgpack.Decoder(dict[str, str] | None).decode
+_decode_undecoded = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
+
+
+def _items_of_map(packed: bytes) -> list[msgspec.Raw]:
+    """Return the keys and values of a MessagePack map in turn, without decoding them."""
+    width = _LENGTH_WIDTHS.get(packed[0], 0)
+    pairs = int.from_bytes(packed[1 : 1 + width]) if width else packed[0] & 0x0F
+    return _decode_undecoded(_ARRAY_32 + (2 * pairs).to_bytes(4) + packed[1 + width :])
+
+
+def _as_text(string: msgspec.Raw) -> str:
+    packed = bytes(string)
+    data = packed[1 + _LENGTH_WIDTHS.get(packed[0], 0) :]
+    try:
+        return data.decode()
+    except UnicodeDecodeError:
+        return data.decode("latin-1")
 
 
 def key_of(folder: str) -> str:

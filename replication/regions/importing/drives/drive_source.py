@@ -4,53 +4,43 @@ import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 
-from django.conf import settings
-
 from replication.log.errors import EventRefused
+from replication.models import TakenState
 from replication.regions.importing.core.import_plan import (
     LISTED_MAX,
     WHOLE_BYTES_MAX,
     ListedVersion,
-    Options,
+    PartDigest,
     SourceObject,
 )
-from replication.regions.importing.drives import minio_catalog
+from replication.regions.importing.drives import minio_catalog, open_drives, taken_versions
+from replication.regions.importing.drives.absent_versions import AbsentVersions
 from replication.regions.importing.drives.core import stored_objects
+from replication.regions.importing.drives.core.earlier_imports import Absence
 from replication.regions.importing.drives.core.stored_objects import Unreadable
+from replication.regions.importing.drives.core.verification import Mismatch, Verdict
 from replication.regions.importing.drives.version_reads import VersionReader
-from replication.regions.importing.drives.volume import Found, Volume, open_volume
+from replication.regions.importing.drives.volume import Found
+from replication.regions.importing.import_source import BytesMismatch, Pace
 from replication.regions.s3_endpoints.parallel_transfers import window_of
 from rs3gw.common import process_state
-from rs3gw.common.cache import Expiring
-from rs3gw.common.environment import minio_drives
-from rs3gw.storage.core.disk_states import DiskState
-from rs3gw.storage.disks import disk_list
-from rs3gw.storage.models import Bucket, ObjectVersion
+from rs3gw.storage import selectors
+from rs3gw.storage.models import ObjectVersion
 
-# MD5 is about so many times faster than the checksums of shards.
-MD5_SPEEDUP = 100
-# A client waits for no longer check of a whole object.
-CHECKED_BYTES_MAX = 2 * 2**30
-INTACT_KEPT_MAX = 10_000
-VOLUME_SECONDS = 5.0
-# The versions that this process has compared with their entity tags.
-_intact: set[tuple[str, ListedVersion]] = process_state.resettable(set())
-
-
-def answering_drives() -> list[str]:
-    hanging = {disk.path for disk in disk_list.all_disks() if disk.state == DiskState.HANGING}
-    drives = settings.RS3GW_MINIO_DRIVES
-    return [drive for drive in drives if f"{drive}/{minio_drives.OWN_FOLDER}" not in hanging]
-
-
-_volume: Expiring[Volume] = Expiring(lambda: open_volume(answering_drives()), VOLUME_SECONDS)
+# A client that asks for a range waits until its whole object is verified, up to this size.
+VERIFIED_FIRST_BYTES_MAX = 2**30
+VERIFIED_KEPT_MAX = 10_000
+# The versions whose bytes this process has read whole without a mismatch.
+_verified: set[tuple[str, ListedVersion]] = process_state.resettable(set())
+# Clients fetch the ranges of an object at the same time; one of their threads verifies it.
+_verifying = tuple(threading.Lock() for _ in range(64))
 
 
 class DriveSource:
     """Lists from the catalog, and reads from the drives. See `import_source.Source`."""
 
-    def __init__(self, bucket: Bucket, options: Options) -> None:
-        self._bucket, self._name, self._since_ms = bucket, options.source, options.since_ms
+    def __init__(self, bucket: str) -> None:
+        self._name, self._absent = bucket, AbsentVersions(bucket)
         # A key may have thousands of versions, and all are in one file.
         self._last_key = threading.local()
         self.window = window_of("", is_upload=False)
@@ -61,20 +51,24 @@ class DriveSource:
         while (wanted := count - len(found)) and (
             keys := minio_catalog.keys_from(self._name, first, wanted)
         ):
-            found += self._without_deleted(keys)
+            found += self.without_deleted(keys)
             first = keys[-1][0].key + "\0"
         return found
 
-    def _without_deleted(self, keys: list[list[ListedVersion]]) -> list[list[ListedVersion]]:
-        """Leave out what an earlier import has brought, and clients have deleted since."""
-        if not self._since_ms:
+    def without_deleted(self, keys: list[list[ListedVersion]]) -> list[list[ListedVersion]]:
+        """Leave out the versions that have arrived before, and that clients have deleted since."""
+        names = [versions[0].key for versions in keys]
+        records = taken_versions.of_keys(self._name, names)
+        if not names or not (records or self._absent.earlier_import):
             return keys
-        rows = ObjectVersion.objects.filter(bucket=self._bucket, key__in=[k[0].key for k in keys])
+        rows = ObjectVersion.objects.filter(bucket=selectors.find_bucket(self._name), key__in=names)
         here = set(rows.values_list("key", "version_id"))
 
         def is_offered(one: ListedVersion) -> bool:
-            is_new = one.modified_ms > self._since_ms
-            return is_new or not one.version_id or (one.key, one.version_id) in here
+            if (one.key, one.version_id) in here:
+                return True
+            absence = self._absent.explain(one, taken_versions.record_of(records, one))
+            return absence is Absence.NEVER_ARRIVED
 
         return list(filter(None, (list(filter(is_offered, versions)) for versions in keys)))
 
@@ -86,7 +80,7 @@ class DriveSource:
 
     def versions_of(self, key: str) -> list[ListedVersion]:
         keys = [one for one in minio_catalog.keys_from(self._name, key, 1) if one[0].key == key]
-        return next(iter(self._without_deleted(keys)), [])
+        return next(iter(self.without_deleted(keys)), [])
 
     def is_on_drives(self, key: str) -> bool:
         return bool(self.versions_of(key))
@@ -110,35 +104,52 @@ class DriveSource:
     def read(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
         with _reading(listed.key):
             reader = self._unchanged(listed)
-            yield from reader.read(start, length, is_strict=not reader.opened.has_comparable_etag)
+            yield from reader.read(start, length, is_strict=not reader.can_be_refuted)
 
-    def read_again(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
+    def verify(self, found: SourceObject, parts: Sequence[PartDigest], pace: Pace) -> bool:
+        """Let the cipher or an additional checksum decide; refuse what contradicts a record."""
+        with _reading(found.listed.key):
+            reader = self._unchanged(found.listed)
+            if reader.opened.object_key or not reader.can_be_refuted:
+                return bool(reader.opened.object_key)
+            verdict = reader.verify(pace)
+            if list(verdict.digests) != list(parts):
+                raise Mismatch("two reads have given different bytes")
+            return verdict.is_verified
+
+    def judge(self, listed: ListedVersion, pace: Pace) -> Verdict:
+        """Read a version whole; return its digests, and whether a record verifies them."""
         with _reading(listed.key):
-            yield from self._unchanged(listed).read(start, length, is_strict=True)
+            return self._unchanged(listed).verify(pace)
 
     def read_for_client(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
         with _reading(listed.key):
             reader = self._unchanged(listed)
-            if reader.is_checked_by_blocks or not reader.opened.has_comparable_etag:
+            is_one_block = listed.size_bytes <= reader.opened.stored.block_bytes
+            if reader.opened.object_key or not reader.can_be_refuted:
                 yield from reader.read(start, length, is_strict=True)
-            elif length == listed.size_bytes > WHOLE_BYTES_MAX:
-                yield from reader.read_and_compare()
+            elif length == listed.size_bytes and (is_one_block or length > WHOLE_BYTES_MAX):
+                yield from reader.read_and_verify()
+            elif listed.size_bytes <= VERIFIED_FIRST_BYTES_MAX:
+                self._verify_once(reader)
+                yield from reader.read(start, length, is_strict=False)
             else:
-                is_intact = self._is_known_intact(reader, length)
-                yield from reader.read(start, length, is_strict=not is_intact)
+                self._require_no_failed_copy(listed)
+                yield from reader.read(start, length, is_strict=True)
 
-    def _is_known_intact(self, reader: VersionReader, wanted_bytes: int) -> bool:
-        """Compare a whole object with its entity tag, if that is the faster check of a range."""
-        listed, block_bytes = reader.opened.listed, reader.opened.stored.block_bytes
-        size_bytes_max = min(CHECKED_BYTES_MAX, MD5_SPEEDUP * max(wanted_bytes, block_bytes))
-        if (self._name, listed) not in _intact and listed.size_bytes <= size_bytes_max:
-            if len(_intact) >= INTACT_KEPT_MAX:
-                _intact.clear()
-            with suppress(ValueError):
-                for _ in reader.read_and_compare():
-                    pass
-                _intact.add((self._name, listed))
-        return (self._name, listed) in _intact
+    def _verify_once(self, reader: VersionReader) -> None:
+        name = self._name, reader.opened.listed
+        with _verifying[hash(name) % len(_verifying)]:
+            if name not in _verified:
+                reader.verify()
+                if len(_verified) >= VERIFIED_KEPT_MAX:
+                    _verified.clear()
+                _verified.add(name)
+
+    def _require_no_failed_copy(self, listed: ListedVersion) -> None:
+        record = taken_versions.record_of(taken_versions.of_keys(self._name, [listed.key]), listed)
+        if record is not None and record.state == TakenState.MISSING:
+            raise ValueError("its import has found it damaged")
 
     def _describe(self, key: str, version_id: str) -> SourceObject:
         with _reading(key):
@@ -151,7 +162,7 @@ class DriveSource:
         return reader
 
     def _reader(self, key: str, version_id: str) -> VersionReader:
-        volume = _volume.get()
+        volume = open_drives.volume()
         if getattr(self._last_key, "name", None) != key:
             self._last_key.versions = volume.versions(self._name, key)
             self._last_key.name = key
@@ -168,5 +179,7 @@ class DriveSource:
 def _reading(key: str) -> Iterator[None]:
     try:
         yield
+    except Mismatch as error:
+        raise BytesMismatch(f"{key} is wrong on MinIO's drives: {error}") from None
     except (ValueError, Unreadable) as error:
         raise EventRefused(f"{key} cannot be read from MinIO's drives: {error}") from None

@@ -4,8 +4,10 @@ With it, listings are whole before the objects are copied. It is only a cache: i
 next start scans the drives again.
 """
 
+import os
+import shutil
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from itertools import groupby
@@ -20,6 +22,10 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.core.pieces import CODED_BYTES_MIN
 
 FILE_NAME = "minio-catalog.sqlite3"
+# A catalog of 0.5.0 has no format. It has the same tables, but may lack versions.
+FORMAT = 1
+# The catalog that 0.5.0 has left. It shows which versions the imports of that release knew.
+EARLIER_FILE_NAME = "minio-catalog-0.5.0.sqlite3"
 SCHEMA = """
 CREATE TABLE versions (
     bucket TEXT, key TEXT, version_id TEXT, modified_ns INTEGER, place INTEGER, is_delete INTEGER,
@@ -30,7 +36,8 @@ CREATE TABLE unread_folders (drive_set INTEGER, bucket TEXT, folder BLOB);
 CREATE TABLE state (json BLOB);
 """  # noqa: E501
 # Kinds of remarks.
-LEFTOVER, OTHER_FILE = "leftover", "other file"
+LEFTOVER, OTHER_FILE, NOT_REMOVED = "leftover", "other file", "not removed"
+ADD_REMARK = "INSERT OR IGNORE INTO remarks VALUES (?, ?, ?)"
 NAMED_MAX = 10
 # What a file takes at least.
 BLOCK_BYTES = 4096
@@ -40,6 +47,7 @@ _OF_KEYS = (
     "(SELECT DISTINCT key FROM versions WHERE bucket = ?1 AND key >= ?2 ORDER BY key LIMIT ?3)) "
     "ORDER BY key, modified_ns, place"
 )
+_ONE_VERSION = "SELECT 1 FROM versions WHERE bucket = ? AND key = ? AND version_id = ?"
 _SIZES = (
     "SELECT COUNT(*), TOTAL(size_bytes) FILTER (WHERE size_bytes <= ?1), "
     "TOTAL(size_bytes + ?3) FILTER (WHERE size_bytes > ?1 AND size_bytes < ?2), "
@@ -69,18 +77,21 @@ class State:
         buckets: The folders that are buckets to MinIO; with a report, those that are to be here.
         report: Of the import of buckets and users, as JSON; "" until that is complete.
         parity: How many drives could fail under MinIO.
-        unused_folders: What may be deleted on each drive once all is copied.
+        hiding_drives: The missing drives, if they may have objects that the scan could not see.
         total_keys, total_bytes: Of all buckets. An import knows its own only when it has begun.
+        are_files_removed: Whether a removal has gone through all keys since this scan.
     """
 
     traces: dict[str, int]
     scanned_ms: int
+    format: int = 0
     buckets: list[str] = field(default_factory=list)
     report: str = ""
     parity: int = 0
-    unused_folders: list[str] = field(default_factory=list)
+    hiding_drives: list[str] = field(default_factory=list)
     total_keys: int = 0
     total_bytes: int = 0
+    are_files_removed: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,10 +110,31 @@ def path() -> Path:
     return Path(settings.RS3GW_DATA_DIR, FILE_NAME)
 
 
+def earlier_path() -> Path:
+    return Path(settings.RS3GW_DATA_DIR, EARLIER_FILE_NAME)
+
+
+def keep_as_earlier() -> None:
+    """Keep the present catalog under `earlier_path`, before a scan replaces it."""
+    if not earlier_path().exists():
+        copy = earlier_path().with_suffix(".draft")
+        copy.touch(0o600)
+        shutil.copyfile(path(), copy)
+        with copy.open("rb") as file:
+            os.fsync(file.fileno())
+        copy.replace(earlier_path())
+
+
+def delete() -> None:
+    path().unlink(missing_ok=True)
+    earlier_path().unlink(missing_ok=True)
+
+
 @contextmanager
-def _opened(mode: str = "ro") -> Iterator[sqlite3.Connection]:
+def _opened(mode: str = "ro", file: Path | None = None) -> Iterator[sqlite3.Connection]:
+    address = f"{(file or path()).as_uri()}?mode={mode}"
     try:
-        with closing(sqlite3.connect(f"{path().as_uri()}?mode={mode}", uri=True)) as database:
+        with closing(sqlite3.connect(address, uri=True)) as database:
             yield database
     except sqlite3.Error:
         raise NoCatalog from None
@@ -150,6 +182,18 @@ def keys_from(bucket: str, first: str, count: int) -> list[list[ListedVersion]]:
     return [list(versions) for _, versions in groupby(listed, key=lambda one: one.key)]
 
 
+def was_listed_earlier(bucket: str, version: ListedVersion, scanned_ms: int) -> bool | None:
+    """Return whether the catalog that 0.5.0 made at that time has a version; None if it is lost."""
+    try:
+        with _opened(file=earlier_path()) as database:
+            if read_state(database).scanned_ms != scanned_ms:
+                return None
+            place = bucket, version.key, version.version_id
+            return database.execute(_ONE_VERSION, place).fetchone() is not None
+    except (NoCatalog, ValueError, msgspec.DecodeError):
+        return None
+
+
 def sizes() -> tuple[int, ...]:
     """Return the number of versions, and the bytes of the inline, the small and the large ones."""
     limits = (settings.RS3GW_INLINE_BODY_MAX_BYTES, CODED_BYTES_MIN, BLOCK_BYTES)
@@ -168,18 +212,23 @@ def with_obstacle(obstacle: Obstacle) -> Named:
     return _named("SELECT DISTINCT bucket, key FROM versions WHERE obstacle = ?", obstacle.name)
 
 
-def with_remark(kind: str) -> Named:
-    return _named("SELECT bucket, key FROM remarks WHERE kind = ?", kind)
+def with_remark(kind: str, names_max: int = NAMED_MAX) -> Named:
+    return _named("SELECT bucket, key FROM remarks WHERE kind = ?", kind, names_max)
 
 
-def buckets_with_remark(kind: str) -> set[str]:
-    with _opened() as database:
-        rows = database.execute("SELECT DISTINCT bucket FROM remarks WHERE kind = ?", [kind])
-        return {bucket for (bucket,) in rows}
+def add_remarks(remarks: Iterable[tuple[str, str, str]]) -> None:
+    """Store remarks, each given as its kind, a bucket, and a path there."""
+    with _opened("rw") as database, database:
+        database.executemany(ADD_REMARK, remarks)
 
 
-def _named(query: str, value: str) -> Named:
+def delete_remarks(kind: str) -> None:
+    with _opened("rw") as database, database:
+        database.execute("DELETE FROM remarks WHERE kind = ?", [kind])
+
+
+def _named(query: str, value: str, names_max: int = NAMED_MAX) -> Named:
     with _opened() as database:
         [(count,)] = database.execute(f"SELECT COUNT(*) FROM ({query})", [value])  # noqa: S608
-        rows = database.execute(f"{query} LIMIT {NAMED_MAX}", [value]) if count else ()
-        return Named(count, [f"{bucket}/{key}" for bucket, key in rows])
+        rows = database.execute(f"{query} LIMIT {names_max}", [value]) if count else ()
+        return Named(count, [f"{bucket}/{key}" if key else bucket for bucket, key in rows])

@@ -1,41 +1,59 @@
-"""How far the takeover of MinIO's drives is, and whether its files may be deleted."""
+"""How far the takeover of MinIO's drives is, and whether its files may be removed."""
 
-import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
-from enum import Enum, auto
+from enum import StrEnum
 
 from django.conf import settings
 
 from replication.core.job_state import percent_done
-from replication.models import CopyJob, CopyKind, JobState
+from replication.log import job_owners
+from replication.models import (
+    OPEN_STATES,
+    CheckStage,
+    CopyJob,
+    CopyKind,
+    HealingJob,
+    JobKind,
+    JobState,
+    TakenBucket,
+    TakenState,
+)
 from replication.regions.importing.core.import_plan import Phase
-from replication.regions.importing.drives import minio_catalog, traces
-from replication.regions.importing.drives.drive_source import answering_drives
+from replication.regions.importing.drives import minio_catalog, open_drives, taken_versions, traces
 from replication.repair.protection import goal_status, protection_status
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.storage import selectors
+from rs3gw.storage.models import Bucket, ObjectVersion
 
 FRESH_SECONDS = 3.0
 BUCKETS_NAMED = 5
+_TROUBLES = (TakenState.WRONG, TakenState.MISSING, TakenState.UNEXPLAINED, TakenState.UNVERIFIED)
 
 
-class Stage(Enum):
-    MINIO_HAS_RUN = auto()
-    INCOMPLETE = auto()
-    COPYING = auto()
-    DONE = auto()
+class Stage(StrEnum):
+    MINIO_HAS_RUN = "minio_has_run"
+    CHECKING = "checking"
+    WRONG = "wrong"
+    INCOMPLETE = "incomplete"
+    COPYING = "copying"
+    DONE = "done"
+    REMOVED = "removed"
 
 
 @dataclass(frozen=True, slots=True)
 class Takeover:
-    """`command` deletes MinIO's files; it is "" while an import may still need them."""
+    """The state of a takeover in words.
+
+    Attributes:
+        may_remove: Whether the files of the versions that are settled may be removed now.
+    """
 
     stage: Stage
     headline: str
     advice: str
-    command: str = ""
+    may_remove: bool = False
 
 
 def jobs() -> list[CopyJob]:
@@ -43,9 +61,37 @@ def jobs() -> list[CopyJob]:
     return [job for job in found if job.options.get("is_from_drives")]
 
 
+def bucket_of(job: CopyJob) -> Bucket | None:
+    """Return the bucket of an import; None if it was deleted, also if a new one has its name."""
+    bucket = selectors.find_bucket(job.bucket)
+    if bucket is None or job_owners.has_bucket_owner_changed(job):
+        return None
+    if job.is_open or job.finished_at is None or bucket.created_at <= job.finished_at:
+        return bucket
+    # The dates alone could mislead after a clock was set back.
+    imported = ObjectVersion.objects.filter(bucket=bucket, headers__imported__has_key="version")
+    return bucket if imported.exists() else None
+
+
+def is_copying(job: CopyJob) -> bool:
+    return job.is_open and job.phase not in (Phase.READY, Phase.PROTECT)
+
+
 def buckets_without_import(state: minio_catalog.State) -> list[str]:
     imported = set(CopyJob.objects.filter(kind=CopyKind.IMPORT).values_list("bucket", flat=True))
     return [name for name in state.buckets if name not in imported]
+
+
+def unchecked_buckets() -> list[str]:
+    """Return the buckets with copies that this node has yet to compare with MinIO's records."""
+    stages = dict(TakenBucket.objects.values_list("name", "stage"))
+    # On the node with the drives, a bucket without a row is not known to be right.
+    default = CheckStage.UNCHECKED if settings.RS3GW_MINIO_DRIVES else CheckStage.CHECKED
+    return [job.bucket for job in jobs() if stages.get(job.bucket, default) != CheckStage.CHECKED]
+
+
+def open_job(kind: JobKind) -> HealingJob | None:
+    return HealingJob.objects.filter(kind=kind, state__in=OPEN_STATES).first()
 
 
 def _read_state() -> tuple[minio_catalog.State | None, list[str]]:
@@ -53,41 +99,56 @@ def _read_state() -> tuple[minio_catalog.State | None, list[str]]:
     return state, buckets_without_import(state) if state else []
 
 
-def _jobs_of_present_buckets() -> list[CopyJob]:
-    return [job for job in jobs() if selectors.find_bucket(job.bucket)]
+def _read_troubles() -> dict[TakenState, minio_catalog.Named]:
+    return {state: taken_versions.named(state) for state in _TROUBLES}
 
 
-_jobs = cached_while_quiet(_jobs_of_present_buckets)
+_jobs = cached_while_quiet(lambda: list(filter(bucket_of, jobs())))
 _state = cached_while_quiet(_read_state)
-_traces = Expiring(lambda: traces.read(answering_drives()), FRESH_SECONDS)
+_unchecked = cached_while_quiet(unchecked_buckets)
+_troubles = cached_while_quiet(_read_troubles)
+_traces = Expiring(lambda: traces.read(open_drives.answering()), FRESH_SECONDS)
 
 
 def current() -> Takeover | None:
-    """Return None unless the node has MinIO's files, or still needs them."""
-    if not settings.RS3GW_MINIO_DRIVES:
-        return None
-    now, all_jobs = _traces.get(), _jobs()
-    if not (now or any(job.is_open for job in all_jobs)):
-        return None
+    """Return None unless the node has MinIO's files, still needs them, or has wrong objects."""
+    now = _traces.get() if settings.RS3GW_MINIO_DRIVES else {}
     state, skipped = _state()
+    if state and traces.have_changed(state.traces, now):
+        return _after_minio_has_run()
+    if _unchecked():
+        return _while_checking(has_files=bool(now))
+    if not now and not any(job.is_open for job in _jobs() if settings.RS3GW_MINIO_DRIVES):
+        return _with_wrong_bytes(has_files=False)
     if not now or state is None or not state.report:
         return Takeover(
             Stage.INCOMPLETE,
             "MinIO's drives cannot be read",
             "Mount them, and restart the node: its log says more. Keep MinIO's files.",
         )
-    if traces.have_changed(state.traces, now):
-        return _after_minio_has_run()
-    unfinished = [job.bucket for job in all_jobs if job.left or job.state == JobState.CANCELLED]
-    if names := [*skipped, *unfinished]:
-        is_given_up = not skipped and all(job.state == JobState.DONE for job in all_jobs)
-        return _when_incomplete(names, _command(state, list(now)) if is_given_up else "")
+    return _with_files(state, skipped, _jobs())
+
+
+def _with_files(
+    state: minio_catalog.State, skipped: Sequence[str], all_jobs: Sequence[CopyJob]
+) -> Takeover:
+    is_over = not any(job.is_open for job in all_jobs)
+    trouble = (
+        _with_wrong_bytes(has_files=True)
+        or _with_missing_objects(skipped, all_jobs)
+        or _with_unexplained_versions()
+        or _with_hiding_drives(state)
+    )
+    if trouble:
+        return Takeover(trouble.stage, trouble.headline, trouble.advice, may_remove=is_over)
     if any(job.is_open and job.phase != Phase.PROTECT for job in all_jobs):
         return _while_copying(state, all_jobs)
-    if any(job.is_open for job in all_jobs) or protection_status.current().degraded_objects:
+    if state.are_files_removed:
+        return _after_removal()
+    if not is_over or protection_status.current().degraded_objects != 0:
         advice = "Keep MinIO's files until they are. The page Protection says what is missing."
         return Takeover(Stage.COPYING, "MinIO's objects are here, but not protected yet", advice)
-    return _when_done(state, list(now))
+    return _when_done(state)
 
 
 def _after_minio_has_run() -> Takeover:
@@ -103,14 +164,76 @@ def _after_minio_has_run() -> Takeover:
     )
 
 
-def _when_incomplete(buckets: Sequence[str], command: str) -> Takeover:
-    names = ", ".join(buckets[:BUCKETS_NAMED]) + ", and others" * (len(buckets) > BUCKETS_NAMED)
+def _while_checking(*, has_files: bool) -> Takeover:
+    why = "Release 0.5.0 could store wrong bytes and miss objects."
+    if has_files:
+        why += " Such objects are fetched again from MinIO's files, so keep those."
+    else:
+        why += " MinIO's files are gone, so the check can only name the wrong objects."
+    job = open_job(JobKind.RECHECK)
+    if job is None or job.state == JobState.PAUSED:
+        headline = "The objects from MinIO are not checked yet"
+        return Takeover(Stage.CHECKING, headline, f"{why} Run `rs3gw takeover check`.")
+    headline = f"The objects from MinIO are being checked: {job.percent} %"
+    return Takeover(Stage.CHECKING, headline, f"{why} {job.last_error}".strip())
+
+
+def _with_wrong_bytes(*, has_files: bool) -> Takeover | None:
+    wrong = _troubles()[TakenState.WRONG]
+    if not wrong.count:
+        return None
+    if has_files:
+        way_out = "Keep MinIO's files. If a drive is missing, mount it and restart the node."
+    else:
+        way_out = "If you have a backup of MinIO's drives, put its files back and restart the node."
+    return Takeover(
+        Stage.WRONG,
+        f"Objects from MinIO with wrong bytes: {wrong.count:,}",
+        f"They are not served: {wrong}. {way_out} Otherwise upload them again, or delete them.",
+    )
+
+
+def _with_missing_objects(skipped: Sequence[str], all_jobs: Sequence[CopyJob]) -> Takeover | None:
+    stopped = (job for job in all_jobs if job.state == JobState.CANCELLED)
+    failing = (job for job in all_jobs if job.is_open and job.left)
+    missing = _troubles()[TakenState.MISSING]
+    of_missing = (name.partition("/")[0] for name in missing.names)
+    buckets = sorted({*skipped, *of_missing, *(job.bucket for job in (*stopped, *failing))})
+    if not buckets:
+        return None
+    names = ", ".join(buckets[:BUCKETS_NAMED])
+    if len(buckets) > BUCKETS_NAMED:
+        names += ", and others"
+    advice = (
+        "If a drive is missing, mount it and restart the node. Keep MinIO's files, unless you can "
+        "do without those objects."
+    )
+    if missing.count:
+        advice = f"These could not be copied: {missing}. {advice}"
+    return Takeover(Stage.INCOMPLETE, f"Some of MinIO's objects are not copied: in {names}", advice)
+
+
+def _with_unexplained_versions() -> Takeover | None:
+    absent = _troubles()[TakenState.UNEXPLAINED]
+    if not absent.count:
+        return None
     return Takeover(
         Stage.INCOMPLETE,
-        f"Some of MinIO's objects are not copied: in {names}",
-        "The import of each bucket names the objects and the reason. Keep MinIO's files, unless "
-        "you can do without those.",
-        command,
+        f"Versions on MinIO's drives that are not here: {absent.count:,}",
+        f"Either clients have deleted them here, or release 0.5.0 has missed them: {absent}. To "
+        "copy them, run `rs3gw takeover check --unexplained fetch`. If clients have deleted them, "
+        "use `--unexplained drop`.",
+    )
+
+
+def _with_hiding_drives(state: minio_catalog.State) -> Takeover | None:
+    if not state.hiding_drives:
+        return None
+    return Takeover(
+        Stage.INCOMPLETE,
+        "It is unknown whether all of MinIO's objects are here",
+        "MinIO was still healing drives, so some objects may be only on those that are missing: "
+        f"{', '.join(state.hiding_drives)}. Mount them, and restart the node.",
     )
 
 
@@ -135,18 +258,30 @@ def _while_copying(state: minio_catalog.State, all_jobs: Sequence[CopyJob]) -> T
     )
 
 
-def _when_done(state: minio_catalog.State, drives: Sequence[str]) -> Takeover:
+def _when_done(state: minio_catalog.State) -> Takeover:
     survived = goal_status.current_plan().copies - 1
-    advice = "Each was verified. If you will not go back to MinIO, delete its files."
+    if (unverified := _troubles()[TakenState.UNVERIFIED]).count:
+        advice = (
+            f"Versions that nothing at MinIO can verify: {unverified.count:,} ({unverified}). "
+            "All others were verified."
+        )
+    else:
+        advice = "Each was verified against what MinIO recorded when it was written."
+    advice += " If you will not go back to MinIO, remove its files: `rs3gw takeover remove-files`."
     if survived < state.parity:
         advice += (
             f" Under MinIO, {state.parity} of the drives could fail, and here "
             f"{survived or 'none'}: afterwards, raise that on the page Protection."
         )
-    headline = f"All of MinIO's objects are here{', and protected' * bool(survived)}"
-    return Takeover(Stage.DONE, headline, advice, _command(state, drives))
+    headline = f"All of MinIO's objects are here{', and protected' if survived else ''}"
+    return Takeover(Stage.DONE, headline, advice, may_remove=True)
 
 
-def _command(state: minio_catalog.State, drives: Sequence[str]) -> str:
-    folders = " ".join(f'"$drive"/{shlex.quote(name)}' for name in state.unused_folders)
-    return f"for drive in {shlex.join(drives)}; do rm -rf {folders}; done"
+def _after_removal() -> Takeover:
+    return Takeover(
+        Stage.REMOVED,
+        "All of MinIO's objects are here, and their files are removed",
+        "What is left on the drives could not be matched to an object here, and the node does not "
+        "use it. MinIO's own folder .minio.sys has its users and their secret keys.",
+        may_remove=True,
+    )

@@ -7,8 +7,10 @@ idle it tests each drive there every 15 seconds.
 import os
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
+from replication.regions.importing.drives import drive_reads
 from rs3gw.common import clock
 from rs3gw.common.environment import minio_drives
 from rs3gw.common.environment.minio_drives import SYSTEM_FOLDER
@@ -20,14 +22,20 @@ Traces = Mapping[str, int]
 
 
 def read(drives: Iterable[str]) -> dict[str, int]:
-    found = {}
-    for drive in drives:
-        with suppress(OSError):
-            Path(drive, SYSTEM_FOLDER, "format.json").stat()
-            found[drive], folder = 0, Path(drive, SYSTEM_FOLDER, "tmp")
-            for path in (folder, *folder.iterdir()):
-                found[drive] = max(found[drive], path.stat().st_mtime_ns)
-    return found
+    """Return the traces on the drives that have MinIO's files, and answer."""
+    names = list(drives)
+    times = drive_reads.read_all([(drive, partial(_last_used_ns, drive)) for drive in names])
+    return {drive: time for drive, time in zip(names, times, strict=True) if time is not None}
+
+
+def _last_used_ns(drive: str) -> int | None:
+    last_ns = None
+    with suppress(OSError):
+        Path(drive, SYSTEM_FOLDER, "format.json").stat()
+        last_ns, folder = 0, Path(drive, SYSTEM_FOLDER, "tmp")
+        for path in (folder, *folder.iterdir()):
+            last_ns = max(last_ns, path.stat().st_mtime_ns)
+    return last_ns
 
 
 def have_changed(before: Traces, now: Traces) -> bool:
@@ -52,7 +60,9 @@ def stay_unchanged(before: Traces) -> bool:
 
 def running_process(drives: Iterable[str]) -> int | None:
     """Return a MinIO that names these drives. From a container, others cannot be seen."""
-    wanted = set(filter(None, map(_identity_of, drives)))
+    wanted = set(
+        filter(None, drive_reads.read_all([(d, partial(_identity_of, d)) for d in drives]))
+    )
     for process in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):
             program, *words = os.fsdecode((process / "cmdline").read_bytes()).split("\0")

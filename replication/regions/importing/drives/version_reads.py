@@ -1,27 +1,28 @@
 """Reads the bytes of an object from its shards, around drives that are missing or damaged.
 
-A spare shard verifies each block, and so does the cipher of an encrypted object. Without both, as
-on a single drive, the entity tag of the whole object does, or else the shards' slow checksums.
+A spare shard finds a damaged one. `core/verification.py` says what verifies the object itself.
 All reads raise `ValueError` for an object that is damaged beyond repair.
 """
 
-import hashlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import NamedTuple
 
+from django.conf import settings
+
 from replication.regions.importing.core import xl_meta
-from replication.regions.importing.core.import_plan import part_count_of
-from replication.regions.importing.drives.core import sealed_data, shard_decoding
+from replication.regions.importing.drives import drive_reads
+from replication.regions.importing.drives.core import sealed_data, shard_decoding, verification
 from replication.regions.importing.drives.core.highway_hash import DIGEST_BYTES
 from replication.regions.importing.drives.core.sealed_data import PACKET_BYTES, PAYLOAD_BYTES
 from replication.regions.importing.drives.core.shard_decoding import Shard
 from replication.regions.importing.drives.core.stored_objects import OpenedObject
+from replication.regions.importing.drives.core.verification import Comparison, Verdict
 from replication.regions.importing.drives.volume import Found
-from rs3gw.storage.core.checksums import multipart_etag
+from replication.regions.importing.import_source import Pace
 
 _ZEROED = bytes(DIGEST_BYTES)
 
@@ -30,12 +31,18 @@ class _Holder(NamedTuple):
     """Where one drive has its shards: `inline`, or in a file for each part."""
 
     number: int
+    drive: str
     folder: str
     inline: bytes | None
 
     def read(self, part: int, start: int, length: int) -> bytes:
         if self.inline is not None:
             return self.inline[start : start + length]
+        return (
+            drive_reads.read_one(self.drive, partial(self._read_file, part, start, length)) or b""
+        )
+
+    def _read_file(self, part: int, start: int, length: int) -> bytes:
         with suppress(OSError), Path(self.folder, f"part.{part}").open("rb") as file:
             file.seek(start)
             return file.read(length)
@@ -48,11 +55,13 @@ class VersionReader:
     found: Found
 
     @property
-    def is_checked_by_blocks(self) -> bool:
-        return bool(self.opened.object_key) or len(self._holders) > self.opened.stored.data_shards
+    def can_be_refuted(self) -> bool:
+        """Whether `verify` would notice wrong bytes. If not, only the shards' checksums can."""
+        is_random = settings.RS3GW_MINIO_RANDOM_ETAGS
+        return verification.can_be_refuted(self.opened, has_random_etags=is_random)
 
     def read(self, start: int, length: int, *, is_strict: bool) -> Iterator[bytes]:
-        """Yield a range. Unless it `is_strict`, the caller must compare the entity tag."""
+        """Yield a range. Unless it `is_strict`, the caller must verify the bytes."""
         for (number, stored_bytes), size in zip(
             self.opened.stored.parts, self.opened.part_sizes, strict=True
         ):
@@ -63,21 +72,36 @@ class VersionReader:
                 yield from self._read_stored(number, stored_bytes, first, end, is_strict=is_strict)
             start -= size
 
-    def read_and_compare(self) -> Iterator[bytes]:
-        """Yield all of a plain object, but its last block only if it has its entity tag."""
-        digests, last = [], b""
-        for number, size in self.opened.stored.parts:
-            digest = hashlib.md5(usedforsecurity=False)
-            for block in self._read_stored(number, size, 0, size, is_strict=False):
-                digest.update(block)
+    def read_and_verify(self) -> Generator[bytes, None, Verdict]:
+        """Yield all of the object, but its last block only if no record contradicts the bytes.
+
+        Raises:
+            Mismatch: The bytes are not those that were written.
+        """
+        comparison = Comparison(self.opened, has_random_etags=settings.RS3GW_MINIO_RANDOM_ETAGS)
+        start, last = 0, b""
+        for size in self.opened.part_sizes:
+            comparison.begin_part()
+            for block in self.read(start, size, is_strict=not self.can_be_refuted):
+                comparison.update(block)
                 if last:
                     yield last
                 last = block
-            digests.append(digest.hexdigest())
-        tag = self.opened.listed.tag
-        if tag != (multipart_etag(digests) if part_count_of(tag) else "".join(digests)):
-            raise ValueError("its bytes do not give its entity tag")
+            start += size
+        verdict = comparison.finish()
         yield last
+        return verdict
+
+    def verify(self, pace: Pace = iter) -> Verdict:
+        """Read all of the object, and return whether it is verified; may raise `Mismatch`."""
+        verdicts = []
+
+        def blocks() -> Iterator[bytes]:
+            verdicts.append((yield from self.read_and_verify()))
+
+        for _ in pace(blocks()):
+            pass
+        return verdicts[0]
 
     def _decrypt(self, part: int, stored_bytes: int, start: int, end: int) -> Iterator[bytes]:
         key, first = self.opened.part_key(part), start // PAYLOAD_BYTES
@@ -120,7 +144,7 @@ class VersionReader:
                     inline = shards.get(self.opened.version.version_id, shards.get(data_dir))
                     folder = f"{self.found.folders[place]}/{data_dir}"
                     number = own.shard_numbers[place] - 1
-                    by_number[number] = _Holder(number, folder, inline)
+                    by_number[number] = _Holder(number, self.found.drives[place], folder, inline)
         return [by_number[number] for number in sorted(by_number)]
 
 

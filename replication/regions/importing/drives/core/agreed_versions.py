@@ -1,11 +1,12 @@
 """Decides which versions a key has, although drives are missing, outdated or damaged.
 
 As in MinIO, an object exists if as many drives have it as its code needs, and a delete marker if
-half of the drives have it.
+half of the drives have it. A version on fewer drives counts as deleted only if the drives that are
+missing or healing cannot explain that.
 """
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -22,13 +23,18 @@ class Held(NamedTuple):
     version: Version
     records: dict[int, Record]
 
+    def is_on_write_quorum(self, drives: int, missing: int) -> bool:
+        """Return whether as many drives may have the version as had to when it was written."""
+        return len(self.records) + missing >= _quorums(self.version, drives)[1]
+
 
 @dataclass(slots=True)
 class Agreement:
     """The versions of a key, the oldest first.
 
     Attributes:
-        doubtful: Too few drives have them, but the drives that cannot be read may have them too.
+        doubtful: Too few drives have them, but missing drives may have them too, or healing
+            drives may have had them.
         has_leftovers: Whether some drives have a version that was deleted, or never completed.
     """
 
@@ -37,8 +43,12 @@ class Agreement:
     has_leftovers: bool = False
 
 
-def agree(copies: Sequence[Copy]) -> Agreement:
-    """Compare what all drives of a set have; raise `BadFormat` if a version cannot be decoded."""
+def agree(copies: Sequence[Copy], healing: Collection[int] = ()) -> Agreement:
+    """Compare what all drives of a set have; raise `BadFormat` if a version cannot be decoded.
+
+    Args:
+        healing: The places of the drives that MinIO had not finished filling.
+    """
     by_header: dict[bytes, dict[int, Record]] = defaultdict(dict)
     for place, records in enumerate(copies):
         for record in reversed(records or ()):
@@ -57,9 +67,10 @@ def agree(copies: Sequence[Copy]) -> Agreement:
         to_read, to_write = _quorums(version, len(copies))
         if version.is_deleted:
             continue
+        unhealed = sum(place not in holders and copies[place] is not None for place in healing)
         if len(holders) >= to_read:
             found.versions.append(Held(version, holders))
-        elif len(holders) + unknown >= to_write:
+        elif len(holders) + unknown >= min(to_read, to_write - unhealed):
             found.doubtful.append(version)
         else:
             found.has_leftovers = True
@@ -69,9 +80,19 @@ def agree(copies: Sequence[Copy]) -> Agreement:
     return found
 
 
-def is_unknown(copies: Sequence[Copy]) -> bool:
+def is_unknown(copies: Sequence[Copy], healing: Collection[int] = ()) -> bool:
     """Return whether the drives that cannot be read may have a key that the others lack."""
-    return 2 * sum(copy is None for copy in copies) > len(copies)
+    return 2 * sum(copy is None or at in healing for at, copy in enumerate(copies)) > len(copies)
+
+
+def is_bucket(holders: int, lacking: int, drives: int) -> bool:
+    """Return whether a folder is a bucket, and not a deleted one that an outdated drive still has.
+
+    Args:
+        holders: How many drives of the set have the folder.
+        lacking: How many lack it, not counting those that are missing or healing.
+    """
+    return holders >= lacking or 2 * lacking < drives
 
 
 def _quorums(version: Version, drives: int) -> tuple[int, int]:

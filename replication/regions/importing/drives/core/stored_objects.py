@@ -15,8 +15,9 @@ from replication.regions.importing.core.import_plan import (
     normalize_etag,
     part_count_of,
 )
-from replication.regions.importing.core.xl_meta import StoredObject, Version
-from replication.regions.importing.drives.core import sealed_data
+from replication.regions.importing.core.xl_meta import BadFormat, StoredObject, Version
+from replication.regions.importing.drives.core import recorded_checksums, sealed_data
+from replication.regions.importing.drives.core.recorded_checksums import RecordedChecksum
 from replication.regions.importing.drives.core.sealed_data import PREFIX, MasterKey
 from replication.regions.s3_endpoints.core import IDENTITY_NAME
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, ObjectHeaders
@@ -83,6 +84,14 @@ class OpenedObject:
             self.part_sizes
         )
 
+    @cached_property
+    def checksum(self) -> RecordedChecksum | None:
+        """The additional checksum that its writer sent, if its bytes can be compared with it."""
+        # That of an encrypted object is encrypted too, and the cipher verifies those bytes.
+        packed = b"" if self.object_key else self.version.internal.get("crc", b"")
+        found = recorded_checksums.parse(packed)
+        return found if found and found.part_count in (0, len(self.part_sizes)) else None
+
     def part_key(self, number: int) -> bytes:
         has_parts = "encrypted-multipart" in self.version.internal
         return sealed_data.part_key(self.object_key, number) if has_parts else self.object_key
@@ -118,7 +127,10 @@ class OpenedObject:
 
     @cached_property
     def _headers(self) -> dict[str, str]:
-        return {name.lower(): text for name, text in (self.stored.headers or {}).items()}
+        try:
+            return {name.lower(): text for name, text in self.stored.headers().items()}
+        except BadFormat:
+            raise Unreadable(Obstacle.DAMAGED) from None
 
     @property
     def _has_named_key(self) -> bool:
@@ -160,7 +172,8 @@ def open_object(bucket: str, key: str, version: Version, master: MasterKey | Non
         raise Unreadable(Obstacle.COMPRESSED)
     if f"{PREFIX}sealed-key" in internal:
         raise Unreadable(Obstacle.CUSTOMER_KEY)
-    if any(name.startswith(PREFIX) for name in internal):
+    # MinIO leaves the context of an encrypted object on an unencrypted copy of it.
+    if any(name.startswith(PREFIX) for name in internal.keys() - {f"{PREFIX}context"}):
         if master is None:
             raise Unreadable(Obstacle.OTHER_KEY)
         try:

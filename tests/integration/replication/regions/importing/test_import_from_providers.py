@@ -24,7 +24,12 @@ def test_bucket_is_imported_from_every_provider(connect, name):
     job = import_jobs.start(
         bucket="here", region="far", options=Options(source="photos"), author="ann"
     )
-    assert (run_import(job).phase, job.causes) == ("ready", {})
+    # These providers have entity tags that are no MD5: of all objects, and of those in parts.
+    unverified = {"amazon with KMS": 3, "GCS": 1}.get(name)
+    causes = {"copied, but not verified": unverified} if unverified else {}
+    assert (run_import(job).phase, job.causes, job.left) == ("ready", causes, 0)
+    import_jobs.finish(job, author="ann")
+    assert (run_import(job).state, job.causes, job.repaired) == ("done", causes, 0)
     assert (read("copied"), read("crowded"), read("large")) == (b"hello", b"crowded", large)
     assert entry_of("copied").headers.metadata == {"color": "blue"}
     assert entry_of("crowded").headers.metadata == CROWDED

@@ -1,0 +1,90 @@
+"""What a node knows about each bucket and version that it has taken over from MinIO's drives.
+
+These rows belong to the node that has the drives, and are not replicated. They are in the database,
+and not in the catalog of the drives, so that a restore or a recovery brings them back together with
+the objects that they describe.
+"""
+
+from django.db import models
+
+from rs3gw.storage.fields import KeyField
+
+
+class CheckStage(models.TextChoices):
+    """How far the check of a bucket is."""
+
+    UNCHECKED = "unchecked"
+    # All its versions are checked, but not yet the copies that clients have made of them.
+    WALKED = "walked"
+    CHECKED = "checked"
+
+
+class TakenBucket(models.Model):
+    """A bucket of MinIO. An import from the drives without such a row counts as unchecked.
+
+    Attributes:
+        earlier_import: An `EarlierImport` as JSON if versions were copied without a `TakenVersion`,
+            as 0.5.0 did. Otherwise empty.
+        cursor_key: The last key that the check has dealt with.
+    """
+
+    name = models.CharField(max_length=63, primary_key=True)
+    stage = models.CharField(max_length=9, choices=CheckStage.choices)
+    earlier_import = models.JSONField(default=dict)
+    cursor_key = KeyField(blank=True, default="")
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return self.name
+
+
+class TakenState(models.TextChoices):
+    """What has become of a version. Each label ends the sentence "These versions ..."."""
+
+    VERIFIED = "verified", "match what MinIO recorded when they were written"
+    REPAIRED = "repaired", "were wrong or missing here, and were fetched again and verified"
+    REPLACED = "replaced", "were deleted or overwritten by clients here"
+    UNVERIFIED = "unverified", "are here, but nothing that MinIO recorded can verify their bytes"
+    MISSING = "missing", "could not be copied"
+    WRONG = "wrong", "have wrong bytes here, and are not served"
+    UNEXPLAINED = "unexplained", "are not here, and it is unknown whether clients deleted them"
+
+
+# In these states, MinIO's files of a version are no longer needed.
+SETTLED_STATES = (TakenState.VERIFIED, TakenState.REPAIRED, TakenState.REPLACED)
+
+
+class TakenVersion(models.Model):
+    """A version on MinIO's drives, or a client's copy of one that had wrong bytes.
+
+    The row outlasts the version's tombstone. It tells a version that a client has deleted from one
+    that has never arrived.
+
+    Attributes:
+        version_id: "" for the versions of a key that cannot be told apart, because it is damaged.
+        modified_ms: Its date at MinIO. A later write of the version `null` is another object.
+        is_removed: Whether its files on MinIO's drives were removed.
+    """
+
+    bucket = models.CharField(max_length=63)
+    key = KeyField()
+    version_id = models.CharField(max_length=64, blank=True)
+    modified_ms = models.BigIntegerField()
+    etag = models.CharField(max_length=40, blank=True)
+    size_bytes = models.BigIntegerField()
+    state = models.CharField(max_length=11, choices=TakenState.choices)
+    is_removed = models.BooleanField(default=False)
+
+    class Meta:
+        default_permissions = ()
+        constraints = [
+            models.UniqueConstraint(
+                fields=["bucket", "key", "version_id"], name="replication_taken_once"
+            )
+        ]
+        indexes = [models.Index(fields=["state", "etag"], name="replication_taken_state")]
+
+    def __str__(self) -> str:
+        return f"{self.bucket}/{self.key}"

@@ -1,0 +1,85 @@
+"""Lets another region correct a protected version that was taken over from MinIO with wrong bytes.
+
+A lock or a bucket's history keeps a version's bytes from every change of another region. This
+region therefore believes nothing that the sender says. It reads its own copy and the new bytes, and
+accepts them only if its copy does not give the version's entity tag, and the new bytes do.
+"""
+
+from collections.abc import Mapping
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
+
+from django.db import connection
+
+from replication.bodies import body_reads
+from replication.core.events import EventKind, ReplicationEvent
+from replication.log import entry_conversion
+from replication.regions.gate import lock_and_history_checks
+from rs3gw.common import process_state
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.storage import selectors
+from rs3gw.storage.core.checksums import gives_etag
+from rs3gw.storage.core.objects import MODIFIED_MS, UNVERIFIED, Entry
+
+# A batch waits so long for the reading. After that, its sender has to ask again.
+WAIT_SECONDS_MAX = 5.0
+READINGS_MAX = 1000
+_readers = ThreadPoolExecutor(2, "corrected-versions")
+# By the dot of the stored version and that of its correction.
+_readings: dict[tuple[int, ...], Future[bool]] = process_state.resettable({})
+
+
+def is_proven(
+    event: ReplicationEvent, arriving: Mapping[str, bytes], *, may_wait: bool
+) -> bool | None:
+    """Return whether an event is such a correction; None while that is not known yet.
+
+    Args:
+        arriving: The bodies that came with the event's batch, by their SHA-256.
+    """
+    imported = event.payload.get("headers", {}).get("imported", {})
+    if event.kind != EventKind.PUT_OBJECT or MODIFIED_MS not in imported:
+        return False
+    bucket = selectors.find_incarnation(event.bucket_incarnation)
+    old = bucket and selectors.find_entry(bucket, event.key, event.version_id)
+    if not bucket or not old or not lock_and_history_checks.protection_reason(bucket, old):
+        return False
+    new = entry_conversion.entry_from_event(event, bucket)
+    if lock_and_history_checks.has_same_content(old, new) or not _may_be_correction(old, new):
+        return False
+    name = old.actor, old.seq, new.actor, new.seq
+    if name not in _readings and len(_readings) >= READINGS_MAX:
+        for finished in [key for key, reading in list(_readings.items()) if reading.done()]:
+            _readings.pop(finished, None)
+    if name not in _readings and len(_readings) < READINGS_MAX:
+        own = {sha256: arriving[sha256] for sha256, _ in new.bodies() if sha256 in arriving}
+        _readings[name] = _readers.submit(_compare, old, new, own)
+    try:
+        with suppress(KeyError, TimeoutError):
+            return _readings[name].result(WAIT_SECONDS_MAX if may_wait else 0)
+    except Rs3gwError:
+        # A body cannot be read now, so the next attempt reads again.
+        _readings.pop(name, None)
+    return None
+
+
+def _may_be_correction(old: Entry, new: Entry) -> bool:
+    """Return whether the entity tag of the stored version should be the digest of its bytes."""
+    if (old.etag, old.size_bytes) != (new.etag, new.size_bytes) or old.headers.source:
+        return False
+    if old.contents() == new.contents():
+        # Only the mark changes. Wrongly set, it would withhold bytes that may be right.
+        return UNVERIFIED not in old.headers.imported and not old.headers.encryption
+    # The entity tag of an object that was encrypted here may be the digest of other bytes.
+    return not old.headers.encryption or old.headers.imported.get("etag") == old.etag
+
+
+def _compare(old: Entry, new: Entry, arriving: Mapping[str, bytes]) -> bool:
+    try:
+        if gives_etag(body_reads.stored_md5s(old), old.etag):
+            return False
+        if old.contents() == new.contents():
+            return True
+        return gives_etag(body_reads.stored_md5s(new, arriving=arriving), old.etag)
+    finally:
+        connection.close()

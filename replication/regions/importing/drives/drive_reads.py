@@ -1,0 +1,84 @@
+"""Reads from MinIO's drives with a time limit, so that a drive that hangs counts as missing.
+
+A call into a file system cannot be interrupted. So another thread makes the calls, and the caller
+goes on without that thread if it gets no further. The drive is left alone until that call returns.
+"""
+
+import threading
+from collections.abc import Callable, Collection, Sequence
+from typing import Generic, TypeVar
+
+from django.conf import settings
+
+from rs3gw.common import clock, process_state
+
+T = TypeVar("T")
+# A drive, and a function that reads from that drive only.
+Read = tuple[str, Callable[[], T]]
+# For each drive that has not answered in time: an event that is set when the call has returned.
+_stuck_calls: dict[str, threading.Event] = process_state.resettable({})
+
+
+def read_all(reads: Sequence[Read[T]]) -> list[T | None]:
+    """Return the result of each read, or None if its drive hangs. An error of a read is raised."""
+    results: list[T | None] = []
+    while len(results) < len(reads):
+        results += _Reader(reads[len(results) :]).results()
+    return results
+
+
+def read_one(drive: str, read: Callable[[], T]) -> T | None:
+    return read_all([(drive, read)])[0]
+
+
+def note_progress() -> None:
+    """Begin the time limit again. A read that makes many calls, such as a listing, calls this."""
+    if isinstance(thread := threading.current_thread(), _Reader):
+        thread.advanced_at = clock.monotonic()
+
+
+def is_hanging(drive: str) -> bool:
+    return drive in _stuck_calls and not _stuck_calls[drive].is_set()
+
+
+def give_up(drives: Collection[str]) -> None:
+    """Leave drives alone for the rest of this process, because they hang in another process."""
+    _stuck_calls.update({drive: threading.Event() for drive in drives})
+
+
+class _Reader(threading.Thread, Generic[T]):
+    """Makes reads one after the other, until all are done or its caller has given it up."""
+
+    def __init__(self, reads: Sequence[Read[T]]) -> None:
+        super().__init__(name="minio-drives", daemon=True)
+        self.advanced_at = clock.monotonic()
+        self._reads, self._done, self._has_ended = reads, list[T | None](), threading.Event()
+        self._error: BaseException | None = None
+        self._is_given_up = False
+
+    def run(self) -> None:
+        try:
+            for drive, read in self._reads:
+                if self._is_given_up:
+                    return
+                self.advanced_at = clock.monotonic()
+                self._done.append(None if is_hanging(drive) else read())
+        except BaseException as error:  # noqa: BLE001  (the caller raises it)
+            self._error = error
+        finally:
+            self._has_ended.set()
+
+    def results(self) -> list[T | None]:
+        """Start the reads; return their results up to the first drive that does not answer."""
+        limit_seconds = settings.RS3GW_DISK_TIMEOUT_SECONDS
+        self.start()
+        while not self._has_ended.wait(self.advanced_at + limit_seconds - clock.monotonic()):
+            done = list(self._done)
+            is_late = clock.monotonic() - self.advanced_at >= limit_seconds
+            if is_late and len(done) < len(self._reads):
+                self._is_given_up = True
+                _stuck_calls[self._reads[len(done)][0]] = self._has_ended
+                return [*done, None]
+        if self._error is not None:
+            raise self._error
+        return self._done

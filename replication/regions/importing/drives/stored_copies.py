@@ -1,0 +1,117 @@
+"""Compares the bytes that this region stores for a version with what MinIO recorded."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+from django.conf import settings
+
+from replication.bodies import body_reads
+from replication.log.errors import EventRefused
+from replication.models import TakenState
+from replication.regions.importing import version_corrections
+from replication.regions.importing.core.import_plan import ListedVersion, part_count_of
+from replication.regions.importing.drives.core.verification import Verdict
+from replication.regions.importing.drives.drive_source import DriveSource
+from replication.regions.importing.fetched_objects import NoRoomForImport, Transfer
+from rs3gw.common.errors import SealError
+from rs3gw.storage.core.checksums import gives_etag
+from rs3gw.storage.core.objects import UNVERIFIED, WRONG_BYTES, Entry
+from rs3gw.storage.errors import StorageError
+from rs3gw.storage.models import Bucket
+
+
+@dataclass(frozen=True, slots=True)
+class StoredCopy:
+    """A version here that should have the bytes of a version on MinIO's drives.
+
+    Attributes:
+        originals: MinIO's bucket and version. For a client's copy, there may be several that fit.
+    """
+
+    bucket: Bucket
+    entry: Entry
+    originals: Sequence[tuple[str, ListedVersion]]
+
+
+def is_verified(copy: StoredCopy, transfer: Transfer) -> bool:
+    """Read a copy, and return whether it matches what MinIO recorded. Nothing is changed."""
+    md5s = _read_md5s(copy.entry, transfer)
+    if md5s is None or gives_etag(md5s, copy.entry.etag):
+        return md5s is not None
+    found = _judge_original(copy, transfer)
+    return found is not None and found[-1].is_verified and _md5s_of(found[-1]) == md5s
+
+
+def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:
+    """Read a copy. Fetch its bytes again if they are wrong, or else stop serving them.
+
+    Raises:
+        Rs3gwError: This region cannot store the correction now, or the transfer was interrupted.
+    """
+    bucket, entry = copy.bucket, copy.entry
+    md5s = _read_md5s(entry, transfer)
+    if md5s is not None and gives_etag(md5s, entry.etag):
+        return _mark(copy, TakenState.VERIFIED)
+    if found := _judge_original(copy, transfer):
+        source, listed, verdict = found
+        if _md5s_of(verdict) == md5s:
+            return _mark(
+                copy, TakenState.VERIFIED if verdict.is_verified else TakenState.UNVERIFIED
+            )
+        # Without room, the wrong bytes must still not be served until a later check has some.
+        with suppress(EventRefused, NoRoomForImport):
+            version_corrections.fetch_again(source, listed, bucket, entry, transfer)
+            return TakenState.REPAIRED if verdict.is_verified else TakenState.UNVERIFIED
+    if md5s is None:
+        return TakenState.WRONG if WRONG_BYTES in entry.headers.imported else TakenState.UNVERIFIED
+    is_wrong = found is not None or _should_give_etag(copy)
+    return _mark(copy, TakenState.WRONG if is_wrong else TakenState.UNVERIFIED)
+
+
+def _mark(copy: StoredCopy, state: TakenState) -> TakenState:
+    """Set or clear the marks of a copy whose bytes stay. Most copies need no write for that."""
+    if state is TakenState.WRONG:
+        version_corrections.set_mark(copy.bucket, copy.entry, WRONG_BYTES)
+    elif WRONG_BYTES in copy.entry.headers.imported:
+        mark = UNVERIFIED if state is TakenState.UNVERIFIED else ""
+        version_corrections.set_mark(copy.bucket, copy.entry, mark)
+    return state
+
+
+def _read_md5s(entry: Entry, transfer: Transfer) -> list[str] | None:
+    """Return None if this region cannot read or decrypt the bytes now."""
+    try:
+        return body_reads.stored_md5s(entry, pace=transfer.read_stored)
+    except (StorageError, SealError):
+        return None
+
+
+def _judge_original(
+    copy: StoredCopy, transfer: Transfer
+) -> tuple[DriveSource, ListedVersion, Verdict] | None:
+    """Read the first original that MinIO's drives still give without a mismatch."""
+    for bucket, listed in copy.originals:
+        source = DriveSource(bucket)
+        with suppress(EventRefused):
+            return source, listed, source.judge(listed, transfer.read)
+    return None
+
+
+def _md5s_of(verdict: Verdict) -> list[str]:
+    return [part.md5 for part in verdict.digests]
+
+
+def _should_give_etag(copy: StoredCopy) -> bool:
+    """Return whether a copy that does not give its entity tag is proven wrong by that."""
+    entry = copy.entry
+    # On one drive there are no shards to confuse, and 0.5.0 has compared MinIO's own checksums.
+    if settings.RS3GW_MINIO_RANDOM_ETAGS or len(settings.RS3GW_MINIO_DRIVES) == 1:
+        return False
+    if UNVERIFIED in entry.headers.imported or part_count_of(entry.etag) != len(entry.parts):
+        return False
+    if not entry.headers.encryption:
+        return True
+    # An object that MinIO had encrypted may have any entity tag. Only its files can tell.
+    heads = (DriveSource(name).head(one.key, one.version_id) for name, one in copy.originals)
+    return any(head is not None and head.has_md5 for head in heads)

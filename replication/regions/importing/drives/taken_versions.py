@@ -1,0 +1,96 @@
+"""Reads and writes the records of what has become of each version on MinIO's drives."""
+
+from collections.abc import Sequence
+from functools import partial
+
+from django.db.models import Exists, OuterRef, QuerySet
+
+from replication.models import TakenState, TakenVersion
+from replication.models.takeover import SETTLED_STATES
+from replication.regions.importing.core.import_plan import ListedVersion
+from replication.regions.importing.drives import minio_catalog
+from rs3gw.storage import commit, selectors
+from rs3gw.storage.core.objects import NULL_VERSION, WRONG_BYTES
+from rs3gw.storage.models import Bucket, BucketState, ObjectVersion
+
+# The records of some keys of one bucket, by key and version id.
+Records = dict[tuple[str, str], TakenVersion]
+ROWS_PER_COMMIT = 200
+# While a version has one of these states, its entry here has this name in `headers.imported`.
+_MARKS = {TakenState.WRONG: WRONG_BYTES, TakenState.UNVERIFIED: "etag"}
+
+
+def of_keys(bucket: str, keys: Sequence[str]) -> Records:
+    found, step = Records(), selectors.KEYS_PER_BATCH
+    for start in range(0, len(keys), step):
+        rows = TakenVersion.objects.filter(bucket=bucket, key__in=keys[start : start + step])
+        found |= {(row.key, row.version_id): row for row in rows}
+    return found
+
+
+def record_of(records: Records, version: ListedVersion) -> TakenVersion | None:
+    """Return the record of a version, unless MinIO has overwritten the version since."""
+    row = records.get((version.key, version.version_id))
+    if row and version.version_id == NULL_VERSION and row.modified_ms < version.modified_ms:
+        return None
+    return row
+
+
+def new_record(bucket: str, version: ListedVersion, state: TakenState) -> TakenVersion:
+    return TakenVersion(
+        bucket=bucket,
+        key=version.key,
+        version_id=version.version_id,
+        modified_ms=version.modified_ms,
+        etag=version.tag,
+        size_bytes=version.size_bytes,
+        state=state,
+    )
+
+
+def save(records: Sequence[TakenVersion]) -> None:
+    """Store new records in place of the ones that their versions had."""
+    for start in range(0, len(records), ROWS_PER_COMMIT):
+        store = partial(
+            TakenVersion.objects.bulk_create,
+            records[start : start + ROWS_PER_COMMIT],
+            update_conflicts=True,
+            unique_fields=["bucket", "key", "version_id"],
+            update_fields=["modified_ms", "etag", "size_bytes", "state", "is_removed"],
+        )
+        commit.run(store)
+
+
+def forget_unlisted(bucket: str) -> None:
+    """Delete the records of missing versions that the catalog no longer has.
+
+    A drive that has returned can show that MinIO had deleted such a version.
+    """
+    missing = TakenVersion.objects.filter(bucket=bucket, state=TakenState.MISSING)
+    for pk, key, version_id in list(missing.values_list("pk", "key", "version_id")):
+        listed = [one for versions in minio_catalog.keys_from(bucket, key, 1) for one in versions]
+        if not any((one.key, one.version_id) == (key, version_id) for one in listed):
+            commit.run(TakenVersion.objects.filter(pk=pk).delete)
+
+
+def in_state(state: TakenState) -> QuerySet[TakenVersion]:
+    """Return the records in a state, without the troubles that a client's delete has ended."""
+    rows = TakenVersion.objects.filter(state=state)
+    if state in SETTLED_STATES:
+        return rows
+    if state not in _MARKS:
+        return rows.filter(bucket__in=Bucket.objects.filter(state=BucketState.LIVE).values("name"))
+    entries = ObjectVersion.objects.filter(
+        bucket__name=OuterRef("bucket"),
+        key=OuterRef("key"),
+        version_id=OuterRef("version_id"),
+        headers__imported__has_key=_MARKS[state],
+    )
+    return rows.filter(Exists(entries))
+
+
+def named(state: TakenState, names_max: int = minio_catalog.NAMED_MAX) -> minio_catalog.Named:
+    rows = in_state(state)
+    first = rows.values_list("bucket", "key")[:names_max]
+    names = sorted(f"{bucket}/{key}" for bucket, key in first)
+    return minio_catalog.Named(rows.count() if names else 0, names)

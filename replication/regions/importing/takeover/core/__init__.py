@@ -1,0 +1,1 @@
+"""Decisions about MinIO's files, without I/O."""

@@ -1,0 +1,101 @@
+"""Deletes files in the buckets on MinIO's drives, with root's help where the node's user may not.
+
+MinIO's files keep their owner, who is often another user than the node's. A command that root
+starts therefore forks a small process before it becomes the node's user. That process only deletes
+files below the drives, follows no link, and ends with the command.
+"""
+
+import os
+import signal
+import threading
+from collections.abc import Sequence
+from contextlib import ExitStack, suppress
+from multiprocessing.connection import Connection, Pipe
+from pathlib import PurePosixPath
+
+import msgspec
+from django.conf import settings
+
+from rs3gw.common import process_state
+
+_OPEN_FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
+# The connection to the process that has kept root's rights, if this command has started one.
+_root_helper: list[Connection] = process_state.resettable([])
+_asking = threading.Lock()
+
+
+def start_root_helper() -> None:
+    """Fork the process that deletes as root. Call this before any thread starts."""
+    if os.geteuid() != 0:
+        return
+    ours, theirs = Pipe()
+    if not os.fork():
+        try:
+            ours.close()
+            _serve(theirs)
+        finally:
+            os._exit(0)
+    theirs.close()
+    _root_helper.append(ours)
+
+
+def _serve(command: Connection) -> None:
+    # Ctrl-C stops the command, which then closes the connection.
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    with suppress(EOFError):
+        while True:
+            # JSON, because root must not unpickle what the node's user sends.
+            drive, paths = msgspec.json.decode(command.recv_bytes(), type=tuple[str, list[bytes]])
+            freed_bytes = _delete_here(drive, list(map(os.fsdecode, paths)))
+            command.send_bytes(msgspec.json.encode(freed_bytes))
+
+
+def may_delete(drive: str, buckets: Sequence[str]) -> bool:
+    """Return whether this process can delete in the folders of these buckets."""
+    folders = (f"{drive}/{bucket}" for bucket in buckets)
+    present = (folder for folder in folders if os.access(folder, os.F_OK))
+    return bool(_root_helper) or all(os.access(folder, os.W_OK) for folder in present)
+
+
+def delete(drive: str, paths: Sequence[str]) -> int:
+    """Delete files in order, and the folders that they leave empty; return the files' bytes.
+
+    A path that ends in `/` names a folder, which is deleted only if it is empty. After a file that
+    cannot be deleted, the others stay too.
+    """
+    if not _root_helper:
+        return _delete_here(drive, paths)
+    with _asking:
+        _root_helper[0].send_bytes(msgspec.json.encode([drive, list(map(os.fsencode, paths))]))
+        return msgspec.json.decode(_root_helper[0].recv_bytes(), type=int)
+
+
+def _delete_here(drive: str, paths: Sequence[str]) -> int:
+    freed_bytes = 0
+    with suppress(OSError):
+        for path in paths:
+            with suppress(FileNotFoundError):
+                freed_bytes += _delete_path(drive, path)
+    return freed_bytes
+
+
+def _delete_path(drive: str, path: str) -> int:
+    names = PurePosixPath(path).parts
+    is_in_bucket = names and not names[0].startswith((".", "/")) and ".." not in names
+    if drive not in settings.RS3GW_MINIO_DRIVES or not is_in_bucket:
+        raise PermissionError(f"{path} is in no bucket on a drive of MinIO")
+    folder_names, size_bytes = names if path.endswith("/") else names[:-1], 0
+    with ExitStack() as opened:
+        folders = [os.open(drive, os.O_RDONLY | os.O_DIRECTORY)]
+        opened.callback(os.close, folders[0])
+        for name in folder_names:
+            folders.append(os.open(name, _OPEN_FOLDER, dir_fd=folders[-1]))
+            opened.callback(os.close, folders[-1])
+        if not path.endswith("/"):
+            size_bytes = os.stat(names[-1], dir_fd=folders[-1], follow_symlinks=False).st_size
+            os.unlink(names[-1], dir_fd=folders[-1])
+        # The first folder that is not empty ends this.
+        with suppress(OSError):
+            for name, parent in reversed(list(zip(folder_names, folders, strict=False))):
+                os.rmdir(name, dir_fd=parent)
+    return size_bytes

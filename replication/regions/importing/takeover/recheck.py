@@ -1,0 +1,213 @@
+"""Checks the buckets that were taken over without records, as release 0.5.0 did, and repairs them.
+
+The job belongs to this node and not to the region, because no other node can read the drives. It
+also fetches what a drive has brought back to a node in a cluster, where no import can run.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import asdict
+from functools import partial
+
+from django.conf import settings
+from django.db.models import Sum
+
+from cluster import selectors as cluster_selectors
+from replication.jobs import controls
+from replication.jobs.turns import Turn
+from replication.log.errors import EventRefused
+from replication.models import (
+    CheckStage,
+    CopyJob,
+    HealingJob,
+    JobKind,
+    JobState,
+    TakenBucket,
+    TakenState,
+    TakenVersion,
+)
+from replication.regions.importing.core.import_plan import Deletes, ListedVersion, key_problem
+from replication.regions.importing.core.version_comparison import is_missing
+from replication.regions.importing.drives import (
+    key_checks,
+    minio_catalog,
+    open_drives,
+    taken_versions,
+    takeover_status,
+    traces,
+)
+from replication.regions.importing.drives.core.earlier_imports import EarlierImport
+from replication.regions.importing.drives.drive_source import DriveSource
+from replication.regions.importing.drives.key_checks import KeyChecks
+from replication.regions.importing.exact_versions import KeyHistory
+from replication.regions.importing.fetched_objects import NoRoomForImport
+from replication.regions.importing.import_runs import NOT_READ, NOT_STORED, room_for_objects
+from replication.regions.importing.takeover import client_copies
+from replication.regions.importing.takeover.job_threads import KEYS_PER_STEP, JobThreads
+from rs3gw.storage import commit
+from rs3gw.storage.models import Bucket, BucketUsage, ObjectVersion
+
+REASON = "the objects were not verified when they were taken over"
+_NO_CATALOG = "MinIO's drives cannot be listed. Restart the node: its log says why."
+# The versions of each key in the catalog; none for a key that is only here.
+Keys = Mapping[str, Sequence[ListedVersion]]
+
+
+def adopt_unrecorded_imports() -> list[CopyJob]:
+    """Mark the buckets of imports that have left no records as unchecked; return those imports.
+
+    Call this before an import starts again, which overwrites what its job says of the past.
+    """
+    known = set(TakenBucket.objects.values_list("name", flat=True))
+    adopted = [job for job in takeover_status.jobs() if job.bucket not in known and _is_ours(job)]
+    for job in adopted:
+        failed = [one["key"] for one in job.sample if one["cause"] in (NOT_READ, NOT_STORED)]
+        earlier = EarlierImport(
+            is_finished=job.state == JobState.DONE,
+            scanned_ms=job.options.get("scanned_ms", 0),
+            since_ms=job.options.get("since_ms", 0),
+            failed_count=job.left,
+            failed_keys=failed,
+        )
+        row = TakenBucket(job.bucket, CheckStage.UNCHECKED, earlier_import=asdict(earlier))
+        commit.run(row.save)
+    return adopted
+
+
+def _is_ours(job: CopyJob) -> bool:
+    """Return whether this node has the drives, or must stand in for the node that had them."""
+    if job.options.get("verifies_all"):
+        # This node has lost its records. They matter only while MinIO's files are there.
+        return bool(traces.read(settings.RS3GW_MINIO_DRIVES))
+    others = {node.node_id for node in cluster_selectors.registered_peers()}
+    return bool(settings.RS3GW_MINIO_DRIVES) or not (others and job.node in {"", *others})
+
+
+def check_again(buckets: Collection[str] | None = None) -> None:
+    """Mark buckets as unchecked; all without `buckets`. Settled versions are not read again."""
+    rows = TakenBucket.objects.all()
+    named = rows if buckets is None else rows.filter(name__in=buckets)
+
+    def mark() -> None:
+        # A client's wrong copy may be in any bucket, so the search for those is repeated too.
+        rows.filter(stage=CheckStage.CHECKED).update(stage=CheckStage.WALKED)
+        named.update(stage=CheckStage.UNCHECKED, cursor_key="")
+
+    commit.run(mark)
+
+
+def decide_unexplained(*, should_fetch: bool) -> None:
+    """Take a person's word on the versions that may have been missed or deleted."""
+    state = TakenState.MISSING if should_fetch else TakenState.REPLACED
+    rows = TakenVersion.objects.filter(state=TakenState.UNEXPLAINED)
+    while some := list(rows.values_list("pk", flat=True)[: taken_versions.ROWS_PER_COMMIT]):
+        commit.run(partial(TakenVersion.objects.filter(pk__in=some).update, state=state))
+
+
+def start_if_needed(author: str = "") -> HealingJob | None:
+    """Return the open job, which is started if a bucket is unchecked; None if all are checked."""
+    if job := takeover_status.open_job(JobKind.RECHECK):
+        return job
+    if not (names := takeover_status.unchecked_buckets()):
+        return None
+    usage = BucketUsage.objects.filter(bucket__name__in=names)
+    totals = usage.aggregate(total_bodies=Sum("version_count"), total_bytes=Sum("size_bytes"))
+    fields = {name: total or 0 for name, total in totals.items()}
+    return controls.start_local(JobKind.RECHECK, REASON, author=author, fields=fields)
+
+
+def work(turn: Turn[HealingJob]) -> None:
+    """Go on with the check until the turn ends."""
+    state = minio_catalog.state()
+    has_files = bool(traces.read(open_drives.answering()))
+    if has_files and (state is None or state.format != minio_catalog.FORMAT):
+        turn.set_error(_NO_CATALOG)
+        return
+    turn.set_error("")
+    threads, jobs = JobThreads(turn), {job.bucket: job for job in takeover_status.jobs()}
+    unchecked = TakenBucket.objects.filter(stage=CheckStage.UNCHECKED, name__in=jobs)
+    for taken in unchecked.order_by("name"):
+        # An import that is under way checks the copies that it passes.
+        if not takeover_status.is_copying(job := jobs[taken.name]):
+            _BucketWalk(turn, threads, taken, job, has_catalog=has_files).run()
+    if waiting := unchecked.first():
+        if turn.should_continue():
+            turn.set_error(f"The check waits for the import of {waiting.name}.")
+    elif client_copies.check_all(turn, threads):
+        walked = TakenBucket.objects.filter(stage=CheckStage.WALKED)
+        commit.run(partial(walked.update, stage=CheckStage.CHECKED))
+        turn.finish(_result())
+
+
+def _result() -> str:
+    """Return what the check could not put right; "" if there is nothing."""
+    states = TakenState.WRONG, TakenState.MISSING, TakenState.UNEXPLAINED, TakenState.UNVERIFIED
+    named = {state: taken_versions.named(state) for state in states}
+    return " ".join(f"These {state.label}: {keys}." for state, keys in named.items() if keys.count)
+
+
+class _BucketWalk:
+    """Goes through the keys that a bucket has here or in the catalog."""
+
+    def __init__(
+        self,
+        turn: Turn[HealingJob],
+        threads: JobThreads,
+        taken: TakenBucket,
+        job: CopyJob,
+        *,
+        has_catalog: bool,
+    ) -> None:
+        self._turn, self._threads, self._taken = turn, threads, taken
+        self._bucket, self._has_catalog = takeover_status.bucket_of(job), has_catalog
+        self._source = DriveSource(taken.name)
+
+    def run(self) -> None:
+        taken, threads = self._taken, self._threads
+        checks = KeyChecks(taken.name, self._bucket, threads.transfer, threads.parallel)
+        while taken.stage == CheckStage.UNCHECKED and self._turn.should_continue():
+            position = TakenBucket.objects.filter(pk=taken.pk, cursor_key=taken.cursor_key)
+            if keys := self._next_keys():
+                threads.transfer.room_bytes = room_for_objects()
+                fetched = self._fetch_missing(self._bucket, keys) if self._bucket else set()
+                threads.count_checked(checks.check(keys, fetched, TakenState.REPAIRED))
+                taken.cursor_key = max(keys)
+            else:
+                if self._has_catalog:
+                    taken_versions.forget_unlisted(taken.name)
+                taken.stage = CheckStage.WALKED
+            if not commit.run(
+                partial(position.update, stage=taken.stage, cursor_key=taken.cursor_key)
+            ):
+                # Somebody has asked for the check to begin again.
+                return
+
+    def _next_keys(self) -> Keys:
+        name, after = self._taken.name, self._taken.cursor_key
+        listed = []
+        if self._has_catalog:
+            listed = minio_catalog.keys_from(name, after and f"{after}\0", KEYS_PER_STEP)
+        by_key = {versions[0].key: versions for versions in listed}
+        rows = ObjectVersion.objects.filter(bucket=self._bucket, key__gt=after).order_by("key")
+        here = rows.values_list("key", flat=True).distinct()[:KEYS_PER_STEP]
+        return {key: by_key.get(key, []) for key in sorted({*by_key, *here})[:KEYS_PER_STEP]}
+
+    def _fetch_missing(self, bucket: Bucket, keys: Keys) -> set[ListedVersion]:
+        """Copy the versions that have never arrived, and return them."""
+        here = key_checks.versions_here(bucket, list(keys))
+        listed = [list(versions) for key, versions in keys.items() if not key_problem(key)]
+        lacking = [
+            versions
+            for versions in self._source.without_deleted(list(filter(None, listed)))
+            if any(is_missing(one, here[one.key]) for one in versions)
+        ]
+
+        def fetch(versions: Sequence[ListedVersion]) -> Sequence[ListedVersion]:
+            key, transfer = versions[0].key, self._threads.transfer
+            history = KeyHistory(self._source, bucket, key, transfer, Deletes.KEEP)
+            # The check that follows records a version that cannot be read or stored as missing.
+            with suppress(EventRefused, NoRoomForImport):
+                history.sync(versions)
+            return history.fetched
+
+        return {one for some in self._threads.parallel.run(fetch, lacking) for one in some}

@@ -1,0 +1,107 @@
+"""Says what a removal of MinIO's files would do, and what forbids it now."""
+
+from dataclasses import dataclass
+from functools import partial
+
+from django.db.models import Count, Exists, OuterRef, Q, Sum
+
+from replication.models import TakenState, TakenVersion
+from replication.models.takeover import SETTLED_STATES
+from replication.regions.importing.drives import (
+    drive_reads,
+    minio_catalog,
+    open_drives,
+    taken_versions,
+    takeover_status,
+    traces,
+)
+from replication.regions.importing.takeover import file_deletion
+from replication.repair.protection import protection_status
+from rs3gw.common.environment.minio_drives import SYSTEM_FOLDER
+
+LEFT_NAMED_MAX = 1000
+NO_FILES = "This node has no files of MinIO."
+_NO_RIGHT = (
+    "The node's user may not delete MinIO's files. Run `rs3gw takeover remove-files` as root where "
+    "the node runs, such as in its container."
+)
+_REMARKS = {
+    minio_catalog.LEFTOVER: "Versions that too few drives have to be read",
+    minio_catalog.OTHER_FILE: "Files that are no objects of MinIO",
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RemovalPlan:
+    """What a removal of MinIO's files would do now.
+
+    Attributes:
+        versions, size_bytes: Of the versions whose files it would remove.
+        replaced_versions: How many of those were deleted or overwritten by clients here.
+        stays: What it would leave, in sentences.
+        obstacle: Why it cannot start; "" if it can.
+    """
+
+    versions: int
+    size_bytes: int
+    replaced_versions: int
+    stays: list[str]
+    obstacle: str
+
+
+def current() -> RemovalPlan:
+    unsettled = TakenVersion.objects.exclude(state__in=SETTLED_STATES)
+    of_same_key = unsettled.filter(bucket=OuterRef("bucket"), key=OuterRef("key"))
+    settled = TakenVersion.objects.filter(state__in=SETTLED_STATES, is_removed=False)
+    totals = settled.exclude(Exists(of_same_key)).aggregate(
+        versions=Count("pk"),
+        size_bytes=Sum("size_bytes", default=0),
+        replaced_versions=Count("pk", filter=Q(state=TakenState.REPLACED)),
+    )
+    obstacle = why_not_now() or ("" if may_delete() else _NO_RIGHT)
+    return RemovalPlan(**totals, stays=_what_stays(), obstacle=obstacle)
+
+
+def why_not_now() -> str:
+    """Return why no file may be removed at this moment; "" if nothing forbids it."""
+    takeover, state = takeover_status.current(), minio_catalog.state()
+    # The status may be some seconds old.
+    now = traces.read(open_drives.answering())
+    if takeover is None or not now:
+        return NO_FILES
+    if state is not None and traces.have_changed(state.traces, now):
+        return "MinIO has run on these drives. Stop it, and restart the node."
+    if state is None or not takeover.may_remove:
+        return f"{takeover.headline}. {takeover.advice}"
+    if protection_status.current().degraded_objects != 0:
+        return "Some objects lack their protection. The page Protection says what is missing."
+    return ""
+
+
+def may_delete() -> bool:
+    state = minio_catalog.state()
+    reads = [
+        (drive, partial(file_deletion.may_delete, drive, state.buckets if state else []))
+        for drive in open_drives.answering()
+    ]
+    return False not in drive_reads.read_all(reads)
+
+
+def _what_stays() -> list[str]:
+    if minio_catalog.state() is None:
+        return []
+    states = (state for state in TakenState if state not in SETTLED_STATES)
+    named = {f"Keys with versions that {one.label}": taken_versions.named(one) for one in states}
+    named |= {text: minio_catalog.with_remark(kind) for kind, text in _REMARKS.items()}
+    stays = [f"{text}: {keys}." for text, keys in named.items() if keys.count]
+    if absent := open_drives.volume().absent:
+        stays.append(f"Everything on the drives that cannot be read: {', '.join(absent)}.")
+    return [*stays, f"MinIO's users, settings and incomplete uploads, in {SYSTEM_FOLDER}."]
+
+
+def files_left() -> minio_catalog.Named:
+    """Return what the last removal has left on the drives, by its path on a drive."""
+    state = minio_catalog.state()
+    if state is None or not state.are_files_removed:
+        return minio_catalog.Named(0, [])
+    return minio_catalog.with_remark(minio_catalog.NOT_REMOVED, LEFT_NAMED_MAX)
