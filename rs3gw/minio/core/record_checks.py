@@ -44,10 +44,13 @@ def _of_service_account(name: str, record: Record, files: Record) -> Iterator[Re
     parent, what = record["parent"], f"The service account {name} has"
     elements = _unknown_elements(record.get("sessionPolicy") or {})
     yield from because_unknown(Scope.KEY, name, f"{what} policy elements", elements)
-    # MinIO adds the policies of these groups to those of the user, and they may have a Deny.
+    # MinIO also applies the groups that the user was in when the key was made.
     for group in record.get("groups") or ():
-        if group in files["groups"] and parent not in (files["groups"][group]["members"] or ()):
-            reason = f"{what} the policies of the group {group}, which its user is not in."
+        is_left = group in files["groups"] and parent not in (
+            files["groups"][group]["members"] or ()
+        )
+        if is_left and _may_deny(group, files):
+            reason = f"{what} the restrictions of the group {group}, which its user has left."
             yield Restriction(Scope.KEY, name, reason)
     # An export of MinIO's release of 2023-08-23 has no claims.
     if (claims := record.get("claims")) is None:
@@ -65,6 +68,14 @@ def _of_service_account(name: str, record: Record, files: Record) -> Iterator[Re
     elif is_of_silo(record) and _has_empty_policy(record):
         reason = f"{what} an empty policy of its own, with which Silo may deny every request."
         yield Restriction(Scope.KEY, name, reason)
+
+
+def _may_deny(group: str, files: Record) -> bool:
+    """Return whether a group is disabled, or has a policy with a Deny."""
+    names = files["group_mappings"].get(group, {"policy": ""})["policy"].split(",")
+    documents = (files["policies"].get(name.strip()) for name in names)
+    effects = {one.get("Effect") for document in documents for one in _statements(document)}
+    return files["groups"][group]["status"] != "enabled" or not effects <= {"Allow"}
 
 
 def _has_empty_policy(record: Record) -> bool:

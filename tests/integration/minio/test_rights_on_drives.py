@@ -3,8 +3,10 @@
 import json
 import shutil
 from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
 from unittest import mock
 
+import boto3
 import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 from botocore.handlers import disable_signing
@@ -127,6 +129,44 @@ def test_ordinary_volume_needs_no_decision(takeover, ordinary):
     minio_catalog.path().unlink()
     takeover.start()
     assert not warnings() and not key_decisions.current().items
+
+
+@pytest.mark.parametrize("is_oldest", [False, True], ids=["newest", "oldest"])
+def test_keys_made_in_a_session_or_changed_later_need_no_decision(takeover, is_oldest):
+    with MinioServer(is_oldest=is_oldest) as minio:
+        fill(minio)
+        minio.mc("admin group add old staff ann")
+        minio.mc("admin policy attach old readonly --group staff")
+        # MinIO's console makes keys with the temporary credentials of its user.
+        log_in(minio, "session", "ann")
+        add = f"admin user svcacct add session ann --secret-key {SECRET_KEY} --access-key"
+        soon, later = (datetime.now(UTC) + timedelta(days=days) for days in (2, 200))
+        minio.mc(f"{add} of-session")
+        minio.mc(f"{add} extended --expiry {soon:%Y-%m-%d}")
+        minio.mc(f"admin user svcacct edit old extended --expiry {later:%Y-%m-%d}")
+        minio.mc("admin group remove old staff ann")
+        minio.mc("admin config set old scanner speed=slow")
+        minio.shut_down()
+        takeover.use(minio).start()
+
+    assert not key_decisions.current().items
+    assert all(may_read(client_with(name, SECRET_KEY)) for name in ("of-session", "extended"))
+    assert access_keys.find_key("extended").ends_at > soon
+
+
+def log_in(minio, alias, user):
+    """Give `mc` an alias with temporary credentials of a user."""
+    keys = {"aws_access_key_id": user, "aws_secret_access_key": SECRET_KEY}
+    sts = boto3.client("sts", endpoint_url=minio.url, region_name="us-east-1", **keys)
+    got = sts.assume_role(RoleArn="arn:xxx:xxx:xxx:xxxx", RoleSessionName="console")["Credentials"]
+    file = minio.directory / ".mc/config.json"
+    config = json.loads(file.read_text())
+    config["aliases"][alias] = config["aliases"]["old"] | {
+        "accessKey": got["AccessKeyId"],
+        "secretKey": got["SecretAccessKey"],
+        "sessionToken": got["SessionToken"],
+    }
+    file.write_text(json.dumps(config))
 
 
 @pytest.mark.parametrize(

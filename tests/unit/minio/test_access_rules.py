@@ -164,6 +164,14 @@ def test_what_may_change_objects_is_refused_by_name():
         stored_settings.check_iam_format(b'{"version":2}')
 
 
+@pytest.mark.parametrize(("effect", "expected"), [("Allow", set()), ("Deny", {"key-of-ann"})])
+def test_former_group_of_a_key_counts_only_if_it_denies(effect, expected):
+    key = service_account("ann")
+    key["credentials"]["groups"] = ["staff"]
+    changed = {KEY_OF_ANN: key, "policies/logs/policy.json": allow("logs", Effect=effect)}
+    assert turned_off(iam=read_iam(changed)) == expected
+
+
 def test_key_ends_when_its_token_does():
     iam = read_iam({KEY_OF_ANN: service_account("ann", exp=86_400)})
     assert iam.keys["key-of-ann"].ends_at.isoformat() == "1970-01-02T00:00:00+00:00"
