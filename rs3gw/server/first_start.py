@@ -22,7 +22,7 @@ from replication.repair.protection import protection_goal
 from rs3gw.backup import disk_layout, newer_index
 from rs3gw.common import identity
 from rs3gw.common.crypto import keyring, secretbox
-from rs3gw.common.environment import env, join_grant, minio_drives
+from rs3gw.common.environment import env, join_grant, minio_drives, minio_variables
 from rs3gw.common.errors import SealError, SettingError
 from rs3gw.people.password_hasher import hash_random_password
 from rs3gw.s3.accounts import access_keys
@@ -91,6 +91,8 @@ def prepare(say: Callable[[str], None] = logger.info) -> FirstStart:
     newer_index.refuse_start()
     _refuse_disks_of_lost_node()
     _refuse_accidental_standalone()
+    if settings.RS3GW_MINIO_DRIVES:
+        minio_variables.resolve()
     minio_user, minio_password = _key_from_minio()
     settings.RS3GW_DATA_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
     if not identity.path().exists():

@@ -15,7 +15,7 @@ from django.db import connection, connections
 
 from cluster import certificates
 from rs3gw.common import data_location, identity
-from rs3gw.common.environment import rehearsal_mark
+from rs3gw.common.environment import minio_variables, rehearsal_mark
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.management_command import NodeCommand
 from rs3gw.server import (
@@ -57,7 +57,7 @@ class Command(NodeCommand):
         is_on_drives = options["on_drives"]
         is_new_and_alone = not settings.RS3GW_CLUSTER_ENABLED and not identity.path().exists()
         try:
-            first_buckets.check()
+            _check_variables()
             certificate = _certificate()
             if is_on_drives and _run_in_child(partial(drives_alone.recover_index, self._print)):
                 supervisor.restart_process()
@@ -125,6 +125,13 @@ class Command(NodeCommand):
     def _print(self, text: str) -> None:
         self.stdout.write(text)
         self.stdout.flush()
+
+
+def _check_variables() -> None:
+    """Check the first buckets, and read MinIO's file of variables for all processes of the node."""
+    first_buckets.check()
+    if settings.RS3GW_MINIO_DRIVES:
+        minio_variables.resolve()
 
 
 def _certificate() -> Certificate | None:
