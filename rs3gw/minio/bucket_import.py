@@ -127,6 +127,8 @@ def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it ref
         elif bucket and registers.settings_of(bucket).last_write_hlc(setting):
             item.result = Result.EXISTS
         elif setting == "policy" and (why := restriction_of_anonymous(rules.restrictions, name)):
+            # The other notes describe a policy that is in force.
+            item.notes.clear()
             raise Skipped(
                 f"The bucket arrives private. {why.reason} To open it to anonymous requests, give "
                 f"it this policy: {document}"

@@ -126,7 +126,7 @@ def _replaced_root_key(root_user: str) -> Iterator[Restriction]:
     if (name, access_keys.decrypt_secret(key)) != (root_user, root_password):
         reason = (
             f"MinIO refused this key, because {minio_variables.CONFIG_FILE} named another root "
-            "user or password."
+            "user or password. If that root key is missing here, create it under Access keys."
         )
         yield Restriction(Scope.KEY, name, reason, is_certain=True)
 

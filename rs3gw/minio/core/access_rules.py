@@ -45,17 +45,18 @@ def _of_server(config: ServerConfig) -> Iterator[Restriction]:
     for section in ("policy_plugin", "policy_opa", "iam_opa"):
         if config.get(section, "url"):
             reason = (
-                f"MinIO let a plugin decide all requests ({section}). rs3gw asks no plugin, and "
+                f"MinIO let a plugin decide signed requests ({section}). rs3gw asks no plugin, and "
                 "the policies alone may allow more."
             )
-            yield Restriction(Scope.EVERYONE, "", reason)
+            # For an anonymous request, MinIO asks only the bucket's policy.
+            yield Restriction(Scope.ALL_KEYS, "", reason)
     is_ldap_off = config.get("identity_ldap", "enable").lower() in _OFF
     if config.get("identity_ldap", "server_addr") and not is_ldap_off:
         reason = "MinIO took its users from LDAP (identity_ldap), and ignored its own users."
         yield Restriction(Scope.ALL_USERS, "", reason)
     if config.get("etcd", "endpoints"):
         reason = "MinIO kept its users and keys in etcd, so those on its drives may be outdated."
-        yield Restriction(Scope.EVERYONE, "", reason)
+        yield Restriction(Scope.ALL_KEYS, "", reason)
     yield from because_unknown(Scope.EVERYONE, "", "MinIO has settings", _unknown_settings(config))
     yield from because_unknown(
         Scope.EVERYONE, "", "MinIO has variables", _unknown_variables(config)
@@ -136,7 +137,7 @@ def restriction_of_anonymous(
 def _concerns(restriction: Restriction, name: str, key: Key, iam: Iam, root_user: str) -> bool:
     is_of_root, user = key.user == root_user, iam.users.get(key.user)
     match restriction.scope:
-        case Scope.EVERYONE:
+        case Scope.EVERYONE | Scope.ALL_KEYS:
             concerns = True
         case Scope.ROOT:
             concerns = is_of_root

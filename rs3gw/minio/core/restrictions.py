@@ -10,6 +10,7 @@ class Scope(Enum):
 
     # All keys, and anonymous requests.
     EVERYONE = auto()
+    ALL_KEYS = auto()
     ROOT = auto()
     # All users except the root user.
     ALL_USERS = auto()

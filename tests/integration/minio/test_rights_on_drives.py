@@ -4,10 +4,13 @@ import json
 import shutil
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from threading import Thread
 from unittest import mock
 
 import boto3
 import pytest
+import requests
 from botocore.exceptions import BotoCoreError, ClientError
 from botocore.handlers import disable_signing
 
@@ -35,6 +38,7 @@ KEYS = OF_ROOT | OF_ANN | {"fired", "key-of-fired"}
 ANONYMOUS = "anonymous"
 ADMITTED = OF_ROOT | OF_ANN | {ANONYMOUS}
 PLUGIN = ("MINIO_POLICY_PLUGIN_URL", "http://127.0.0.1:9")
+UNKNOWN = ("MINIO_LOCKDOWN", "on")
 
 
 def fill(minio):
@@ -116,6 +120,41 @@ def test_root_stays_out_if_root_access_was_off(takeover, is_oldest):
     assert admitted() == OF_ANN | {ANONYMOUS} and not warnings()
 
 
+class _PluginOfAnn(BaseHTTPRequestHandler):
+    """Admits the user ann, and refuses everybody else."""
+
+    def do_POST(self):
+        asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])) or "{}")
+        answer = json.dumps({"result": asked.get("input", {}).get("account") == "ann"}).encode()
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(answer)))
+        self.end_headers()
+        self.wfile.write(answer)
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.mark.parametrize("is_oldest", [False, True], ids=["newest", "oldest"])
+def test_plugin_decides_about_all_keys_but_not_about_anonymous_requests(takeover, is_oldest):
+    with (
+        MinioServer(is_oldest=is_oldest) as minio,
+        ThreadingHTTPServer(("127.0.0.1", 0), _PluginOfAnn) as plugin,
+    ):
+        fill(minio)
+        Thread(target=plugin.serve_forever, daemon=True).start()
+        minio.mc(f"admin config set old policy_plugin url=http://127.0.0.1:{plugin.server_port}")
+        minio.shut_down()
+        minio._run()
+        wait_until(lambda: is_up(minio), seconds=60, what="MinIO answers")
+        assert not may_read(minio.s3) and requests.get(f"{minio.url}/photos/a", timeout=60).ok
+        minio.shut_down()
+        plugin.shutdown()
+        takeover.use(minio).start()
+
+    assert admitted() == {ANONYMOUS}
+
+
 def is_up(minio):
     try:
         return may_read(minio.client("ann"))
@@ -172,8 +211,8 @@ def log_in(minio, alias, user):
 @pytest.mark.parametrize(
     ("variable", "expected"),
     [
-        (PLUGIN, set()),
-        (("MINIO_LOCKDOWN", "on"), set()),
+        (PLUGIN, {ANONYMOUS}),
+        (UNKNOWN, set()),
         (("MINIO_IDENTITY_LDAP_SERVER_ADDR", "127.0.0.1:9"), OF_ROOT | {ANONYMOUS}),
     ],
 )
@@ -215,7 +254,7 @@ def test_settings_for_all_buckets_are_kept(takeover, ordinary, monkeypatch, sett
 
 
 def test_upgraded_node_warns_and_turns_keys_off_when_asked(takeover, ordinary, monkeypatch, capsys):
-    monkeypatch.setenv(*PLUGIN)
+    monkeypatch.setenv(*UNKNOWN)
     with rules_of_0_5_0():
         takeover.use(ordinary).start()
     own, _ = access_keys.create_access_key(name="made here")
