@@ -121,6 +121,9 @@ coverage: setup apt programs ## write a coverage report to .coverage-html
 stories: test-tools ## scripted stories that look inside nodes
 	$(NEWEST_PYTEST) tests/stories
 
+takeovers: setup programs ## compare takeovers with a real MinIO after random histories, for MINUTES=10; SEED=n replays one
+	$(BIN)/python -m tests.integration.minio.oracle $(SEED) $(if $(MINUTES),--minutes $(MINUTES))
+
 foreign: setup apt .venv-foreign/.installed ## replication to other S3 servers: moto, SeaweedFS
 	@echo "moto takes any credentials and checksums, so tests of wrong ones are left out"
 	FOREIGN_SERVER=moto $(PYTEST) $(S3_ENDPOINT_TESTS) -k "not wrong_credentials and not wrong_bytes"

@@ -104,6 +104,18 @@ class MinioServer(_Server):
             what="MinIO answers",
         )
 
+    def launch(self):
+        """Start it, and wait only for its port. Unlike `start`, this works with root turned off."""
+        self._run()
+
+    def log_text(self):
+        """Return what it has printed since its last start."""
+        return (self.directory / "log").read_text(errors="replace")
+
+    def set_variable(self, name, value):
+        """Set a variable of its environment, from the next start on."""
+        self._given[name] = value
+
     def start_with_tls(self):
         """Start it for `s3` alone, without `mc`."""
         now, folder = datetime.now(UTC), self.directory / "certificates"
