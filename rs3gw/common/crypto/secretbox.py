@@ -73,8 +73,9 @@ def unseal_from_cluster(token: str, *, purpose: str) -> bytes:
     Raises:
         SealError: The text was changed, or the sender's cluster secret is not ours.
     """
-    own = settings.RS3GW_CLUSTER_SECRET
-    return unseal_with_any((own,) if own else node_secrets(), token, purpose=purpose)
+    # A node that began without a cluster has sealed its first secrets with its own key.
+    masters = [*filter(None, [settings.RS3GW_CLUSTER_SECRET]), *node_secrets()]
+    return unseal_with_any(masters, token, purpose=purpose)
 
 
 def unseal_with_any(masters: Sequence[str], token: str, *, purpose: str) -> bytes:
