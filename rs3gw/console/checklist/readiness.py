@@ -146,13 +146,14 @@ def backup() -> Remedy | None:
         return Remedy(advice, f"rs3gw backup schedule --name {name} --scope region")
     if node_backups.is_region_backed_up():
         return None
-    if failed := next((one for one in node_backups.statuses() if one.problem), None):
+    statuses = node_backups.statuses()
+    if failed := next((one for one in statuses if one.problem), None):
         advice = f"The last backup of {failed.node_id} has failed or is incomplete."
         return Remedy(advice, "rs3gw backup status")
-    if node_backups.statuses() and not node_backups.with_objects():
+    if statuses and not node_backups.with_objects():
         advice = "No schedule backs up the contents of all objects. Add one that does."
         return Remedy(advice, "rs3gw backup schedule /var/backups/rs3gw --name objects")
-    if node_backups.statuses():
+    if statuses:
         return Remedy(
             "Not every node has a recent, checked backup at its destination.", "rs3gw backup status"
         )
