@@ -15,7 +15,7 @@ from replication.regions import peer_views as regions
 from replication.regions.connections import instance_meetings, member_exchange
 from replication.regions.copying import mirror_digests, sum_answers
 from replication.regions.failover import peer_views as failover
-from replication.regions.gate import permission_queries, returning_versions
+from replication.regions.gate import corrected_versions, permission_queries, returning_versions
 from replication.regions.lost_bodies import body_answers
 from replication.regions.mirrors import missed_deletions, progress, region_catch_up, state_exchange
 from replication.regions.read_through import allowed_buckets, read_answers
@@ -59,6 +59,7 @@ urlpatterns = [
     *routes(state_exchange.handle_state, progress.handle_report),
     *routes(region_catch_up.handle_catch_up, missed_deletions.handle_deletions),
     *routes(returning_versions.handle_prepare),
+    *routes(corrected_versions.handle_corrections_query),
     *routes(region_watch.handle_probe, index_fingerprint.handle_request),
     *routes(share_comparison.handle_summary_request, share_comparison.handle_resend_request),
     *routes(freshness.handle_region_request, freshness.handle_member_request),

@@ -564,6 +564,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not copied all of MinIO's objects."
           runbook: docs/alerts.md#rs3gwminiocopyincomplete
+      - alert: Rs3gwMinioCopyUnchecked
+        expr: rs3gw_condition_value{id="minio_copy_unchecked"} > 0
+        for: 60m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has not checked all objects that it has taken over from MinIO."
+          runbook: docs/alerts.md#rs3gwminiocopyunchecked
+      - alert: Rs3gwMinioWrongBytes
+        expr: rs3gw_condition_value{id="minio_wrong_bytes"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has objects from MinIO with wrong bytes."
+          runbook: docs/alerts.md#rs3gwminiowrongbytes
       - alert: Rs3gwMinioKeysToReview
         expr: rs3gw_condition_value{id="minio_keys_to_review"} > 0
         for: 5m

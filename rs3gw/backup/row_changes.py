@@ -34,6 +34,7 @@ TABLES = (
     "notifications.notification",
     "audit.auditentry",
     "usage.usageday",
+    "replication.takenversion",
 )
 # A follower that is further behind is given up, and its next backup reads all rows.
 NOTES_MAX = 10_000_000

@@ -102,6 +102,8 @@ _WITH_INDEX = frozenset(
                 "replicationeventrecord",
                 "rulepause",
                 "skippedevent",
+                "takenbucket",
+                "takenversion",
                 "toldarrival",
                 "toldlinks",
                 "unconfirmedkey",

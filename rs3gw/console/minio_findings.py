@@ -4,8 +4,10 @@ from collections.abc import Iterator
 
 from django.conf import settings
 
+from replication.models import TakenBucket
 from rs3gw.common.cache import Expiring
 from rs3gw.common.environment import minio_drives
+from rs3gw.common.prepared_query import prepared_exists
 from rs3gw.common.slots import Slot
 from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
@@ -22,23 +24,33 @@ def _why_folders_are_unsafe() -> list[str]:
 
 
 _unsafe_folders = Expiring(_why_folders_are_unsafe, FRESH_SECONDS)
+# A node without the drives checks their objects if it has replaced the node that had them.
+_has_taken_buckets = Expiring(prepared_exists(TakenBucket.objects.all()), FRESH_SECONDS)
 
 
 def minio_findings() -> Iterator[Finding]:
     if reasons := _unsafe_folders.get():
         yield declared.FOLDER_IN_MINIO.finding(detail=reasons[0], value=len(reasons))
-    if not settings.RS3GW_MINIO_DRIVES:
-        return
-    yield from key_findings()
+    if settings.RS3GW_MINIO_DRIVES:
+        yield from key_findings()
+    if settings.RS3GW_MINIO_DRIVES or _has_taken_buckets.get():
+        yield from _takeover_findings()
+
+
+def _takeover_findings() -> Iterator[Finding]:
     # Few nodes need this code.
     from replication.regions.importing.drives.takeover_status import Stage, current
 
-    if takeover := current():
-        condition = {
-            Stage.MINIO_HAS_RUN: declared.MINIO_HAS_RUN,
-            Stage.INCOMPLETE: declared.MINIO_COPY_INCOMPLETE,
-        }.get(takeover.stage, declared.MINIO_FILES)
-        button = Button(
-            "Show how" if takeover.stage is Stage.DONE else "Show the copy", "admin:minio"
-        )
-        yield condition.finding(takeover.headline, advice=takeover.advice, buttons=[button])
+    takeover = current()
+    if takeover is None or takeover.stage is Stage.REMOVED:
+        return
+    condition, label = {
+        Stage.MINIO_HAS_RUN: (declared.MINIO_HAS_RUN, "Show the copy"),
+        Stage.CHECKING: (declared.MINIO_COPY_UNCHECKED, "Show the check"),
+        Stage.WRONG: (declared.MINIO_WRONG_BYTES, "Show the objects"),
+        Stage.INCOMPLETE: (declared.MINIO_COPY_INCOMPLETE, "Show the copy"),
+        Stage.COPYING: (declared.MINIO_FILES, "Show the copy"),
+        Stage.DONE: (declared.MINIO_FILES, "Remove MinIO's files"),
+    }[takeover.stage]
+    buttons = [Button(label, "admin:minio")]
+    yield condition.finding(takeover.headline, advice=takeover.advice, buttons=buttons)

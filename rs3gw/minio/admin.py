@@ -2,7 +2,6 @@
 
 import base64
 import json
-from collections.abc import Iterable
 from typing import Any
 
 from django import forms
@@ -11,14 +10,14 @@ from django.http import HttpRequest, HttpResponse
 from rest_framework.fields import empty
 
 from replication.models import CopyJob, CopyKind
-from replication.regions.importing import import_jobs
 from replication.regions.importing.drives import takeover_status
+from replication.regions.importing.drives.takeover_status import Stage
 from rs3gw.common import pasted_text
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import PastedKeyField, RateField
 from rs3gw.common.web.pages import page, respond
-from rs3gw.minio import key_buttons, services, volume_import
+from rs3gw.minio import key_buttons, services, takeover_page
 from rs3gw.minio.import_request import FIELDS, ImportRequest
 from rs3gw.people.core.roles import ADMIN_ONLY
 
@@ -96,28 +95,13 @@ class ImportForm(forms.Form):
         return secretbox.seal(json.dumps(self.kept).encode(), purpose=PURPOSE) if self.kept else ""
 
 
-def _with_advice(jobs: Iterable[CopyJob]) -> list[tuple[CopyJob, str]]:
-    return [(job, import_jobs.operator_advice(job)) for job in jobs]
-
-
-def _takeover_page(request: HttpRequest, takeover: takeover_status.Takeover) -> HttpResponse:
-    # It names users and their keys.
-    report = volume_import.last_report() if request.user.has_perm(ADMIN_ONLY) else None
-    context = {
-        "title": "Move from MinIO",
-        "takeover": takeover,
-        "report": report,
-        "misfits": report and [item for item in report.items if item.notes],
-        "jobs": _with_advice(takeover_status.jobs()),
-        **key_buttons.page_context(request),
-    }
-    return respond(request, "minio/takeover.html", context, live=("takeover",))
-
-
 @page("move-from-minio/", "minio")
 def migration_page(request: HttpRequest) -> HttpResponse:
-    if takeover := takeover_status.current():
-        return _takeover_page(request, takeover)
+    takeover = takeover_status.current()
+    # After MinIO's files are removed, the node can move another MinIO over S3.
+    wants_form = "over-s3" in request.GET and takeover and takeover.stage is Stage.REMOVED
+    if takeover and not wants_form:
+        return takeover_page.show(request, takeover)
     may_import = request.user.has_perm(ADMIN_ONLY)
     if request.method == "POST" and not may_import:
         raise PermissionDenied
@@ -135,7 +119,7 @@ def migration_page(request: HttpRequest) -> HttpResponse:
         "may_import": may_import,
         "report": report,
         "misfits": report and [item for item in report.items if item.notes],
-        "jobs": _with_advice(jobs),
+        "jobs": takeover_page.with_advice(jobs),
         **key_buttons.page_context(request),
     }
     return respond(request, "minio/move.html", context, live=("imports",) if jobs else ())

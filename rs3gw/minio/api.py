@@ -6,7 +6,7 @@ from rest_framework.views import APIView
 from rs3gw.common.rest.api_access import Access
 from rs3gw.common.rest.api_operations import Data, operation, serializer_of
 from rs3gw.common.rest.api_paths import api_path
-from rs3gw.minio import key_api, services
+from rs3gw.minio import key_api, services, takeover_api
 from rs3gw.minio.import_report import Item, Report
 from rs3gw.minio.import_request import ImportRequest, MinioOrderSerializer
 
@@ -37,5 +37,6 @@ class ImportView(APIView):
 urlpatterns = [
     api_path("minio/plan/", PlanView.as_view(), name="minio-plan"),
     api_path("minio/import/", ImportView.as_view(), name="minio-import"),
+    *takeover_api.urlpatterns,
     *key_api.urlpatterns,
 ]

@@ -65,13 +65,18 @@ class StoredSettings:
         return sum(name.count("/") == 1 for name in self._names_below("multipart"))
 
     def _names_below(self, folder: str) -> set[str]:
-        def walk(top: str, prefix: str) -> Iterator[str]:
-            for name in scan.read_folder(f"{top}/{prefix}").folders:
-                yield prefix + name
-                yield from walk(top, f"{prefix}{name}/")
-
-        tops = (f"{drive}/{SYSTEM_FOLDER}/{folder}" for drive in self.volume.drives)
-        return {name for top in tops for name in walk(top, "")}
+        names, level = set[str](), [""]
+        drives = tuple(self.volume.drives)
+        while level:
+            places = [(drives, f"{SYSTEM_FOLDER}/{folder}/{prefix}") for prefix in level]
+            found = {
+                prefix + name
+                for prefix, copies in zip(level, scan.read_folders(places), strict=True)
+                for copy in copies
+                for name in copy.folders
+            }
+            names, level = names | found, [f"{name}/" for name in found]
+        return names
 
     def _is_file(self, name: str) -> bool:
         """Return whether a folder on the drives is one of MinIO's objects, even a damaged one."""

@@ -125,6 +125,8 @@ def _notes(
 ) -> Iterator[str]:
     for folder, why in volume.absent.items():
         yield f"MinIO's objects are read without {folder}, because {why}."
+    if volume.healing:
+        yield f"MinIO had not finished healing {', '.join(sorted(volume.healing))}."
     if (damaged := minio_catalog.with_obstacle(Obstacle.DAMAGED)).count:
         yield f"These objects {Obstacle.DAMAGED}: {damaged}."
     if (leftovers := minio_catalog.with_remark(minio_catalog.LEFTOVER)).count:

@@ -34,6 +34,7 @@ from rs3gw.remote.procedures import (
     rehearsal_commands,
     repair_commands,
     restore_commands,
+    takeover_commands,
 )
 from rs3gw.remote.routing import COMPLETION_VARIABLE
 
@@ -51,6 +52,7 @@ PROCEDURES: Sequence[Procedure] = (
     *node_commands.COMMANDS,
     *protection_commands.COMMANDS,
     *repair_commands.COMMANDS,
+    *takeover_commands.COMMANDS,
 )
 
 

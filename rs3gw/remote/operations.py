@@ -389,6 +389,15 @@ OPERATIONS: Sequence[Operation] = (
         columns="bucket region state phase percent differing last_error advice",
     ),
     Operation("imports show", "GET", "/api/imports/{bucket}/", "Show an import, and what differs."),
+    Operation(
+        "takeover", "GET", "/api/takeover/", "Show the takeover, and what is not verified.",
+        takes="offset",
+    ),
+    Operation(
+        "takeover check", "POST", "/api/takeover/check/",
+        "Check the objects again that are wrong, missing or unverified, and repair them.",
+        takes="unexplained",
+    ),
     Operation("takeover keys", "GET", "/api/takeover/keys/", "Show the keys that need a review."),
     *(
         Operation(f"takeover {step}-keys", "POST", f"/api/takeover/keys/{step}/", help)

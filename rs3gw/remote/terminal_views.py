@@ -13,6 +13,7 @@ from rs3gw.remote import (
     protection_reports,
     shared_reports,
     takeover_key_view,
+    takeover_views,
 )
 from rs3gw.remote.for_people import cell, details, table
 from rs3gw.remote.operations import Operation
@@ -325,6 +326,8 @@ VIEWS: Mapping[str, View] = {
     "jobs start": _job,
     **_steps("imports", "show start", _job),
     **_steps("imports", "plan-minio start-minio", _minio),
+    "takeover": takeover_views.report,
+    "takeover check": takeover_views.check_started,
     **_steps("takeover", "keys turn-off-keys turn-on-keys keep-keys", takeover_key_view.lines),
     "work": _work,
     "tasks": _list("name state every=interval_seconds took=last_duration_seconds last_error"),

@@ -7,6 +7,7 @@ from celery.signals import worker_init, worker_shutting_down
 from django.conf import settings
 
 from cluster.rpc import member_streams
+from replication.models import CopyJob, CopyKind
 from rs3gw.backup import newer_index
 from rs3gw.common import identity, live_columns, shared_state, stopping
 from rs3gw.common.background_tasks import clock_jumps, status_socket
@@ -34,12 +35,26 @@ def prepare() -> EmbeddedBroker | None:
     if not shared_state.has_supervisor():
         newer_index.refuse_start()
         unconfirmed_start.detect_restore_or_copy()
+    _check_takeover_of_another_node()
     program = redis_program()
     if settings.RS3GW_BROKER_URL or program is None:
         return None
     broker = EmbeddedBroker(settings.RS3GW_DATA_DIR, program)
     broker.start()
     return broker
+
+
+def _check_takeover_of_another_node() -> None:
+    """Check the objects from MinIO's drives if the node that took them over is gone.
+
+    A node that has the drives starts that check itself, before it serves.
+    """
+    imports = CopyJob.objects.filter(kind=CopyKind.IMPORT, region="")
+    if not settings.RS3GW_MINIO_DRIVES and imports.exists():
+        from replication.regions.importing.takeover import recheck
+
+        recheck.adopt_unrecorded_imports()
+        recheck.start_if_needed()
 
 
 def connect_celery_signals() -> None:

@@ -88,6 +88,10 @@ def _open_local_api(command: str, *, is_demo_shell: bool) -> "LocalNode":
     import django
     from django.conf import settings
 
+    if command == "takeover remove-files":
+        from replication.regions.importing.takeover import file_deletion
+
+        file_deletion.start_root_helper()
     _prepare_django(command.split(), is_demo_shell=is_demo_shell)
     refusal = click.ClickException if catalog.has_management_name(command) else click.UsageError
     if not routing.is_on_node(os.environ):

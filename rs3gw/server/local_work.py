@@ -9,6 +9,9 @@ from replication.repair.healing import scrub
 from rs3gw.backup.rehearsal import object_check
 from rs3gw.common import data_location
 
+# The command shows its progress after each turn.
+REMOVAL_TURN_SECONDS = 5.0
+
 
 def _compare(job_id: int) -> None:
     turns.run_time_slice(Comparison.objects.get(pk=job_id))
@@ -23,6 +26,11 @@ def _scrub_at_full_speed(job_id: int) -> None:
             turn.release()
 
 
+def _remove_files_of_minio(job_id: int) -> None:
+    """Take one turn, because this process may have rights that the worker lacks."""
+    turns.run_time_slice(HealingJob.objects.get(pk=job_id), REMOVAL_TURN_SECONDS)
+
+
 def _check_objects() -> None:
     """A running node checks with its own settings, such as those for Vault."""
     if not data_location.may_be_in_use():
@@ -33,5 +41,6 @@ WORK: Mapping[str, Callable[..., object]] = {
     "compare": _compare,
     "leave": leaving.leave,
     "rehearsal": _check_objects,
+    "removal": _remove_files_of_minio,
     "scrub": _scrub_at_full_speed,
 }

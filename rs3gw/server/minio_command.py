@@ -61,6 +61,8 @@ def translate(words: Sequence[str]) -> list[str]:
         _say(f"{other} has an older index, which is not used. You may delete its rs3gw.sqlite3*.")
     if address := options.address or os.environ.get("MINIO_ADDRESS"):
         os.environ["RS3GW_BIND_ADDR"] = f"0.0.0.0{address}" if address[0] == ":" else address  # noqa: S104
+    if options.no_compat:
+        _set_default("RS3GW_MINIO_RANDOM_ETAGS", "true")
     if options.json:
         _set_default("RS3GW_LOG_FORMAT", "json")
     _set_default("RS3GW_S3_DOMAIN", os.environ.get("MINIO_DOMAIN", "").partition(",")[0])
@@ -99,6 +101,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--console-address", "-console-address", help="has no effect")
     parser.add_argument("--certs-dir", "-S", help="needs RS3GW_TLS_CERT and RS3GW_TLS_KEY")
     parser.add_argument("--json", action="store_true", help="log as JSON")
+    parser.add_argument("--no-compat", action="store_true", help="MinIO's entity tags are random")
     parser.add_argument("--quiet", "--anonymous", "--compat", action="store_true", help="no effect")
     parser.add_argument("--failed-drive", default="", help=argparse.SUPPRESS)
     return parser

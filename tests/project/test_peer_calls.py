@@ -22,6 +22,8 @@ SOURCES = {
 }
 # Modules that talk to peers and start threads for other work than a request.
 LONG_RUNNING = {
+    # Answers a peer, and calls none. Its threads read objects for longer than a request may take.
+    "replication/regions/gate/corrected_versions.py",
     # Its threads call S3 endpoints, which are no peers.
     "replication/regions/s3_endpoints/parallel_transfers.py",
     "cluster/rpc/peer_threads.py",

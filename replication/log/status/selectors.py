@@ -24,6 +24,7 @@ from replication.log.status.rule_backlog import RuleBacklog
 from replication.models import (
     AppliedActor,
     BucketReplicationConfig,
+    CheckStage,
     CopyJob,
     CopyKind,
     Delivery,
@@ -33,6 +34,7 @@ from replication.models import (
     Lane,
     ReplicationEventRecord,
     ReplicationRegion,
+    TakenBucket,
 )
 from rs3gw.common import clock, database
 from rs3gw.common.prepared_query import prepared, prepared_exists, prepared_for_arguments
@@ -45,9 +47,13 @@ _lanes = prepared(Lane.objects.all())
 _open_imports = prepared(
     CopyJob.objects.filter(kind=CopyKind.IMPORT, state__in=[JobState.RUNNING, JobState.PAUSED])
 )
+_unchecked_takeovers = TakenBucket.objects.filter(stage=CheckStage.UNCHECKED).values("name")
+# An import that is done counts while the copies of its bucket are being checked.
 _unfinished_imports = prepared(
     CopyJob.objects.filter(
-        kind=CopyKind.IMPORT, state__in=[JobState.RUNNING, JobState.PAUSED, JobState.CANCELLED]
+        Q(state__in=[JobState.RUNNING, JobState.PAUSED, JobState.CANCELLED])
+        | Q(state=JobState.DONE, region="", bucket__in=_unchecked_takeovers),
+        kind=CopyKind.IMPORT,
     )
 )
 has_open_deliveries = prepared_exists(
@@ -152,12 +158,13 @@ def buckets_lacking_imported_objects() -> frozenset[str]:
 
     Backups and mirrors call this, because a copy of such a bucket is incomplete too. Unlike
     `importing_buckets`, it leaves out open imports that have copied everything, and includes
-    cancelled imports from MinIO's drives.
+    cancelled imports from MinIO's drives, and the buckets from there that are being checked.
     """
     jobs = [job for job in _unfinished_imports() if not job_owners.bucket_status(job).is_lost]
+    unchecked = {job.bucket for job in jobs if job.state == JobState.DONE}
     for bucket in {job.bucket for job in jobs if _is_cancelled_takeover(job)}:
         jobs += _finished_imports_of(bucket)
-    return import_gaps.buckets_lacking_objects(map(_import_progress, jobs))
+    return import_gaps.buckets_lacking_objects(map(_import_progress, jobs)) | unchecked
 
 
 def _is_cancelled_takeover(job: CopyJob) -> bool:

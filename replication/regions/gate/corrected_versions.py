@@ -11,12 +11,16 @@ from contextlib import suppress
 
 from django.db import connection
 
+from cluster import selectors as cluster_selectors
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import EMPTY, Endpoint, json_of
 from replication.bodies import body_reads
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log import entry_conversion
 from replication.regions.gate import lock_and_history_checks
 from rs3gw.common import process_state
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.releases import Level
 from rs3gw.storage import selectors
 from rs3gw.storage.core.checksums import gives_etag
 from rs3gw.storage.core.objects import MODIFIED_MS, UNVERIFIED, Entry
@@ -27,6 +31,22 @@ READINGS_MAX = 1000
 _readers = ThreadPoolExecutor(2, "corrected-versions")
 # By the dot of the stored version and that of its correction.
 _readings: dict[tuple[int, ...], Future[bool]] = process_state.resettable({})
+
+
+#: Answers whether all nodes of the region accept the correction of a protected version.
+ACCEPTS_CORRECTIONS = Endpoint(
+    "GET",
+    "/_cluster/corrections",
+    request=EMPTY,
+    answer=json_of(dict[str, bool]),
+    timeout_seconds=5.0,
+    scopes=("pair",),
+)
+
+
+@serve(ACCEPTS_CORRECTIONS)
+def handle_corrections_query(_: Caller, __: None) -> dict[str, bool]:
+    return {"accepts": not cluster_selectors.nodes_below(Level.V0_6_0)}
 
 
 def is_proven(

@@ -165,7 +165,10 @@ def _find_exact_version(
     if source_object is None:
         raise SourceUnavailable
     away = _entry_at_source(bucket, source_object, is_exact=True)
-    return replace(away, headers=replace(away.headers, lock=source_object.lock))
+    current = selectors.find_version(bucket, key) if version_id else None
+    is_hidden = current is not None and not version_comparison.is_imported(current)
+    headers = replace(away.headers, lock=source_object.lock)
+    return replace(away, headers=headers, is_latest=newest == versions[-1] and not is_hidden)
 
 
 def import_on_demand(bucket: Bucket, entry: Entry) -> Entry:

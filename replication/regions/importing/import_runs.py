@@ -332,7 +332,13 @@ class _ImportRun:
         """Fetch the keys that the source hides behind these; return False if the job was halted."""
         return True
 
+    def _is_source_whole(self) -> bool:
+        """Return whether what the source lacks was deleted there, and is not on a missing drive."""
+        return True
+
     def _note_difference(self, cause: str, key: str) -> None:
+        if cause == DELETED_AT_SOURCE and not self._is_source_whole():
+            return
         # Count only keys that need an operator, not those that were changed here on purpose.
         self._job.left += cause not in (Step.WRITTEN_HERE, Step.DELETED_HERE, DELETED_AT_SOURCE)
         self._job.note_difference(cause, self._bucket.name, key)
@@ -397,6 +403,8 @@ class _ExactImportRun(_ImportRun):
     def __init__(self, turn: Turn[CopyJob], source: Source, bucket: Bucket) -> None:
         super().__init__(turn, source, bucket)
         self._tally_lock = threading.Lock()
+        # The versions that were fetched for the present chunk of keys.
+        self._fetched: set[ListedVersion] = set()
 
     def _end_last_pass(self) -> bool:
         job, limits = self._job, delete_counts.bucket_limits(self._bucket)
@@ -416,12 +424,14 @@ class _ExactImportRun(_ImportRun):
         deletes = Deletes.APPLY if is_allowed else Deletes.KEEP
         history = KeyHistory(self._source, self._bucket, key, self._transfer, deletes)
         history.sync(versions, with_attributes=self._is_last_pass)
+        self._fetched.update(history.fetched)
         if history.kept:
             with self._tally_lock:
                 self._job.tally = {KEPT: self._job.tally.get(KEPT, 0) + history.kept}
         return history
 
     def _plan(self, keys: Sequence[Sequence[ListedVersion]]) -> list[_KeyPlan]:
+        self._fetched.clear()
         return [_KeyPlan(versions[-1], Step.FETCH, versions) for versions in keys]
 
     def _import_hidden(self, keys: Sequence[Sequence[ListedVersion]]) -> bool:
@@ -493,23 +503,13 @@ class _ExactImportRun(_ImportRun):
 class _DriveImportRun(_ExactImportRun):
     """One turn of an import from MinIO's drives. They do not change, so one pass is enough."""
 
-    def __init__(self, turn: Turn[CopyJob], source: Source, bucket: Bucket) -> None:
-        super().__init__(turn, source, bucket)
-        self._fetched: set[ListedVersion] = set()
-
-    def _sync(self, key: str, versions: Sequence[ListedVersion]) -> KeyHistory:
-        history = super()._sync(key, versions)
-        self._fetched.update(history.fetched)
-        return history
-
     def _account_for(self, keys: Sequence[_KeyPlan]) -> None:
         """Record each version, and check the copies that were here before this turn."""
         # Few nodes need this code.
-        from replication.regions.importing.drives.key_checks import KeyChecks
+        from replication.regions.importing.drives.copy_audit import CopyAudit
 
-        checks = KeyChecks(self._options.source, self._bucket, self._transfer, self._downloads)
+        checks = CopyAudit(self._options.source, self._bucket, self._transfer, self._downloads)
         records = checks.check({key.newest.key: key.wanted for key in keys}, self._fetched)
-        self._fetched.clear()
         self._note_unverified({one.key for one in records if one.state == TakenState.UNVERIFIED})
         for key in sorted({one.key for one in records if one.state == TakenState.WRONG}):
             self._note_difference(WRONG_HERE, key)
@@ -521,12 +521,10 @@ class _DriveImportRun(_ExactImportRun):
     def _import_hidden(self, keys: Sequence[Sequence[ListedVersion]]) -> bool:
         return True
 
-    def _note_difference(self, cause: str, key: str) -> None:
+    def _is_source_whole(self) -> bool:
         from replication.regions.importing.drives import open_drives
 
-        # A drive that is missing or healing may be why the others lack a version.
-        if cause != DELETED_AT_SOURCE or open_drives.volume().is_whole:
-            super()._note_difference(cause, key)
+        return open_drives.volume().is_whole
 
     def _end_last_pass(self) -> bool:
         from replication.regions.importing.drives import taken_versions

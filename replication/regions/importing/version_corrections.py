@@ -56,6 +56,12 @@ def set_mark(bucket: Bucket, stored: Entry, mark: str) -> None:
         _rewrite(bucket, stored, with_mark)
 
 
+def write_again(bucket: Bucket, stored: Entry) -> None:
+    """Write a version again as it is, so that the log sends it to the other regions once more."""
+    _fetch_moved_bodies([stored])
+    _rewrite(bucket, stored, lambda entry: entry)
+
+
 def _with_mark(imported: Mapping[str, str], mark: str) -> dict[str, str]:
     others = {
         name: text for name, text in imported.items() if name not in (UNVERIFIED, WRONG_BYTES)

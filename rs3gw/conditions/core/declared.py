@@ -900,11 +900,27 @@ MINIO_COPY_INCOMPLETE = Condition(
     advice="Keep MinIO's files. Buckets > Move from MinIO names the objects and the reason.",
     alerts=[Alert("Rs3gwMinioCopyIncomplete", "Objects on MinIO's drives are not copied")],
 )
+MINIO_COPY_UNCHECKED = Condition(
+    id="minio_copy_unchecked",
+    tone="warn",
+    sentence="{node} has not checked all objects that it has taken over from MinIO",
+    advice="Keep MinIO's files. Buckets > Move from MinIO shows how far the check is.",
+    alerts=[
+        Alert("Rs3gwMinioCopyUnchecked", "Objects from MinIO are not checked", for_seconds=_HOUR)
+    ],
+)
+MINIO_WRONG_BYTES = Condition(
+    id="minio_wrong_bytes",
+    tone="bad",
+    sentence="{node} has objects from MinIO with wrong bytes",
+    advice="They are not served. `rs3gw takeover` lists them: upload them again, or delete them.",
+    alerts=[Alert("Rs3gwMinioWrongBytes", "Objects from MinIO have wrong bytes")],
+)
 MINIO_FILES = Condition(
     id="minio_files",
     tone="info",
     sentence="The drives of {node} still have MinIO's files",
-    advice="Buckets > Move from MinIO says when they may be deleted, and how.",
+    advice="Buckets > Move from MinIO says when they may be removed, and removes them.",
 )
 MINIO_KEYS_TO_REVIEW = Condition(
     id="minio_keys_to_review",

@@ -13,6 +13,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from replication.log.errors import ControlError
+from replication.log.status import selectors
 from replication.models import CopyJob, TakenBucket, TakenVersion
 from replication.regions.importing import import_jobs
 from replication.regions.importing.drives import minio_catalog, takeover_status
@@ -20,6 +21,7 @@ from replication.regions.importing.drives.drive_source import DriveSource
 from replication.regions.importing.drives.takeover_status import Stage
 from replication.regions.importing.takeover import recheck
 from replication.repair.placement import plan_room
+from rs3gw.storage.models import ObjectVersion
 from tests.integration.minio.takeovers import filled, takeover  # noqa: F401
 from tests.minio_volumes import MIB, content, everything
 
@@ -179,6 +181,22 @@ def test_person_decides_about_versions_that_no_evidence_explains(
     recheck.check_again(), recheck.start_if_needed(), takeover.check()
     assert ("a/b" in takeover.keys("plain")) == should_fetch
     assert takeover_status.current().stage is Stage.DONE
+
+
+def test_objects_that_are_lost_with_the_records_do_not_count_as_deleted(takeover, old, monkeypatch):
+    with as_0_5_0(takeover.use(old.minio), monkeypatch):
+        pass
+    takeover.start(), takeover.check()
+    assert selectors.buckets_lacking_imported_objects() == set()
+    # As after the restore of a backup without the index.
+    for model in (ObjectVersion, TakenVersion, TakenBucket):
+        model.objects.all().delete()
+    takeover.start()
+    assert selectors.buckets_lacking_imported_objects() == set(old.seen)
+    takeover.check(), takeover.remove_files()
+
+    assert (takeover.drives[0] / "plain/large/xl.meta").exists()
+    assert "that are not here: 31" in takeover_status.current().headline
 
 
 def test_new_bucket_with_an_old_name_gets_nothing(takeover, old, monkeypatch):

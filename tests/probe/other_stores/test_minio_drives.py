@@ -1,101 +1,23 @@
 """`server` and `setup` start on the drives of a real MinIO; each is a tmpfs, which needs root."""
 
-import html
-import json
-import re
 import shutil
-import subprocess
-import sys
-from contextlib import ExitStack, contextmanager
 from types import SimpleNamespace
 
 import pytest
-import requests
 
 from tests import minio_volumes
 from tests.clients.drivers.restic_client import Restic
 from tests.crash.client import SECRET_KEY
-from tests.minio_server import ROOT_USER, MinioServer
+from tests.minio_server import ROOT_USER
 from tests.minio_volumes import BUCKETS, MIB, content, everything, files_of
-from tests.probe.cluster import MANAGE, DevCluster, free_base_port
-from tests.probe.demo import user_environment
-from tests.server_process import ServerProcess
-from tests.servers import wait_until
+from tests.probe.other_stores.takeover_nodes import DONE, Node, minio_on_drives
 
 ALL_BUCKETS = (*BUCKETS, "restic")
-DONE = "All of MinIO's objects are here"
-PASSWORD = "password-of-the-admin"
-
-
-@contextmanager
-def minio_on_drives(count, size_mib, **release):
-    minio = MinioServer(count, **release)
-    with ExitStack() as stack:
-        stack.callback(shutil.rmtree, minio.directory, ignore_errors=True)
-        for drive in minio.drives:
-            drive.mkdir()
-            options = f"size={size_mib}m,mode=755"
-            subprocess.run(["mount", "-t", "tmpfs", "-o", options, "none", drive], check=True)
-            stack.callback(subprocess.run, ["umount", "--lazy", drive], check=True)
-        yield stack.enter_context(minio)
 
 
 def restic(url):
     keys = {"access_key": ROOT_USER, "secret_key": SECRET_KEY}
     return Restic(SimpleNamespace(url=url, region="us-east-1", ca_file=None, **keys))
-
-
-class Node(ExitStack):
-    """rs3gw with MinIO's variables."""
-
-    def __init__(self, minio, folder):
-        super().__init__()
-        self.minio, self.folder, self.address = minio, folder, f"127.0.0.1:{free_base_port(1)}"
-        self.url = f"http://{self.address}"
-        self.server = ("server", "--address", self.address, minio.pattern)
-        self.env = user_environment() | minio.variables | {"HOME": str(folder)}
-        self.env |= {"RS3GW_INIT_ADMIN_USER": "admin", "RS3GW_INIT_ADMIN_PASSWORD": PASSWORD}
-        self.env |= {"RS3GW_DRAIN_SECONDS": "0"}
-        place = {"s3_url": self.url, "region": "us-east-1"}
-        self.s3 = DevCluster.client_with(place, ROOT_USER, SECRET_KEY)
-
-    def run(self, *words, **variables):
-        line, env = [sys.executable, MANAGE, *words], self.env | variables
-        return subprocess.run(
-            line, env=env, cwd=self.folder, capture_output=True, text=True, timeout=240, check=False
-        )
-
-    def start(self, *words, password=PASSWORD):
-        line = [sys.executable, MANAGE, *(words or self.server)]
-        self.process = ServerProcess(
-            line, env=self.env, log_file=self.folder / "log", cwd=self.folder
-        )
-        self.callback(self.process.kill_all)
-        self.process.wait_for_answer(f"{self.url}/minio/health/ready")
-        login = self._login = {"username": "admin", "password": password}
-        self._token = requests.post(f"{self.url}/api/token/", login, timeout=60).json()["token"]
-
-    def api(self, method, path):
-        headers = {"Authorization": f"Token {self._token}"}
-        answer = requests.request(method, f"{self.url}/api/{path}", headers=headers, timeout=60)
-        assert answer.ok, answer.text
-        return answer.json()
-
-    def wait_for(self, text):
-        def is_said():
-            return text in json.dumps(self.api("GET", "overview"))
-
-        wait_until(is_said, seconds=180, what=f"the overview says: {text}")
-
-    def delete_minios_files(self):
-        """Run the command that the admin shows."""
-        with requests.Session() as browser:
-            page = f"{self.url}/admin/login/?next=/admin/move-from-minio/"
-            token = re.search('csrfmiddlewaretoken" value="([^"]+)', browser.get(page).text)[1]
-            shown = browser.post(page, self._login | {"csrfmiddlewaretoken": token}).text
-        command = html.unescape(re.search("<code>(for drive .*?)</code>", shown)[1])
-        subprocess.run(["sh", "-c", command], check=True)
-        assert not any((drive / "photos").exists() for drive in self.minio.drives)
 
 
 @pytest.mark.parametrize("is_oldest", [False, True], ids=["newest", "oldest"])
@@ -131,7 +53,7 @@ def test_one_changed_line_and_the_way_back(tmp_path, drives, is_oldest):
         minio.shut_down(), node.process.stop()
         node.start()
         node.wait_for(DONE)
-        node.delete_minios_files(), node.process.stop()
+        node.remove_minios_files(), node.process.stop()
         for dead in minio.drives[: drives // 2]:
             shutil.rmtree(dead / ".rs3gw")
         node.start()
@@ -163,7 +85,7 @@ def test_room_decides_how_many_drives_may_fail(tmp_path):
         node.start()
         assert "2 of the drives could fail under MinIO, and 1 now" in node.process.log()
         node.wait_for(DONE)
-        node.delete_minios_files()
+        node.remove_minios_files()
         assert everything(node.s3, ["photos"]) == seen
 
 
@@ -184,7 +106,7 @@ def test_setup_takes_over_and_the_node_can_grow_afterwards(tmp_path):
         node.start("serve", password=password)
         assert everything(node.s3) == seen
         node.wait_for(f"{DONE}, and protected")
-        node.delete_minios_files(), node.process.stop()
+        node.remove_minios_files(), node.process.stop()
         assert node.run("setup", "--set", "RS3GW_CLUSTER_ENABLED=true").returncode == 0
         node.start("serve", password=password)
         assert everything(node.s3) == seen

@@ -9,7 +9,7 @@ from replication.jobs.turns import Turn
 from replication.models import HealingJob, TakenBucket, TakenState, TakenVersion
 from replication.regions.importing.core.import_plan import ListedVersion
 from replication.regions.importing.core.version_comparison import is_imported
-from replication.regions.importing.drives import key_checks, stored_copies, taken_versions
+from replication.regions.importing.drives import copy_audit, stored_copies, taken_versions
 from replication.regions.importing.drives.stored_copies import StoredCopy
 from replication.regions.importing.import_runs import room_for_objects
 from replication.regions.importing.takeover.job_threads import JobThreads
@@ -73,7 +73,7 @@ def _check(copy: StoredCopy, threads: JobThreads) -> None:
         state = TakenState.REPAIRED
     if state in (TakenState.REPAIRED, TakenState.WRONG):
         record = taken_versions.new_record(
-            copy.bucket.name, key_checks.as_listed(copy.entry), state
+            copy.bucket.name, copy_audit.as_listed(copy.entry), state
         )
         taken_versions.save([record])
         # Marking a copy gives it a new row, which the search passes again.

@@ -2,7 +2,7 @@
 
 MinIO's files keep their owner, who is often another user than the node's. A command that root
 starts therefore forks a small process before it becomes the node's user. That process only deletes
-files below the drives, follows no link, and ends with the command.
+files in the buckets of a drive of MinIO, follows no link, and ends with the command.
 """
 
 import os
@@ -14,9 +14,9 @@ from multiprocessing.connection import Connection, Pipe
 from pathlib import PurePosixPath
 
 import msgspec
-from django.conf import settings
 
 from rs3gw.common import process_state
+from rs3gw.common.environment.minio_drives import SYSTEM_FOLDER
 
 _OPEN_FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
 # The connection to the process that has kept root's rights, if this command has started one.
@@ -82,12 +82,14 @@ def _delete_here(drive: str, paths: Sequence[str]) -> int:
 def _delete_path(drive: str, path: str) -> int:
     names = PurePosixPath(path).parts
     is_in_bucket = names and not names[0].startswith((".", "/")) and ".." not in names
-    if drive not in settings.RS3GW_MINIO_DRIVES or not is_in_bucket:
-        raise PermissionError(f"{path} is in no bucket on a drive of MinIO")
+    if not is_in_bucket:
+        raise PermissionError(f"{path} is in no bucket")
     folder_names, size_bytes = names if path.endswith("/") else names[:-1], 0
     with ExitStack() as opened:
         folders = [os.open(drive, os.O_RDONLY | os.O_DIRECTORY)]
         opened.callback(os.close, folders[0])
+        if not os.access(f"{SYSTEM_FOLDER}/format.json", os.F_OK, dir_fd=folders[0]):
+            raise PermissionError(f"{drive} is no drive of MinIO")
         for name in folder_names:
             folders.append(os.open(name, _OPEN_FOLDER, dir_fd=folders[-1]))
             opened.callback(os.close, folders[-1])

@@ -18,8 +18,8 @@ from replication.regions.importing.core import xl_meta
 from replication.regions.importing.core.import_plan import ListedVersion
 from replication.regions.importing.core.version_comparison import is_imported
 from replication.regions.importing.drives import (
+    copy_audit,
     drive_reads,
-    key_checks,
     minio_catalog,
     open_drives,
     scan,
@@ -35,6 +35,7 @@ from replication.repair.protection import goal_progress, protection_goal
 from rs3gw.common import database
 from rs3gw.common.environment.minio_drives import OWN_FOLDER
 from rs3gw.storage import commit
+from rs3gw.storage.core.objects import WRONG_BYTES, Entry
 from rs3gw.storage.models import Bucket
 
 REASON = "their objects are verified and protected here"
@@ -133,12 +134,15 @@ def _still_right(
     # A client's wrong copy can be repaired only from these files.
     needed_etags = set(wrong.values_list("etag", flat=True))
 
+    here = copy_audit.versions_here(bucket, [versions[0].key for versions in keys])
+
     def is_settled(version: ListedVersion) -> bool:
         record = taken_versions.record_of(records, version)
+        if record and _is_replaced_since(record, here[version.key].get(version.version_id)):
+            record.state = TakenState.REPLACED
         return bool(record and record.state in SETTLED_STATES and version.tag not in needed_etags)
 
     settled = [versions for versions in keys if all(map(is_settled, versions))]
-    here = key_checks.versions_here(bucket, [versions[0].key for versions in settled])
     copies = [
         StoredCopy(bucket, entry, [(name, one)])
         for versions in settled
@@ -159,6 +163,12 @@ def _still_right(
         recheck.start_if_needed()
     failed_keys = {entry.key for entry in failed}
     return [versions for versions in settled if versions[0].key not in failed_keys]
+
+
+def _is_replaced_since(record: TakenVersion, entry: Entry | None) -> bool:
+    """Return whether a client has deleted or overwritten a copy that was wrong or unverified."""
+    is_gone = entry is None or not (is_imported(entry) or WRONG_BYTES in entry.headers.imported)
+    return is_gone and record.state in (TakenState.WRONG, TakenState.UNVERIFIED)
 
 
 def _remove_files(bucket: str, versions: Key) -> int:

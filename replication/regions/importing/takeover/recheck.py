@@ -29,20 +29,20 @@ from replication.models import (
 from replication.regions.importing.core.import_plan import Deletes, ListedVersion, key_problem
 from replication.regions.importing.core.version_comparison import is_missing
 from replication.regions.importing.drives import (
-    key_checks,
+    copy_audit,
     minio_catalog,
     open_drives,
     taken_versions,
     takeover_status,
     traces,
 )
+from replication.regions.importing.drives.copy_audit import CopyAudit
 from replication.regions.importing.drives.core.earlier_imports import EarlierImport
 from replication.regions.importing.drives.drive_source import DriveSource
-from replication.regions.importing.drives.key_checks import KeyChecks
 from replication.regions.importing.exact_versions import KeyHistory
 from replication.regions.importing.fetched_objects import NoRoomForImport
 from replication.regions.importing.import_runs import NOT_READ, NOT_STORED, room_for_objects
-from replication.regions.importing.takeover import client_copies
+from replication.regions.importing.takeover import client_copies, older_regions
 from replication.regions.importing.takeover.job_threads import KEYS_PER_STEP, JobThreads
 from rs3gw.storage import commit
 from rs3gw.storage.models import Bucket, BucketUsage, ObjectVersion
@@ -60,6 +60,9 @@ def adopt_unrecorded_imports() -> list[CopyJob]:
     """
     known = set(TakenBucket.objects.values_list("name", flat=True))
     adopted = [job for job in takeover_status.jobs() if job.bucket not in known and _is_ours(job)]
+    # Only a node that has kept records has a catalog in the present format.
+    state = minio_catalog.state() if adopted else None
+    has_lost_records = state is not None and state.format == minio_catalog.FORMAT
     for job in adopted:
         failed = [one["key"] for one in job.sample if one["cause"] in (NOT_READ, NOT_STORED)]
         earlier = EarlierImport(
@@ -68,6 +71,7 @@ def adopt_unrecorded_imports() -> list[CopyJob]:
             since_ms=job.options.get("since_ms", 0),
             failed_count=job.left,
             failed_keys=failed,
+            is_index_the_same=not has_lost_records,
         )
         row = TakenBucket(job.bucket, CheckStage.UNCHECKED, earlier_import=asdict(earlier))
         commit.run(row.save)
@@ -126,6 +130,8 @@ def work(turn: Turn[HealingJob]) -> None:
     turn.set_error("")
     threads, jobs = JobThreads(turn), {job.bucket: job for job in takeover_status.jobs()}
     unchecked = TakenBucket.objects.filter(stage=CheckStage.UNCHECKED, name__in=jobs)
+    if unchecked.exists():
+        older_regions.note_before_repairs(turn.job)
     for taken in unchecked.order_by("name"):
         # An import that is under way checks the copies that it passes.
         if not takeover_status.is_copying(job := jobs[taken.name]):
@@ -133,7 +139,9 @@ def work(turn: Turn[HealingJob]) -> None:
     if waiting := unchecked.first():
         if turn.should_continue():
             turn.set_error(f"The check waits for the import of {waiting.name}.")
-    elif client_copies.check_all(turn, threads):
+        return
+    is_checked = older_regions.is_sending_again(turn.job) or client_copies.check_all(turn, threads)
+    if is_checked and older_regions.send_again(turn):
         walked = TakenBucket.objects.filter(stage=CheckStage.WALKED)
         commit.run(partial(walked.update, stage=CheckStage.CHECKED))
         turn.finish(_result())
@@ -164,7 +172,7 @@ class _BucketWalk:
 
     def run(self) -> None:
         taken, threads = self._taken, self._threads
-        checks = KeyChecks(taken.name, self._bucket, threads.transfer, threads.parallel)
+        checks = CopyAudit(taken.name, self._bucket, threads.transfer, threads.parallel)
         while taken.stage == CheckStage.UNCHECKED and self._turn.should_continue():
             position = TakenBucket.objects.filter(pk=taken.pk, cursor_key=taken.cursor_key)
             if keys := self._next_keys():
@@ -194,7 +202,7 @@ class _BucketWalk:
 
     def _fetch_missing(self, bucket: Bucket, keys: Keys) -> set[ListedVersion]:
         """Copy the versions that have never arrived, and return them."""
-        here = key_checks.versions_here(bucket, list(keys))
+        here = copy_audit.versions_here(bucket, list(keys))
         listed = [list(versions) for key, versions in keys.items() if not key_problem(key)]
         lacking = [
             versions

@@ -23,8 +23,9 @@ LEFT_NAMED_MAX = 1000
 NO_FILES = "This node has no files of MinIO."
 _NO_RIGHT = (
     "The node's user may not delete MinIO's files. Run `rs3gw takeover remove-files` as root where "
-    "the node runs, such as in its container."
+    "the node runs, such as with `docker exec --user 0`."
 )
+_UNSETTLED_STATES = [state for state in TakenState if state not in SETTLED_STATES]
 _REMARKS = {
     minio_catalog.LEFTOVER: "Versions that too few drives have to be read",
     minio_catalog.OTHER_FILE: "Files that are no objects of MinIO",
@@ -37,7 +38,8 @@ class RemovalPlan:
 
     Attributes:
         versions, size_bytes: Of the versions whose files it would remove.
-        replaced_versions: How many of those were deleted or overwritten by clients here.
+        replaced_versions: How many of those clients had deleted or overwritten here before the
+            versions could be verified.
         stays: What it would leave, in sentences.
         obstacle: Why it cannot start; "" if it can.
     """
@@ -50,13 +52,22 @@ class RemovalPlan:
 
 
 def current() -> RemovalPlan:
-    unsettled = TakenVersion.objects.exclude(state__in=SETTLED_STATES)
-    of_same_key = unsettled.filter(bucket=OuterRef("bucket"), key=OuterRef("key"))
-    settled = TakenVersion.objects.filter(state__in=SETTLED_STATES, is_removed=False)
-    totals = settled.exclude(Exists(of_same_key)).aggregate(
-        versions=Count("pk"),
-        size_bytes=Sum("size_bytes", default=0),
-        replaced_versions=Count("pk", filter=Q(state=TakenState.REPLACED)),
+    records = TakenVersion.objects.filter(is_removed=False)
+    for state in _UNSETTLED_STATES:
+        of_key = taken_versions.in_state(state).filter(
+            bucket=OuterRef("bucket"), key=OuterRef("key")
+        )
+        records = records.exclude(Exists(of_key))
+    never_here = (TakenState.MISSING, TakenState.UNEXPLAINED)
+    imported = [job.bucket for job in takeover_status.jobs()]
+    totals = (
+        records.filter(bucket__in=imported)
+        .exclude(state__in=never_here)
+        .aggregate(
+            versions=Count("pk"),
+            size_bytes=Sum("size_bytes", default=0),
+            replaced_versions=Count("pk", filter=Q(state=TakenState.REPLACED)),
+        )
     )
     obstacle = why_not_now() or ("" if may_delete() else _NO_RIGHT)
     return RemovalPlan(**totals, stays=_what_stays(), obstacle=obstacle)
@@ -90,8 +101,10 @@ def may_delete() -> bool:
 def _what_stays() -> list[str]:
     if minio_catalog.state() is None:
         return []
-    states = (state for state in TakenState if state not in SETTLED_STATES)
-    named = {f"Keys with versions that {one.label}": taken_versions.named(one) for one in states}
+    named = {
+        f"Keys with versions that {one.label}": taken_versions.named(one)
+        for one in _UNSETTLED_STATES
+    }
     named |= {text: minio_catalog.with_remark(kind) for kind, text in _REMARKS.items()}
     stays = [f"{text}: {keys}." for text, keys in named.items() if keys.count]
     if absent := open_drives.volume().absent:

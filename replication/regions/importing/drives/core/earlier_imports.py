@@ -27,6 +27,8 @@ class EarlierImport:
         scanned_ms: When the drives were listed for it.
         since_ms: It skipped the versions up to this date, which a former import was to have copied.
         failed_count: How many keys it could not copy; `failed_keys` has the first of them.
+        is_index_the_same: False if the node has lost its records, and perhaps objects with them, as
+            in a restore without the index. Then the catalog of that import proves no delete.
     """
 
     is_finished: bool
@@ -34,6 +36,7 @@ class EarlierImport:
     since_ms: int
     failed_count: int
     failed_keys: Sequence[str]
+    is_index_the_same: bool
 
 
 def explain_absence(
@@ -54,7 +57,8 @@ def explain_absence(
     was_not_skipped = not earlier.since_ms or version.modified_ms > earlier.since_ms
     if was_not_skipped and not earlier.is_finished:
         return Absence.NEVER_ARRIVED
-    if was_not_skipped and was_listed and earlier.failed_count <= len(earlier.failed_keys):
+    has_arrived = was_listed and earlier.failed_count <= len(earlier.failed_keys)
+    if was_not_skipped and has_arrived and earlier.is_index_the_same:
         return Absence.DELETED_HERE
     is_written_later = not was_listed and version.modified_ms > earlier.scanned_ms
     if is_written_later or not is_on_write_quorum(version):

@@ -48,7 +48,9 @@ class MasterKey:
         path = posixpath.normpath(f"{bucket}/{key}")
         kind = "kms" if f"{PREFIX}kms-sealed-key" in internal else "s3"
         try:
-            context = json.loads(base64.b64decode(internal.get(f"{PREFIX}context", b"")) or "{}")
+            # A copy with SSE-S3 keeps the context of its source, which was not used for its key.
+            packed = internal.get(f"{PREFIX}context", b"") if kind == "kms" else b""
+            context = json.loads(base64.b64decode(packed) or "{}")
             sealed_by_master, iv, sealed = (
                 base64.b64decode(internal[PREFIX + name])
                 for name in ("s3-kms-sealed-key", "iv", f"{kind}-sealed-key")

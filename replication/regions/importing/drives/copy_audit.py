@@ -58,7 +58,7 @@ def as_listed(entry: Entry) -> ListedVersion:
 
 
 @dataclass(frozen=True, slots=True)
-class KeyChecks:
+class CopyAudit:
     """Checks keys of MinIO's bucket `name`; `bucket` is None if a client has deleted it here."""
 
     name: str

@@ -1,0 +1,71 @@
+"""The page "Move from MinIO" of a node on MinIO's drives, and its buttons."""
+
+from collections.abc import Iterable
+
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.urls import reverse
+from django.views.decorators.http import require_POST
+
+from replication.models import CopyJob, JobKind, TakenState
+from replication.regions.importing import import_jobs
+from replication.regions.importing.drives import takeover_status
+from replication.regions.importing.takeover import file_removal, removal_plan
+from rs3gw.common.web.pages import errors_as_messages, page, respond
+from rs3gw.common.web.results import show_result
+from rs3gw.minio import key_buttons, takeover_report, volume_import
+from rs3gw.minio.takeover_report import Decision
+from rs3gw.people.core.roles import ADMIN_ONLY
+
+
+def with_advice(jobs: Iterable[CopyJob]) -> list[tuple[CopyJob, str]]:
+    return [(job, import_jobs.operator_advice(job)) for job in jobs]
+
+
+def show(request: HttpRequest, takeover: takeover_status.Takeover) -> HttpResponse:
+    # The report of the import names users and their keys.
+    is_admin = request.user.has_perm(ADMIN_ONLY)
+    report = volume_import.last_report() if is_admin else None
+    context = {
+        "title": "Move from MinIO",
+        "takeover": takeover,
+        "is_admin": is_admin,
+        "removal": takeover_status.open_job(JobKind.REMOVAL),
+        # The template calls this. The part of the page that refreshes itself counts no versions.
+        "versions": takeover_report.current if is_admin else None,
+        "unexplained": TakenState.UNEXPLAINED.value,
+        "report": report,
+        "misfits": report and [item for item in report.items if item.notes],
+        "jobs": with_advice(takeover_status.jobs()),
+        **key_buttons.page_context(request),
+    }
+    return respond(request, "minio/takeover.html", context, live=("takeover",))
+
+
+@page("move-from-minio/check/", "minio_check")
+@require_POST
+def check(request: HttpRequest) -> HttpResponse:
+    _require_admin(request)
+    decision = {one.value: one for one in Decision}.get(request.POST.get("unexplained", ""))
+    with errors_as_messages(request):
+        takeover_report.start_check(unexplained=decision, author=request.user.get_username())
+        show_result(request, "The check has started.", [])
+    return HttpResponseRedirect(reverse("admin:minio"))
+
+
+@page("move-from-minio/remove-files/", "minio_remove_files")
+def remove_files(request: HttpRequest) -> HttpResponse:
+    """Show what a removal would do, and start it when the person confirms that."""
+    _require_admin(request)
+    if request.method == "POST":
+        with errors_as_messages(request):
+            file_removal.start(request.user.get_username())
+            show_result(request, "The removal of MinIO's files has started.", [])
+        return HttpResponseRedirect(reverse("admin:minio"))
+    context = {"title": "Remove MinIO's files", "plan": removal_plan.current()}
+    return respond(request, "minio/remove_files.html", context)
+
+
+def _require_admin(request: HttpRequest) -> None:
+    if not request.user.has_perm(ADMIN_ONLY):
+        raise PermissionDenied

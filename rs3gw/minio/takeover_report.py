@@ -1,0 +1,103 @@
+"""What REST, the commands and the admin show of a takeover of MinIO's drives, and can start."""
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from replication.jobs import controls
+from replication.log.errors import ControlError
+from replication.models import HealingJob, JobState, TakenBucket, TakenState, TakenVersion
+from replication.models.takeover import SETTLED_STATES
+from replication.regions.importing.drives import taken_versions, takeover_status
+from replication.regions.importing.takeover import recheck, removal_plan
+
+NO_TAKEOVER = "none"
+LISTED_MAX = 1000
+
+
+class Decision(StrEnum):
+    """What a person says of the versions that 0.5.0 has either missed, or clients have deleted."""
+
+    FETCH = "fetch"
+    DROP = "drop"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VersionCount:
+    """How many versions are in one state."""
+
+    state: str
+    meaning: str
+    count: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class UnsettledVersion:
+    """A version that is not verified here."""
+
+    state: str
+    bucket: str
+    key: str
+    version_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TakeoverReport:
+    """The state of this node's takeover of MinIO's drives."""
+
+    stage: str
+    headline: str
+    advice: str
+    counts: list[VersionCount]
+    unsettled: list[UnsettledVersion]
+    left_count: int
+    left_files: list[str]
+
+
+def current(offset: int = 0) -> TakeoverReport:
+    """Return the report; `offset` skips so many unsettled versions of each state."""
+    takeover, left = takeover_status.current(), removal_plan.files_left()
+    records = {state: taken_versions.in_state(state) for state in TakenState}
+    counts = [
+        VersionCount(state=state.value, meaning=str(state.label), count=rows.count())
+        for state, rows in records.items()
+    ]
+    unsettled = [
+        _as_unsettled(record)
+        for state, rows in records.items()
+        if state not in SETTLED_STATES
+        for record in rows.order_by("bucket", "key", "pk")[offset : offset + LISTED_MAX]
+    ]
+    return TakeoverReport(
+        stage=takeover.stage.value if takeover else NO_TAKEOVER,
+        headline=takeover.headline if takeover else removal_plan.NO_FILES.rstrip("."),
+        advice=takeover.advice if takeover else "",
+        counts=[one for one in counts if one.count],
+        unsettled=unsettled,
+        left_count=left.count,
+        left_files=left.names,
+    )
+
+
+def _as_unsettled(record: TakenVersion) -> UnsettledVersion:
+    return UnsettledVersion(
+        state=record.state, bucket=record.bucket, key=record.key, version_id=record.version_id
+    )
+
+
+def start_check(*, unexplained: Decision | None, author: str) -> HealingJob:
+    """Check the versions again that are not settled, and fetch what can be fetched.
+
+    Raises:
+        ControlError: This node has taken over nothing.
+    """
+    recheck.adopt_unrecorded_imports()
+    if unexplained is not None:
+        recheck.decide_unexplained(should_fetch=unexplained is Decision.FETCH)
+    if unexplained is not None or not takeover_status.unchecked_buckets():
+        recheck.check_again()
+    job = recheck.start_if_needed(author) if TakenBucket.objects.exists() else None
+    if job is None:
+        raise ControlError("This node has taken over no drives of MinIO. Ask the node that has.")
+    if job.state == JobState.PAUSED:
+        controls.resume(job, author=author)
+    return job

@@ -1,0 +1,45 @@
+"""What `rs3gw takeover` and the removal of MinIO's files show at a terminal."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from rs3gw.common.units import format_bytes
+from rs3gw.remote.for_people import table
+from rs3gw.remote.printing import format_cell
+
+
+def report(takeover: Mapping[str, Any]) -> Iterator[str]:
+    yield f"{takeover['headline']}. {takeover['advice']}".strip()
+    for one in takeover["counts"]:
+        yield f"  Versions that {one['meaning']}: {one['count']:,}"
+    if takeover["unsettled"]:
+        yield from table(takeover["unsettled"], ("state", "bucket", "key", "version_id"))
+    yield from files_left(takeover)
+
+
+def files_left(takeover: Mapping[str, Any]) -> Iterator[str]:
+    if takeover["left_files"]:
+        yield f"Files and folders that are left on the drives: {takeover['left_count']:,}"
+        yield from (f"  {format_cell(path)}" for path in takeover["left_files"])
+
+
+def check_started(job: Mapping[str, Any]) -> Iterator[str]:
+    yield "The check has started. `rs3gw takeover` shows how far it is."
+
+
+def removal_plan(plan: Mapping[str, Any]) -> Iterator[str]:
+    yield (
+        f"Versions whose files on MinIO's drives are removed: {plan['versions']:,}, with "
+        f"{format_bytes(plan['size_bytes'])}. Each is verified here once more first, unless a "
+        "client has deleted or overwritten it."
+    )
+    if replaced := plan["replaced_versions"]:
+        yield f"Versions among them that clients had deleted or overwritten already: {replaced:,}."
+    yield "This stays:"
+    yield from (f"  {format_cell(sentence)}" for sentence in plan["stays"])
+
+
+def removal_progress(job: Mapping[str, Any]) -> str:
+    freed = format_bytes(job["dropped_bytes"])
+    counts = f"{job['done_bodies']:,} of {job['total_bodies']:,} versions"
+    return f"Removed the files of {counts}, which took {freed}. {job['last_error']}".strip()
