@@ -38,6 +38,8 @@ def remove_files(*, dry_run: bool, yes: bool) -> None:
     if job["state"] != "done":
         raise RemoteError(f"The removal is {job['state']}. Run the command again to go on.")
     invocation.show(api.send("GET", "/api/takeover/"), takeover_views.files_left)
+    if job["last_error"]:
+        raise RemoteError(job["last_error"])
 
 
 def _follow(path: str) -> Mapping[str, Any]:

@@ -1,5 +1,6 @@
 """The node removes a file of MinIO only after it has matched the file to an object here."""
 
+import os
 import shutil
 
 import pytest
@@ -108,6 +109,25 @@ def test_original_stays_if_its_copy_is_lost_and_the_copy_is_made_again(takeover,
     settle()
     assert takeover.remove_files().outcome == "complete" and not left_on(drives[0])
     assert takeover.read("plain", "large") == content(2 * MIB + 5)
+
+
+def test_files_that_cannot_be_deleted_are_not_reported_as_removed(takeover, old, monkeypatch):
+    drives, unlink = takeover.use(old.minio).drives, os.unlink
+    takeover.start(), takeover.copy()
+
+    def refuse_second_parts(name, **more):
+        if name == "part.4":
+            raise PermissionError
+        unlink(name, **more)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "unlink", refuse_second_parts)
+        job = takeover.remove_files()
+
+    assert job.outcome == "incomplete" and "could not be deleted: 2" in job.last_error
+    assert "plain/parts/xl.meta" in removal_plan.files_left().names
+    assert (takeover_status.current().stage, removal_plan.current().versions) == (Stage.DONE, 2)
+    assert takeover.remove_files().outcome == "complete" and not any(map(left_on, drives))
 
 
 def test_nothing_is_removed_after_minio_has_run(takeover, old):

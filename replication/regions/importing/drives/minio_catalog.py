@@ -79,7 +79,7 @@ class State:
         parity: How many drives could fail under MinIO.
         hiding_drives: The missing drives, if they may have objects that the scan could not see.
         total_keys, total_bytes: Of all buckets. An import knows its own only when it has begun.
-        are_files_removed: Whether a removal has gone through all keys since this scan.
+        are_files_removed: Whether a removal has deleted all that it may, since this scan.
     """
 
     traces: dict[str, int]

@@ -260,13 +260,7 @@ def _while_copying(state: minio_catalog.State, all_jobs: Sequence[CopyJob]) -> T
 
 def _when_done(state: minio_catalog.State) -> Takeover:
     survived = goal_status.current_plan().copies - 1
-    if (unverified := _troubles()[TakenState.UNVERIFIED]).count:
-        advice = (
-            f"Versions that nothing at MinIO can verify: {unverified.count:,} ({unverified}). "
-            "All others were verified."
-        )
-    else:
-        advice = "Each was verified against what MinIO recorded when it was written."
+    advice = _describe_verification()
     advice += " If you will not go back to MinIO, remove its files: `rs3gw takeover remove-files`."
     if survived < state.parity:
         advice += (
@@ -280,8 +274,17 @@ def _when_done(state: minio_catalog.State) -> Takeover:
 def _after_removal() -> Takeover:
     return Takeover(
         Stage.REMOVED,
-        "All of MinIO's objects are here, and their files are removed",
-        "What is left on the drives could not be matched to an object here, and the node does not "
-        "use it. MinIO's own folder .minio.sys has its users and their secret keys.",
+        "All of MinIO's objects are here, and the files of the verified ones are removed",
+        f"{_describe_verification()} The node does not use what is left on the drives. MinIO's own "
+        "folder .minio.sys has its users and their secret keys.",
         may_remove=True,
     )
+
+
+def _describe_verification() -> str:
+    if (unverified := _troubles()[TakenState.UNVERIFIED]).count:
+        return (
+            f"Versions that nothing at MinIO can verify: {unverified.count:,} ({unverified}). "
+            "All others were verified."
+        )
+    return "Each was verified against what MinIO recorded when it was written."

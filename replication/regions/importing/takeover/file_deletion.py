@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from multiprocessing.connection import Connection, Pipe
 from pathlib import PurePosixPath
+from typing import NamedTuple
 
 import msgspec
 
@@ -22,6 +23,13 @@ _OPEN_FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
 # The connection to the process that has kept root's rights, if this command has started one.
 _root_helper: list[Connection] = process_state.resettable([])
 _asking = threading.Lock()
+
+
+class Deletion(NamedTuple):
+    """The size of the files that were deleted, and whether all of them could be."""
+
+    freed_bytes: int
+    is_complete: bool
 
 
 def start_root_helper() -> None:
@@ -46,8 +54,8 @@ def _serve(command: Connection) -> None:
         while True:
             # JSON, because root must not unpickle what the node's user sends.
             drive, paths = msgspec.json.decode(command.recv_bytes(), type=tuple[str, list[bytes]])
-            freed_bytes = _delete_here(drive, list(map(os.fsdecode, paths)))
-            command.send_bytes(msgspec.json.encode(freed_bytes))
+            deletion = _delete_here(drive, list(map(os.fsdecode, paths)))
+            command.send_bytes(msgspec.json.encode(deletion))
 
 
 def may_delete(drive: str, buckets: Sequence[str]) -> bool:
@@ -57,8 +65,8 @@ def may_delete(drive: str, buckets: Sequence[str]) -> bool:
     return bool(_root_helper) or all(os.access(folder, os.W_OK) for folder in present)
 
 
-def delete(drive: str, paths: Sequence[str]) -> int:
-    """Delete files in order, and the folders that they leave empty; return the files' bytes.
+def delete(drive: str, paths: Sequence[str]) -> Deletion:
+    """Delete files in order, and the folders that they leave empty.
 
     A path that ends in `/` names a folder, which is deleted only if it is empty. After a file that
     cannot be deleted, the others stay too.
@@ -67,16 +75,18 @@ def delete(drive: str, paths: Sequence[str]) -> int:
         return _delete_here(drive, paths)
     with _asking:
         _root_helper[0].send_bytes(msgspec.json.encode([drive, list(map(os.fsencode, paths))]))
-        return msgspec.json.decode(_root_helper[0].recv_bytes(), type=int)
+        return msgspec.json.decode(_root_helper[0].recv_bytes(), type=Deletion)
 
 
-def _delete_here(drive: str, paths: Sequence[str]) -> int:
+def _delete_here(drive: str, paths: Sequence[str]) -> Deletion:
     freed_bytes = 0
-    with suppress(OSError):
+    try:
         for path in paths:
             with suppress(FileNotFoundError):
                 freed_bytes += _delete_path(drive, path)
-    return freed_bytes
+    except OSError:
+        return Deletion(freed_bytes, is_complete=False)
+    return Deletion(freed_bytes, is_complete=True)
 
 
 def _delete_path(drive: str, path: str) -> int:

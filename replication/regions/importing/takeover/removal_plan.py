@@ -114,7 +114,6 @@ def _what_stays() -> list[str]:
 
 def files_left() -> minio_catalog.Named:
     """Return what the last removal has left on the drives, by its path on a drive."""
-    state = minio_catalog.state()
-    if state is None or not state.are_files_removed:
+    if minio_catalog.state() is None:
         return minio_catalog.Named(0, [])
     return minio_catalog.with_remark(minio_catalog.NOT_REMOVED, LEFT_NAMED_MAX)
