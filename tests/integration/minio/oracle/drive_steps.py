@@ -11,7 +11,7 @@ from tests.servers import wait_until
 # file, and the newest sets its field `Finished`, which is encoded as MessagePack.
 HEALING_MARKER = ".minio.sys/buckets/.healing.bin"
 FINISHED, UNFINISHED = b"\xa8Finished\xc3", b"\xa8Finished\xc2"
-HEALED_LINE = re.compile(r"Healing of drive '.*' (is finished|is complete|complete|failed)")
+HEALED_LINE = re.compile(r"Healing of drive '.*' (?:is )?(finished|complete|incomplete|failed)")
 
 
 def unplug(session):
@@ -61,7 +61,9 @@ def replace_weak_drives(session):
         for marker in (drive / HEALING_MARKER for drive in new_drives):
             with suppress(FileNotFoundError):
                 markers[marker] = marker.read_bytes() or markers.get(marker, b"")
-        return len(HEALED_LINE.findall(session.minio.log_text())) >= len(new_drives)
+        results = HEALED_LINE.findall(session.minio.log_text())
+        # If MinIO cannot heal an object, it retries that drive instead of going on to the next.
+        return len(results) >= len(new_drives) or {"failed", "incomplete"} & set(results)
 
     session.minio.launch()
     wait_until(are_healed, seconds=90, what="MinIO heals its new drives")
