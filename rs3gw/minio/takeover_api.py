@@ -16,18 +16,19 @@ from rs3gw.minio.takeover_report import (
     LISTED_MAX,
     Decision,
     TakeoverReport,
-    UnsettledVersion,
     VersionCount,
+    VersionState,
 )
 from rs3gw.people.core.roles import ADMIN_ONLY
 
 serializer_of(VersionCount, "TakeoverVersionCount")
-serializer_of(UnsettledVersion, "TakeoverUnsettledVersion")
+serializer_of(VersionState, "TakeoverVersionState")
 ReportSerializer = serializer_of(
     TakeoverReport,
     "TakeoverReport",
     stage="none, copying, checking, incomplete, wrong, minio_has_run, done or removed.",
     unsettled=f"Up to {LISTED_MAX:,} versions of each state that is not settled.",
+    repaired=f"Up to {LISTED_MAX:,} versions that were wrong or missing, and are right now.",
     left_count="How many files and folders the last removal has left on the drives.",
     left_files=f"The first {removal_plan.LEFT_NAMED_MAX:,} of them, by their paths on a drive.",
 )
@@ -42,7 +43,7 @@ PlanSerializer = serializer_of(
 
 
 class TakeoverPageSerializer(Serializer):
-    """Which of the unsettled versions to list."""
+    """Which of the versions to list."""
 
     offset = serializers.IntegerField(
         default=0, min_value=0, max_value=2**40, help_text="Skip so many versions of each state."

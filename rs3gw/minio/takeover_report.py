@@ -31,8 +31,8 @@ class VersionCount:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class UnsettledVersion:
-    """A version that is not verified here."""
+class VersionState:
+    """A version, and what has become of it."""
 
     state: str
     bucket: str
@@ -48,38 +48,41 @@ class TakeoverReport:
     headline: str
     advice: str
     counts: list[VersionCount]
-    unsettled: list[UnsettledVersion]
+    unsettled: list[VersionState]
+    repaired: list[VersionState]
     left_count: int
     left_files: list[str]
 
 
 def current(offset: int = 0) -> TakeoverReport:
-    """Return the report; `offset` skips so many unsettled versions of each state."""
+    """Return the report; `offset` skips so many versions of each state."""
     takeover, left = takeover_status.current(), removal_plan.files_left()
     records = {state: taken_versions.in_state(state) for state in TakenState}
     counts = [
         VersionCount(state=state.value, meaning=str(state.label), count=rows.count())
         for state, rows in records.items()
     ]
-    unsettled = [
-        _as_unsettled(record)
-        for state, rows in records.items()
-        if state not in SETTLED_STATES
-        for record in rows.order_by("bucket", "key", "pk")[offset : offset + LISTED_MAX]
-    ]
+
+    def page(state: TakenState) -> list[VersionState]:
+        rows = records[state].order_by("bucket", "key", "pk")[offset : offset + LISTED_MAX]
+        return list(map(_as_listed, rows))
+
     return TakeoverReport(
         stage=takeover.stage.value if takeover else NO_TAKEOVER,
         headline=takeover.headline if takeover else removal_plan.NO_FILES.rstrip("."),
         advice=takeover.advice if takeover else "",
         counts=[one for one in counts if one.count],
-        unsettled=unsettled,
+        unsettled=[
+            one for state in TakenState if state not in SETTLED_STATES for one in page(state)
+        ],
+        repaired=page(TakenState.REPAIRED),
         left_count=left.count,
         left_files=left.names,
     )
 
 
-def _as_unsettled(record: TakenVersion) -> UnsettledVersion:
-    return UnsettledVersion(
+def _as_listed(record: TakenVersion) -> VersionState:
+    return VersionState(
         state=record.state, bucket=record.bucket, key=record.key, version_id=record.version_id
     )
 

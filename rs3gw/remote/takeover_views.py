@@ -12,8 +12,8 @@ def report(takeover: Mapping[str, Any]) -> Iterator[str]:
     yield f"{takeover['headline']}. {takeover['advice']}".strip()
     for one in takeover["counts"]:
         yield f"  Versions that {one['meaning']}: {one['count']:,}"
-    if takeover["unsettled"]:
-        yield from table(takeover["unsettled"], ("state", "bucket", "key", "version_id"))
+    if versions := takeover["unsettled"] + takeover["repaired"]:
+        yield from table(versions, ("state", "bucket", "key", "version_id"))
     yield from files_left(takeover)
 
 

@@ -23,7 +23,7 @@ from replication.regions.importing.takeover import recheck
 from replication.repair.placement import plan_room
 from rs3gw.storage.models import ObjectVersion
 from tests.integration.minio.takeovers import filled, takeover  # noqa: F401
-from tests.minio_volumes import MIB, content, everything
+from tests.minio_volumes import MIB, content, everything, put_in_parts
 
 # ruff: noqa: F811
 WRONG = {"kept", "held", "large", "parts", "retyped/5000", "retyped/5001", "gone/ä b+c"}
@@ -160,6 +160,23 @@ def test_without_minios_files_wrong_objects_are_named_and_withheld(takeover, old
     takeover.start(), takeover.copy(), takeover.check()
     assert takeover.read("empty", "copy") == takeover.read("plain", "large") == content(2 * MIB + 5)
     assert takeover.read("plain", "parts") == b"again" and "a-b" not in takeover.keys("plain")
+
+
+def test_without_minios_files_a_moved_object_is_found_by_its_own_entity_tag(
+    takeover, old, monkeypatch
+):
+    s3, named = takeover.use(old.minio).s3, {"Bucket": "plain", "Key": "retyped/5001"}
+    with as_0_5_0(takeover, monkeypatch):
+        s3.copy_object(**named, CopySource=named, MetadataDirective="REPLACE")
+        s3.copy_object(Bucket="empty", Key="moved", CopySource="plain/retyped/5000")
+        s3.delete_object(Bucket="plain", Key="retyped/5000")
+        put_in_parts(s3, "empty", "ours")
+    for drive in takeover.drives:
+        shutil.rmtree(drive)
+    takeover.start(), takeover.check()
+
+    assert_withheld(takeover, "plain", "retyped/5001"), assert_withheld(takeover, "empty", "moved")
+    assert takeover.read("empty", "ours").endswith(content(1234))
 
 
 @pytest.mark.parametrize("should_fetch", [False, True])

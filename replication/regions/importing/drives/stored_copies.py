@@ -102,11 +102,16 @@ def _md5s_of(verdict: Verdict) -> list[str]:
     return [part.md5 for part in verdict.digests]
 
 
+def can_prove_wrong() -> bool:
+    """Return whether an entity tag alone shows that a copy from these drives is wrong."""
+    # On one drive there are no shards to confuse, and 0.5.0 has compared MinIO's own checksums.
+    return not settings.RS3GW_MINIO_RANDOM_ETAGS and len(settings.RS3GW_MINIO_DRIVES) != 1
+
+
 def _should_give_etag(copy: StoredCopy) -> bool:
     """Return whether a copy that does not give its entity tag is proven wrong by that."""
     entry = copy.entry
-    # On one drive there are no shards to confuse, and 0.5.0 has compared MinIO's own checksums.
-    if settings.RS3GW_MINIO_RANDOM_ETAGS or len(settings.RS3GW_MINIO_DRIVES) == 1:
+    if not can_prove_wrong():
         return False
     if UNVERIFIED in entry.headers.imported or part_count_of(entry.etag) != len(entry.parts):
         return False

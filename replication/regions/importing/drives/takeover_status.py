@@ -29,7 +29,9 @@ from rs3gw.storage.models import Bucket, ObjectVersion
 
 FRESH_SECONDS = 3.0
 BUCKETS_NAMED = 5
-_TROUBLES = (TakenState.WRONG, TakenState.MISSING, TakenState.UNEXPLAINED, TakenState.UNVERIFIED)
+_NOTABLE = [
+    state for state in TakenState if state not in (TakenState.VERIFIED, TakenState.REPLACED)
+]
 
 
 class Stage(StrEnum):
@@ -99,14 +101,14 @@ def _read_state() -> tuple[minio_catalog.State | None, list[str]]:
     return state, buckets_without_import(state) if state else []
 
 
-def _read_troubles() -> dict[TakenState, minio_catalog.Named]:
-    return {state: taken_versions.named(state) for state in _TROUBLES}
+def _read_notable() -> dict[TakenState, minio_catalog.Named]:
+    return {state: taken_versions.named(state) for state in _NOTABLE}
 
 
 _jobs = cached_while_quiet(lambda: list(filter(bucket_of, jobs())))
 _state = cached_while_quiet(_read_state)
 _unchecked = cached_while_quiet(unchecked_buckets)
-_troubles = cached_while_quiet(_read_troubles)
+_notable = cached_while_quiet(_read_notable)
 _traces = Expiring(lambda: traces.read(open_drives.answering()), FRESH_SECONDS)
 
 
@@ -179,7 +181,7 @@ def _while_checking(*, has_files: bool) -> Takeover:
 
 
 def _with_wrong_bytes(*, has_files: bool) -> Takeover | None:
-    wrong = _troubles()[TakenState.WRONG]
+    wrong = _notable()[TakenState.WRONG]
     if not wrong.count:
         return None
     if has_files:
@@ -196,7 +198,7 @@ def _with_wrong_bytes(*, has_files: bool) -> Takeover | None:
 def _with_missing_objects(skipped: Sequence[str], all_jobs: Sequence[CopyJob]) -> Takeover | None:
     stopped = (job for job in all_jobs if job.state == JobState.CANCELLED)
     failing = (job for job in all_jobs if job.is_open and job.left)
-    missing = _troubles()[TakenState.MISSING]
+    missing = _notable()[TakenState.MISSING]
     of_missing = (name.partition("/")[0] for name in missing.names)
     buckets = sorted({*skipped, *of_missing, *(job.bucket for job in (*stopped, *failing))})
     if not buckets:
@@ -214,7 +216,7 @@ def _with_missing_objects(skipped: Sequence[str], all_jobs: Sequence[CopyJob]) -
 
 
 def _with_unexplained_versions() -> Takeover | None:
-    absent = _troubles()[TakenState.UNEXPLAINED]
+    absent = _notable()[TakenState.UNEXPLAINED]
     if not absent.count:
         return None
     return Takeover(
@@ -282,9 +284,16 @@ def _after_removal() -> Takeover:
 
 
 def _describe_verification() -> str:
-    if (unverified := _troubles()[TakenState.UNVERIFIED]).count:
-        return (
+    text = "Each was verified against what MinIO recorded when it was written."
+    if (unverified := _notable()[TakenState.UNVERIFIED]).count:
+        text = (
             f"Versions that nothing at MinIO can verify: {unverified.count:,} ({unverified}). "
             "All others were verified."
         )
-    return "Each was verified against what MinIO recorded when it was written."
+    if repaired := _notable()[TakenState.REPAIRED].count:
+        text += (
+            f" Versions that were wrong or missing until they were repaired: {repaired:,}. What "
+            "clients downloaded of those, or copied in parts or with another encryption, is still "
+            "wrong. `rs3gw takeover` lists them."
+        )
+    return text

@@ -2,11 +2,17 @@
 
 A copy, a move, or a change of metadata keeps the bytes and the entity tag of its source. So each
 version is read whose entity tag is that of a version from MinIO that was wrong, or that a client
-replaced before it could be checked.
+replaced before it could be checked. Without MinIO's files, the entity tags of the replaced versions
+are unknown, so every unencrypted version that clients have written is read.
 """
 
+from collections.abc import Container, Sequence
+from functools import partial
+
+from django.conf import settings
+
 from replication.jobs.turns import Turn
-from replication.models import HealingJob, TakenBucket, TakenState, TakenVersion
+from replication.models import CopyJob, CopyKind, HealingJob, TakenBucket, TakenState, TakenVersion
 from replication.regions.importing.core.import_plan import ListedVersion
 from replication.regions.importing.core.version_comparison import is_imported
 from replication.regions.importing.drives import copy_audit, stored_copies, taken_versions
@@ -25,36 +31,64 @@ _suspects = TakenVersion.objects.filter(
 )
 
 
-def check_all(turn: Turn[HealingJob], threads: JobThreads) -> bool:
+def check_all(turn: Turn[HealingJob], threads: JobThreads, *, has_files: bool) -> bool:
     """Go on through the versions of all buckets; return whether the last one was reached."""
-    if not TakenBucket.objects.exclude(earlier_import={}).exists() or not _suspects.exists():
+    reads_all = not has_files and _are_all_etags_digests()
+    if not TakenBucket.objects.exclude(earlier_import={}).exists():
         return True
-    while turn.should_continue():
+    while (reads_all or _suspects.exists()) and turn.should_continue():
         later = ObjectVersion.objects.filter(pk__gt=int(turn.job.cursor or 0)).order_by("pk")
         page = list(later.values_list("pk", "etag", "state")[:ROWS_PER_STEP])
         if not page:
             return True
         found = _suspects.filter(etag__in={etag for _, etag, _ in page})
         etags = set(found.values_list("etag", flat=True).distinct())
-        row_ids = [pk for pk, etag, state in page if etag in etags and state == ObjectState.LIVE]
-        copies = list(filter(None, map(_as_copy, rows.read_entries(row_ids) if row_ids else ())))
+        row_ids = [
+            pk
+            for pk, etag, state in page
+            if state == ObjectState.LIVE and (reads_all or etag in etags)
+        ]
+        copies = _copies_among(rows.read_entries(row_ids) if row_ids else [], etags)
+        verify = partial(stored_copies.is_verified, transfer=threads.transfer)
+        results = threads.parallel.run(verify, copies, lambda copy: copy.entry.size_bytes)
         threads.transfer.room_bytes = room_for_objects()
-        for copy in copies:
-            _check(copy, threads)
+        for copy, is_right in zip(copies, results, strict=True):
+            if not is_right or WRONG_BYTES in copy.entry.headers.imported:
+                _repair(copy, threads)
         turn.job.cursor = str(page[-1][0])
-    return False
+    return not (reads_all or _suspects.exists())
 
 
-def _as_copy(entry: Entry) -> StoredCopy | None:
-    """Return None for a version that the import has stored, or that a rule has transformed."""
-    bucket = Bucket.objects.filter(pk=entry.bucket_id, state=BucketState.LIVE).first()
-    is_original = is_imported(entry) and entry.headers.imported.get("version") == entry.version_id
-    if bucket is None or is_original or entry.headers.source or bucket.writes_held_for:
-        return None
+def _are_all_etags_digests() -> bool:
+    """Return whether only the takeover can be why a version does not give its entity tag.
+
+    An import over S3 keeps entity tags of any form, and a client's copy keeps them too.
+    """
+    over_s3 = CopyJob.objects.filter(kind=CopyKind.IMPORT).exclude(region="")
+    return stored_copies.can_prove_wrong() and not over_s3.exists()
+
+
+def _copies_among(entries: Sequence[Entry], suspect_etags: Container[str]) -> list[StoredCopy]:
+    """Return the versions that clients here may have copied from an object with wrong bytes."""
+    live = Bucket.objects.filter(state=BucketState.LIVE, writes_held_for="")
+    buckets = live.in_bulk({entry.bucket_id for entry in entries})
+    copies = []
+    for entry in entries:
+        marks, bucket = entry.headers.imported, buckets.get(entry.bucket_id)
+        is_original = is_imported(entry) and marks.get("version") == entry.version_id
+        if bucket is None or is_original or entry.headers.source:
+            continue
+        if entry.etag in suspect_etags:
+            copies.append(StoredCopy(bucket, entry, _originals_of(entry)))
+        elif entry.origin_region == settings.RS3GW_REGION and not entry.headers.encryption:
+            copies.append(StoredCopy(bucket, entry, []))
+    return copies
+
+
+def _originals_of(entry: Entry) -> list[tuple[str, ListedVersion]]:
     records = _suspects.filter(etag=entry.etag, size_bytes=entry.size_bytes)
     of_minio = records.filter(bucket__in=TakenBucket.objects.values("name")).order_by("pk")
-    originals = [(one.bucket, _as_listed(one)) for one in of_minio[:ORIGINALS_MAX]]
-    return StoredCopy(bucket, entry, originals) if originals else None
+    return [(one.bucket, _as_listed(one)) for one in of_minio[:ORIGINALS_MAX]]
 
 
 def _as_listed(record: TakenVersion) -> ListedVersion:
@@ -63,10 +97,8 @@ def _as_listed(record: TakenVersion) -> ListedVersion:
     )
 
 
-def _check(copy: StoredCopy, threads: JobThreads) -> None:
-    def repair(one: StoredCopy) -> TakenState:
-        return stored_copies.check_and_repair(one, threads.transfer)
-
+def _repair(copy: StoredCopy, threads: JobThreads) -> None:
+    repair = partial(stored_copies.check_and_repair, transfer=threads.transfer)
     [state] = threads.parallel.run(repair, [copy])
     was_wrong = WRONG_BYTES in copy.entry.headers.imported
     if was_wrong and state is not TakenState.WRONG:

@@ -140,7 +140,9 @@ def work(turn: Turn[HealingJob]) -> None:
         if turn.should_continue():
             turn.set_error(f"The check waits for the import of {waiting.name}.")
         return
-    is_checked = older_regions.is_sending_again(turn.job) or client_copies.check_all(turn, threads)
+    is_checked = older_regions.is_sending_again(turn.job) or client_copies.check_all(
+        turn, threads, has_files=has_files
+    )
     if is_checked and older_regions.send_again(turn):
         walked = TakenBucket.objects.filter(stage=CheckStage.WALKED)
         commit.run(partial(walked.update, stage=CheckStage.CHECKED))
