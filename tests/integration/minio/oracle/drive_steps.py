@@ -57,13 +57,16 @@ def replace_weak_drives(session):
         shutil.rmtree(drive), drive.mkdir()
         session.note(DRIVES, f"{drive.name} is replaced and healed")
 
+    # Healing an object writes it to all new drives. The oldest release may report only the first.
+    reports_awaited = 1 if session.layout.is_oldest else len(new_drives)
+
     def are_healed():
         for marker in (drive / HEALING_MARKER for drive in new_drives):
             with suppress(FileNotFoundError):
                 markers[marker] = marker.read_bytes() or markers.get(marker, b"")
         results = HEALED_LINE.findall(session.minio.log_text())
         # If MinIO cannot heal an object, it retries that drive instead of going on to the next.
-        return len(results) >= len(new_drives) or {"failed", "incomplete"} & set(results)
+        return len(results) >= reports_awaited or {"failed", "incomplete"} & set(results)
 
     session.minio.launch()
     wait_until(are_healed, seconds=90, what="MinIO heals its new drives")

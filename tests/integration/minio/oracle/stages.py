@@ -105,5 +105,7 @@ def _check_without_a_drive(takeover, recording, rng):
 def _is_harmful(mismatch):
     """Return whether the node has served something else than MinIO, instead of failing."""
     if mismatch.question.kind is Kind.ACCESS:
-        return bool(mismatch.ours.get("is allowed"))
+        # As in S3, a user who may list a bucket gets 404 instead of 403 for what is not there.
+        is_absent = mismatch.ours.get("code") in ("NoSuchKey", "NoSuchVersion")
+        return bool(mismatch.ours.get("is allowed")) and not is_absent
     return "body" in mismatch.ours and "body" in mismatch.fields
