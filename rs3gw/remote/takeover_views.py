@@ -35,6 +35,7 @@ def removal_plan(plan: Mapping[str, Any]) -> Iterator[str]:
     )
     if replaced := plan["replaced_versions"]:
         yield f"Versions among them that clients had deleted or overwritten already: {replaced:,}."
+    yield plan["protection"]
     yield "This stays:"
     yield from (f"  {format_cell(sentence)}" for sentence in plan["stays"])
 
@@ -42,4 +43,4 @@ def removal_plan(plan: Mapping[str, Any]) -> Iterator[str]:
 def removal_progress(job: Mapping[str, Any]) -> str:
     freed = format_bytes(job["dropped_bytes"])
     counts = f"{job['done_bodies']:,} of {job['total_bodies']:,} versions"
-    return f"Removed the files of {counts}, which took {freed}. {job['last_error']}".strip()
+    return f"Removed the files of {counts}, and freed {freed}. {job['last_error']}".strip()

@@ -49,7 +49,7 @@ from rs3gw.storage.core.objects import (
     ObjectHeaders,
     ResolvedConflict,
 )
-from rs3gw.storage.core.siblings import ConcurrentWinner, Dot, Sibling, is_superseded
+from rs3gw.storage.core.siblings import ConcurrentWinner, Dot, Sibling, Stamp, is_superseded
 from rs3gw.storage.disks.blobs import StagedBody
 from rs3gw.storage.errors import NoSuchBucket, NoSuchKey
 from rs3gw.storage.models import Bucket, BucketState
@@ -207,11 +207,20 @@ def commit_upload(
     )
 
 
-def write_entries(bucket: Bucket, key: str, make: EntriesFactory, inline: bytes | None) -> None:
+def write_entries(
+    bucket: Bucket,
+    key: str,
+    make: EntriesFactory,
+    inline: bytes | None,
+    *,
+    keeps_times: bool = False,
+) -> None:
     """Store versions of one key in one transaction, with the version ids that they have.
 
     Args:
         inline: The small body of the first one.
+        keeps_times: They are stored versions, and each gets the timestamp that follows its own. A
+            concurrent write at another node then wins, as it would have against the stored one.
 
     Raises:
         NoSuchBucket, WriteIndeterminate: As in `put_object`.
@@ -224,6 +233,8 @@ def write_entries(bucket: Bucket, key: str, make: EntriesFactory, inline: bytes 
         write_holds.check_accepts_writes(current)
         for entry in make(current):
             stamp, position = rows.allocate_stamp(shard, clock.now_ms())
+            if keeps_times:
+                stamp = Stamp(stamp.actor, stamp.seq, entry.hlc + 1)
             entry.row_id, entry.bucket_id = None, current.id
             entry.origin_node, entry.origin_region = node, settings.RS3GW_REGION
             body = None if events else inline

@@ -18,7 +18,7 @@ from rs3gw.common import clock, database
 from rs3gw.storage import key_heads, past_versions, rows, version_attributes, versions
 from rs3gw.storage.core.attribute_merging import LEGAL_HOLD, RETENTION, Attribute, supersedes
 from rs3gw.storage.core.copy_wanted import is_removed
-from rs3gw.storage.core.objects import WRONG_BYTES, Entry
+from rs3gw.storage.core.objects import MODIFIED_MS, WRONG_BYTES, Entry
 from rs3gw.storage.core.siblings import NULL_VERSION, Sibling, Stamp, join
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.version_attributes import VersionDot
@@ -111,7 +111,11 @@ def check_replacement(
         written = old.as_written()
         is_same_write = (written.actor, written.seq) == (change.actor, change.seq)
         is_same = event.kind == EventKind.PUT_OBJECT and has_same_content(old, change)
-        is_repetition = is_same and (old.version_id != NULL_VERSION or is_same_write)
+        # Another write of the version `null` is another object, unless it has kept the date.
+        is_rewrite = (
+            MODIFIED_MS in change.headers.imported and old.last_modified == change.last_modified
+        )
+        is_repetition = is_same and (old.version_id != NULL_VERSION or is_same_write or is_rewrite)
         if not is_repetition and not (is_correction and old.etag == change.etag):
             return _protection_refusal(old, change, protection)
         if protection == _HISTORY:

@@ -114,7 +114,8 @@ def find_at_source(
         try:
             return _find_exact_version(job, bucket, key, version_id, is_stored=is_stored)
         except SourceUnavailable:
-            if held is None:
+            # MinIO's drives fail only for a version that is newer than the one that is held.
+            if held is None or (job.options.get("is_from_drives") and not is_stored):
                 raise
             return held
     if held or version_id or key_heads.has_values(bucket.pk, key):

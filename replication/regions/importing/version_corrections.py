@@ -3,6 +3,9 @@
 The version is written again under its id and date, with its tags, access list and locks. The log
 then carries it to the members and to other regions like any other write. The latest write of a key
 is its current version, so the newer versions are written again after it, unchanged.
+
+All keep their timestamps. So a correction does not undo what a client has written at a site that
+could not be reached, and a bucket's history shows the right bytes for earlier times too.
 """
 
 from collections.abc import Callable, Mapping
@@ -82,7 +85,7 @@ def _rewrite(
     _fetch_moved_bodies(_from_version_on(bucket, stored)[1:])
     # The write is stored here, and on its way to the other nodes.
     with suppress(WriteIndeterminate):
-        object_writes.write_entries(bucket, stored.key, make, inline)
+        object_writes.write_entries(bucket, stored.key, make, inline, keeps_times=True)
 
 
 def _from_version_on(bucket: Bucket, stored: Entry) -> list[Entry]:

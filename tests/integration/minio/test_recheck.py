@@ -12,6 +12,7 @@ from dataclasses import replace
 import pytest
 from botocore.exceptions import ClientError
 
+from replication.bodies import body_reads
 from replication.log.errors import ControlError
 from replication.log.status import selectors
 from replication.models import CopyJob, TakenBucket, TakenVersion
@@ -21,7 +22,10 @@ from replication.regions.importing.drives.drive_source import DriveSource
 from replication.regions.importing.drives.takeover_status import Stage
 from replication.regions.importing.takeover import recheck
 from replication.repair.placement import plan_room
+from rs3gw.common import clock
+from rs3gw.storage import past_versions
 from rs3gw.storage.models import ObjectVersion
+from rs3gw.storage.selectors import find_entry, get_bucket
 from tests.integration.minio.takeovers import filled, takeover  # noqa: F401
 from tests.minio_volumes import MIB, content, everything, put_in_parts
 
@@ -91,6 +95,18 @@ def test_wrong_and_missed_objects_are_fetched_again(takeover, old, monkeypatch):
     assert takeover_status.current().stage is Stage.DONE
     takeover.start()
     assert takeover_status.current().stage is Stage.DONE
+
+
+def test_repair_keeps_the_time_of_the_version_so_that_concurrent_writes_win(
+    takeover, old, monkeypatch
+):
+    with as_0_5_0(takeover.use(old.minio), monkeypatch):
+        bucket, before = get_bucket("photos"), clock.utcnow()
+    takeover.start(), takeover.check()
+    then = past_versions.entry_at(bucket, "a.jpg", before)
+    assert then is not None and then.is_latest
+    older = find_entry(bucket, "a.jpg", old.seen["photos"]["Versions"][1]["VersionId"])
+    assert older.hlc < then.hlc and b"".join(body_reads.open_body(older)) == content(17)
 
 
 def test_without_room_wrong_objects_are_withheld_until_a_removal_has_made_some(

@@ -168,6 +168,18 @@ def test_objects_that_a_missing_drive_may_have_arrive_when_it_returns(
     assert takeover_status.current().stage is Stage.DONE
 
 
+def test_older_version_does_not_stand_in_for_one_that_cannot_be_read(takeover):
+    with MinioServer() as minio:
+        minio.s3.create_bucket(Bucket="files"), minio.mc("version enable old/files")
+        older = minio.s3.put_object(Bucket="files", Key="a", Body=b"older")["VersionId"]
+        minio.s3.put_object(Bucket="files", Key="a", Body=content(MIB))
+        minio.shut_down()
+        takeover.use(minio).damage(0, "files/a/*/part.1")
+    takeover.start(), takeover.copy()
+    assert takeover.read("files", "a", VersionId=older) == b"older"
+    assert_refused(takeover, "a")
+
+
 @pytest.mark.parametrize("file", [".minio.sys/format.json", "files/3/xl.meta"])
 def test_drive_that_hangs_counts_as_missing(takeover, four_drives, settings, monkeypatch, file):
     monkeypatch.setattr(scan, "FOLDERS_PER_PROCESS_MIN", 3)

@@ -19,7 +19,7 @@ from replication.regions.importing.core.version_comparison import (
 )
 from replication.regions.importing.drives import stored_copies, taken_versions
 from replication.regions.importing.drives.absent_versions import AbsentVersions
-from replication.regions.importing.drives.core.earlier_imports import Absence
+from replication.regions.importing.drives.core.earlier_imports import Absence, EarlierImport
 from replication.regions.importing.drives.stored_copies import StoredCopy
 from replication.regions.importing.fetched_objects import Transfer
 from replication.regions.s3_endpoints.parallel_transfers import ParallelTransfers
@@ -70,14 +70,12 @@ class CopyAudit:
         self,
         keys: Mapping[str, Sequence[ListedVersion]],
         fetched: Container[ListedVersion] = (),
-        state_of_fetched: TakenState = TakenState.VERIFIED,
     ) -> list[TakenVersion]:
         """Store and return the new records of these keys. Raises as `check_and_repair`.
 
         Args:
             keys: The versions of each key in the catalog; none if the catalog lacks the key.
             fetched: The versions that were just copied, and compared on their way.
-            state_of_fetched: What to record for those of them that are verified.
         """
         records, absent = taken_versions.of_keys(self.name, list(keys)), AbsentVersions(self.name)
         found, to_read = [], defaultdict(list)
@@ -90,8 +88,7 @@ class CopyAudit:
             elif known := _state_without_reading(version, entry):
                 state = known
             elif version in fetched:
-                is_verified = UNVERIFIED not in entry.headers.imported
-                state = state_of_fetched if is_verified else TakenState.UNVERIFIED
+                state = _state_of_fetched(version, entry, absent.earlier_import)
             else:
                 to_read[version.key].append((version, entry))
                 continue
@@ -145,6 +142,15 @@ def _state_without_reading(version: ListedVersion, entry: Entry) -> TakenState |
     # The version `null` here may be a later write at MinIO than the one that the drives show now.
     is_other = entry.headers.imported["etag"] != version.mark["etag"]
     return TakenState.REPLACED if is_other and version.version_id == NULL_VERSION else None
+
+
+def _state_of_fetched(
+    version: ListedVersion, entry: Entry, earlier: EarlierImport | None
+) -> TakenState:
+    if UNVERIFIED in entry.headers.imported:
+        return TakenState.UNVERIFIED
+    was_missed = earlier and earlier.is_finished and version.modified_ms <= earlier.scanned_ms
+    return TakenState.REPAIRED if was_missed else TakenState.VERIFIED
 
 
 def _size_of(copies: Sequence[tuple[ListedVersion, Entry]]) -> int:

@@ -15,7 +15,7 @@ from django.db.models import Sum
 from cluster import selectors as cluster_selectors
 from replication.jobs import controls
 from replication.jobs.turns import Turn
-from replication.log.errors import EventRefused
+from replication.log.errors import EventRefused, WritesHeld
 from replication.models import (
     CheckStage,
     CopyJob,
@@ -122,6 +122,13 @@ def start_if_needed(author: str = "") -> HealingJob | None:
 
 def work(turn: Turn[HealingJob]) -> None:
     """Go on with the check until the turn ends."""
+    try:
+        _check(turn)
+    except WritesHeld:
+        turn.set_error("A repair waits for a fail-back, because another site takes the writes now.")
+
+
+def _check(turn: Turn[HealingJob]) -> None:
     state = minio_catalog.state()
     has_files = bool(traces.read(open_drives.answering()))
     if has_files and (state is None or state.format != minio_catalog.FORMAT):
@@ -180,7 +187,7 @@ class _BucketWalk:
             if keys := self._next_keys():
                 threads.transfer.room_bytes = room_for_objects()
                 fetched = self._fetch_missing(self._bucket, keys) if self._bucket else set()
-                threads.count_checked(checks.check(keys, fetched, TakenState.REPAIRED))
+                threads.count_checked(checks.check(keys, fetched))
                 taken.cursor_key = max(keys)
             else:
                 if self._has_catalog:

@@ -16,7 +16,7 @@ from replication.regions.importing.drives import (
     traces,
 )
 from replication.regions.importing.takeover import file_deletion
-from replication.repair.protection import protection_status
+from replication.repair.protection import goal_status, protection_status
 from rs3gw.common.environment.minio_drives import SYSTEM_FOLDER
 
 LEFT_NAMED_MAX = 1000
@@ -40,6 +40,7 @@ class RemovalPlan:
         versions, size_bytes: Of the versions whose files it would remove.
         replaced_versions: How many of those clients had deleted or overwritten here before the
             versions could be verified.
+        protection: How many drives may fail once MinIO's files are gone, in a sentence.
         stays: What it would leave, in sentences.
         obstacle: Why it cannot start; "" if it can.
     """
@@ -47,6 +48,7 @@ class RemovalPlan:
     versions: int
     size_bytes: int
     replaced_versions: int
+    protection: str
     stays: list[str]
     obstacle: str
 
@@ -70,7 +72,9 @@ def current() -> RemovalPlan:
         )
     )
     obstacle = why_not_now() or ("" if may_delete() else _NO_RIGHT)
-    return RemovalPlan(**totals, stays=_what_stays(), obstacle=obstacle)
+    return RemovalPlan(
+        **totals, protection=_describe_protection(), stays=_what_stays(), obstacle=obstacle
+    )
 
 
 def why_not_now() -> str:
@@ -96,6 +100,14 @@ def may_delete() -> bool:
         for drive in open_drives.answering()
     ]
     return False not in drive_reads.read_all(reads)
+
+
+def _describe_protection() -> str:
+    state, survived = minio_catalog.state(), goal_status.current_plan().copies - 1
+    text = f"Afterwards, {survived or 'none'} of the disks may fail without a loss of objects."
+    if state is not None and survived < state.parity:
+        text += f" Under MinIO, {state.parity} could: raise that with `rs3gw protection set`."
+    return text
 
 
 def _what_stays() -> list[str]:
