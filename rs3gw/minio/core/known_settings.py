@@ -73,15 +73,19 @@ VARIABLES: Table = {
 
 # Kubernetes sets these variables for each service of the namespace whose name begins with `minio`.
 _OF_KUBERNETES = re.compile(r"(.+_)?(SERVICE_(HOST|PORT(_.+)?)|PORT(_\d+_(TCP|UDP|SCTP)(_.+)?)?)")
-# Compose files share their variables with applications and set-up jobs. A variable with one of
+# Compose files share their variables with applications and set-up jobs. A variable that has only
 # these words tells such a client how to reach MinIO, or tells a script where MinIO's files are.
 _WORDS_OF_CLIENTS = re.compile(
-    r"BUCKETS?|HOST(NAME)?|PORTS?|UR[LI]|END(POINT)?|ADDR(ESS)?|SERVER|DOMAIN|REGION|LOCATION"
-    r"|SSL|SECURE|INSECURE|HTTPS?|PROTOCOL|SCHEME|ALIAS|NAME|PREFIX|FOLDER|CLIENT|EXPIR[A-Z]+"
-    r"|USER(NAME)?|PASS(WORD)?|PWD|(ACCESS|SECRET)?KEY|SECRET|ID"
-    r"|VER(SION)?|RELEASE|IMAGE|TAG|DIR|PATH|HOME|DATA|VOLUME|FILE|SIZE|CPUS?|MEM(ORY)?"
+    r"BUCKETS?|HOST(NAME)?|PORTS?|UR[LI]|END|POINT|ENDPOINT|ADDR(ESS)?|SERVER|DOMAIN|REGION|LOCATION"
+    r"|SSL|TLS|SECURE|INSECURE|HTTPS?|PROTOCOL|SCHEME|ALIAS|NAME|PREFIX|FOLDER|CLIENT|EXPIR[A-Z]+"
+    r"|USER(NAME)?|PASS(WORD)?|PWD|(ACCESS|SECRET)?KEY|SECRET|ID|ROOT|ADMIN|APP|MC"
+    r"|VER(SION)?|RELEASE|IMAGE|TAG|DIR|PATH|HOME|DATA|VOLUME|FILE|SIZE|CPUS?|MEM(ORY)?|LIMIT"
+    r"|USE|API|S3|BASE|PUBLIC|PRIVATE|INTERNAL|EXTERNAL|DEFAULT|STORAGE|MEDIA|STATIC|UPLOADS?"
+    r"|CONTAINER|CONSOLE|STYLE|FORCE|PRESIGNED|SIGNED|NUMBER|[0-9]+"
 )
-# No variable with one of these words counts as a client's.
+# An application may call its buckets anything, as in `MINIO_AVATARS_BUCKET`.
+_NAMES_A_BUCKET = re.compile(r"[A-Z0-9_]+_BUCKET(_NAME)?|BUCKET_NAME_[A-Z0-9_]+")
+# No variable with one of these words counts as the name of a bucket.
 _WORDS_OF_ACCESS = re.compile(
     r"IDENTITY|IAM|STS|POLICY|POLICIES|PLUGIN|AUTH[A-Z]*|ACL|ALLOW[A-Z]*|DENY[A-Z]*|DENIED"
     r"|BLOCK[A-Z]*|RESTRICT[A-Z]*|REQUIRE[A-Z]*|DISABLE[A-Z]*|(READ)?ONLY|(WHITE|BLACK)LIST|WORM"
@@ -194,10 +198,10 @@ def look_up_variable(variable: str) -> Treatment:
     for treatment in (look_up(VARIABLES, name), look_up(SETTINGS, name.lower())):
         if treatment is not Treatment.UNKNOWN:
             return treatment
-    words = name.split("_")
+    words = name.replace("ACCESS_KEY", "KEY").split("_")
     if any(map(_WORDS_OF_ACCESS.fullmatch, words)) or may_change_objects(name):
         return Treatment.UNKNOWN
-    if any(map(_WORDS_OF_CLIENTS.fullmatch, words)):
+    if all(map(_WORDS_OF_CLIENTS.fullmatch, words)) or _NAMES_A_BUCKET.fullmatch(name):
         return Treatment.HARMLESS
     return Treatment.UNKNOWN
 

@@ -6,7 +6,7 @@ import json
 import msgspec
 import pytest
 
-from rs3gw.minio.core import access_rules, exports, stored_settings
+from rs3gw.minio.core import access_rules, exports, known_settings, stored_settings
 from rs3gw.minio.core.exports import Contents, Key
 from rs3gw.minio.core.policy_conversion import convert
 from rs3gw.minio.core.server_config import ServerConfig
@@ -219,3 +219,12 @@ def test_policy_of_silo_allows_less():
     assert of_bucket <= actions(allow("photos/*"), is_silo=False)
     assert not (of_bucket | {"s3:DeleteBucket"}) & actions(allow("photos/*"), is_silo=True)
     assert of_bucket <= actions(allow("*"), is_silo=True)
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["API_CLIENT_IP_FILTER", "ACCESS_CONTROL_FILE", "MFA_URL", "USER_LOCKOUT", "BUCKET_FIREWALL"],
+)
+def test_one_word_that_clients_use_does_not_make_a_variable_harmless(name):
+    treatment = known_settings.look_up_variable(f"MINIO_{name}")
+    assert treatment is known_settings.Treatment.UNKNOWN
