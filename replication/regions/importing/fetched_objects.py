@@ -268,9 +268,12 @@ def _import_in_parts(
             multipart_uploads.end_saved_upload(upload)
         else:
             multipart_uploads.complete_upload(upload=upload, completion=completion)
-    except (KeyChangedLocally, InvalidPart, BytesMismatch):
+    except (KeyChangedLocally, InvalidPart, BytesMismatch) as error:
         # After a part was lost or is wrong, the next attempt must fetch the parts again.
         multipart_uploads.abort_upload(upload=upload)
+        if isinstance(error, BytesMismatch) and len(missing) < len(lengths):
+            # The wrong part may be one that an earlier attempt has left.
+            return _import_in_parts(source, bucket, listed, part_sizes, transfer, exact=exact)
         raise
     return listed.size_bytes
 

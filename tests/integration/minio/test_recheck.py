@@ -13,6 +13,8 @@ import pytest
 from botocore.exceptions import ClientError
 
 from replication.bodies import body_reads
+from replication.bodies.errors import TransferInterrupted
+from replication.jobs import turns
 from replication.log.errors import ControlError
 from replication.log.status import selectors
 from replication.models import CopyJob, TakenBucket, TakenVersion
@@ -24,7 +26,7 @@ from replication.regions.importing.takeover import recheck
 from replication.repair.placement import plan_room
 from rs3gw.common import clock
 from rs3gw.storage import past_versions
-from rs3gw.storage.models import ObjectVersion
+from rs3gw.storage.models import ObjectVersion, UploadPart
 from rs3gw.storage.selectors import find_entry, get_bucket
 from tests.integration.minio.takeovers import filled, takeover  # noqa: F401
 from tests.minio_volumes import MIB, content, everything, put_in_parts
@@ -107,6 +109,23 @@ def test_repair_keeps_the_time_of_the_version_so_that_concurrent_writes_win(
     assert then is not None and then.is_latest
     older = find_entry(bucket, "a.jpg", old.seen["photos"]["Versions"][1]["VersionId"])
     assert older.hlc < then.hlc and b"".join(body_reads.open_body(older)) == content(17)
+
+
+def test_wrong_part_of_an_interrupted_copy_is_fetched_again(takeover, old, monkeypatch):
+    class InterruptedSource(GarblingSource):
+        def verify(self, found, *_):
+            if found.listed.key == "parts":
+                raise TransferInterrupted
+            return True
+
+    takeover.use(old.minio).start()
+    with monkeypatch.context() as patch:
+        patch.setattr(import_jobs, "open_drives", lambda options: InterruptedSource(options.source))
+        turns.run_time_slice(import_jobs.find("plain"))
+    assert UploadPart.objects.count() == 3
+
+    assert takeover.copy()["plain"].left == 0
+    assert takeover.read("plain", "parts", PartNumber=3) == content(1234)
 
 
 def test_without_room_wrong_objects_are_withheld_until_a_removal_has_made_some(
