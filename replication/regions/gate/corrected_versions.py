@@ -7,7 +7,7 @@ accepts them only if its copy does not give the version's entity tag, and the ne
 
 from collections.abc import Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing, suppress
 
 from django.db import connection
 
@@ -25,7 +25,8 @@ from rs3gw.storage import selectors
 from rs3gw.storage.core.checksums import gives_etag
 from rs3gw.storage.core.objects import MODIFIED_MS, UNVERIFIED, Entry
 
-# A batch waits so long for the reading. After that, its sender has to ask again.
+READ_AT_ONCE_BYTES_MAX = 2**20
+# A batch waits so long for the reading of a larger version. Then its sender has to ask again.
 WAIT_SECONDS_MAX = 5.0
 READINGS_MAX = 1000
 _readers = ThreadPoolExecutor(2, "corrected-versions")
@@ -56,6 +57,7 @@ def is_proven(
 
     Args:
         arriving: The bodies that came with the event's batch, by their SHA-256.
+        may_wait: Whether to wait for the reading of a large version.
     """
     imported = event.payload.get("headers", {}).get("imported", {})
     if event.kind != EventKind.PUT_OBJECT or MODIFIED_MS not in imported:
@@ -67,19 +69,38 @@ def is_proven(
     new = entry_conversion.entry_from_event(event, bucket)
     if lock_and_history_checks.has_same_content(old, new) or not _may_be_correction(old, new):
         return False
-    name = old.actor, old.seq, new.actor, new.seq
+    try:
+        if old.size_bytes <= READ_AT_ONCE_BYTES_MAX:
+            return _compare(old, new, arriving)
+        return _compare_in_background(old, new, arriving, WAIT_SECONDS_MAX if may_wait else 0)
+    except Rs3gwError:
+        # A body cannot be read now, so the next attempt reads again.
+        _readings.pop(_name_of(old, new), None)
+        return None
+
+
+def _name_of(old: Entry, new: Entry) -> tuple[int, ...]:
+    return old.actor, old.seq, new.actor, new.seq
+
+
+def _compare_in_background(
+    old: Entry, new: Entry, arriving: Mapping[str, bytes], wait_seconds: float
+) -> bool | None:
+    """Start the reading unless it is under way; return None if it does not end in time."""
+
+    def compare(bodies: Mapping[str, bytes]) -> bool:
+        with closing(connection):
+            return _compare(old, new, bodies)
+
+    name = _name_of(old, new)
     if name not in _readings and len(_readings) >= READINGS_MAX:
         for finished in [key for key, reading in list(_readings.items()) if reading.done()]:
             _readings.pop(finished, None)
     if name not in _readings and len(_readings) < READINGS_MAX:
         own = {sha256: arriving[sha256] for sha256, _ in new.bodies() if sha256 in arriving}
-        _readings[name] = _readers.submit(_compare, old, new, own)
-    try:
-        with suppress(KeyError, TimeoutError):
-            return _readings[name].result(WAIT_SECONDS_MAX if may_wait else 0)
-    except Rs3gwError:
-        # A body cannot be read now, so the next attempt reads again.
-        _readings.pop(name, None)
+        _readings[name] = _readers.submit(compare, own)
+    with suppress(KeyError, TimeoutError):
+        return _readings[name].result(wait_seconds)
     return None
 
 
@@ -95,11 +116,8 @@ def _may_be_correction(old: Entry, new: Entry) -> bool:
 
 
 def _compare(old: Entry, new: Entry, arriving: Mapping[str, bytes]) -> bool:
-    try:
-        if gives_etag(body_reads.stored_md5s(old), old.etag):
-            return False
-        if old.contents() == new.contents():
-            return True
-        return gives_etag(body_reads.stored_md5s(new, arriving=arriving), old.etag)
-    finally:
-        connection.close()
+    if gives_etag(body_reads.stored_md5s(old), old.etag):
+        return False
+    if old.contents() == new.contents():
+        return True
+    return gives_etag(body_reads.stored_md5s(new, arriving=arriving), old.etag)
