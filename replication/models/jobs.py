@@ -150,7 +150,7 @@ class JobKind(models.TextChoices):
     REMOVAL = "removal", "Remove MinIO's files"
 
 
-# The jobs that end a takeover of MinIO's drives. They count versions, not bodies.
+# The jobs that end a takeover of MinIO's drives. They count keys or versions, not bodies.
 TAKEOVER_KINDS = (JobKind.RECHECK, JobKind.REMOVAL)
 
 

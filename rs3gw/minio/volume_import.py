@@ -65,9 +65,7 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
     if now or settings.RS3GW_MINIO_RANDOM_ETAGS:
         _retry_unsettled()
     if recheck.start_if_needed():
-        say(
-            "The objects from MinIO are being checked. Keep MinIO's files until the admin says more"
-        )
+        say("The objects from MinIO are being checked. Buckets > Move from MinIO shows the result")
 
 
 def _import_what_is_new(

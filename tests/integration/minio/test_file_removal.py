@@ -154,6 +154,7 @@ def test_key_that_a_missing_drive_may_complete_stays_whole(takeover, old):
     takeover.remove_files()
 
     assert {path.split("/")[1] for path in left_on(drives[2])} == {"large"}
+    assert str(drives[3]) in removal_plan.files_left().names
     away.rename(drives[3])
     takeover.start(), takeover.copy()
     assert takeover.read("plain", "large") == content(2 * MIB + 5)

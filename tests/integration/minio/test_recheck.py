@@ -24,7 +24,8 @@ from replication.regions.importing.drives.drive_source import DriveSource
 from replication.regions.importing.drives.takeover_status import Stage
 from replication.regions.importing.takeover import recheck
 from replication.repair.placement import plan_room
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
+from rs3gw.console.minio_findings import minio_findings
 from rs3gw.storage import past_versions
 from rs3gw.storage.models import ObjectVersion, UploadPart
 from rs3gw.storage.selectors import find_entry, get_bucket
@@ -212,6 +213,21 @@ def test_without_minios_files_a_moved_object_is_found_by_its_own_entity_tag(
 
     assert_withheld(takeover, "plain", "retyped/5001"), assert_withheld(takeover, "empty", "moved")
     assert takeover.read("empty", "ours").endswith(content(1234))
+
+
+def test_node_without_the_drives_checks_in_place_of_the_one_that_had_them(
+    takeover, old, monkeypatch, settings
+):
+    with as_0_5_0(takeover.use(old.minio), monkeypatch):
+        pass
+    # As after the restore of a backup on another machine.
+    settings.RS3GW_MINIO_DRIVES = []
+    minio_catalog.delete(), process_state.reset()
+    recheck.adopt_unrecorded_imports(), recheck.start_if_needed()
+    assert [finding.id for finding in minio_findings()] == ["minio_copy_unchecked"]
+    takeover.check()
+    assert [finding.id for finding in minio_findings()] == ["minio_wrong_bytes"]
+    assert_withheld(takeover, "plain", "large")
 
 
 @pytest.mark.parametrize("should_fetch", [False, True])

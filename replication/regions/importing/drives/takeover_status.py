@@ -177,6 +177,8 @@ def _while_checking(*, has_files: bool) -> Takeover:
         headline = "The objects from MinIO are not checked yet"
         return Takeover(Stage.CHECKING, headline, f"{why} Run `rs3gw takeover check`.")
     headline = f"The objects from MinIO are being checked: {job.percent} %"
+    if job.last_error:
+        headline = "The objects from MinIO are being checked, and the check is waiting"
     return Takeover(Stage.CHECKING, headline, f"{why} {job.last_error}".strip())
 
 
@@ -263,7 +265,10 @@ def _while_copying(state: minio_catalog.State, all_jobs: Sequence[CopyJob]) -> T
 def _when_done(state: minio_catalog.State) -> Takeover:
     survived = goal_status.current_plan().copies - 1
     advice = _describe_verification()
-    advice += " If you will not go back to MinIO, remove its files: `rs3gw takeover remove-files`."
+    if HealingJob.objects.filter(kind=JobKind.REMOVAL).exists():
+        advice += " The removal of MinIO's files has begun: `rs3gw takeover remove-files` goes on."
+    else:
+        advice += " If you will not go back to MinIO, run `rs3gw takeover remove-files`."
     if survived < state.parity:
         advice += (
             f" Under MinIO, {state.parity} of the drives could fail, and here "

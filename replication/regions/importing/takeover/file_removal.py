@@ -103,7 +103,10 @@ def _name_what_is_left(turn: Turn[HealingJob]) -> None:
     state = minio_catalog.state()
     assert state is not None
     minio_catalog.delete_remarks(minio_catalog.NOT_REMOVED)
-    for drive in open_drives.volume().drives:
+    volume = open_drives.volume()
+    # A missing drive keeps all its files.
+    minio_catalog.add_remarks((minio_catalog.NOT_REMOVED, drive, "") for drive in volume.absent)
+    for drive in volume.drives:
         for paths in _files_left(drive, "", state.buckets):
             if turn.is_halted():
                 return

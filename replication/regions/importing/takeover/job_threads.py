@@ -25,7 +25,6 @@ class JobThreads:
     def count_checked(self, records: Iterable[TakenVersion]) -> None:
         job = self._turn.job
         for record in records:
-            job.done_bodies += 1
             job.done_bytes += record.size_bytes
             if record.state == TakenState.REPAIRED:
                 job.moved_bodies += 1

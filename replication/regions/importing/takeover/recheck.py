@@ -10,7 +10,6 @@ from dataclasses import asdict
 from functools import partial
 
 from django.conf import settings
-from django.db.models import Sum
 
 from cluster import selectors as cluster_selectors
 from replication.jobs import controls
@@ -45,7 +44,7 @@ from replication.regions.importing.import_runs import NOT_READ, NOT_STORED, room
 from replication.regions.importing.takeover import client_copies, older_regions
 from replication.regions.importing.takeover.job_threads import KEYS_PER_STEP, JobThreads
 from rs3gw.storage import commit
-from rs3gw.storage.models import Bucket, BucketUsage, ObjectVersion
+from rs3gw.storage.models import Bucket, ObjectVersion
 
 REASON = "the objects were not verified when they were taken over"
 _NO_CATALOG = "MinIO's drives cannot be listed. Restart the node: its log says why."
@@ -114,9 +113,11 @@ def start_if_needed(author: str = "") -> HealingJob | None:
         return job
     if not (names := takeover_status.unchecked_buckets()):
         return None
-    usage = BucketUsage.objects.filter(bucket__name__in=names)
-    totals = usage.aggregate(total_bodies=Sum("version_count"), total_bytes=Sum("size_bytes"))
-    fields = {name: total or 0 for name, total in totals.items()}
+    imports = [job for job in takeover_status.jobs() if job.bucket in names]
+    fields = {
+        "total_bodies": sum(job.total_objects for job in imports),
+        "total_bytes": sum(job.total_bytes for job in imports),
+    }
     return controls.start_local(JobKind.RECHECK, REASON, author=author, fields=fields)
 
 
@@ -187,7 +188,9 @@ class _BucketWalk:
             if keys := self._next_keys():
                 threads.transfer.room_bytes = room_for_objects()
                 fetched = self._fetch_missing(self._bucket, keys) if self._bucket else set()
-                threads.count_checked(checks.check(keys, fetched))
+                records = checks.check(keys, fetched)
+                self._turn.job.done_bodies += len(keys)
+                threads.count_checked(records)
                 taken.cursor_key = max(keys)
             else:
                 if self._has_catalog:
