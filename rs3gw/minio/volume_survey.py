@@ -131,8 +131,8 @@ def _notes(
         yield f"These objects {Obstacle.DAMAGED}: {damaged}."
     if (leftovers := minio_catalog.with_remark(minio_catalog.LEFTOVER)).count:
         yield (
-            "Versions that only a few drives have were deleted or never completed, and are left "
-            f"out, as MinIO does: {leftovers}."
+            "Versions that too few drives have to be read are left out, as MinIO does, and their "
+            f"files are never removed: {leftovers}."
         )
     if (files := minio_catalog.with_remark(minio_catalog.OTHER_FILE)).count:
         yield f"These files are no objects of MinIO, and are left out: {files}."
