@@ -57,6 +57,8 @@ def check(request: HttpRequest) -> HttpResponse:
 def remove_files(request: HttpRequest) -> HttpResponse:
     """Show what a removal would do, and start it when the person confirms that."""
     _require_admin(request)
+    if takeover_status.current() is None:
+        return HttpResponseRedirect(reverse("admin:minio"))
     if request.method == "POST":
         with errors_as_messages(request):
             file_removal.start(request.user.get_username())

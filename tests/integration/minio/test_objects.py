@@ -61,7 +61,9 @@ def test_versions_keep_ids_dates_order_tags_and_encryption(move, monkeypatch):
     move.start()
     job = move.finish()
 
-    assert (job.causes, job.repaired) == ({}, 0)
+    # The entity tag of an object with SSE-KMS is no MD5.
+    assert (job.causes, job.repaired) == ({"copied, but not verified": 1}, 0)
+    assert [one["key"] for one in job.sample] == ["a/ä b+c"]
     assert history(move.new, move.bucket) == history(move.old, move.bucket)
     [dated] = move.new.list_objects_v2(Bucket=move.bucket, Prefix="dated")["Contents"]
     assert dated["LastModified"].year == 2020
