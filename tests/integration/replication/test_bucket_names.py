@@ -43,6 +43,7 @@ HOLDERS = {
     "read-through": ["ReplicationRegion.read_through_buckets"],
     "openings": ["BucketOpening.bucket", "opening:", "Refusal.bucket", "refusal:"],
     "usage history": ["UsageDay.bucket", "Comparison.bucket"],
+    "takeover of MinIO": ["TakenVersion.bucket", "minio-key:"],
     "policies of users": ["s3_user:", "s3_policy:", "access_key:"],
 }
 # These name a bucket of another region or endpoint, whose owner is decided there.

@@ -76,11 +76,13 @@ def _copies_among(entries: Sequence[Entry], suspect_etags: Container[str]) -> li
     for entry in entries:
         marks, bucket = entry.headers.imported, buckets.get(entry.bucket_id)
         is_original = is_imported(entry) and marks.get("version") == entry.version_id
-        if bucket is None or is_original or entry.headers.source:
+        # Another region could name any entity tag, and would then get that object's bytes.
+        is_local = entry.origin_region == settings.RS3GW_REGION and not entry.headers.source
+        if bucket is None or is_original or not is_local:
             continue
         if entry.etag in suspect_etags:
             copies.append(StoredCopy(bucket, entry, _originals_of(entry)))
-        elif entry.origin_region == settings.RS3GW_REGION and not entry.headers.encryption:
+        elif not entry.headers.encryption:
             copies.append(StoredCopy(bucket, entry, []))
     return copies
 

@@ -6,16 +6,26 @@ from dataclasses import replace
 import pytest
 
 from replication.bodies import body_reads
-from replication.log.writes import object_writes
+from replication.log.writes import bucket_writes, object_writes
 from replication.regions.importing.exact_versions import with_preserved_date
+from replication.regions.rules import rule_writes
 from rs3gw.storage.core.objects import WRONG_BYTES, Entry, ObjectHeaders
 from rs3gw.storage.errors import WrongBytes
 from rs3gw.storage.selectors import find_entry, get_bucket
-from tests.integration.replication.regions.gate.test_gate_locks import LATER, vault  # noqa: F401
+from tests.integration.replication.lock_settings import configure
 from tests.integration.replication.regions.region_pair import WEST, deliver
 
-# ruff: noqa: F811
+LATER = "2200-01-01T00:00:00.000Z"
 RIGHT, WRONG, FORGED = b"the evidence", b"ecnedive eht", b"a forgery..."
+
+
+@pytest.fixture
+def vault(regions, west):
+    """A rule from `photos` to the other region's `vault`; both can lock objects."""
+    with regions.at(WEST):
+        bucket_writes.create_bucket(name="vault"), configure("vault")
+    bucket_writes.create_bucket(name="photos"), configure("photos")
+    rule_writes.save_rule(name="dr", bucket="photos", region=west, destination_bucket="vault")
 
 
 def write(data, *, etag_of=RIGHT, **marks):
