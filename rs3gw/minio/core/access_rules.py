@@ -9,6 +9,7 @@ from typing import Any
 from rs3gw.minio.core import known_settings
 from rs3gw.minio.core.exports import SHAPE_ERRORS, Contents, Iam, Key
 from rs3gw.minio.core.known_settings import Treatment
+from rs3gw.minio.core.policy_conversion import as_list
 from rs3gw.minio.core.restrictions import Restriction, Scope, because_unknown
 from rs3gw.minio.core.server_config import ServerConfig
 
@@ -159,10 +160,13 @@ def _concerns(restriction: Restriction, name: str, key: Key, iam: Iam, root_user
 
 
 def _may_reach(document: Any, bucket: str) -> bool:
-    """Return False only if no Allow statement of a policy can match the bucket or its objects."""
+    """Return whether a policy may allow access to a bucket or to its objects.
+
+    A policy of an unknown shape is assumed to allow the access.
+    """
     try:
-        for statement in _as_list(document.get("Statement")):
-            patterns = _as_list(statement.get("Resource"))
+        for statement in as_list(document.get("Statement")):
+            patterns = as_list(statement.get("Resource"))
             matches = any(_may_match(pattern, bucket) for pattern in patterns)
             if statement["Effect"] == "Allow" and (matches or statement.get("NotResource")):
                 return True
@@ -178,9 +182,3 @@ def _may_match(pattern: str, bucket: str) -> bool:
     if star and not slash:
         name += "*"
     return fnmatchcase(bucket, name) or fnmatchcase(f"{bucket}/", name[: len(bucket) + 1])
-
-
-def _as_list(value: Any) -> list[Any]:
-    if isinstance(value, list):
-        return value
-    return [value] if value else []

@@ -69,7 +69,7 @@ def convert(
     try:
         if known_settings.unknown_fields(known_settings.POLICY_ELEMENTS, document):
             raise S3Error("MalformedPolicy", "The policy has an unknown element.")
-        given = _as_list(document.get("Statement"))
+        given = as_list(document.get("Statement"))
         if bucket:
             statements = _convert_bucket_statements(given, notes, is_silo=is_silo)
         else:
@@ -88,7 +88,8 @@ def convert(
     return text if statements else ""
 
 
-def _as_list(value: Any) -> list[Any]:
+def as_list(value: Any) -> list[Any]:
+    """Return a policy element as a list; the element may be a list, one value, or empty."""
     return value if isinstance(value, list) else [value] if value else []
 
 
@@ -134,7 +135,7 @@ def _restrict_to_bucket_policy(statement: Statement) -> Statement | None:
 
 
 def _is_wildcard_principal(principal: Any) -> bool:
-    names = _as_list(principal if isinstance(principal, str) else principal["AWS"])
+    names = as_list(principal if isinstance(principal, str) else principal["AWS"])
     return any(set(name) == {"*"} for name in names)
 
 
@@ -142,7 +143,7 @@ def _is_canned_statement(statement: Statement) -> bool:
     conditions = statement.get("Condition", {})
     return (
         statement["Effect"] == "Allow"
-        and all(map(_CANNED.fullmatch, _as_list(statement.get("Action") or "*")))
+        and all(map(_CANNED.fullmatch, as_list(statement.get("Action") or "*")))
         and all(set(keys) == {"s3:prefix"} for keys in conditions.values())
         and set(conditions) <= {"StringEquals", "StringLike"}
         and "${" not in str(statement)
@@ -162,7 +163,7 @@ def _convert_statement(
     if known_settings.unknown_fields(known_settings.STATEMENT_ELEMENTS, old):
         raise ValueError("unknown element")
     is_deny = old["Effect"] != "Allow"
-    named, excepted = _as_list(old.get("Action")), _as_list(old.get("NotAction"))
+    named, excepted = as_list(old.get("Action")), as_list(old.get("NotAction"))
     actions = map_actions(
         named, excepted, notes, is_deny=is_deny, is_anonymous=caller == "", is_silo=is_silo
     )
@@ -231,7 +232,7 @@ def _convert_resources(
     old: Statement, element: str, caller: str | None
 ) -> tuple[Resources, list[str]]:
     """Return the resources of a statement, and the patterns that cannot be kept."""
-    given = _as_list(old.get(element))
+    given = as_list(old.get(element))
     unknown = [one for one in given if OTHER_VARIABLE.search(one)]
     # These count for a Deny only, which gets wider by a wider Resource or a shorter NotResource.
     kept = [one for one in given if element == "Resource" or one not in unknown]
