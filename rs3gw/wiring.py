@@ -631,7 +631,10 @@ def _remove_files_of_minio(turn: Turn[HealingJob]) -> None:
 
 
 def _may_remove_files_of_minio(_: HealingJob) -> bool:
-    """A worker without the right to delete leaves the job to the command that root runs."""
+    """Return whether this process has the right to delete MinIO's files.
+
+    A worker without that right leaves the job to the command that root runs.
+    """
     from replication.regions.importing.takeover import removal_plan
 
     return removal_plan.may_delete()

@@ -64,7 +64,10 @@ def read_all() -> dict[Name, Record]:
 
 
 def save(records: Mapping[Name, Record], *, author: str) -> None:
-    """Write records in their order. If they cannot be sent now, `publish` sends them later."""
+    """Store the review records of imported keys and public buckets, in the given order.
+
+    If this node cannot send the records to the other nodes now, `publish` sends them later.
+    """
     named = [(f"{subject}/{name}", record) for (subject, name), record in records.items()]
     if not _can_send():
         for name, record in named:

@@ -79,14 +79,18 @@ class StoredSettings:
         return names
 
     def _is_file(self, name: str) -> bool:
-        """Return whether a folder on the drives is one of MinIO's objects, even a damaged one."""
+        """Return whether a path in MinIO's system folder names a settings file.
+
+        MinIO stores each such file as an object, which is a folder on the drives. An object with
+        damaged metadata counts as a file too.
+        """
         try:
             return bool(self.volume.versions(SYSTEM_FOLDER, name))
         except ValueError:
             return True
 
     def _read(self, name: str) -> bytes:
-        """Return b"" if there is no such file."""
+        """Return the content of a file in MinIO's system folder, or b"" if the file is absent."""
         found = self.volume.versions(SYSTEM_FOLDER, name).get(NULL_VERSION)
         if found is None or found.held.version.stored is None:
             return b""

@@ -27,7 +27,10 @@ def _scrub_at_full_speed(job_id: int) -> None:
 
 
 def _remove_files_of_minio(job_id: int) -> None:
-    """Take one turn, because this process may have rights that the worker lacks."""
+    """Run one turn of the job that deletes MinIO's files in this process.
+
+    This process may have the right to delete the files when the worker does not.
+    """
     turns.run_time_slice(HealingJob.objects.get(pk=job_id), REMOVAL_TURN_SECONDS)
 
 

@@ -53,7 +53,9 @@ def handle_corrections_query(_: Caller, __: None) -> dict[str, bool]:
 def is_proven(
     event: ReplicationEvent, arriving: Mapping[str, bytes], *, may_wait: bool
 ) -> bool | None:
-    """Return whether an event is such a correction; None while that is not known yet.
+    """Return whether an event provably corrects the wrong bytes of a protected, imported version.
+
+    The result is None while the bytes are still being compared.
 
     Args:
         arriving: The bodies that came with the event's batch, by their SHA-256.
@@ -86,7 +88,11 @@ def _name_of(old: Entry, new: Entry) -> tuple[int, ...]:
 def _compare_in_background(
     old: Entry, new: Entry, arriving: Mapping[str, bytes], wait_seconds: float
 ) -> bool | None:
-    """Start the reading unless it is under way; return None if it does not end in time."""
+    """Compare the old and the new bytes of a version in a thread, and wait for the result.
+
+    A comparison that is under way is reused. The result is None if the comparison does not end
+    within `wait_seconds`, or if too many others are running.
+    """
 
     def compare(bodies: Mapping[str, bytes]) -> bool:
         with closing(connection):

@@ -112,7 +112,7 @@ class Transfer(RateLimiter):
         return self.paced(chunks, self.halted.is_set)
 
     def read_stored(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
-        """Like `read`, without the limit, for bytes that this region has already."""
+        """Yield the chunks of a locally stored object without a rate limit, until a halt."""
         return RateLimiter(lambda: 0).paced(chunks, self.halted.is_set)
 
 

@@ -278,7 +278,11 @@ def _copy_obstacles(region: str, rules: Sequence[Rule], incomplete: Incomplete) 
 
 
 def _uncopied_mirrored_buckets(region: str, incomplete: Incomplete) -> Iterator[str]:
-    """Yield the reasons for those incomplete buckets of a mirror that no rule accounts for."""
+    """Yield sentences that name the mirrored buckets of which a region has no complete copy.
+
+    A bucket is named if an import is still filling it, or if the mirror has not copied the bucket
+    and no rule in `incomplete` reports that already.
+    """
     if importing := coverage.importing_mirrored_buckets(region):
         yield (
             f"An import has not copied all objects of {_listed(sorted(importing))} yet, so "

@@ -84,7 +84,7 @@ def _read_file(name: str) -> dict[str, str]:
 
 
 def parse(text: str) -> dict[str, str]:
-    """Return the variables in the text of such a file, or raise `ValueError`.
+    """Parse MinIO's file of environment variables; raise `ValueError` for a malformed line.
 
     As in MinIO, a line is `NAME=value` with an optional `export`. A pair of quotes around the value
     is removed, and all other characters belong to the value.

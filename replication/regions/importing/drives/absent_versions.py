@@ -18,7 +18,7 @@ _BY_STATE: dict[str, Absence] = {
 
 
 class AbsentVersions:
-    """Answers for the versions of one of MinIO's buckets."""
+    """Explains why versions in one of MinIO's buckets have no copy in this region."""
 
     def __init__(self, bucket: str) -> None:
         self._bucket = bucket

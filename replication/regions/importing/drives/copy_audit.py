@@ -131,7 +131,10 @@ def _unlisted_copies(listed: Sequence[ListedVersion], here: Versions) -> Iterato
 
 
 def _state_without_reading(version: ListedVersion, entry: Entry) -> TakenState | None:
-    """Return None if the entry is a copy of the version, whose bytes must be compared."""
+    """Return the state of one of MinIO's versions if the metadata of its entry here decides it.
+
+    The result is None if the entry is a copy of the version, whose bytes must be compared.
+    """
     if not is_imported(entry):
         is_hidden = has_newer_unversioned([version], [entry])
         return TakenState.MISSING if is_hidden else TakenState.REPLACED

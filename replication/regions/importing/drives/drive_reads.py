@@ -42,12 +42,15 @@ def is_hanging(drive: str) -> bool:
 
 
 def give_up(drives: Collection[str]) -> None:
-    """Leave drives alone for the rest of this process, because they hang in another process."""
+    """Mark drives that hang in another process, so that this process never reads from them."""
     _stuck_calls.update({drive: threading.Event() for drive in drives})
 
 
 class _Reader(threading.Thread, Generic[T]):
-    """Makes reads one after the other, until all are done or its caller has given it up."""
+    """A thread that reads from MinIO's drives, so that a hanging drive cannot block the caller.
+
+    The reads run in order. If one read exceeds the disk timeout, the caller abandons the thread.
+    """
 
     def __init__(self, reads: Sequence[Read[T]]) -> None:
         super().__init__(name="minio-drives", daemon=True)

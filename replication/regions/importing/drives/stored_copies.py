@@ -80,7 +80,10 @@ def _mark(copy: StoredCopy, state: TakenState) -> TakenState:
 
 
 def _read_md5s(entry: Entry, transfer: Transfer) -> list[str] | None:
-    """Return None if this region cannot read or decrypt the bytes now."""
+    """Read a stored version, and return the MD5s that should give its entity tag.
+
+    The result is None if this region cannot read or decrypt the bytes now.
+    """
     try:
         return body_reads.stored_md5s(entry, pace=transfer.read_stored)
     except (StorageError, SealError):

@@ -32,7 +32,10 @@ _suspects = TakenVersion.objects.filter(
 
 
 def check_all(turn: Turn[HealingJob], threads: JobThreads, *, has_files: bool) -> bool:
-    """Go on through the versions of all buckets; return whether the last one was reached."""
+    """Search all buckets for clients' copies of wrongly imported objects, and check each copy.
+
+    The search resumes at the job's cursor. The result is whether the search has ended.
+    """
     reads_all = not has_files and _are_all_etags_digests()
     if not TakenBucket.objects.exclude(earlier_import={}).exists():
         return True
@@ -69,7 +72,11 @@ def _are_all_etags_digests() -> bool:
 
 
 def _copies_among(entries: Sequence[Entry], suspect_etags: Container[str]) -> list[StoredCopy]:
-    """Return the versions that clients here may have copied from an object with wrong bytes."""
+    """Select the versions that a client may have made by copying a wrongly imported object.
+
+    Only versions that were written in this region qualify. A version with one of the
+    `suspect_etags` is returned with the originals on MinIO's drives that can repair it.
+    """
     live = Bucket.objects.filter(state=BucketState.LIVE, writes_held_for="")
     buckets = live.in_bulk({entry.bucket_id for entry in entries})
     copies = []

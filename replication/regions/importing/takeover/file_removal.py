@@ -41,7 +41,7 @@ def start(author: str) -> HealingJob:
 
 
 def work(turn: Turn[HealingJob]) -> None:
-    """Go on with the removal until the turn ends, or until something forbids it."""
+    """Continue to delete MinIO's files until the job's turn ends or an obstacle appears."""
     job, threads = turn.job, JobThreads(turn)
     while turn.should_continue():
         turn.set_error(removal_plan.why_not_now())

@@ -12,7 +12,10 @@ KEYS_PER_STEP = 100
 
 
 class JobThreads:
-    """While the threads read, the job keeps its lease. A pause or a stop interrupts them."""
+    """Runs the reads of a takeover job in parallel threads, and counts the job's progress.
+
+    While the threads read, the job keeps its lease. A pause or a stop interrupts the threads.
+    """
 
     def __init__(self, turn: Turn[HealingJob]) -> None:
         self._turn, self.transfer = turn, Transfer()

@@ -44,7 +44,10 @@ class Result:
 
 
 class KeyRemoval:
-    """Works on keys of MinIO's bucket `name`; `bucket` is None if a client has deleted it here."""
+    """Verifies the copies of some keys of MinIO's bucket `name`, and deletes MinIO's files.
+
+    `bucket` is the bucket in this region, or None if a client has deleted that bucket.
+    """
 
     def __init__(self, name: str, bucket: Bucket | None, keys: Sequence[Key]) -> None:
         names = [versions[0].key for versions in keys]

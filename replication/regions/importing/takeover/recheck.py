@@ -78,7 +78,10 @@ def adopt_unrecorded_imports() -> list[CopyJob]:
 
 
 def _is_ours(job: CopyJob) -> bool:
-    """Return whether this node has the drives, or must stand in for the node that had them."""
+    """Return whether this node must check the objects that an import took from MinIO's drives.
+
+    The check falls to the node that has the drives, or to another node if that node is gone.
+    """
     if job.options.get("verifies_all"):
         # This node has lost its records. They matter only while MinIO's files are there.
         return bool(traces.read(settings.RS3GW_MINIO_DRIVES))
@@ -100,7 +103,11 @@ def check_again(buckets: Collection[str] | None = None) -> None:
 
 
 def decide_unexplained(*, should_fetch: bool) -> None:
-    """Take a person's word on the versions that may have been missed or deleted."""
+    """Record an admin's decision on the absent versions that no evidence explains.
+
+    With `should_fetch`, the versions count as missed by the import, and the next check copies them.
+    Otherwise they count as deleted by clients.
+    """
     state = TakenState.MISSING if should_fetch else TakenState.REPLACED
     rows = TakenVersion.objects.filter(state=TakenState.UNEXPLAINED)
     while some := list(rows.values_list("pk", flat=True)[: taken_versions.ROWS_PER_COMMIT]):
@@ -122,7 +129,7 @@ def start_if_needed(author: str = "") -> HealingJob | None:
 
 
 def work(turn: Turn[HealingJob]) -> None:
-    """Go on with the check until the turn ends."""
+    """Continue to check the copies of MinIO's objects until the job's turn ends."""
     try:
         _check(turn)
     except WritesHeld:

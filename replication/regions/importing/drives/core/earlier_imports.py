@@ -20,7 +20,7 @@ class Absence(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EarlierImport:
-    """What the job of such an import says.
+    """The facts that remain of an import from MinIO's drives that kept no record per version.
 
     Attributes:
         is_finished: Whether it has ended. Until then, its bucket kept all tombstones.

@@ -27,7 +27,10 @@ class RecordedChecksum(NamedTuple):
 
 
 def parse(packed: bytes) -> RecordedChecksum | None:
-    """Return None if there is no checksum, or its format is not known."""
+    """Decode the additional checksum that MinIO has stored with an object.
+
+    The result is None if there is no checksum, or if its format is not known.
+    """
     bits, rest = _split_number(packed)
     algorithm = next((name for bit, name in _ALGORITHMS.items() if bits & bit), None)
     if algorithm is None or len(rest) < DIGEST_BYTES[algorithm]:

@@ -15,11 +15,11 @@ from rs3gw.storage.core.checksums import Digests, checksum_of, gives_etag
 
 
 class Mismatch(ValueError):
-    """The bytes are not those that were written."""
+    """The bytes read from MinIO's drives differ from those that the client wrote to MinIO."""
 
 
 class Verdict(NamedTuple):
-    """The result for bytes that no record contradicts.
+    """The result of comparing a version's bytes with MinIO's records, if no record disagrees.
 
     Attributes:
         digests: Of each part if the entity tag has parts, and otherwise of the whole.
