@@ -183,6 +183,8 @@ def test_start_after_a_crash_compares_only_the_directory_of_the_last_write(any_l
     location_fill.record_start()
     put_many(5)
     for _ in range(5):
+        # The database keeps times in milliseconds, and a fast disk fits several writes into one.
+        clock.sleep(0.002)
         # Like repairs, these leave no event.
         blobs.stage([os.urandom(SIZE_BYTES)]).install()
     # File systems round times down.
