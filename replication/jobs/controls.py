@@ -127,6 +127,13 @@ def change_options(job: CopyJob, author: str, **options: object) -> None:
     )
 
 
+def note_in_options(job: CopyJob, **options: object) -> None:
+    """Add facts to the options of a job for all nodes. Its state and its author stay."""
+    if order := ORDERS.read(job.name):
+        noted: JobValue = {**order, "options": {**order.get("options", {}), **options}}
+        publish_job(job.name, noted, order["author"])
+
+
 def _set_desired_state(
     job: Job,
     wish: DesiredState,

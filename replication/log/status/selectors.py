@@ -48,11 +48,14 @@ _open_imports = prepared(
     CopyJob.objects.filter(kind=CopyKind.IMPORT, state__in=[JobState.RUNNING, JobState.PAUSED])
 )
 _unchecked_takeovers = TakenBucket.objects.filter(stage=CheckStage.UNCHECKED).values("name")
-# An import that is done counts while the copies of its bucket are being checked.
+_checked_imports = CopyJob.objects.filter(kind=CopyKind.IMPORT, options__is_checked=True)
+# The node that runs a check has rows for it. Every other node waits for the word in the job.
+_awaits_check = Q(bucket__in=_unchecked_takeovers) | ~Q(pk__in=_checked_imports.values("pk"))
+# An import from MinIO's drives that is done counts until the copies of its bucket are checked.
 _unfinished_imports = prepared(
     CopyJob.objects.filter(
         Q(state__in=[JobState.RUNNING, JobState.PAUSED, JobState.CANCELLED])
-        | Q(state=JobState.DONE, region="", bucket__in=_unchecked_takeovers),
+        | Q(_awaits_check, state=JobState.DONE, region=""),
         kind=CopyKind.IMPORT,
     )
 )
@@ -158,7 +161,7 @@ def buckets_lacking_imported_objects() -> frozenset[str]:
 
     Backups and mirrors call this, because a copy of such a bucket is incomplete too. Unlike
     `importing_buckets`, it leaves out open imports that have copied everything, and includes
-    cancelled imports from MinIO's drives, and the buckets from there that are being checked.
+    cancelled imports from MinIO's drives, and the buckets from there that are not checked yet.
     """
     jobs = [job for job in _unfinished_imports() if not job_owners.bucket_status(job).is_lost]
     unchecked = {job.bucket for job in jobs if job.state == JobState.DONE}

@@ -1,5 +1,6 @@
 """Starts and finishes the jobs that import buckets, and says what they wait for."""
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from replication.core.job_state import JobSpec
@@ -64,6 +65,9 @@ def start(
         )
     if options.verifies_all:
         TakenBucket.objects.get_or_create(name=bucket, defaults={"stage": CheckStage.CHECKED})
+    if options.is_from_drives:
+        checked = TakenBucket.objects.exclude(stage=CheckStage.UNCHECKED)
+        options = replace(options, is_checked=checked.filter(name=bucket).exists())
     order = JobSpec(kind=CopyKind.IMPORT, region=region, bucket=bucket, options=options.to_json())
     return controls.start(order, f"import of {options.source}", author=author, restart=restart)
 

@@ -14,10 +14,10 @@ from botocore.exceptions import ClientError
 
 from replication.bodies import body_reads
 from replication.bodies.errors import TransferInterrupted
-from replication.jobs import turns
+from replication.jobs import controls, turns
 from replication.log.errors import ControlError
 from replication.log.status import selectors
-from replication.models import CopyJob, TakenBucket, TakenVersion
+from replication.models import TakenBucket, TakenVersion
 from replication.regions.importing import import_jobs
 from replication.regions.importing.drives import minio_catalog, takeover_status
 from replication.regions.importing.drives.drive_source import DriveSource
@@ -68,7 +68,7 @@ def as_0_5_0(takeover, monkeypatch, *, missed=MISSED):
     takeover.forget_deletes()
     TakenVersion.objects.all().delete(), TakenBucket.objects.all().delete()
     for job in takeover_status.jobs():
-        CopyJob.objects.filter(pk=job.pk).update(options=job.options | {"verifies_all": False})
+        controls.note_in_options(job, verifies_all=False, is_checked=False)
     minio_catalog.save_state(replace(minio_catalog.state(), format=0))
 
 
@@ -228,6 +228,22 @@ def test_node_without_the_drives_checks_in_place_of_the_one_that_had_them(
     takeover.check()
     assert [finding.id for finding in minio_findings()] == ["minio_wrong_bytes"]
     assert_withheld(takeover, "plain", "large")
+
+
+def test_other_members_count_the_buckets_as_incomplete_until_they_are_checked(
+    takeover, old, monkeypatch
+):
+    with as_0_5_0(takeover.use(old.minio), monkeypatch):
+        pass
+    # Another member has the replicated jobs of the imports, and never gets rows of the check.
+    assert not TakenBucket.objects.exists()
+    assert selectors.buckets_lacking_imported_objects() == set(old.seen)
+
+    takeover.start(), takeover.check()
+    TakenBucket.objects.all().delete()
+
+    assert selectors.buckets_lacking_imported_objects() == set()
+    assert {job.state for job in takeover_status.jobs()} == {"done"}
 
 
 @pytest.mark.parametrize("should_fetch", [False, True])

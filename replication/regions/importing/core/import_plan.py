@@ -77,6 +77,8 @@ class Options:
         scanned_ms: When these drives were listed.
         verifies_all: Whether every copy from these drives was compared with what MinIO recorded.
             The imports of 0.5.0 lack it.
+        is_checked: Whether the copies from these drives need no check, or have had one. Only one
+            node runs the check, and the other nodes of the region learn of its end from this.
     """
 
     source: str
@@ -89,6 +91,7 @@ class Options:
     is_from_drives: bool = False
     scanned_ms: int = 0
     verifies_all: bool = False
+    is_checked: bool = False
 
     def to_json(self) -> dict[str, object]:
         return asdict(self)

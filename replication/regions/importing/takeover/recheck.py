@@ -4,7 +4,7 @@ The job belongs to this node and not to the region, because no other node can re
 also fetches what a drive has brought back to a node in a cluster, where no import can run.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict
 from functools import partial
@@ -151,6 +151,7 @@ def _check(turn: Turn[HealingJob]) -> None:
         # An import that is under way checks the copies that it passes.
         if not takeover_status.is_copying(job := jobs[taken.name]):
             _BucketWalk(turn, threads, taken, job, has_catalog=has_files).run()
+    _announce_checked(jobs.values())
     if waiting := unchecked.first():
         if turn.should_continue():
             turn.set_error(f"The check waits for the import of {waiting.name}.")
@@ -162,6 +163,19 @@ def _check(turn: Turn[HealingJob]) -> None:
         walked = TakenBucket.objects.filter(stage=CheckStage.WALKED)
         commit.run(partial(walked.update, stage=CheckStage.CHECKED))
         turn.finish(_result())
+
+
+def _announce_checked(jobs: Iterable[CopyJob]) -> None:
+    """Tell the other nodes which buckets are checked, so that their backups count as complete.
+
+    A cancelled import lacks objects in any case. It gets the mark when it is started again.
+    """
+    checked = TakenBucket.objects.exclude(stage=CheckStage.UNCHECKED)
+    names = set(checked.values_list("name", flat=True))
+    for job in jobs:
+        is_news = job.bucket in names and not job.options.get("is_checked")
+        if is_news and job.state != JobState.CANCELLED:
+            controls.note_in_options(job, is_checked=True)
 
 
 def _result() -> str:

@@ -5,6 +5,7 @@ import pytest
 from replication.jobs import controls
 from replication.log.status.selectors import buckets_lacking_imported_objects
 from replication.log.writes import bucket_writes
+from replication.models import CopyJob
 from replication.regions.importing.core.import_plan import Phase
 from tests.fixtures.staged_imports import advance_import, start_import
 
@@ -40,6 +41,16 @@ def test_cancelled_import_lacks_objects_only_of_drives(bucket, is_from_drives, p
     controls.cancel(job, author="")
 
     assert buckets_lacking_imported_objects() == ({bucket.name} if is_lacking else set())
+
+
+@pytest.mark.parametrize("options", [{}, {"is_checked": False}, {"is_checked": True}])
+def test_finished_import_of_drives_lacks_objects_until_it_is_checked(bucket, options):
+    job = start_import(bucket.name, is_from_drives=True)
+    advance_import(job, str(Phase.PROTECT), is_done=True)
+    # The jobs of release 0.5.0 do not have the option.
+    CopyJob.objects.update(options={"is_from_drives": True, **options})
+
+    assert bool(buckets_lacking_imported_objects()) != options.get("is_checked", False)
 
 
 def test_later_import_makes_up_for_a_cancelled_one(bucket):
