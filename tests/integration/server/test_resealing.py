@@ -33,6 +33,7 @@ from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment import join_grant
 from rs3gw.notifications import targets
+from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.models import AccessKey
 from rs3gw.server import secret_key_change
 from rs3gw.storage import clock_shards
@@ -137,6 +138,16 @@ def reseal():
     except SystemExit as end:
         return out.getvalue(), end.code
     return out.getvalue(), 0
+
+
+def test_key_from_before_the_cluster_secret_can_be_changed(alone):
+    key, secret = access_keys.create_access_key(name="older")
+    alone.RS3GW_CLUSTER_SECRET = secrets.token_hex(32)
+
+    access_keys.disable_access_key(key)
+
+    assert not access_keys.usable_keys().filter(pk=key.pk).exists()
+    assert access_keys.decrypt_secret(AccessKey.objects.get(pk=key.pk)) == secret
 
 
 def test_previous_secret_key_decrypts_until_reseal_finishes(s3, alone):
