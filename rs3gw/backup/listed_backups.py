@@ -1,4 +1,8 @@
-"""What the names of a destination's files say about its backups, and what a key adds to that."""
+"""Lists the backups at a destination, for `rs3gw backup list`.
+
+The names of the files are enough for the list. With the backup key, the list also shows which
+backups began during an import.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -64,7 +68,10 @@ def backups_in(destination: Destination, place: str) -> list[Listed]:
 
 
 def with_imports(backup: Listed, location: finding.Location) -> Listed:
-    """Open a backup to learn of its unfinished imports; return it as it is if it does not open."""
+    """Open a listed backup, and return the entry with `importing_buckets` filled in.
+
+    If the backup cannot be opened, the entry is returned unchanged.
+    """
     try:
         found = finding.by_name(location, backup.file.rpartition("/")[2])
         manifest = finding.with_imports(location, found).manifest

@@ -139,7 +139,7 @@ class Run(threading.Thread, ABC):
         sent_bytes: int,
         importing: Sequence[str],
     ) -> None:
-        """Report a backup that is written and checked.
+        """Record in the schedule's report that the backup is written and checked.
 
         Args:
             importing: The buckets that lack objects which an import had not copied yet.

@@ -110,10 +110,10 @@ def new_manifest(*, has_bodies: bool, has_index: bool) -> dict[str, Any]:
 
 
 def with_present_imports(manifest: Mapping[str, Any]) -> dict[str, Any]:
-    """Add to a manifest the buckets that lack objects now which an import has not copied yet.
+    """Return a copy of a manifest that also names the buckets whose import is unfinished now.
 
     A backup calls this when it begins, and again within its snapshot, because an import may begin
-    in between. A backup without the index has no objects, and so lacks none.
+    in between. A backup without the index has no objects, so its manifest names no buckets.
     """
     present = buckets_lacking_imported_objects() if manifest["has_index"] else frozenset()
     return {**manifest, IMPORTING: sorted(present.union(manifest[IMPORTING]))}
@@ -320,11 +320,15 @@ def read_manifest(file: IO[bytes], key: BackupKey) -> Mapping[str, Any]:
 
 
 class _IndexRead(Exception):
-    """Ends the reading of a backup before its first body."""
+    """Is raised to stop reading a backup once its unfinished imports are known."""
 
 
 class _IndexReader(Consumer):
-    """Reads a backup only as far as it takes to learn of its unfinished imports."""
+    """A consumer that stops reading a backup as soon as the unfinished imports can be known.
+
+    The reader stops after the manifest if the manifest names the imports, or if the backup has no
+    index. Otherwise the reader stops at the first body, which follows the index.
+    """
 
     def on_manifest(self, manifest: Mapping[str, Any]) -> None:
         self.manifest = manifest
@@ -336,7 +340,11 @@ class _IndexReader(Consumer):
 
 
 def read_manifest_with_imports(file: IO[bytes], key: BackupKey) -> Mapping[str, Any]:
-    """Like `read_manifest`, but read the index too if the manifest does not name the imports."""
+    """Return the manifest of a backup, with its secrets and its unfinished imports.
+
+    The manifest of a backup from a release before 0.6.0 names no imports, so the backup's index is
+    read too. The bodies are neither read nor checked.
+    """
     reader = _IndexReader()
     with suppress(_IndexRead):
         read_file(file, key, reader)
@@ -380,7 +388,11 @@ def _read_records(file: IO[bytes], key: BackupKey, consumer: Consumer) -> Totals
 
 
 def _add_found_imports(consumer: Consumer, finder: ImportFinder) -> None:
-    """Complete the manifest of a backup that was stored before 0.6.0, which names no imports."""
+    """Add the unfinished imports that `finder` has found to the consumer's manifest.
+
+    Only a backup with an index from a release before 0.6.0 needs this. Other manifests stay as they
+    are.
+    """
     if IMPORTING not in consumer.manifest and has_index(consumer.manifest):
         consumer.manifest = {**consumer.manifest, IMPORTING: finder.buckets()}
 

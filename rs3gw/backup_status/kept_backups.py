@@ -54,7 +54,12 @@ def needing_attention() -> list[KeptBackup]:
 
 
 def import_notice(name: str, bucket: str = "") -> str:
-    """Say that a backup lacks objects of an import, in this bucket or in any; "" if it does not."""
+    """Return the notice that a backup of the region began during an import, or "" if it did not.
+
+    Args:
+        name: The file name of the backup.
+        bucket: If given, the notice is returned only if this bucket may be incomplete.
+    """
     for one in of_region():
         may_be_unnamed = one.importing_count > len(one.importing_buckets)
         if one.name == name and (not bucket or bucket in one.importing_buckets or may_be_unnamed):

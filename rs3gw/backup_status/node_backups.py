@@ -198,9 +198,10 @@ def _status(
 
 
 def _imports_and_problem(report: Report) -> tuple[tuple[str, ...], str]:
-    """Return the unfinished imports of a report's last backup, and the problem to show.
+    """Return the buckets with an unfinished import in the last backup, and the problem to show.
 
-    A report that was stored before 0.6.0 names no imports. The check of the destination finds them.
+    A report from a release before 0.6.0 names no imports. In that case the buckets are taken from
+    the verdict that the check of the destination has stored for the same backup.
     """
     last = report.last
     if last is None:

@@ -136,7 +136,10 @@ class IdentityImport:
     def _import_restricted_key(
         self, item: Item, key: Key, owner: str, restriction: Restriction
     ) -> None:
-        """Create a key turned off. If the key is turned on here already, it stays on."""
+        """Import a key that MinIO may have locked out as a disabled key, and note the reason.
+
+        If the key exists here already and is turned on, the key stays on.
+        """
         stored = access_keys.find_key(item.name)
         is_on = stored is not None and stored.is_enabled
         self._import_key(item, replace(key, is_enabled=is_on), owner)

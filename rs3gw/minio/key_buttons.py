@@ -19,13 +19,17 @@ _DECISIONS = {
 
 
 def page_context(request: HttpRequest) -> dict[str, Any]:
-    """Return the context of `minio/_keys.html`. Only admins see it, because it names keys."""
+    """Return the template context of `minio/_keys.html`, the table of keys to decide about.
+
+    Only admins get the review, because the review names access keys.
+    """
     return {"key_review": key_decisions.current() if request.user.has_perm(ADMIN_ONLY) else None}
 
 
 @page("move-from-minio/keys/", "minio_keys")
 @require_POST
 def decide(request: HttpRequest) -> HttpResponse:
+    """Carry out the decision whose button an admin has pressed: turn off, turn on, or keep."""
     if not request.user.has_perm(ADMIN_ONLY):
         raise PermissionDenied
     if (chosen := _DECISIONS.get(request.POST.get("decision", ""))) is None:

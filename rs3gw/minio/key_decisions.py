@@ -15,9 +15,11 @@ from rs3gw.storage import selectors
 
 
 class State(StrEnum):
-    # It works, although MinIO may have refused it, and nobody has decided about it.
+    # The key or the bucket's public policy is in force, although MinIO may have refused such
+    # requests. Nobody has decided about the item yet.
     TO_REVIEW = "to_review"
-    # It arrived turned off, although MinIO may have admitted it, and nobody has decided about it.
+    # The key arrived turned off, although MinIO may have admitted it. Nobody has decided about the
+    # key yet.
     HELD = "held"
     ON = "on"
     OFF = "off"
@@ -77,6 +79,7 @@ def current() -> KeyReview:
 
 
 def _key_item(key: AccessKey, record: Record) -> ReviewedItem:
+    """Return a key's entry in the review, with the state that follows from key and record."""
     if key.is_enabled:
         state = State.ON if record.decided_by or record.has_arrived_off else State.TO_REVIEW
     elif record.has_arrived_off and not (record.decided_by or record.is_certain):
@@ -96,12 +99,16 @@ def _key_item(key: AccessKey, record: Record) -> ReviewedItem:
 
 
 def _was_changed_by_person(key: AccessKey) -> bool:
-    """Return whether a key has changed since it arrived, such as by being turned on and revoked."""
+    """Return whether the last change to a key was made by someone other than the takeover.
+
+    A key that a person has turned on and then off again is revoked, and must not count as held.
+    """
     last_write = access_keys.KEYS.last_write(key.access_key_id)
     return last_write is not None and last_write.author != AUTHOR
 
 
 def _bucket_item(name: str, record: Record) -> ReviewedItem | None:
+    """Return a bucket's entry in the review, or None if the bucket no longer exists."""
     if (bucket := selectors.find_bucket(name)) is None:
         return None
     policy = registers.settings_of(bucket).last_write("policy")
@@ -120,7 +127,10 @@ def _bucket_item(name: str, record: Record) -> ReviewedItem | None:
 
 
 def turn_off(*, author: str) -> KeyReview:
-    """Turn off the keys that wait for a review, and remove the policies of such buckets."""
+    """Turn off the keys in the state `TO_REVIEW`, and make the buckets in that state private.
+
+    A bucket becomes private by losing its policy. The bucket's record keeps a copy of the policy.
+    """
     records = key_records.read_all()
     for item in _items_in(State.TO_REVIEW):
         name = (item.kind, item.name)
@@ -149,7 +159,10 @@ def turn_on(*, author: str) -> KeyReview:
 
 
 def keep(*, author: str) -> KeyReview:
-    """Leave every key and bucket as it is, and accept what is unknown. This ends the warnings."""
+    """Record that all undecided keys and buckets stay as they are, which ends the warnings.
+
+    If the review is incomplete, the author also accepts that.
+    """
     records = key_records.read_all()
     names = [(item.kind, item.name) for item in _items_in(State.TO_REVIEW, State.HELD)]
     if records.get(WHOLE_REVIEW, Record()).reason:

@@ -1,7 +1,8 @@
 """Stores which keys from MinIO's drives need a person's decision, and what was decided.
 
-The records are registers. So every node of the region shows them, backups contain them, and they
-outlast MinIO's files and the catalog of its objects.
+The records are registers, which are values that the region replicates. So every node of the region
+shows the records, backups contain them, and they outlast MinIO's files and the catalog of MinIO's
+objects.
 """
 
 from collections.abc import Mapping
@@ -23,6 +24,8 @@ WRITTEN_AT_ONCE = 100
 
 
 class Subject(StrEnum):
+    """The kind of thing that a record is about."""
+
     KEY = "key"
     # The policy of a bucket, which admits anonymous requests.
     BUCKET = "bucket"
@@ -32,14 +35,16 @@ class Subject(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Record:
-    """A key or a public bucket that MinIO may have restricted.
+    """The stored review of a key or a public bucket that MinIO may have restricted.
 
     Attributes:
-        reason: What may have restricted it.
+        reason: Why MinIO may have restricted the key or the bucket.
         is_certain: Whether MinIO is known to have refused the key.
-        has_arrived_off: False if release 0.5.0 has imported it, so that clients may be using it.
-        decided_by: The person who has turned it on or off, or has said that it is to stay.
-        removed_policy: The policy of a bucket that was made private.
+        has_arrived_off: Whether the import created the key turned off. Release 0.5.0 imported keys
+            turned on, so clients may be using those keys.
+        decided_by: The person who has turned the key or the bucket's public access on or off, or
+            has chosen to keep its state. Empty if nobody has decided yet.
+        removed_policy: The policy that a bucket had before it was made private.
     """
 
     reason: str = ""
@@ -78,7 +83,10 @@ def save(records: Mapping[Name, Record], *, author: str) -> None:
 
 
 def publish() -> bool:
-    """Send the records that only this node has; return False if that must be tried again."""
+    """Send the records that only this node has to the other nodes of the region.
+
+    Return False if records are waiting and cannot be sent now. The caller must then try again.
+    """
     # A register that was written on this node only has no writer.
     unpublished = RECORDS.current(actor=0)
     if unpublished and not _can_send():
@@ -90,9 +98,11 @@ def publish() -> bool:
 
 
 def _can_send() -> bool:
-    """Return whether this node takes writes, and all other nodes know these records.
+    """Return whether this node can replicate review records now.
 
-    The review runs while a node starts, and a node of a cluster takes no writes at that time.
+    This node must accept writes, and all nodes must run release 0.6.0 or later, because earlier
+    releases do not know this kind of register. The review runs while a node starts, and a node of a
+    cluster accepts no writes at that time.
     """
     return not (
         cluster_selectors.write_refusal_reason() or cluster_selectors.nodes_below(Level.V0_6_0)

@@ -46,7 +46,15 @@ def has_taken_over() -> bool:
 
 
 def run(say: Callable[[str], None]) -> None:
-    """Review the keys, unless this release has imported them or has reviewed them completely."""
+    """Record and log the imported keys and public buckets that MinIO may have restricted.
+
+    The review is skipped if nothing was taken over yet, if the takeover has applied the current
+    rules itself, or if an earlier review was complete. A review that could not read all of MinIO's
+    settings is repeated at the next call.
+
+    Args:
+        say: Receives each line for the log.
+    """
     known = key_records.read_all()
     earlier = known.get(WHOLE_REVIEW)
     is_due = has_taken_over() if earlier is None else bool(earlier.reason)
@@ -88,6 +96,7 @@ def _read_minio() -> tuple[ServerConfig, Contents, list[str]]:
 
 
 def _find(config: ServerConfig, contents: Contents) -> Iterator[tuple[Name, Record]]:
+    """Yield a record for each enabled key and public bucket that MinIO may have restricted."""
     restrictions = access_rules.find_restrictions(config, contents)
     if services.is_silo(config, contents):
         restrictions += _rights_that_silo_withheld(contents.iam)
@@ -106,7 +115,10 @@ def _find(config: ServerConfig, contents: Contents) -> Iterator[tuple[Name, Reco
 
 
 def _imported_keys(root_user: str, iam: Iam) -> dict[str, Key]:
-    """Return the keys here that came from MinIO, each with the name that its user had there."""
+    """Return the access keys that were imported from MinIO, by their IDs and without secrets.
+
+    Each key names its user as MinIO did, so keys of the account `root` belong to `root_user`.
+    """
     root_keys = {root_user, os.environ.get(minio_variables.REPLACED_ROOT_USER)}
     found = {}
     for name, key in access_keys.KEYS.read_all().items():
@@ -118,7 +130,11 @@ def _imported_keys(root_user: str, iam: Iam) -> dict[str, Key]:
 
 
 def _replaced_root_key(root_user: str) -> Iterator[Restriction]:
-    """Yield the root key that was taken from the environment, if MinIO's file had another one."""
+    """Yield a restriction for a root key that exists here although MinIO did not accept it.
+
+    This happens if the key was imported from the environment, while the file in
+    `MINIO_CONFIG_ENV_FILE` gave MinIO another root user or password.
+    """
     name = os.environ.get(minio_variables.REPLACED_ROOT_USER, "")
     if (key := access_keys.find_key(name)) is None:
         return
@@ -132,7 +148,7 @@ def _replaced_root_key(root_user: str) -> Iterator[Restriction]:
 
 
 def _rights_that_silo_withheld(iam: Iam) -> Iterator[Restriction]:
-    """Yield the policies, users and keys that were imported with more rights than Silo gave."""
+    """Yield a restriction for each policy, user and key with more rights here than in Silo."""
     for name, document in iam.policies.items():
         if _allows_less_in_silo(document):
             yield Restriction(Scope.POLICY, name, f"The policy {name} allowed less in Silo.")
@@ -152,6 +168,7 @@ def _rights_that_silo_withheld(iam: Iam) -> Iterator[Restriction]:
 
 
 def _allows_less_in_silo(document: object) -> bool:
+    """Return whether Silo's stricter rules change the result of converting a policy."""
     # A policy that cannot be converted was not imported.
     with suppress(Rs3gwError):
         as_in_silo = policy_conversion.convert(document, [], is_silo=True)

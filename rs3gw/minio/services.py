@@ -25,7 +25,8 @@ from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.storage import selectors
 
-# A takeover puts this before the names of groups and policies, if logins could otherwise get them.
+# A takeover puts this prefix before the names of imported groups and policies, if logins of another
+# account could otherwise get their rights.
 TAKEOVER_PREFIX = "minio-"
 _OF_SILO = (
     "The settings are those of Silo, so its policies are read as Silo does: deleting a version "
@@ -99,10 +100,12 @@ def import_contents(
     *,
     bucket_defaults: Mapping[str, bytes] | None = None,
 ) -> None:
-    """Create what MinIO has, wherever that was read, and start to copy its objects.
+    """Create MinIO's buckets, settings, users and keys here, and start to copy the objects.
+
+    The contents may come from MinIO's exports or from its drives.
 
     Args:
-        bucket_defaults: The files of settings for each bucket that has no such file of its own.
+        bucket_defaults: Settings files by name. A bucket gets each of these files that it lacks.
     """
     notes = notes + (_permission_notes(config) if contents.iam.keys else [])
     rules = AccessRules(
@@ -124,7 +127,7 @@ def import_contents(
 
 
 def is_silo(config: ServerConfig | None, contents: exports.Contents) -> bool:
-    """Return whether policies must be read as Silo does, which is a fork of MinIO."""
+    """Return whether policies must be read by the stricter rules of Silo, a fork of MinIO."""
     return bool(settings.RS3GW_MINIO_IS_SILO) or access_rules.is_silo(config, contents)
 
 

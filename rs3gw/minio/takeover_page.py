@@ -19,10 +19,12 @@ from rs3gw.people.core.roles import ADMIN_ONLY
 
 
 def with_advice(jobs: Iterable[CopyJob]) -> list[tuple[CopyJob, str]]:
+    """Pair each import job with the advice that the page shows to the operator."""
     return [(job, import_jobs.operator_advice(job)) for job in jobs]
 
 
 def show(request: HttpRequest, takeover: takeover_status.Takeover) -> HttpResponse:
+    """Render the page with the takeover's progress, its imports and the keys to decide about."""
     # The report of the import names users and their keys.
     is_admin = request.user.has_perm(ADMIN_ONLY)
     report = volume_import.last_report() if is_admin else None
@@ -31,7 +33,8 @@ def show(request: HttpRequest, takeover: takeover_status.Takeover) -> HttpRespon
         "takeover": takeover,
         "is_admin": is_admin,
         "removal": takeover_status.open_job(JobKind.REMOVAL),
-        # The template calls this. The part of the page that refreshes itself counts no versions.
+        # The function is passed uncalled, and the template calls it. So the part of the page that
+        # refreshes itself avoids the cost of counting the versions.
         "versions": takeover_report.current if is_admin else None,
         "unexplained": TakenState.UNEXPLAINED.value,
         "report": report,
@@ -45,6 +48,7 @@ def show(request: HttpRequest, takeover: takeover_status.Takeover) -> HttpRespon
 @page("move-from-minio/check/", "minio_check")
 @require_POST
 def check(request: HttpRequest) -> HttpResponse:
+    """Start a new check of the versions that were taken over, and return to the page."""
     _require_admin(request)
     decision = {one.value: one for one in Decision}.get(request.POST.get("unexplained", ""))
     with errors_as_messages(request):
@@ -55,7 +59,7 @@ def check(request: HttpRequest) -> HttpResponse:
 
 @page("move-from-minio/remove-files/", "minio_remove_files")
 def remove_files(request: HttpRequest) -> HttpResponse:
-    """Show what a removal would do, and start it when the person confirms that."""
+    """Show what a removal of MinIO's files would delete (GET), or start the removal (POST)."""
     _require_admin(request)
     if takeover_status.current() is None:
         return HttpResponseRedirect(reverse("admin:minio"))

@@ -1,4 +1,7 @@
-"""What REST, the commands and the admin show of a takeover of MinIO's drives, and can start."""
+"""Reports on a takeover of MinIO's drives, and starts a new check of the copied versions.
+
+The REST API, the commands and the admin all use this module.
+"""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -15,7 +18,12 @@ LISTED_MAX = 1000
 
 
 class Decision(StrEnum):
-    """What a person says of the versions that 0.5.0 has either missed, or clients have deleted."""
+    """An admin's decision about the versions in the state `unexplained`.
+
+    These versions are on MinIO's drives but not here: either the import of release 0.5.0 has missed
+    them, or clients have deleted them. `FETCH` copies the versions, and `DROP` counts them as
+    deleted.
+    """
 
     FETCH = "fetch"
     DROP = "drop"
@@ -55,7 +63,13 @@ class TakeoverReport:
 
 
 def current(offset: int = 0) -> TakeoverReport:
-    """Return the report; `offset` skips so many versions of each state."""
+    """Return the takeover's stage, its counts of versions, and a page of the notable versions.
+
+    The page lists unsettled and repaired versions, up to `LISTED_MAX` for each state.
+
+    Args:
+        offset: The number of versions to skip in each state.
+    """
     takeover, left = takeover_status.current(), removal_plan.files_left()
     records = {state: taken_versions.in_state(state) for state in TakenState}
     counts = [
@@ -88,7 +102,11 @@ def _as_listed(record: TakenVersion) -> VersionState:
 
 
 def start_check(*, unexplained: Decision | None, author: str) -> HealingJob:
-    """Check the versions again that are not settled, and fetch what can be fetched.
+    """Start or resume the job that checks unsettled versions again and fetches them if it can.
+
+    Args:
+        unexplained: What to do with the versions in the state `unexplained`. None leaves them
+            undecided.
 
     Raises:
         ControlError: This node has taken over nothing.

@@ -20,7 +20,7 @@ __all__ = ["AUTHOR", "create", "log_notes", "review_earlier_takeover"]
 
 
 def create(survey: Survey) -> Report:
-    """Create what the survey has found, and start the imports that copy the objects."""
+    """Create the buckets, users and keys that the survey found, and start to copy the objects."""
     access_key, secret_key = map(minio_drives.variable, minio_drives.ROOT_KEY)
     spec = ImportRequest(
         endpoint="",
@@ -45,7 +45,10 @@ def create(survey: Survey) -> Report:
 
 
 def _bucket_defaults(survey: Survey) -> dict[str, bytes]:
-    """Return MinIO's settings for all buckets, as the files that an export of a bucket has."""
+    """Return MinIO's server-wide encryption and CORS settings as settings files of a bucket.
+
+    The files have the names and the format of a bucket export.
+    """
     defaults = {}
     if minio_variables.wants_encryption():
         defaults["bucket-encryption.xml"] = server_defaults.ENCRYPTION
@@ -56,7 +59,11 @@ def _bucket_defaults(survey: Survey) -> dict[str, bytes]:
 
 
 def _record_restricted_keys(survey: Survey, root_user: str) -> None:
-    """Record why keys will arrive turned off, before the import creates them."""
+    """Record which keys MinIO may have locked out, and why, before the import creates the keys.
+
+    The root key exists before the import. So the first takeover turns that key off here, if the key
+    is restricted.
+    """
     iam, known = survey.contents.iam, key_records.read_all()
     restrictions = access_rules.find_restrictions(survey.config, survey.contents)
     keys = {**iam.keys, root_user: Key(root_user, "")}

@@ -33,7 +33,7 @@ class StoredSettings:
             return stored_settings.pools_in_use(data) if data else []
 
     def has_config(self) -> bool:
-        """Return whether MinIO's configuration is there. MinIO writes it at its first start."""
+        """Return whether the drives have `config.json`, which MinIO writes at its first start."""
         return self._is_file("config/config.json")
 
     def config(self) -> ServerConfig:

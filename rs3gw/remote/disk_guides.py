@@ -23,7 +23,7 @@ def row_for_people(disk: Report) -> Report:
 
 
 def summary(response: Report) -> Iterator[str]:
-    """Yield the whole guide: what is still safe, and the next steps."""
+    """Yield the lines of the guide on the disks: which data is still safe, and the next steps."""
     guide = response["guide"]
     yield f"{guide['headline']}. {guide['detail']}".strip()
     yield from steps(guide)

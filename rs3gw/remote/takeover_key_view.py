@@ -1,4 +1,4 @@
-"""What `rs3gw takeover keys` and the decisions about those keys show at a terminal."""
+"""Formats the output of `rs3gw takeover keys` and of the commands that decide about those keys."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -7,6 +7,7 @@ from rs3gw.remote.for_people import table
 
 
 def lines(review: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the table of reviewed keys and buckets, and the commands for the open decisions."""
     items = review["items"]
     if items:
         yield from table(items, ("name", "kind", "owner", "state", "last_used_at", "reason"))

@@ -1,4 +1,4 @@
-"""What `rs3gw takeover` and the removal of MinIO's files show at a terminal."""
+"""Formats the terminal output of `rs3gw takeover`, its check, and the removal of MinIO's files."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -9,6 +9,7 @@ from rs3gw.remote.printing import format_cell
 
 
 def report(takeover: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the takeover's state, its counts, its notable versions and the files that are left."""
     yield f"{takeover['headline']}. {takeover['advice']}".strip()
     for one in takeover["counts"]:
         yield f"  Versions that {one['meaning']}: {one['count']:,}"
@@ -18,6 +19,7 @@ def report(takeover: Mapping[str, Any]) -> Iterator[str]:
 
 
 def files_left(takeover: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the lines that name the files which the last removal has left on MinIO's drives."""
     if takeover["left_files"]:
         yield f"Files and folders that are left on the drives: {takeover['left_count']:,}"
         yield from (f"  {format_cell(path)}" for path in takeover["left_files"])
@@ -28,6 +30,7 @@ def check_started(job: Mapping[str, Any]) -> Iterator[str]:
 
 
 def removal_plan(plan: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the lines that say what a removal of MinIO's files would delete, and what stays."""
     yield (
         f"Versions whose files on MinIO's drives are removed: {plan['versions']:,}, with "
         f"{format_bytes(plan['size_bytes'])}. Each is verified here once more first, unless a "

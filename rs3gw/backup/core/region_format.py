@@ -152,7 +152,7 @@ class Head:
 
     @property
     def importing_buckets(self) -> list[str]:
-        """The buckets that lack objects which an import had not copied when the backup began."""
+        """The buckets that are incomplete in this backup, because their import was unfinished."""
         return list(self.manifest.get(IMPORTING, ()))
 
     @property

@@ -1,7 +1,7 @@
-"""Reads from a backup which buckets were still being imported when it began.
+"""Reads from a backup which buckets were still being imported when the backup began.
 
-Since 0.6.0, the manifest names those buckets. For a backup that was stored before, the rows of its
-import jobs tell.
+The manifest names those buckets. A backup from a release before 0.6.0 lacks that field, so the
+buckets are derived from the import jobs in the backup's index.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -22,7 +22,10 @@ def buckets_in(manifest: Mapping[str, Any]) -> list[str]:
 
 
 def buckets_by_rows(jobs: Iterable[Row], buckets: Iterable[Row]) -> list[str]:
-    """Return the buckets that lack imported objects, by a backup's rows of jobs and of buckets."""
+    """Return the buckets with an unfinished import, given a backup's job rows and bucket rows.
+
+    Buckets that were deleted before the backup are left out.
+    """
     imports = (_progress_of(row) for row in jobs if row["kind"] == "import")
     lacking = import_gaps.buckets_lacking_objects(imports)
     if not lacking:
@@ -42,7 +45,11 @@ def _progress_of(job: Row) -> import_gaps.ImportProgress:
 
 
 class ImportFinder(Consumer):
-    """Passes the file of a node on to a consumer, and keeps the rows that tell of imports."""
+    """Wraps the consumer of a node's backup file, and finds the backup's unfinished imports.
+
+    All records are passed on unchanged. If the manifest does not name the imports, the finder also
+    keeps the rows of jobs and buckets, from which `buckets` derives the imports.
+    """
 
     def __init__(self, consumer: Consumer) -> None:
         self._consumer = consumer
@@ -61,5 +68,5 @@ class ImportFinder(Consumer):
         self._consumer.on_body(sha256, chunks)
 
     def buckets(self) -> list[str]:
-        """Return the buckets that lack imported objects, by the rows that were read so far."""
+        """Return the buckets with an unfinished import, according to the rows read so far."""
         return buckets_by_rows(self._rows[JOBS], self._rows[BUCKETS])

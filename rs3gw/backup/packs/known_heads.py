@@ -21,7 +21,8 @@ from rs3gw.common import clock, json_codec
 
 # The rest of a manifest has secrets.
 OUTLINED = ("node_id", "nodes", "absent_nodes", "lacking", "key_arns", IMPORTING)
-# An outline that does not say which imports were unfinished has no stamp here, and is made again.
+# This query returns no stamp for a head whose cached outline lacks the field `IMPORTING`. The head
+# then looks changed, so `update` reads the head again and rebuilds the outline.
 _KNOWN_HEADS = "SELECT name, CASE WHEN instr(outline, ?) THEN stamp END, size FROM head"
 _CHANGE_NEEDS = """
 INSERT INTO file (name, needs) SELECT name, ? FROM listed WHERE list = ? AND position = ?
@@ -109,7 +110,11 @@ class KnownHeads:
             self._file.executemany("INSERT INTO head_list VALUES (?, ?, ?)", rows)
 
     def _with_imports(self, head: Head) -> Head:
-        """Complete a head that was stored before 0.6.0. The check reports damage to its index."""
+        """Return a head whose manifest names the unfinished imports, reading its index if needed.
+
+        Only a head from a release before 0.6.0 lacks that field. If its index is damaged, the head
+        is returned unchanged, because the check of the backups reports the damage.
+        """
         if IMPORTING not in head.manifest:
             self._inventory.read_tables(head.packs)
             read = pack_reads.body_reader(self._store, self._inventory.catalog)

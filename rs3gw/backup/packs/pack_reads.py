@@ -71,10 +71,12 @@ def read_rows(read: ReadBody, index: Index, table: str) -> Iterator[Row]:
 
 
 def with_imports(read: ReadBody, head: Head) -> Head:
-    """Return a head whose manifest names the unfinished imports that its index shows.
+    """Return a copy of a head whose manifest names the unfinished imports found in its index.
 
-    This is for heads that were stored before 0.6.0. It raises `DamagedBackup` if the rows cannot
-    be read.
+    A head from a release before 0.6.0 needs this, because its manifest does not name the imports.
+
+    Raises:
+        DamagedBackup: The rows of the index cannot be read.
     """
     jobs = read_rows(read, head.index, unfinished_imports.JOBS)
     buckets = unfinished_imports.buckets_by_rows(jobs, read_rows(read, head.index, BUCKETS))

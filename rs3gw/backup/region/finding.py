@@ -63,7 +63,10 @@ def by_name(location: Location, file: str) -> Found:
 
 
 def with_imports(location: Location, found: Found) -> Found:
-    """Return a backup whose manifest names the unfinished imports, whichever release made it."""
+    """Return a found backup with the unfinished imports named in its manifest.
+
+    For a backup from a release before 0.6.0, this reads the imports from the backup's index.
+    """
     if found.of_region:
         found.of_region.find_imports()
         return replace(found, manifest=found.of_region.head.manifest)

@@ -46,7 +46,12 @@ class IndexCopy:
             self._copy_changes(marks, is_snapshot=False)
 
     def take_snapshot(self, on_snapshot: Callable[[], None] = lambda: None) -> None:
-        """Copy the remaining changes; `on_snapshot` sees the database at the same moment."""
+        """Bring the copy of the index up to date with one consistent snapshot of the database.
+
+        Args:
+            on_snapshot: Is called inside the snapshot, so its queries see the same state as the
+                copy.
+        """
         marks = row_changes.settled_marks(self._pause)
         with self._copying(), tables.snapshot():
             on_snapshot()

@@ -83,10 +83,10 @@ class RegionRun(Run):
             self._try_restore(name, head)
 
     def _note_imports(self) -> None:
-        """Remember the buckets that lack objects now which an import has not copied yet.
+        """Remember the buckets whose import is unfinished now, for the backup's manifest.
 
-        This runs when the backup begins and within each snapshot, so that the backup also names an
-        import that begins or ends in between.
+        This runs when the backup begins and within each snapshot, so that the manifest also names
+        an import that begins or ends in between.
         """
         self._importing |= buckets_lacking_imported_objects()
 

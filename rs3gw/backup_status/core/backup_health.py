@@ -5,7 +5,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 LOST_NAMED_MAX = 5
-# Statuses travel to all nodes, so they name only so many of a backup's unfinished imports.
+# The most buckets with an unfinished import that the status of one backup names. The limit keeps
+# statuses small, because they are sent to all nodes.
 IMPORTING_NAMED_MAX = 20
 
 
@@ -37,7 +38,7 @@ class Verdict:
         lost_count: How many versions cannot be restored from it.
         lost: The first of them, as `bucket/key`.
         importing_count: How many buckets lack objects that an import had not copied yet.
-        importing: The first of those buckets.
+        importing: The names of those buckets, up to `IMPORTING_NAMED_MAX`.
         key_bits: Which of its source's encryption keys it needs; None if that is unknown.
         is_accepted: A person has seen this loss, so it is no condition any more.
     """

@@ -46,7 +46,8 @@ class Checked:
     """A backup that was written and checked.
 
     Attributes:
-        importing_buckets: The first buckets that lack objects which an import had not copied yet.
+        importing_buckets: The buckets that lack objects which an import had not copied yet, up to
+            `IMPORTING_NAMED_MAX`.
     """
 
     destination: str

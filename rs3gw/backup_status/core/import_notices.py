@@ -1,4 +1,4 @@
-"""Words for a backup that lacks objects because an import had not copied them yet."""
+"""Builds the notice that a backup lacks objects because an import had not copied them yet."""
 
 from collections.abc import Sequence
 
@@ -8,11 +8,13 @@ AFTER_RESTORE = "Keep the import's source, which has those objects, or use a lat
 
 
 def describe(buckets: Sequence[str], count: int = 0) -> str:
-    """Return the sentence that says what such a backup lacks; "" if there are no such buckets.
+    """Return a sentence that names the buckets which are incomplete in a backup.
+
+    Return "" if `buckets` is empty.
 
     Args:
-        buckets: The buckets that were still being imported, or the first of them.
-        count: The number of all those buckets, if `buckets` has only the first.
+        buckets: The buckets that were still being imported. The list may be truncated.
+        count: The total number of those buckets, if `buckets` is truncated.
     """
     if not buckets:
         return ""
@@ -27,5 +29,5 @@ def describe(buckets: Sequence[str], count: int = 0) -> str:
 
 
 def with_advice(buckets: Sequence[str], advice: str, count: int = 0) -> str:
-    """Return `describe` followed by advice; "" if there are no such buckets."""
+    """Return the sentence from `describe` followed by `advice`, or "" if `buckets` is empty."""
     return f"{describe(buckets, count)} {advice}" if buckets else ""

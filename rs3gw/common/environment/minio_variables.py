@@ -1,7 +1,8 @@
-"""Brings MinIO's environment variables to the values that MinIO itself would use.
+"""Resolves MinIO's environment variables to the values that MinIO itself would use.
 
 MinIO also reads variables from the file in `MINIO_CONFIG_ENV_FILE`, and it accepts older names for
-its root user. After `resolve`, the rest of rs3gw needs to know neither.
+its root user. `resolve` applies both rules to `os.environ`, so that the rest of rs3gw can read each
+variable under its current name.
 """
 
 import os
@@ -12,12 +13,14 @@ from rs3gw.common.errors import SettingError
 from rs3gw.common.text_files import decode_text
 
 CONFIG_FILE = "MINIO_CONFIG_ENV_FILE"
-# rs3gw sets these two variables for itself, so that they outlast a restart of the process.
-# The first one says that the process has all of MinIO's variables, not only those of a setup.
+# rs3gw keeps the next two facts in environment variables, so that they outlast a restart of the
+# process. `ARE_COMPLETE` is set if the process has all of MinIO's variables, as under `rs3gw
+# server`, and not only the variables that `rs3gw setup` has copied.
 ARE_COMPLETE = "_RS3GW_HAS_MINIO_VARIABLES"
-# The second one names the root user of the environment, if the file has replaced it.
+# This variable keeps the name of the root user that the environment had, if the file in
+# `MINIO_CONFIG_ENV_FILE` sets a root user or password too.
 REPLACED_ROOT_USER = "_RS3GW_REPLACED_MINIO_ROOT_USER"
-# MinIO's image sets these variables, and MinIO ignores each one whose file does not exist.
+# MinIO's container image sets these defaults. MinIO ignores a default whose file does not exist.
 _DEFAULTS_OF_IMAGE = {
     "MINIO_ACCESS_KEY_FILE": "access_key",
     "MINIO_SECRET_KEY_FILE": "secret_key",
@@ -26,7 +29,8 @@ _DEFAULTS_OF_IMAGE = {
     "MINIO_KMS_SECRET_KEY_FILE": "kms_master_key",
 }
 _OLDER_NAMES = {"MINIO_ACCESS_KEY": "MINIO_ROOT_USER", "MINIO_SECRET_KEY": "MINIO_ROOT_PASSWORD"}
-# MinIO has used these variables before it reads the file, so they have no effect in the file.
+# MinIO evaluates these variables before it reads `MINIO_CONFIG_ENV_FILE`, so they have no effect in
+# that file.
 _USED_BEFORE_FILE = frozenset(
     {
         *(f"{name}_FILE" for name in (*_OLDER_NAMES, *_OLDER_NAMES.values())),
@@ -41,7 +45,9 @@ def current() -> dict[str, str]:
 
 
 def resolve() -> None:
-    """Change this process's variables as MinIO does when it starts. A second call changes nothing.
+    """Apply MinIO's file of variables and its older variable names to `os.environ`.
+
+    MinIO does the same when it starts. A second call changes nothing.
 
     Raises:
         SettingError: The file of variables exists, but it cannot be read.
@@ -62,7 +68,10 @@ def resolve() -> None:
 
 
 def _apply(values: dict[str, str]) -> None:
-    """Set the variables of the file. They replace those of the environment and of secret files."""
+    """Copy the `MINIO_*` variables that were read from the file into `os.environ`.
+
+    As in MinIO, the file's values replace the values from the environment and from secret files.
+    """
     if not values.keys().isdisjoint((*minio_drives.ROOT_KEY, *_OLDER_NAMES)):
         user = minio_drives.variable("MINIO_ROOT_USER") or os.environ.get("MINIO_ACCESS_KEY", "")
         os.environ[REPLACED_ROOT_USER] = user
@@ -102,5 +111,5 @@ def parse(text: str) -> dict[str, str]:
 
 
 def wants_encryption() -> bool:
-    """Return whether MinIO has encrypted every new object."""
+    """Return whether `MINIO_KMS_AUTO_ENCRYPTION` asks for the encryption of every new object."""
     return os.environ.get("MINIO_KMS_AUTO_ENCRYPTION", "").lower() in ("on", "true", "1")

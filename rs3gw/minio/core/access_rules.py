@@ -19,17 +19,25 @@ _POLICY_VARIABLE = re.compile(r"\$\{[^}]*\}")
 
 @dataclass(frozen=True, slots=True)
 class AccessRules:
-    """What decided about access at MinIO, besides the text of its policies."""
+    """The facts about a MinIO that limit access beyond the text of its policies.
+
+    Attributes:
+        restrictions: The reasons to import keys turned off, or public buckets as private.
+        is_silo: Whether the source is Silo, a fork of MinIO that allows less for the same policy.
+    """
 
     restrictions: Sequence[Restriction] = ()
     is_silo: bool = False
 
 
 def find_restrictions(config: ServerConfig | None, contents: Contents) -> list[Restriction]:
-    """Return everything that may have locked clients out; the certain restrictions come first.
+    """Return the restrictions in MinIO's configuration, IAM records and bucket settings.
+
+    The restrictions that are known to have locked keys out come first, because `restricted_keys`
+    reports only the first match for each key.
 
     Args:
-        config: None if MinIO does not show its configuration.
+        config: The server's configuration, or None if MinIO's admin API cannot be read.
     """
     found = [*(_of_server(config) if config else ()), *contents.iam.restrictions]
     for bucket, files in sorted(contents.buckets.items()):
@@ -39,6 +47,7 @@ def find_restrictions(config: ServerConfig | None, contents: Contents) -> list[R
 
 
 def _of_server(config: ServerConfig) -> Iterator[Restriction]:
+    """Yield the restrictions that follow from MinIO's server settings and variables."""
     # MinIO takes every other value than `on` for `off`.
     if config.get("api", "root_access") not in ("", "on"):
         reason = "MinIO refused its root user and that user's service accounts (api root_access)."
@@ -65,6 +74,7 @@ def _of_server(config: ServerConfig) -> Iterator[Restriction]:
 
 
 def _unknown_settings(config: ServerConfig) -> Iterator[str]:
+    """Yield `section key` for each unknown setting with a value, except in disabled sections."""
     for section, values in sorted(config.sections.items()):
         kind = section.partition(":")[0]
         if values.get("enable") == "off":
@@ -88,7 +98,11 @@ def _unknown_bucket_files(files: Iterable[str]) -> Iterator[str]:
 
 
 def reasons_to_refuse(config: ServerConfig, contents: Contents) -> Iterator[str]:
-    """Yield what may make the objects on the drives differ from those that MinIO has served."""
+    """Yield a sentence for each setting that forbids a takeover of MinIO's drives.
+
+    With these settings, the objects on the drives may have other names or bytes than the objects
+    that MinIO has served.
+    """
     unknown = [
         *(("MinIO's setting", name) for name in _unknown_settings(config)),
         *(("The variable", name) for name in _unknown_variables(config)),
@@ -115,7 +129,10 @@ def is_silo(config: ServerConfig | None, contents: Contents) -> bool:
 def restricted_keys(
     restrictions: Sequence[Restriction], keys: Mapping[str, Key], iam: Iam, root_user: str
 ) -> dict[str, Restriction]:
-    """Return the first restriction of each enabled key that has one, by the key's name."""
+    """Return the keys that must arrive turned off: each key's name, with its first restriction.
+
+    Keys that are disabled already are left out.
+    """
     found: dict[str, Restriction] = {}
     for name, key in keys.items():
         for restriction in restrictions:
@@ -128,7 +145,7 @@ def restricted_keys(
 def restriction_of_anonymous(
     restrictions: Iterable[Restriction], bucket: str
 ) -> Restriction | None:
-    """Return why a bucket's policy must not admit anonymous requests, or None if it may."""
+    """Return the first restriction that forbids anonymous access to a bucket, or None."""
     for one in restrictions:
         if one.scope is Scope.EVERYONE or (one.scope, one.name) == (Scope.BUCKET, bucket):
             return one
@@ -136,6 +153,7 @@ def restriction_of_anonymous(
 
 
 def _concerns(restriction: Restriction, name: str, key: Key, iam: Iam, root_user: str) -> bool:
+    """Return whether a restriction applies to the access key `key`, whose ID is `name`."""
     is_of_root, user = key.user == root_user, iam.users.get(key.user)
     match restriction.scope:
         case Scope.EVERYONE | Scope.ALL_KEYS:
@@ -176,6 +194,10 @@ def _may_reach(document: Any, bucket: str) -> bool:
 
 
 def _may_match(pattern: str, bucket: str) -> bool:
+    """Return whether a policy's resource pattern may match a bucket or any of its objects.
+
+    A policy variable such as `${aws:username}` counts as a wildcard.
+    """
     # A star also matches slashes, so only the text before the first star can rule a bucket out.
     start, star, _ = _POLICY_VARIABLE.sub("*", pattern.removeprefix("arn:aws:s3:::")).partition("*")
     name, slash, _ = start.partition("/")

@@ -31,9 +31,11 @@ _GRANTED_BY = {
     "ListBucketVersions": ["ListBucket", "ListBucketVersions"],
     "PutObjectVersionTagging": ["PutObjectTagging"],
 }
-# Silo, a fork of MinIO, has an action of its own for deleting a version.
+# In Silo, a fork of MinIO, deleting a version needs s3:DeleteObjectVersion. In MinIO,
+# s3:DeleteObject is enough.
 _GRANTED_BY_IN_SILO = {**_GRANTED_BY, "DeleteObjectVersion": ["DeleteObjectVersion"]}
-# Silo allows these only by a resource that matches the bucket's bare name, unlike `photos/*`.
+# The actions that delete a bucket or change its settings. Silo allows these actions only if a
+# resource matches the bucket's bare name: `photos` does, and `photos/*` does not.
 CHANGES_OF_BUCKET = frozenset(
     f"s3:{name}"
     for name in _IDENTICAL_ACTIONS.split()

@@ -59,7 +59,8 @@ class Iam:
 
     Attributes:
         external: The users and groups of LDAP or OpenID that have policies.
-        restrictions: What the records say beyond these values, if it may lock keys out.
+        restrictions: The reasons to import keys turned off that were found in the IAM records,
+            such as unknown fields.
         is_of_silo: Whether a record was written by Silo, a fork of MinIO.
     """
 
@@ -191,7 +192,10 @@ def _parse_service_account(value: Mapping[str, Any]) -> Key:
 
 
 def _expiry(record: Mapping[str, Any]) -> datetime | None:
-    """Return when a key ends: at the time in its record or in its token, whichever is earlier."""
+    """Return when a key expires, or None if the key never expires.
+
+    Both the key's record and the `exp` claim of its token can name a time. The earlier time counts.
+    """
     ends = []
     if (stored := record.get("expiration")) not in _NO_EXPIRY:
         ends.append(datetime.fromisoformat(str(stored)).astimezone(UTC))

@@ -14,11 +14,11 @@ from enum import Enum, auto
 class Treatment(Enum):
     """What the import does with a setting, a variable, a file or a field."""
 
-    # It has the same effect here.
+    # The setting is imported, and has the same effect in rs3gw.
     CARRIED_OVER = auto()
-    # It is left out, which gives nobody more rights and changes no object.
+    # The setting is left out, which gives nobody more rights and changes no object.
     HARMLESS = auto()
-    # It can lock clients out. The module `access_rules` says which ones.
+    # The setting can lock clients out. The module `access_rules` decides which clients.
     DECIDES_ACCESS = auto()
     UNKNOWN = auto()
 
@@ -51,7 +51,8 @@ SETTINGS: Table = {
     """,
 }
 
-# The variables that are no settings, without `MINIO_`.
+# MinIO's environment variables that have no counterpart in `config.json`, without the prefix
+# `MINIO_`.
 VARIABLES: Table = {
     Treatment.CARRIED_OVER: """
         (ROOT_USER|ROOT_PASSWORD|ACCESS_KEY|SECRET_KEY|KMS_SECRET_KEY|CONFIG_ENV)(_FILE)?
@@ -85,7 +86,8 @@ _WORDS_OF_CLIENTS = re.compile(
 )
 # An application may call its buckets anything, as in `MINIO_AVATARS_BUCKET`.
 _NAMES_A_BUCKET = re.compile(r"[A-Z0-9_]+_BUCKET(_NAME)?|BUCKET_NAME_[A-Z0-9_]+")
-# No variable with one of these words counts as the name of a bucket.
+# These words suggest access control. A variable that no table lists stays unknown if its name has
+# any of these words, even if the name looks like a bucket's, as in `MINIO_DENY_BUCKET`.
 _WORDS_OF_ACCESS = re.compile(
     r"IDENTITY|IAM|STS|POLICY|POLICIES|PLUGIN|AUTH[A-Z]*|ACL|ALLOW[A-Z]*|DENY[A-Z]*|DENIED"
     r"|BLOCK[A-Z]*|RESTRICT[A-Z]*|REQUIRE[A-Z]*|DISABLE[A-Z]*|(READ)?ONLY|(WHITE|BLACK)LIST|WORM"
@@ -97,7 +99,8 @@ _CHANGES_OBJECTS = re.compile(
     re.IGNORECASE,
 )
 
-# The fields of a bucket's `.metadata.bin` that are carried over, with their files in an export.
+# The fields of a bucket's `.metadata.bin` that are carried over. Each field maps to the name of the
+# file that has the same setting in a bucket export.
 BUCKET_FILES = {
     "PolicyConfigJSON": "policy.json",
     "NotificationConfigXML": "notification.xml",
@@ -171,19 +174,22 @@ STATEMENT_ELEMENTS: Table = {
     Treatment.CARRIED_OVER: "Sid  Effect  Principal  Condition  (Not)?(Action|Resource)"
 }
 
-# Silo writes these names, and MinIO does not.
+# The fields, claims, files and variables that only Silo has. The import recognises Silo by them.
 NAMES_OF_SILO = frozenset(
     {
         *("deleted", "revokedBefore", "memberGrants", "siloParentRevocation", "cors.xml"),
         *("MINIO_API_LEGACY_BUCKET_RESOURCE_MATCH", "MINIO_API_TRUSTED_PROXIES"),
     }
 )
-# How Go writes a time that was never set.
+# Go's zero time, which MinIO writes for a timestamp that was never set.
 ZERO_TIME = "0001-01-01T00:00:00Z"
 
 
 def look_up(table: Table, name: str) -> Treatment:
-    """Return the first treatment in a table that has a pattern for the name."""
+    """Return how the import treats a name, or `UNKNOWN` if no pattern in the table matches.
+
+    If the patterns of several treatments match, the first treatment in the table wins.
+    """
     for treatment, patterns in table.items():
         if re.fullmatch("|".join(patterns.split()), name, re.DOTALL):
             return treatment
@@ -221,8 +227,9 @@ def unknown_fields(table: Table, record: Mapping[str, object]) -> list[str]:
 
 
 def may_change_objects(unknown_name: str) -> bool:
-    """Return whether an unknown name suggests that objects are stored under other names or bytes.
+    """Return whether an unknown setting's name suggests a change to objects' names or bytes.
 
-    Such a volume is refused, because turning keys off would not make its objects right.
+    Examples are names that mention compression or encryption. A takeover refuses drives with a
+    setting of this kind, because turning keys off would not prevent wrong objects.
     """
     return _CHANGES_OBJECTS.search(unknown_name) is not None

@@ -1,6 +1,7 @@
-"""Finds what MinIO's records of users, groups, policies and keys say beyond what is imported.
+"""Checks MinIO's IAM records for content that may restrict access and cannot be imported.
 
-The records have the shape of an IAM export. Every function may raise `exports.SHAPE_ERRORS`.
+The records describe users, groups, policies and keys, and have the shape of an IAM export. Every
+function may raise `exports.SHAPE_ERRORS`.
 """
 
 from collections.abc import Iterator, Mapping
@@ -11,7 +12,8 @@ from rs3gw.minio.core.known_settings import Table, unknown_fields
 from rs3gw.minio.core.restrictions import Restriction, Scope, because_unknown
 
 Record = Mapping[str, Any]
-# For each file of an export: the fields of its records, and whom one record concerns.
+# For each file of an IAM export: the known fields of its records, the scope of a restriction that a
+# record causes, and the words that name a record in a message.
 _RECORDS: Mapping[str, tuple[Table, Scope, str]] = {
     "users": (known_settings.USER_FIELDS, Scope.USER, "The user"),
     "groups": (known_settings.GROUP_FIELDS, Scope.GROUP, "The group"),
@@ -41,6 +43,7 @@ def find_restrictions(files: Mapping[str, Any]) -> Iterator[Restriction]:
 
 
 def _of_service_account(name: str, record: Record, files: Record) -> Iterator[Restriction]:
+    """Yield the restrictions from a service account's own policy, groups and token claims."""
     parent, what = record["parent"], f"The service account {name} has"
     elements = _unknown_elements(record.get("sessionPolicy") or {})
     yield from because_unknown(Scope.KEY, name, f"{what} policy elements", elements)
@@ -79,6 +82,7 @@ def _may_deny(group: str, files: Record) -> bool:
 
 
 def _has_empty_policy(record: Record) -> bool:
+    """Return whether a service account has an embedded policy without any statement."""
     is_embedded = record["claims"].get("sa-policy") == "embedded-policy"
     return is_embedded and not (record.get("sessionPolicy") or {}).get("Statement")
 
@@ -89,12 +93,16 @@ def is_of_silo(record: Record) -> bool:
 
 
 def _statements(document: Any) -> list[Record]:
-    """Return the statements of a policy; the conversion reports a policy of another shape."""
+    """Return the statements of a policy, and skip anything that is not shaped like a statement.
+
+    A malformed policy raises no error here, because `policy_conversion` reports it.
+    """
     given = document.get("Statement") if isinstance(document, dict) else None
     return [one for one in (given if isinstance(given, list) else [given]) if isinstance(one, dict)]
 
 
 def _unknown_elements(document: Any) -> list[str]:
+    """Return the names of the unknown elements in a policy and in its statements."""
     if not isinstance(document, dict):
         return []
     unknown = set(unknown_fields(known_settings.POLICY_ELEMENTS, document))
@@ -104,9 +112,11 @@ def _unknown_elements(document: Any) -> list[str]:
 
 
 def without_unknown_elements(document: Any) -> Any:
-    """Return the part of a policy that applies once a person has turned its keys on.
+    """Return a policy without the elements that rs3gw does not know.
 
-    An Allow with an unknown element is left out. A Deny applies without that element.
+    An Allow statement with an unknown element is left out. A Deny statement is kept without that
+    element. The keys that have the policy arrive turned off, so the result takes effect only after
+    a person has turned the keys on.
     """
     if not _unknown_elements(document):
         return document

@@ -1,4 +1,4 @@
-"""Describes something at MinIO that has, or may have, locked clients out."""
+"""Defines restrictions: the reasons why MinIO has, or may have, locked clients out."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -28,8 +28,9 @@ class Restriction:
 
     Attributes:
         name: The name of the user, group, policy, key or bucket that `scope` refers to.
-        reason: Whole sentences for the log and the admin. They contain no value of a setting.
-        is_certain: Whether MinIO is known to have refused these keys. Otherwise it may have.
+        reason: Whole sentences for the log and the admin. They never quote a setting's value.
+        is_certain: True if MinIO is known to have refused the keys, and False if MinIO only may
+            have refused them.
     """
 
     scope: Scope
@@ -41,10 +42,14 @@ class Restriction:
 def because_unknown(
     scope: Scope, name: str, what: str, unknown: Iterable[str]
 ) -> list[Restriction]:
-    """Return a restriction for the unknown names, or an empty list if there are none.
+    """Return a list with one restriction that names unknown settings, fields or files.
+
+    The list is empty if `unknown` is empty.
 
     Args:
-        what: Begins the sentence that lists the names, such as "The group staff has fields".
+        name: The user, group, policy, key or bucket that `scope` refers to.
+        what: The beginning of the sentence that lists the unknown names, such as "The group staff
+            has fields".
     """
     names = ", ".join(one if one.isprintable() else ascii(one) for one in unknown)
     if not names:

@@ -26,7 +26,7 @@ def cors_rule(origins: str) -> bytes:
 
 
 def with_defaults(buckets: Mapping[str, Files], defaults: Files) -> dict[str, Files]:
-    """Return the files of each bucket, with the defaults for those that are missing or empty."""
+    """Return each bucket's settings files, with a default in place of a missing or empty file."""
     return {
         name: {**files, **{file: data for file, data in defaults.items() if not files.get(file)}}
         for name, files in buckets.items()

@@ -17,11 +17,16 @@ _FRACTION = re.compile(r"\.(\d{1,9})")
 
 
 def is_deleted(record: Record) -> bool:
+    """Return whether a record is the tombstone that Silo leaves for a deleted IAM entry."""
     return bool(record.get("deleted") or record.get("Deleted"))
 
 
 def is_granted_after_revocation(granted_at: str | None, *principals: Record) -> bool:
-    """Return whether a membership or a mapping is newer than each principal's last deletion."""
+    """Return whether a group membership or a policy mapping is still valid in Silo.
+
+    A grant is valid if it is newer than the last deletion of each user or group in `principals`.
+    MinIO records no deletions, so all its grants are valid.
+    """
     revocations = (one.get("revokedBefore") or ZERO_TIME for one in principals)
     return all(
         revoked_at == ZERO_TIME or _exact_time(granted_at) > _exact_time(revoked_at)
@@ -36,7 +41,10 @@ def is_key_revoked(claims: Record, user: Record) -> bool:
 
 
 def _exact_time(text: str | None) -> tuple[datetime, int]:
-    """Return a time as its second and its nanoseconds; Silo orders changes by one nanosecond."""
+    """Parse a timestamp into whole seconds and nanoseconds; a missing timestamp is the zero time.
+
+    Silo's changes can be one nanosecond apart, and `datetime` keeps only microseconds.
+    """
     text = text or ZERO_TIME
     fraction = _FRACTION.search(text)
     nanoseconds = int(fraction[1].ljust(9, "0")) if fraction else 0

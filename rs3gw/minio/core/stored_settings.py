@@ -41,7 +41,8 @@ _BUILT_IN_ACTIONS = {
     "readonly": ["s3:GetBucketLocation", "s3:GetObject"],
     "writeonly": ["s3:PutObject"],
 }
-# Whom an unknown file concerns, by the folder below `config` that it is in.
+# An unknown file in the folder of a user, key, group or policy restricts only that owner. Each
+# pattern matches a path below `config`, and captures the owner's name.
 _OWNERS_OF_FILES = {
     Scope.USER: re.compile(r"iam/users/([^/]+)/.+"),
     Scope.KEY: re.compile(r"iam/(?:policydb/)?service-accounts/([^/]+?)(?:/.+|\.json)"),
@@ -137,6 +138,7 @@ def iam(stored: Mapping[str, bytes], unknown_files: Iterable[str] = ()) -> expor
 
 
 def _of_unknown_files(names: Iterable[str]) -> Iterator[Restriction]:
+    """Yield a restriction for each unknown file: for the file's owner, or else for everyone."""
     for name in sorted(names):
         scope, owner = Scope.EVERYONE, ""
         for kind, pattern in _OWNERS_OF_FILES.items():
@@ -146,7 +148,11 @@ def _of_unknown_files(names: Iterable[str]) -> Iterator[Restriction]:
 
 
 def _policy(record: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the policy in a file, with the file's unknown fields as further elements."""
+    """Return the policy document in a `policy.json`, which may wrap the document in metadata.
+
+    Unknown fields of the wrapper are copied into the document, so that the check for unknown policy
+    elements finds them.
+    """
     if "Policy" not in record:
         return record
     unknown = known_settings.unknown_fields(known_settings.POLICY_FILE_FIELDS, record)
@@ -165,13 +171,17 @@ def _flattened(record: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _user(record: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert a user's `identity.json` into the record that an IAM export would have."""
     fields = _flattened(record)
     is_on = fields.get("status", "") in ("", "on", "enabled")
     return {"secretKey": "", **fields, "status": "enabled" if is_on else "disabled"}
 
 
 def _service_account(record: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a service account as an export has it. Its own policy is a claim of its token."""
+    """Convert a service account's `identity.json` into the record that an IAM export would have.
+
+    On the drives, the account's own policy is a claim in its session token, which is a JWT.
+    """
     fields = _flattened(record)
     claims = json.loads(base64.urlsafe_b64decode(fields["sessionToken"].split(".")[1] + "=="))
     policy = json.loads(base64.b64decode(claims.get("sessionPolicy", "")) or "null")

@@ -43,7 +43,11 @@ def remove_files(*, dry_run: bool, yes: bool) -> None:
 
 
 def _follow(path: str) -> Mapping[str, Any]:
-    """Show the job's progress until it stops. On the node's machine, also work on it."""
+    """Show the removal job's progress until the job stops running, and return its last state.
+
+    If the command runs on the node's machine, this process also works on the job. So a command that
+    runs as root can delete files that the node's user may not delete.
+    """
     shown, job = "", {}
     for job in invocation.follow(path):
         if (line := takeover_views.removal_progress(job)) != shown:
