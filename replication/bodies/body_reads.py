@@ -30,7 +30,8 @@ from rs3gw.storage.errors import (
 logger = logging.getLogger(__name__)
 # So many bytes can be checked before the response begins.
 VERIFY_UPFRONT_BYTES_MAX = 64 * 2**20
-# Yields a range of a body, given its SHA-256 and size, the first byte and the number of bytes.
+# A function that yields a range of a body. Its arguments are the body's SHA-256, the body's size,
+# the offset of the first byte, and the number of bytes.
 _ReadRange = Callable[[str, int, int, int], Iterator[bytes]]
 
 
@@ -131,6 +132,10 @@ def open_body(
 
 
 def require_right_bytes(entry: Entry) -> None:
+    """Raise `WrongBytes` if a version is marked as having other bytes than its client wrote.
+
+    The check of a takeover from MinIO sets the mark on a wrong copy that it cannot repair.
+    """
     if WRONG_BYTES in entry.headers.imported:
         raise WrongBytes
 
@@ -141,12 +146,14 @@ def stored_md5s(
     pace: Callable[[Iterator[bytes]], Iterator[bytes]] = iter,
     arriving: Mapping[str, bytes] | None = None,
 ) -> list[str]:
-    """Read an object, and return the MD5s that should give its entity tag. Raises as `open_body`.
+    """Read and decrypt an object, and return the MD5s from which its entity tag is computed.
 
-    These are the MD5 of each part if the entity tag has parts, and otherwise that of the whole.
+    The result has the MD5 of each part if the entity tag is a multipart tag, and otherwise the MD5
+    of the whole object. This raises the errors of `open_body`, except `WrongBytes`: an object that
+    is marked as wrong is read like any other.
 
     Args:
-        pace: Passes the chunks on, and may raise to end the reading.
+        pace: Wraps the stream of chunks, and may raise to abort the read.
         arriving: Bodies that are not stored yet, by their SHA-256.
     """
 

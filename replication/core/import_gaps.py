@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 _OPEN_STATES = ("running", "paused")
 _CANCELLED, _DONE = "cancelled", "done"
-# In the first of these phases an import waits for a person, and in the second for protection.
+# An import waits for a person in the phase "ready", and for protection in the phase "protect".
 _READY, _PROTECT = "ready", "protect"
 
 
@@ -14,11 +14,11 @@ class ImportProgress:
     """How far the import of one bucket has come.
 
     Attributes:
-        state: The state of its job: running, paused, cancelled or done.
-        phase: The phase of its job; empty before the job has begun.
-        left: The number of objects that its current or last pass could not copy.
-        is_from_drives: Whether its source is the drives of a stopped MinIO.
-        started_at: When it was started, in Unix seconds.
+        state: The state of the import's job: running, paused, cancelled or done.
+        phase: The phase of the job; empty before the job has begun.
+        left: The number of objects that the current or last pass could not copy.
+        is_from_drives: Whether the source is the drives of a stopped MinIO.
+        started_at: When the import was started, in Unix seconds.
     """
 
     bucket: str

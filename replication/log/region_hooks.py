@@ -29,7 +29,11 @@ class Gate(Protocol):
     def prove_corrections(
         self, events: Sequence[ReplicationEvent]
     ) -> tuple[Events, list[ItemResult]]:
-        """Verify new bytes of protected versions; return the events that pass, and the results."""
+        """Verify the events that claim to correct the wrong bytes of a protected version.
+
+        Return the events that go on, and a "retry" result for each event whose bytes are still
+        being compared. An event that is no proven correction goes on too, and `protect` judges it.
+        """
 
     def hold_deletes(self, events: Sequence[ReplicationEvent]) -> tuple[Events, Events]:
         """Return the events to apply now, and the deletes that wait for a decision."""

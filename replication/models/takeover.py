@@ -11,21 +11,23 @@ from rs3gw.storage.fields import KeyField
 
 
 class CheckStage(models.TextChoices):
-    """How far the check of a bucket is."""
+    """The progress of the check that compares a bucket's copies with what MinIO recorded."""
 
     UNCHECKED = "unchecked"
-    # All its versions are checked, but not yet the copies that clients have made of them.
+    # The bucket's versions are checked, but not yet the copies that clients have made of them.
     WALKED = "walked"
     CHECKED = "checked"
 
 
 class TakenBucket(models.Model):
-    """A bucket of MinIO. An import from the drives without such a row counts as unchecked.
+    """A bucket that was taken over from MinIO's drives, with the progress of its check.
+
+    A bucket that was imported from the drives and has no row here counts as unchecked.
 
     Attributes:
         earlier_import: An `EarlierImport` as JSON if versions were copied without a `TakenVersion`,
             as 0.5.0 did. Otherwise empty.
-        cursor_key: The last key that the check has dealt with.
+        cursor_key: The last key that the check has finished.
     """
 
     name = models.CharField(max_length=63, primary_key=True)
@@ -57,15 +59,16 @@ SETTLED_STATES = (TakenState.VERIFIED, TakenState.REPAIRED, TakenState.REPLACED)
 
 
 class TakenVersion(models.Model):
-    """A version on MinIO's drives, or a client's copy of one that had wrong bytes.
+    """The takeover's record of a version on MinIO's drives, or of a client's wrong copy of it.
 
-    The row outlasts the version's tombstone. It tells a version that a client has deleted from one
-    that has never arrived.
+    The row outlasts the version's tombstone. The row therefore distinguishes a version that a
+    client has deleted from a version that has never arrived.
 
     Attributes:
-        version_id: "" for the versions of a key that cannot be told apart, because it is damaged.
-        modified_ms: Its date at MinIO. A later write of the version `null` is another object.
-        is_removed: Whether its files on MinIO's drives were removed.
+        version_id: "" for the versions of a damaged key, whose ids cannot be read.
+        modified_ms: The version's date at MinIO. If MinIO has a `null` version with a later date,
+            that is another object, and this row does not apply to it.
+        is_removed: Whether the version's files on MinIO's drives were removed.
     """
 
     bucket = models.CharField(max_length=63)

@@ -159,9 +159,9 @@ def importing_buckets(region: str = "") -> frozenset[str]:
 def buckets_lacking_imported_objects() -> frozenset[str]:
     """Return the buckets that lack objects which an import has not copied yet.
 
-    Backups and mirrors call this, because a copy of such a bucket is incomplete too. Unlike
-    `importing_buckets`, it leaves out open imports that have copied everything, and includes
-    cancelled imports from MinIO's drives, and the buckets from there that are not checked yet.
+    Backups and mirrors call this, because a copy of an incomplete bucket is incomplete too. Unlike
+    `importing_buckets`, the result leaves out open imports that have copied everything. It includes
+    the buckets from MinIO's drives whose import was cancelled or whose copies are not checked yet.
     """
     jobs = [job for job in _unfinished_imports() if not job_owners.bucket_status(job).is_lost]
     unchecked = {job.bucket for job in jobs if job.state == JobState.DONE}

@@ -219,8 +219,9 @@ def write_entries(
 
     Args:
         inline: The small body of the first one.
-        keeps_times: They are stored versions, and each gets the timestamp that follows its own. A
-            concurrent write at another node then wins, as it would have against the stored one.
+        keeps_times: Whether the entries rewrite stored versions, and each gets the timestamp
+            directly after its old timestamp. A concurrent write at another node then wins against
+            the rewrite, as it would have won against the stored version.
 
     Raises:
         NoSuchBucket, WriteIndeterminate: As in `put_object`.

@@ -130,7 +130,7 @@ class Gate:
             is_proven: bool | None = False
             # A malformed event is refused when it is applied.
             with suppress(*_MALFORMED):
-                # The batch waits for one reading at most.
+                # Once one comparison is unfinished, the batch waits for no further comparison.
                 is_proven = corrected_versions.is_proven(
                     event, self._arriving_bodies, may_wait=not waiting
                 )

@@ -1,8 +1,9 @@
 """Lets another region correct a protected version that was taken over from MinIO with wrong bytes.
 
-A lock or a bucket's history keeps a version's bytes from every change of another region. This
-region therefore believes nothing that the sender says. It reads its own copy and the new bytes, and
-accepts them only if its copy does not give the version's entity tag, and the new bytes do.
+A lock or a bucket's history protects a version's bytes from every change by another region. This
+region therefore does not trust the sender. It reads its own copy and the new bytes, and accepts the
+correction only if its own copy does not match the version's entity tag and the new bytes do. A
+change that only marks the version as wrong needs just the first of these two proofs.
 """
 
 from collections.abc import Mapping
@@ -26,11 +27,13 @@ from rs3gw.storage.core.checksums import gives_etag
 from rs3gw.storage.core.objects import MODIFIED_MS, UNVERIFIED, Entry
 
 READ_AT_ONCE_BYTES_MAX = 2**20
-# A batch waits so long for the reading of a larger version. Then its sender has to ask again.
+# Versions above `READ_AT_ONCE_BYTES_MAX` are compared in the background. A batch waits this long
+# for the result, and after that the sender is told to retry the event.
 WAIT_SECONDS_MAX = 5.0
 READINGS_MAX = 1000
 _readers = ThreadPoolExecutor(2, "corrected-versions")
-# By the dot of the stored version and that of its correction.
+# The running and finished background comparisons, by the dots (actor and sequence number) of the
+# stored version and of its correction.
 _readings: dict[tuple[int, ...], Future[bool]] = process_state.resettable({})
 
 
@@ -82,6 +85,7 @@ def is_proven(
 
 
 def _name_of(old: Entry, new: Entry) -> tuple[int, ...]:
+    """Return the key of a comparison in `_readings`."""
     return old.actor, old.seq, new.actor, new.seq
 
 
@@ -111,17 +115,25 @@ def _compare_in_background(
 
 
 def _may_be_correction(old: Entry, new: Entry) -> bool:
-    """Return whether the entity tag of the stored version should be the digest of its bytes."""
+    """Return whether a change could be a correction, judging by the metadata of both versions.
+
+    The entity tag and the size must stay the same, and the stored version's entity tag must be
+    expected to be the digest of its bytes.
+    """
     if (old.etag, old.size_bytes) != (new.etag, new.size_bytes) or old.headers.source:
         return False
     if old.contents() == new.contents():
-        # Only the mark changes. Wrongly set, it would withhold bytes that may be right.
+        # Only the mark `WRONG_BYTES` changes. A false mark would withhold bytes that are right.
         return UNVERIFIED not in old.headers.imported and not old.headers.encryption
     # The entity tag of an object that was encrypted here may be the digest of other bytes.
     return not old.headers.encryption or old.headers.imported.get("etag") == old.etag
 
 
 def _compare(old: Entry, new: Entry, arriving: Mapping[str, bytes]) -> bool:
+    """Return whether the stored bytes contradict the entity tag and the new bytes match it.
+
+    If the change keeps the bytes and only marks them as wrong, the first condition is enough.
+    """
     if gives_etag(body_reads.stored_md5s(old), old.etag):
         return False
     if old.contents() == new.contents():

@@ -64,7 +64,8 @@ def check_change(
     Call this in the transaction that applies it: the event before it may have ended a lock.
 
     Args:
-        is_correction: Whether `corrected_versions` has proven that it only mends wrong bytes.
+        is_correction: Whether `corrected_versions` has proven that the event only corrects or
+            marks wrong bytes.
     """
     if event.kind in entry_conversion.ATTRIBUTE_NAMES:
         return _check_attribute(event, bucket)
@@ -111,7 +112,8 @@ def check_replacement(
         written = old.as_written()
         is_same_write = (written.actor, written.seq) == (change.actor, change.seq)
         is_same = event.kind == EventKind.PUT_OBJECT and has_same_content(old, change)
-        # Another write of the version `null` is another object, unless it has kept the date.
+        # A new write of the version `null` is another object, unless the write repeats an imported
+        # version with the same date.
         is_rewrite = (
             MODIFIED_MS in change.headers.imported and old.last_modified == change.last_modified
         )
@@ -180,7 +182,9 @@ def _replaced_siblings(same: Sequence[Sibling], entry: Entry) -> Sequence[Siblin
 def has_same_content(old: Entry, new: Entry) -> bool:
     """Return whether a version that is written again gives readers the same bytes as before.
 
-    Its entity tags must stay too, because a later correction of its bytes is judged by them.
+    A write that newly marks the version as wrong does not, because it withholds the bytes. The
+    version's entity tag and its entity tag at the import's source must stay the same too, because a
+    later correction of the bytes is verified against both.
     """
 
     def content(entry: Entry) -> tuple[object, ...]:

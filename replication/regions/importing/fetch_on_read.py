@@ -114,7 +114,8 @@ def find_at_source(
         try:
             return _find_exact_version(job, bucket, key, version_id, is_stored=is_stored)
         except SourceUnavailable:
-            # MinIO's drives fail only for a version that is newer than the one that is held.
+            # A read from MinIO's drives fails only for a version that is newer than `held`, so
+            # `held` would be a stale answer.
             if held is None or (job.options.get("is_from_drives") and not is_stored):
                 raise
             return held

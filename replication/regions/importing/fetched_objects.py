@@ -62,11 +62,12 @@ Save = Callable[[SourceObject, Entry, bytes | None], None]
 
 @dataclass(frozen=True, slots=True)
 class ExactCopy:
-    """How a version is stored that keeps its id and date.
+    """Tells `import_version` how to store a version that keeps its id and date.
 
     Attributes:
-        encryption: As in `ObjectHeaders`, for bytes that replace those of a stored version. With
-            None, the source and the bucket decide.
+        save: Stores the fetched entry, in place of an ordinary write.
+        encryption: The encryption to use, as in `ObjectHeaders`, when the bytes replace those of a
+            stored version. With None, the source and the bucket decide.
     """
 
     save: Save
@@ -164,7 +165,7 @@ def _import_whole(
     transfer: Transfer,
     exact: ExactCopy | None,
 ) -> int:
-    """Fetch an object in one request."""
+    """Fetch an object in one request, verify and store it, and return its size."""
     key = listed.key
     source_object, chunks = source.open(key, listed.version_id)
     size_bytes, etag = source_object.listed.size_bytes, source_object.listed.tag
@@ -285,9 +286,10 @@ def _entry_of(upload: MultipartUpload, etags: Sequence[tuple[int, str]]) -> Entr
 
 
 def _digests_of(entry: Entry, listed: ListedVersion, transfer: Transfer) -> list[PartDigest]:
-    """Return the digests of an object that was fetched in parts, in the form of its entity tag.
+    """Return the digests that are compared with the entity tag of an object fetched in parts.
 
-    If the source has no parts, its entity tag is the MD5 of the whole, so the parts are read back.
+    If the object has no parts at its source, its entity tag is the MD5 of the whole object. The
+    stored parts are then read back to compute that MD5.
     """
     if listed.tag and not part_count_of(listed.tag):
         [md5] = body_reads.stored_md5s(replace(entry, etag=listed.tag), pace=transfer.read_stored)

@@ -72,7 +72,8 @@ DELETED_AT_SOURCE = "deleted at the source"
 NOT_SEARCHED = "may hide keys that were not copied"
 WRONG_HERE = "have wrong bytes here"
 NOT_VERIFIED = "copied, but not verified"
-# The keys that are only unverified leave the rest of a job's sample to those that need an operator.
+# How many unverified keys a job's sample may name. The rest of the sample is kept for the keys that
+# need an operator.
 UNVERIFIED_NAMED_MAX = 5
 CHANGED_ON_BOTH = "changed here, and later in MinIO"
 # In a job's tally: the copies that the source has deleted, whether they may follow, and how far the
@@ -314,13 +315,14 @@ class _ImportRun:
         return True
 
     def _account_for(self, keys: Sequence[_KeyPlan]) -> None:
-        """Count the keys with a copy that nothing at the source could verify."""
+        """Note in the job which of these keys have a copy that nothing at the source verifies."""
         names = [key.newest.key for key in keys if not key_problem(key.newest.key)]
         copies = ObjectVersion.objects.filter(bucket=self._bucket, key__in=names)
         unverified = copies.filter(headers__imported__has_key=UNVERIFIED)
         self._note_unverified(set(unverified.values_list("key", flat=True)))
 
     def _note_unverified(self, keys: Collection[str]) -> None:
+        """Count keys as unverified in the job, and name only the first few in the job's sample."""
         job = self._job
         for key in sorted(keys):
             sample = job.sample
@@ -333,7 +335,10 @@ class _ImportRun:
         return True
 
     def _is_source_whole(self) -> bool:
-        """Return whether what the source lacks was deleted there, and is not on a missing drive."""
+        """Return whether the source is complete, so that a key which it lacks was deleted there.
+
+        This is False while one of MinIO's drives is missing or healing.
+        """
         return True
 
     def _note_difference(self, cause: str, key: str) -> None:
@@ -504,7 +509,7 @@ class _DriveImportRun(_ExactImportRun):
     """One turn of an import from MinIO's drives. They do not change, so one pass is enough."""
 
     def _account_for(self, keys: Sequence[_KeyPlan]) -> None:
-        """Record each version, and check the copies that were here before this turn."""
+        """Record the state of each version of these keys, and verify copies from earlier turns."""
         # Few nodes need this code.
         from replication.regions.importing.drives.copy_audit import CopyAudit
 

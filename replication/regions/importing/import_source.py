@@ -7,7 +7,7 @@ from replication.log.errors import EventRefused
 from replication.regions.core.endpoint_window import EndpointWindow
 from replication.regions.importing.core.import_plan import ListedVersion, PartDigest, SourceObject
 
-# Passes chunks on within the bandwidth limit of an import.
+# A function that wraps a stream of chunks to keep it within the bandwidth limit of an import.
 Pace = Callable[[Iterable[bytes]], Iterator[bytes]]
 
 
@@ -49,11 +49,11 @@ class Source(Protocol):
         """Yield a range of an unchanged object, which the caller compares with its entity tag."""
 
     def verify(self, found: SourceObject, parts: Sequence[PartDigest], pace: Pace) -> bool:
-        """Decide about fetched bytes that did not give their entity tag.
+        """Verify fetched bytes by other means, after their MD5s did not match the entity tag.
 
         Returns:
-            True if something else that the source recorded verifies the bytes. False if they may
-            be stored, but nothing verifies them.
+            True if something else that the source recorded verifies the bytes. False if the bytes
+                may be stored, but nothing verifies them.
 
         Raises:
             BytesMismatch: The bytes are wrong, and must not be stored.

@@ -206,10 +206,12 @@ class S3Source:
     read_for_client = read
 
     def verify(self, found: SourceObject, parts: Sequence[PartDigest], pace: Pace) -> bool:
-        """Refuse bytes that were damaged on their way; nothing else can verify them.
+        """Read an object again to rule out a damaged transfer, and report it as unverified.
 
-        Some servers have entity tags that only look like an MD5. A second read tells those from a
-        damaged transfer, but it does not show that the server has the bytes that were written.
+        Some servers have entity tags that only look like an MD5. A second read with the same MD5s
+        rules out damage in transit, but does not show that the server has the bytes that were
+        written. So the result is always False. If the two reads differ, `BytesMismatch` is raised.
+        An object whose entity tag cannot be an MD5 of these parts is not read again.
         """
         if found.can_compare_etag(len(parts)):
             start = 0

@@ -1,11 +1,12 @@
 """Corrects the bytes of a stored version, or marks them as wrong.
 
 The version is written again under its id and date, with its tags, access list and locks. The log
-then carries it to the members and to other regions like any other write. The latest write of a key
-is its current version, so the newer versions are written again after it, unchanged.
+then carries the write to the members and to other regions like any other write. The latest write of
+a key is its current version, so the key's newer versions are written again too, unchanged.
 
-All keep their timestamps. So a correction does not undo what a client has written at a site that
-could not be reached, and a bucket's history shows the right bytes for earlier times too.
+Each rewritten version gets the timestamp directly after its old timestamp. So a correction does not
+undo what a client has written at a site that could not be reached, and a bucket's history shows the
+right bytes for earlier times too.
 """
 
 from collections.abc import Callable, Mapping
@@ -28,7 +29,11 @@ from rs3gw.storage.models import Bucket
 def fetch_again(
     source: Source, listed: ListedVersion, bucket: Bucket, stored: Entry, transfer: Transfer
 ) -> None:
-    """Give a stored version the bytes of a version at the source; raises as `import_version`."""
+    """Replace the bytes of a stored version with those of the version `listed` at the source.
+
+    The stored version keeps its metadata and encryption, and loses its additional checksums. This
+    raises the errors of `import_version`.
+    """
 
     def save(_: SourceObject, fetched: Entry, inline: bytes | None) -> None:
         def with_fetched_bytes(entry: Entry) -> Entry:
@@ -48,7 +53,7 @@ def fetch_again(
 
 
 def set_mark(bucket: Bucket, stored: Entry, mark: str) -> None:
-    """Say in a version's entry what is known of its bytes: `WRONG_BYTES`, `UNVERIFIED`, or ""."""
+    """Mark a stored version with `WRONG_BYTES` or `UNVERIFIED`, or clear both marks with ""."""
 
     def with_mark(entry: Entry) -> Entry:
         imported = _with_mark(entry.headers.imported, mark)
@@ -60,7 +65,7 @@ def set_mark(bucket: Bucket, stored: Entry, mark: str) -> None:
 
 
 def write_again(bucket: Bucket, stored: Entry) -> None:
-    """Write a version again as it is, so that the log sends it to the other regions once more."""
+    """Rewrite a version unchanged, so that the log sends it to the other regions once more."""
     _fetch_moved_bodies([stored])
     _rewrite(bucket, stored, lambda entry: entry)
 
@@ -75,7 +80,10 @@ def _with_mark(imported: Mapping[str, str], mark: str) -> dict[str, str]:
 def _rewrite(
     bucket: Bucket, stored: Entry, change: Callable[[Entry], Entry], inline: bytes | None = None
 ) -> None:
-    """Write a changed version and the newer ones in one transaction, unless it is gone by then."""
+    """Apply `change` to a stored version, and write it and its newer versions in one transaction.
+
+    Nothing is written if the version was deleted or overwritten in the meantime.
+    """
 
     def make(current: Bucket) -> list[Entry]:
         versions = _from_version_on(current, stored)
@@ -83,13 +91,16 @@ def _rewrite(
 
     read_repair.prepare_read(bucket, stored.key, is_behind=True)
     _fetch_moved_bodies(_from_version_on(bucket, stored)[1:])
-    # The write is stored here, and on its way to the other nodes.
+    # An indeterminate write is stored on this node, and the log still delivers it to the others.
     with suppress(WriteIndeterminate):
         object_writes.write_entries(bucket, stored.key, make, inline, keeps_times=True)
 
 
 def _from_version_on(bucket: Bucket, stored: Entry) -> list[Entry]:
-    """Return a version and the newer ones of its key; nothing if it was deleted or overwritten."""
+    """Return a version and the newer versions of its key, the oldest first.
+
+    The result is empty if the version was deleted or overwritten.
+    """
     entries = sorted(read_key_entries(bucket, stored.key), key=lambda one: (one.is_latest, one.hlc))
     winners = {entry.version_id: entry for entry in entries}
     live = [one for one in entries if one is winners[one.version_id] and not one.is_tombstone]
@@ -100,13 +111,17 @@ def _from_version_on(bucket: Bucket, stored: Entry) -> list[Entry]:
 
 
 def _fetch_moved_bodies(entries: list[Entry]) -> None:
-    """Bring bodies back from their storage class, which keeps them only for the former write."""
+    """Fetch the bodies of tiered versions back from their storage class before a rewrite.
+
+    The storage class keeps a body only for the write that was moved there, not for a rewrite.
+    """
     for entry in entries:
         if entry.headers.tier:
             body_reads.fetch_tiered_bodies(entry)
 
 
 def _for_rewrite(entry: Entry) -> Entry:
+    """Prepare an entry for a rewrite: keep its date, and drop its reference to a storage tier."""
     # With this cause, a standby does not take a delete marker for a new delete.
     cause = write_causes.UNDO if entry.is_delete_marker else ""
     return with_preserved_date(replace(entry, headers=replace(entry.headers, tier="", cause=cause)))

@@ -25,7 +25,7 @@ PARTS_MAX = 10_000
 WHOLE_BYTES_MAX = 64 * 2**20
 # So many copies may follow their source's deletes, however small the bucket is.
 DELETES_ALWAYS_ALLOWED = 5
-# In a job's causes: MinIO's drives give other bytes than were written.
+# The cause that a job reports for keys whose bytes on MinIO's drives contradict MinIO's records.
 MISMATCH = "do not match their entity tags there"
 VERSION_ID = re.compile(r"[A-Za-z0-9._-]{1,64}")
 _TAG = re.compile(r"[0-9a-f]{32}(?:-([1-9]\d{0,4}))?")
@@ -76,7 +76,7 @@ class Options:
         is_from_drives: Whether the source is a bucket on the drives of a stopped MinIO.
         scanned_ms: When these drives were listed.
         verifies_all: Whether every copy from these drives was compared with what MinIO recorded.
-            The imports of 0.5.0 lack it.
+            The imports of 0.5.0 lack this option.
         is_checked: Whether the copies from these drives need no check, or have had one. Only one
             node runs the check, and the other nodes of the region learn of its end from this.
     """
@@ -276,7 +276,7 @@ class SourceObject:
     part_sizes: Sequence[int] = ()
 
     def can_compare_etag(self, part_count: int) -> bool:
-        """Return whether the MD5s of so many parts could give the object's entity tag."""
+        """Return whether the object's entity tag could be computed from `part_count` MD5s."""
         tag = self.listed.tag
         return self.has_md5 and bool(tag) and (part_count_of(tag) or 1) == part_count
 

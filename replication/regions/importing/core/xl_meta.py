@@ -44,7 +44,8 @@ class StoredObject(Struct, frozen=True):
 
     Attributes:
         shard_numbers: Which shard each drive of the set has, counted from 1. The record's own
-            `EcIndex` is not read: a copy onto the same key overwrites it, and moves no shard.
+            `EcIndex` is not read, because a copy onto the same key changes `EcIndex` without moving
+            any shard.
     """
 
     data_dir: _Id = field(name="DDir")
@@ -137,6 +138,7 @@ def _items_of_map(packed: bytes) -> list[msgspec.Raw]:
 
 
 def _as_text(string: msgspec.Raw) -> str:
+    """Decode a MessagePack string as UTF-8, or as Latin-1 if it is not valid UTF-8."""
     packed = bytes(string)
     data = packed[1 + _LENGTH_WIDTHS.get(packed[0], 0) :]
     try:

@@ -1,4 +1,4 @@
-"""Says why a version on MinIO's drives has neither an entry nor a tombstone here."""
+"""Explains why a version on MinIO's drives has neither an entry nor a tombstone here."""
 
 from functools import cached_property
 
@@ -38,14 +38,15 @@ class AbsentVersions:
 
     @cached_property
     def earlier_import(self) -> EarlierImport | None:
-        """The import that has copied versions of the bucket without records, if there was one."""
+        """The import that copied versions of this bucket without keeping records, or None."""
         taken = TakenBucket.objects.filter(name=self._bucket).first()
         return EarlierImport(**taken.earlier_import) if taken and taken.earlier_import else None
 
     def _is_on_write_quorum(self, version: ListedVersion) -> bool:
+        """Read the drives, and return whether a write quorum of them may have a version."""
         try:
             found = open_drives.volume().versions(self._bucket, version.key)[version.version_id]
         except (KeyError, ValueError):
-            # Nothing shows that the earlier import has missed it.
+            # The version is unreadable, which is no evidence that the earlier import missed it.
             return True
         return found.held.is_on_write_quorum(len(found.drives), found.drives.count(""))

@@ -1,7 +1,8 @@
-"""Records what has become of each version of some keys, and repairs the copies that are wrong.
+"""Records the state of each of MinIO's versions in a batch of keys, and repairs wrong copies.
 
-An import calls this after it has copied the keys. The check of an earlier takeover calls it for all
-keys. A copy that was not verified on its way here is read, unless a record settles it already.
+An import runs the audit after it has copied a batch of keys. The check of an earlier takeover runs
+the audit for all keys. The audit reads a stored copy only if the copy was not just fetched and has
+no record in a settled state.
 """
 
 from collections import defaultdict
@@ -28,7 +29,7 @@ from rs3gw.storage import rows
 from rs3gw.storage.core.objects import MODIFIED_MS, NULL_VERSION, UNVERIFIED, Entry
 from rs3gw.storage.models import Bucket
 
-# The winning value of each version id of one key.
+# Maps each version id of one key to its winning entry or tombstone in this region.
 Versions = Mapping[str, Entry]
 _STATE_OF_ABSENT = {
     Absence.NEVER_ARRIVED: TakenState.MISSING,
@@ -59,7 +60,12 @@ def as_listed(entry: Entry) -> ListedVersion:
 
 @dataclass(frozen=True, slots=True)
 class CopyAudit:
-    """Checks keys of MinIO's bucket `name`; `bucket` is None if a client has deleted it here."""
+    """Audits the copies of the versions in one of MinIO's buckets.
+
+    Attributes:
+        name: The name of MinIO's bucket.
+        bucket: The bucket in this region, or None if a client has deleted it.
+    """
 
     name: str
     bucket: Bucket | None
@@ -71,11 +77,14 @@ class CopyAudit:
         keys: Mapping[str, Sequence[ListedVersion]],
         fetched: Container[ListedVersion] = (),
     ) -> list[TakenVersion]:
-        """Store and return the new records of these keys. Raises as `check_and_repair`.
+        """Check and repair the unsettled versions of these keys; store and return their records.
+
+        This raises the errors of `stored_copies.check_and_repair`.
 
         Args:
             keys: The versions of each key in the catalog; none if the catalog lacks the key.
-            fetched: The versions that were just copied, and compared on their way.
+            fetched: The versions that were just copied. The import has already compared their bytes
+                with what MinIO recorded, so they are not read again.
         """
         records, absent = taken_versions.of_keys(self.name, list(keys)), AbsentVersions(self.name)
         found, to_read = [], defaultdict(list)
@@ -121,7 +130,10 @@ def _pairs(
 
 
 def _unlisted_copies(listed: Sequence[ListedVersion], here: Versions) -> Iterator[ListedVersion]:
-    """Yield the imported objects that the catalog lacks, as it does once MinIO's files are gone."""
+    """Yield the imported versions of a key that are stored here but not in the catalog.
+
+    Once MinIO's files are gone, no version is in the catalog.
+    """
     listed_ids = {one.version_id for one in listed}
     for version_id, entry in here.items():
         marks = entry.headers.imported
@@ -150,6 +162,10 @@ def _state_without_reading(version: ListedVersion, entry: Entry) -> TakenState |
 def _state_of_fetched(
     version: ListedVersion, entry: Entry, earlier: EarlierImport | None
 ) -> TakenState:
+    """Return the state of a version that was just copied.
+
+    A verified version counts as repaired if a finished earlier import should have copied it.
+    """
     if UNVERIFIED in entry.headers.imported:
         return TakenState.UNVERIFIED
     was_missed = earlier and earlier.is_finished and version.modified_ms <= earlier.scanned_ms

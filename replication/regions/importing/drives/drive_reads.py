@@ -1,7 +1,8 @@
 """Reads from MinIO's drives with a time limit, so that a drive that hangs counts as missing.
 
-A call into a file system cannot be interrupted. So another thread makes the calls, and the caller
-goes on without that thread if it gets no further. The drive is left alone until that call returns.
+A call into a file system cannot be interrupted. So a separate thread makes the calls, and the
+caller abandons that thread if a call exceeds the disk timeout. The drive then gets no further reads
+until the stuck call returns.
 """
 
 import threading
@@ -20,7 +21,10 @@ _stuck_calls: dict[str, threading.Event] = process_state.resettable({})
 
 
 def read_all(reads: Sequence[Read[T]]) -> list[T | None]:
-    """Return the result of each read, or None if its drive hangs. An error of a read is raised."""
+    """Run reads in order, and return their results, with None for each read whose drive hangs.
+
+    An exception in a read is raised to the caller.
+    """
     results: list[T | None] = []
     while len(results) < len(reads):
         results += _Reader(reads[len(results) :]).results()
@@ -28,11 +32,15 @@ def read_all(reads: Sequence[Read[T]]) -> list[T | None]:
 
 
 def read_one(drive: str, read: Callable[[], T]) -> T | None:
+    """Run one read with the time limit, and return its result; None if the drive hangs."""
     return read_all([(drive, read)])[0]
 
 
 def note_progress() -> None:
-    """Begin the time limit again. A read that makes many calls, such as a listing, calls this."""
+    """Restart the time limit of the read that runs in this thread.
+
+    A read that makes many system calls, such as a listing, calls this after each step.
+    """
     if isinstance(thread := threading.current_thread(), _Reader):
         thread.advanced_at = clock.monotonic()
 
@@ -42,7 +50,10 @@ def is_hanging(drive: str) -> bool:
 
 
 def give_up(drives: Collection[str]) -> None:
-    """Mark drives that hang in another process, so that this process never reads from them."""
+    """Mark drives as hanging for good, so that this process never reads from them.
+
+    Use this for drives that were found to hang elsewhere, such as in a forked process.
+    """
     _stuck_calls.update({drive: threading.Event() for drive in drives})
 
 
@@ -72,7 +83,7 @@ class _Reader(threading.Thread, Generic[T]):
             self._has_ended.set()
 
     def results(self) -> list[T | None]:
-        """Start the reads; return their results up to the first drive that does not answer."""
+        """Start the reads, and return their results. If a read hangs, the list ends with None."""
         limit_seconds = settings.RS3GW_DISK_TIMEOUT_SECONDS
         self.start()
         while not self._has_ended.wait(self.advanced_at + limit_seconds - clock.monotonic()):

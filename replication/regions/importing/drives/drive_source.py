@@ -56,7 +56,11 @@ class DriveSource:
         return found
 
     def without_deleted(self, keys: list[list[ListedVersion]]) -> list[list[ListedVersion]]:
-        """Leave out the versions that have arrived before, and that clients have deleted since."""
+        """Return the versions of these keys, without those that clients may have deleted here.
+
+        A version stays if it has an entry or a tombstone here, or is known never to have arrived. A
+        key with no remaining version is dropped.
+        """
         names = [versions[0].key for versions in keys]
         records = taken_versions.of_keys(self._name, names)
         if not names or not (records or self._absent.earlier_import):
@@ -107,7 +111,13 @@ class DriveSource:
             yield from reader.read(start, length, is_strict=not reader.can_be_refuted)
 
     def verify(self, found: SourceObject, parts: Sequence[PartDigest], pace: Pace) -> bool:
-        """Let the cipher or an additional checksum decide; refuse what contradicts a record."""
+        """Verify fetched bytes that do not match their entity tag; see `Source.verify`.
+
+        An encrypted object is already verified by its cipher. An object without any record to
+        compare is unverified. Any other object is read again and compared with its additional
+        checksum, and `BytesMismatch` is raised if the bytes contradict MinIO's records or the first
+        read.
+        """
         with _reading(found.listed.key):
             reader = self._unchanged(found.listed)
             if reader.opened.object_key or not reader.can_be_refuted:
@@ -118,7 +128,7 @@ class DriveSource:
             return verdict.is_verified
 
     def judge(self, listed: ListedVersion, pace: Pace) -> Verdict:
-        """Read a version whole; return its digests, and whether a record verifies them."""
+        """Read a whole version; return its digests, and whether a record of MinIO verifies it."""
         with _reading(listed.key):
             return self._unchanged(listed).verify(pace)
 
@@ -138,6 +148,7 @@ class DriveSource:
                 yield from reader.read(start, length, is_strict=True)
 
     def _verify_once(self, reader: VersionReader) -> None:
+        """Read and verify a whole version, unless this process remembers having verified it."""
         name = self._name, reader.opened.listed
         with _verifying[hash(name) % len(_verifying)]:
             if name not in _verified:
@@ -147,6 +158,7 @@ class DriveSource:
                 _verified.add(name)
 
     def _require_no_failed_copy(self, listed: ListedVersion) -> None:
+        """Raise `ValueError` if the import has recorded that it could not copy a version."""
         record = taken_versions.record_of(taken_versions.of_keys(self._name, [listed.key]), listed)
         if record is not None and record.state == TakenState.MISSING:
             raise ValueError("its import has found it damaged")

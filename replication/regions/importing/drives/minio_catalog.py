@@ -22,7 +22,8 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.core.pieces import CODED_BYTES_MIN
 
 FILE_NAME = "minio-catalog.sqlite3"
-# A catalog of 0.5.0 has no format. It has the same tables, but may lack versions.
+# The format number of a catalog. A catalog of 0.5.0 has none, which is read as 0. It has the same
+# tables, but may lack versions.
 FORMAT = 1
 # The catalog that 0.5.0 has left. It shows which versions the imports of that release knew.
 EARLIER_FILE_NAME = "minio-catalog-0.5.0.sqlite3"
@@ -79,7 +80,7 @@ class State:
         parity: How many drives could fail under MinIO.
         hiding_drives: The missing drives, if they may have objects that the scan could not see.
         total_keys, total_bytes: Of all buckets. An import knows its own only when it has begun.
-        are_files_removed: Whether a removal has deleted all that it may, since this scan.
+        are_files_removed: Whether a removal has deleted all removable files since this scan.
     """
 
     traces: dict[str, int]
@@ -115,7 +116,10 @@ def earlier_path() -> Path:
 
 
 def keep_as_earlier() -> None:
-    """Keep the present catalog under `earlier_path`, before a scan replaces it."""
+    """Copy the present catalog to `earlier_path`, unless a copy exists already.
+
+    Call this before a scan replaces a catalog of 0.5.0, which `was_listed_earlier` still needs.
+    """
     if not earlier_path().exists():
         copy = earlier_path().with_suffix(".draft")
         copy.touch(0o600)
@@ -183,7 +187,11 @@ def keys_from(bucket: str, first: str, count: int) -> list[list[ListedVersion]]:
 
 
 def was_listed_earlier(bucket: str, version: ListedVersion, scanned_ms: int) -> bool | None:
-    """Return whether the catalog that 0.5.0 made at that time has a version; None if it is lost."""
+    """Return whether the catalog that release 0.5.0 made at `scanned_ms` lists a version.
+
+    The result is None if that catalog is lost or unreadable, or if the kept catalog is from another
+    scan.
+    """
     try:
         with _opened(file=earlier_path()) as database:
             if read_state(database).scanned_ms != scanned_ms:

@@ -1,4 +1,4 @@
-"""The drives of MinIO as a running node sees them."""
+"""Gives a running node a briefly cached view of MinIO's drives, without the drives that hang."""
 
 from django.conf import settings
 
@@ -12,7 +12,7 @@ VOLUME_SECONDS = 5.0
 
 
 def answering() -> list[str]:
-    """Return the drives, except those on which the node's own disk is known to hang."""
+    """Return MinIO's drives, except those whose `.rs3gw` folder is a disk known to hang."""
     hanging = {disk.path for disk in disk_list.all_disks() if disk.state == DiskState.HANGING}
     drives = settings.RS3GW_MINIO_DRIVES
     return [drive for drive in drives if f"{drive}/{minio_drives.OWN_FOLDER}" not in hanging]

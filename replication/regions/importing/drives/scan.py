@@ -86,9 +86,10 @@ def read_folder(path: str) -> Folder:
 
 
 def read_folders(folders: Sequence[tuple[DriveSet, str]]) -> list[list[Folder]]:
-    """Return what each drive of a set has in each folder, given by its path on a drive.
+    """Read each folder from all drives of its erasure set, and return one `Folder` per drive.
 
-    The records of a drive that is missing or hangs are None, because they are not known.
+    Each folder is given as its set and its path relative to a drive. For a drive that is missing or
+    hangs, `Folder.records` is None, because the records are not known.
     """
     reads = [
         (drive, partial(read_folder, f"{drive}/{path}") if drive else partial(Folder, None))
@@ -123,10 +124,10 @@ def write_catalog(volume: Volume, before: traces.Traces, say: Callable[[str], No
 
 
 def update_old_catalog(volume: Volume, say: Callable[[str], None]) -> None:
-    """Correct a catalog that 0.5.0 has written, by reading the keys that it may have misjudged.
+    """Correct a catalog of release 0.5.0 by rereading the keys that it lists as deleted or damaged.
 
-    These are the keys that it took for deleted or damaged. Reading only those keeps the start of an
-    upgraded node short.
+    Release 0.5.0 may have misjudged these keys. Rereading only them keeps the start of an upgraded
+    node short.
     """
     _draft().unlink(missing_ok=True)
     _draft().touch(0o600)
@@ -148,7 +149,12 @@ def update_old_catalog(volume: Volume, say: Callable[[str], None]) -> None:
 def _read_queued_folders(
     database: sqlite3.Connection, volume: Volume, say: Callable[[str], None]
 ) -> int:
-    """Work off the queue of folders in a draft; return how many versions the draft has then."""
+    """Read all queued folders into a draft catalog, and return the draft's number of versions.
+
+    Each batch is committed with the queue, so an interrupted scan can resume. The scan goes on
+    without a drive that hangs, and raises `VolumeUnusable` if a set then lacks over half its
+    drives.
+    """
     [(count,)] = database.execute("SELECT COUNT(*) FROM versions")
     said_at, state = clock.monotonic(), minio_catalog.read_state(database)
     while batch := database.execute(_NEXT_FOLDERS, [FOLDERS_PER_BATCH]).fetchall():
@@ -159,7 +165,7 @@ def _read_queued_folders(
             volume = volume.without_hanging(hanging)
             if any(2 * drives.count("") > len(drives) for drives in volume.sets):
                 raise VolumeUnusable(f"Too many drives do not answer: {', '.join(volume.absent)}.")
-            # Without its traces, a drive is read at the next start at which it answers.
+            # Forgetting a drive's traces makes the next start scan again if the drive answers.
             state.traces = {one: ns for one, ns in state.traces.items() if one not in hanging}
         with database:
             minio_catalog.write_state(database, state)
@@ -212,6 +218,7 @@ def _open_draft(volume: Volume, before: traces.Traces) -> sqlite3.Connection:
 
 
 def _buckets_of(volume: Volume, drives: DriveSet) -> list[str]:
+    """Return the names of the buckets on the drives of one erasure set."""
     present = list(filter(None, drives))
     answers = drive_reads.read_all([(one, partial(_folders_and_links, one)) for one in present])
     folders = {drive: set(names) for drive, names in zip(present, answers, strict=True) if names}
@@ -251,6 +258,7 @@ def _read_batch(volume: Volume, folders: Sequence[Unread]) -> list[_Rows]:
 
 
 def _rows_of(volume: Volume, folders: Sequence[Unread]) -> _Rows:
+    """Read folders from the drives, and return the rows that they add to the catalog."""
     rows = _Rows()
     places = [(volume.sets[n], f"{bucket}/{os.fsdecode(name)}") for n, bucket, name in folders]
     for (drive_set, bucket, raw_name), copies in zip(folders, read_folders(places), strict=True):

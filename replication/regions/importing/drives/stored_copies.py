@@ -23,10 +23,12 @@ from rs3gw.storage.models import Bucket
 
 @dataclass(frozen=True, slots=True)
 class StoredCopy:
-    """A version here that should have the bytes of a version on MinIO's drives.
+    """A version stored in this region that should have the bytes of a version on MinIO's drives.
 
     Attributes:
-        originals: MinIO's bucket and version. For a client's copy, there may be several that fit.
+        originals: The versions on MinIO's drives that have the right bytes, each with the name of
+            its bucket. An imported version has one original. A client's copy may have several, or
+            none.
     """
 
     bucket: Bucket
@@ -44,7 +46,10 @@ def is_verified(copy: StoredCopy, transfer: Transfer) -> bool:
 
 
 def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:
-    """Read a copy. Fetch its bytes again if they are wrong, or else stop serving them.
+    """Verify a stored copy, repair the copy if its bytes are wrong, and return its state.
+
+    The repair fetches the bytes from MinIO's drives again. A wrong copy that cannot be repaired is
+    marked with `WRONG_BYTES`, so that it is no longer served.
 
     Raises:
         Rs3gwError: This region cannot store the correction now, or the transfer was interrupted.
@@ -59,7 +64,7 @@ def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:
             return _mark(
                 copy, TakenState.VERIFIED if verdict.is_verified else TakenState.UNVERIFIED
             )
-        # Without room, the wrong bytes must still not be served until a later check has some.
+        # If the fetch fails or finds no room, the copy is marked below until a check repairs it.
         with suppress(EventRefused, NoRoomForImport):
             version_corrections.fetch_again(source, listed, bucket, entry, transfer)
             return TakenState.REPAIRED if verdict.is_verified else TakenState.UNVERIFIED
@@ -70,7 +75,10 @@ def check_and_repair(copy: StoredCopy, transfer: Transfer) -> TakenState:
 
 
 def _mark(copy: StoredCopy, state: TakenState) -> TakenState:
-    """Set or clear the marks of a copy whose bytes stay. Most copies need no write for that."""
+    """Set or clear the mark `WRONG_BYTES` on a copy according to its state; return that state.
+
+    The bytes stay as they are. A copy that is not wrong and has no such mark needs no write.
+    """
     if state is TakenState.WRONG:
         version_corrections.set_mark(copy.bucket, copy.entry, WRONG_BYTES)
     elif WRONG_BYTES in copy.entry.headers.imported:
@@ -93,7 +101,11 @@ def _read_md5s(entry: Entry, transfer: Transfer) -> list[str] | None:
 def _judge_original(
     copy: StoredCopy, transfer: Transfer
 ) -> tuple[DriveSource, ListedVersion, Verdict] | None:
-    """Read the first original that MinIO's drives still give without a mismatch."""
+    """Read and verify a copy's originals in turn, and return the first usable original.
+
+    The result is the original's source, its version and its verdict. It is None if every original
+    is unreadable or contradicts what MinIO recorded.
+    """
     for bucket, listed in copy.originals:
         source = DriveSource(bucket)
         with suppress(EventRefused):
@@ -106,13 +118,16 @@ def _md5s_of(verdict: Verdict) -> list[str]:
 
 
 def can_prove_wrong() -> bool:
-    """Return whether an entity tag alone shows that a copy from these drives is wrong."""
-    # On one drive there are no shards to confuse, and 0.5.0 has compared MinIO's own checksums.
+    """Return whether a mismatch with the entity tag proves a copy from these drives wrong."""
+    # A single drive has no shards to mix up, and there 0.5.0 compared MinIO's own checksums.
     return not settings.RS3GW_MINIO_RANDOM_ETAGS and len(settings.RS3GW_MINIO_DRIVES) != 1
 
 
 def _should_give_etag(copy: StoredCopy) -> bool:
-    """Return whether a copy that does not give its entity tag is proven wrong by that."""
+    """Return whether a copy's entity tag must be the MD5 of its bytes or of its parts.
+
+    If so, a mismatch proves that the copy is wrong, even if no original can be read.
+    """
     entry = copy.entry
     if not can_prove_wrong():
         return False
@@ -120,6 +135,7 @@ def _should_give_etag(copy: StoredCopy) -> bool:
         return False
     if not entry.headers.encryption:
         return True
-    # An object that MinIO had encrypted may have any entity tag. Only its files can tell.
+    # An object that MinIO had encrypted may have any entity tag. Only MinIO's files tell whether
+    # the encryption was MinIO's or was added here.
     heads = (DriveSource(name).head(one.key, one.version_id) for name, one in copy.originals)
     return any(head is not None and head.has_md5 for head in heads)

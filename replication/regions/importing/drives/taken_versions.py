@@ -1,4 +1,4 @@
-"""Reads and writes the records of what has become of each version on MinIO's drives."""
+"""Reads and writes the `TakenVersion` records, which hold the state of each of MinIO's versions."""
 
 from collections.abc import Sequence
 from functools import partial
@@ -16,11 +16,13 @@ from rs3gw.storage.models import Bucket, BucketState, ObjectVersion
 # The records of some keys of one bucket, by key and version id.
 Records = dict[tuple[str, str], TakenVersion]
 ROWS_PER_COMMIT = 200
-# While a version has one of these states, its entry here has this name in `headers.imported`.
+# A record in one of these states applies only while the version's entry has the given name in
+# `headers.imported`. Every imported entry has "etag" there, and no client's write has.
 _MARKS = {TakenState.WRONG: WRONG_BYTES, TakenState.UNVERIFIED: "etag"}
 
 
 def of_keys(bucket: str, keys: Sequence[str]) -> Records:
+    """Return the records of all versions of these keys, by key and version id."""
     found, step = Records(), selectors.KEYS_PER_BATCH
     for start in range(0, len(keys), step):
         rows = TakenVersion.objects.filter(bucket=bucket, key__in=keys[start : start + step])
@@ -49,7 +51,7 @@ def new_record(bucket: str, version: ListedVersion, state: TakenState) -> TakenV
 
 
 def save(records: Sequence[TakenVersion]) -> None:
-    """Store new records in place of the ones that their versions had."""
+    """Insert records, replacing any existing record of the same version."""
     for start in range(0, len(records), ROWS_PER_COMMIT):
         store = partial(
             TakenVersion.objects.bulk_create,
@@ -62,9 +64,9 @@ def save(records: Sequence[TakenVersion]) -> None:
 
 
 def forget_unlisted(bucket: str) -> None:
-    """Delete the records of missing versions that the catalog no longer has.
+    """Delete the records of missing versions that the catalog no longer lists.
 
-    A drive that has returned can show that MinIO had deleted such a version.
+    A drive that has returned can show that a version which seemed missing was deleted at MinIO.
     """
     missing = TakenVersion.objects.filter(bucket=bucket, state=TakenState.MISSING)
     for pk, key, version_id in list(missing.values_list("pk", "key", "version_id")):
@@ -74,7 +76,11 @@ def forget_unlisted(bucket: str) -> None:
 
 
 def in_state(state: TakenState) -> QuerySet[TakenVersion]:
-    """Return the records in a state, without the troubles that a client's delete has ended."""
+    """Return the records in a state, except unsettled records that no longer apply.
+
+    A wrong or unverified record stops applying when a client deletes or overwrites the version. A
+    missing or unexplained record stops applying when a client deletes the bucket.
+    """
     rows = TakenVersion.objects.filter(state=state)
     if state in SETTLED_STATES:
         return rows
@@ -90,6 +96,7 @@ def in_state(state: TakenState) -> QuerySet[TakenVersion]:
 
 
 def named(state: TakenState, names_max: int = minio_catalog.NAMED_MAX) -> minio_catalog.Named:
+    """Return the number of versions in a state, and the first few as `bucket/key`."""
     rows = in_state(state)
     first = rows.values_list("bucket", "key")[:names_max]
     names = sorted(f"{bucket}/{key}" for bucket, key in first)

@@ -1,4 +1,4 @@
-"""How far the takeover of MinIO's drives is, and whether its files may be removed."""
+"""Reports the progress of the takeover of MinIO's drives, and whether its files may be removed."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -46,10 +46,10 @@ class Stage(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Takeover:
-    """The state of a takeover in words.
+    """The state of a takeover, with a headline and advice for the operator.
 
     Attributes:
-        may_remove: Whether the files of the versions that are settled may be removed now.
+        may_remove: Whether MinIO's files of the settled versions may be removed now.
     """
 
     stage: Stage
@@ -64,7 +64,10 @@ def jobs() -> list[CopyJob]:
 
 
 def bucket_of(job: CopyJob) -> Bucket | None:
-    """Return the bucket of an import; None if it was deleted, also if a new one has its name."""
+    """Return the bucket that an import has filled, or None if that bucket was deleted.
+
+    A new bucket with the same name does not count.
+    """
     bucket = selectors.find_bucket(job.bucket)
     if bucket is None or job_owners.has_bucket_owner_changed(job):
         return None
@@ -76,6 +79,7 @@ def bucket_of(job: CopyJob) -> Bucket | None:
 
 
 def is_copying(job: CopyJob) -> bool:
+    """Return whether an import is open and not just waiting for an operator or for protection."""
     return job.is_open and job.phase not in (Phase.READY, Phase.PROTECT)
 
 
@@ -87,7 +91,7 @@ def buckets_without_import(state: minio_catalog.State) -> list[str]:
 def unchecked_buckets() -> list[str]:
     """Return the buckets with copies that this node has yet to compare with MinIO's records."""
     stages = dict(TakenBucket.objects.values_list("name", "stage"))
-    # On the node with the drives, a bucket without a row is not known to be right.
+    # On the node with the drives, a bucket without a `TakenBucket` row counts as unchecked.
     default = CheckStage.UNCHECKED if settings.RS3GW_MINIO_DRIVES else CheckStage.CHECKED
     return [job.bucket for job in jobs() if stages.get(job.bucket, default) != CheckStage.CHECKED]
 
@@ -113,7 +117,11 @@ _traces = Expiring(lambda: traces.read(open_drives.answering()), FRESH_SECONDS)
 
 
 def current() -> Takeover | None:
-    """Return None unless the node has MinIO's files, still needs them, or has wrong objects."""
+    """Return the state of the takeover, or None if there is nothing to report.
+
+    There is something to report while the node has MinIO's files or still needs them, and while
+    objects from MinIO are unchecked or wrong.
+    """
     now = _traces.get() if settings.RS3GW_MINIO_DRIVES else {}
     state, skipped = _state()
     if state and traces.have_changed(state.traces, now):
@@ -134,6 +142,11 @@ def current() -> Takeover | None:
 def _with_files(
     state: minio_catalog.State, skipped: Sequence[str], all_jobs: Sequence[CopyJob]
 ) -> Takeover:
+    """Return the state of a checked takeover whose drives are readable; problems come first.
+
+    Args:
+        skipped: MinIO's buckets that have no import.
+    """
     is_over = not any(job.is_open for job in all_jobs)
     trouble = (
         _with_wrong_bytes(has_files=True)
@@ -231,6 +244,7 @@ def _with_unexplained_versions() -> Takeover | None:
 
 
 def _with_hiding_drives(state: minio_catalog.State) -> Takeover | None:
+    """Return a warning if missing drives may hold objects that the scan could not see."""
     if not state.hiding_drives:
         return None
     return Takeover(

@@ -22,13 +22,17 @@ Traces = Mapping[str, int]
 
 
 def read(drives: Iterable[str]) -> dict[str, int]:
-    """Return the traces on the drives that have MinIO's files, and answer."""
+    """Return when MinIO last used each drive, in nanoseconds.
+
+    Drives that hang or do not have MinIO's files are left out.
+    """
     names = list(drives)
     times = drive_reads.read_all([(drive, partial(_last_used_ns, drive)) for drive in names])
     return {drive: time for drive, time in zip(names, times, strict=True) if time is not None}
 
 
 def _last_used_ns(drive: str) -> int | None:
+    """Return the latest mtime in a drive's `.minio.sys/tmp`; None without MinIO's files."""
     last_ns = None
     with suppress(OSError):
         Path(drive, SYSTEM_FOLDER, "format.json").stat()

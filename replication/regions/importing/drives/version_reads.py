@@ -1,6 +1,6 @@
 """Reads the bytes of an object from its shards, around drives that are missing or damaged.
 
-A spare shard finds a damaged one. `core/verification.py` says what verifies the object itself.
+A spare shard reveals a damaged shard. `core/verification.py` verifies the object as a whole.
 All reads raise `ValueError` for an object that is damaged beyond repair.
 """
 
@@ -61,7 +61,7 @@ class VersionReader:
         return verification.can_be_refuted(self.opened, has_random_etags=is_random)
 
     def read(self, start: int, length: int, *, is_strict: bool) -> Iterator[bytes]:
-        """Yield a range. Unless it `is_strict`, the caller must verify the bytes."""
+        """Yield a range of the object. Without `is_strict`, the caller must verify the bytes."""
         for (number, stored_bytes), size in zip(
             self.opened.stored.parts, self.opened.part_sizes, strict=True
         ):
@@ -73,7 +73,10 @@ class VersionReader:
             start -= size
 
     def read_and_verify(self) -> Generator[bytes, None, Verdict]:
-        """Yield all of the object, but its last block only if no record contradicts the bytes.
+        """Yield the whole object while verifying it, and return the verdict.
+
+        The last block is held back until the comparison has ended, so that a client never receives
+        a complete response with bytes that contradict MinIO's records.
 
         Raises:
             Mismatch: The bytes are not those that were written.
@@ -93,7 +96,7 @@ class VersionReader:
         return verdict
 
     def verify(self, pace: Pace = iter) -> Verdict:
-        """Read all of the object, and return whether it is verified; may raise `Mismatch`."""
+        """Read the whole object, discard the bytes, and return the verdict or raise `Mismatch`."""
         verdicts = []
 
         def blocks() -> Iterator[bytes]:

@@ -58,7 +58,8 @@ class Volume:
         sets: Each key lies in one of them.
         pools: How many groups of drives MinIO's command line has named, as far as they are here.
         absent: Why each of the other folders is no drive.
-        healing: The drives that MinIO had not finished filling. What they lack may still exist.
+        healing: The drives that MinIO had not finished filling. A version that a healing drive
+            lacks may still exist.
     """
 
     sets: Sequence[DriveSet]
@@ -78,9 +79,10 @@ class Volume:
 
     @property
     def may_hide_objects(self) -> bool:
-        """Whether the missing drives may have objects of which the others have no trace.
+        """Whether the missing drives may hold objects of which the other drives have no trace.
 
-        MinIO answers a write once more than half of a set's drives have it.
+        MinIO acknowledges a write once more than half of a set's drives have it. So an object can
+        be invisible if more than half of a set's drives are missing or healing.
         """
         return any(
             "" in drives and 2 * (drives.count("") + len(self.healing_places(drives))) > len(drives)
@@ -88,9 +90,11 @@ class Volume:
         )
 
     def healing_places(self, drives: DriveSet) -> list[int]:
+        """Return the positions of the healing drives within an erasure set."""
         return [place for place, drive in enumerate(drives) if drive in self.healing]
 
     def without_hanging(self, hanging: Collection[str]) -> "Volume":
+        """Return a copy of the volume in which the hanging drives count as missing."""
         sets = [tuple("" if one in hanging else one for one in drives) for drives in self.sets]
         return replace(self, sets=sets, absent=self.absent | dict.fromkeys(hanging, NO_ANSWER))
 
@@ -184,7 +188,7 @@ def read_records(folder: str) -> list[xl_meta.Record]:
 
 
 def _read_file(folder: str) -> bytes | None:
-    """Return an `xl.meta`; b"" if the drive lacks the key, and None if that is not known."""
+    """Return the `xl.meta` in a folder; b"" if the drive lacks it, None if the drive fails."""
     if not folder:
         return None
     try:

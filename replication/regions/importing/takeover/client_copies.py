@@ -1,9 +1,12 @@
 """Finds and repairs the copies that clients have made of objects with wrong bytes.
 
-A copy, a move, or a change of metadata keeps the bytes and the entity tag of its source. So each
-version is read whose entity tag is that of a version from MinIO that was wrong, or that a client
-replaced before it could be checked. Without MinIO's files, the entity tags of the replaced versions
-are unknown, so every unencrypted version that clients have written is read.
+A copy, a move, or a change of metadata keeps the bytes and the entity tag of its source. The search
+therefore reads every version that has a suspect entity tag. An entity tag is suspect if it belongs
+to a version from MinIO that was wrong, or that a client replaced before the check.
+
+Once MinIO's files are gone, the entity tags of the replaced versions are unknown. The search then
+reads every unencrypted version that clients have written, provided that all entity tags here should
+be MD5s.
 """
 
 from collections.abc import Container, Sequence
@@ -24,7 +27,8 @@ from rs3gw.storage.core.objects import WRONG_BYTES, Entry
 from rs3gw.storage.models import Bucket, BucketState, ObjectState, ObjectVersion
 
 ROWS_PER_STEP = 500
-# Any original with the same entity tag has the same bytes; a few are tried in case one is damaged.
+# How many of MinIO's versions are tried as the source of one repair. All versions with the same
+# entity tag have the same bytes, so a second or third is needed only if the first is damaged.
 ORIGINALS_MAX = 3
 _suspects = TakenVersion.objects.filter(
     state__in=(TakenState.REPAIRED, TakenState.WRONG, TakenState.REPLACED), size_bytes__gt=0
@@ -63,9 +67,10 @@ def check_all(turn: Turn[HealingJob], threads: JobThreads, *, has_files: bool) -
 
 
 def _are_all_etags_digests() -> bool:
-    """Return whether only the takeover can be why a version does not give its entity tag.
+    """Return whether every unencrypted version here should have an MD5 as its entity tag.
 
-    An import over S3 keeps entity tags of any form, and a client's copy keeps them too.
+    Only then does a mismatch prove that the takeover stored wrong bytes. An import over S3 keeps
+    entity tags of any form, and a client's copy of an imported object keeps them too.
     """
     over_s3 = CopyJob.objects.filter(kind=CopyKind.IMPORT).exclude(region="")
     return stored_copies.can_prove_wrong() and not over_s3.exists()
@@ -83,7 +88,8 @@ def _copies_among(entries: Sequence[Entry], suspect_etags: Container[str]) -> li
     for entry in entries:
         marks, bucket = entry.headers.imported, buckets.get(entry.bucket_id)
         is_original = is_imported(entry) and marks.get("version") == entry.version_id
-        # Another region could name any entity tag, and would then get that object's bytes.
+        # A repair gives a version the bytes of the original with the same entity tag. Another
+        # region could claim any entity tag, and so obtain an object that it may not read.
         is_local = entry.origin_region == settings.RS3GW_REGION and not entry.headers.source
         if bucket is None or is_original or not is_local:
             continue
@@ -95,6 +101,7 @@ def _copies_among(entries: Sequence[Entry], suspect_etags: Container[str]) -> li
 
 
 def _originals_of(entry: Entry) -> list[tuple[str, ListedVersion]]:
+    """Return MinIO's suspect versions with an entry's entity tag and size, with their buckets."""
     records = _suspects.filter(etag=entry.etag, size_bytes=entry.size_bytes)
     of_minio = records.filter(bucket__in=TakenBucket.objects.values("name")).order_by("pk")
     return [(one.bucket, _as_listed(one)) for one in of_minio[:ORIGINALS_MAX]]
@@ -107,6 +114,7 @@ def _as_listed(record: TakenVersion) -> ListedVersion:
 
 
 def _repair(copy: StoredCopy, threads: JobThreads) -> None:
+    """Repair a client's copy or mark it as wrong, and store a record of either outcome."""
     repair = partial(stored_copies.check_and_repair, transfer=threads.transfer)
     [state] = threads.parallel.run(repair, [copy])
     was_wrong = WRONG_BYTES in copy.entry.headers.imported
@@ -117,5 +125,6 @@ def _repair(copy: StoredCopy, threads: JobThreads) -> None:
             copy.bucket.name, copy_audit.as_listed(copy.entry), state
         )
         taken_versions.save([record])
-        # Marking a copy gives it a new row, which the search passes again.
+        # Marking a copy as wrong gives the copy a new row, which the search finds again. The copy
+        # must not be counted a second time.
         threads.count_checked([] if was_wrong and state is TakenState.WRONG else [record])

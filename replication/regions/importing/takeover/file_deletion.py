@@ -1,8 +1,8 @@
-"""Deletes files in the buckets on MinIO's drives, with root's help where the node's user may not.
+"""Deletes files in the buckets on MinIO's drives, as root if the command was started by root.
 
-MinIO's files keep their owner, who is often another user than the node's. A command that root
-starts therefore forks a small process before it becomes the node's user. That process only deletes
-files in the buckets of a drive of MinIO, follows no link, and ends with the command.
+MinIO's files often belong to another user than the node's. A command that root starts therefore
+forks a helper process before it switches to the node's user. The helper deletes only files in the
+buckets on MinIO's drives, follows no symbolic links, and ends with the command.
 """
 
 import os
@@ -26,14 +26,18 @@ _asking = threading.Lock()
 
 
 class Deletion(NamedTuple):
-    """The size of the files that were deleted, and whether all of them could be."""
+    """The result of `delete`: the bytes that were freed, and whether all files are gone."""
 
     freed_bytes: int
     is_complete: bool
 
 
 def start_root_helper() -> None:
-    """Fork the process that deletes as root. Call this before any thread starts."""
+    """Fork the helper process that deletes files as root; do nothing unless this process is root.
+
+    Call this before the process drops root's rights, and before any thread starts, because forking
+    a process with threads is not safe.
+    """
     if os.geteuid() != 0:
         return
     ours, theirs = Pipe()
@@ -48,11 +52,12 @@ def start_root_helper() -> None:
 
 
 def _serve(command: Connection) -> None:
+    """Run the root helper: answer requests to delete files until the connection is closed."""
     # Ctrl-C stops the command, which then closes the connection.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     with suppress(EOFError):
         while True:
-            # JSON, because root must not unpickle what the node's user sends.
+            # Requests are JSON, because root must not unpickle what the node's user sends.
             drive, paths = msgspec.json.decode(command.recv_bytes(), type=tuple[str, list[bytes]])
             deletion = _delete_here(drive, list(map(os.fsdecode, paths)))
             command.send_bytes(msgspec.json.encode(deletion))
@@ -66,10 +71,11 @@ def may_delete(drive: str, buckets: Sequence[str]) -> bool:
 
 
 def delete(drive: str, paths: Sequence[str]) -> Deletion:
-    """Delete files in order, and the folders that they leave empty.
+    """Delete files from a drive in the given order, and the folders that become empty.
 
-    A path that ends in `/` names a folder, which is deleted only if it is empty. After a file that
-    cannot be deleted, the others stay too.
+    The paths are relative to the drive. A path that ends in `/` names a folder, which is deleted
+    only if it is empty. The first file that cannot be deleted ends the call, and the later files
+    stay.
     """
     if not _root_helper:
         return _delete_here(drive, paths)
@@ -90,6 +96,14 @@ def _delete_here(drive: str, paths: Sequence[str]) -> Deletion:
 
 
 def _delete_path(drive: str, path: str) -> int:
+    """Delete one path in a bucket, and its parent folders if empty; return the bytes freed.
+
+    Each folder is opened relative to its parent and without following links, so that a symbolic
+    link cannot lead root out of the drive.
+
+    Raises:
+        OSError: The path is in no bucket, the drive is not MinIO's, or the deletion failed.
+    """
     names = PurePosixPath(path).parts
     is_in_bucket = names and not names[0].startswith((".", "/")) and ".." not in names
     if not is_in_bucket:
@@ -106,7 +120,7 @@ def _delete_path(drive: str, path: str) -> int:
         if not path.endswith("/"):
             size_bytes = os.stat(names[-1], dir_fd=folders[-1], follow_symlinks=False).st_size
             os.unlink(names[-1], dir_fd=folders[-1])
-        # The first folder that is not empty ends this.
+        # Remove the folders from the innermost outwards, until a folder is not empty.
         with suppress(OSError):
             for name, parent in reversed(list(zip(folder_names, folders, strict=False))):
                 os.rmdir(name, dir_fd=parent)

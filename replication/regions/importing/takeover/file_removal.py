@@ -1,4 +1,4 @@
-"""The job that removes MinIO's files, some keys at a time, and names what it leaves."""
+"""The job that removes MinIO's files in batches of keys, and then lists the remaining files."""
 
 import json
 import os
@@ -23,12 +23,14 @@ from rs3gw.common import database
 from rs3gw.common.environment.minio_drives import OWN_FOLDER
 
 REASON = "their objects are verified and protected here"
-# The phases of the job. Its cursor is a mark of `goal_progress` first, then a bucket and a key.
+# The phases of the job. While the job waits for protection, its cursor is a mark of
+# `goal_progress`. While the job removes files, the cursor is the bucket and the last finished key,
+# as JSON.
 _WAITING_FOR_PROTECTION, _REMOVING, _NAMING = range(3)
 
 
 def start(author: str) -> HealingJob:
-    """Start the removal, or resume the open one; raise `ControlError` if it may not run."""
+    """Start the removal job, or resume the open job; raise `ControlError` if it may not run."""
     plan = removal_plan.current()
     if plan.obstacle:
         raise ControlError(plan.obstacle)
@@ -60,7 +62,10 @@ def work(turn: Turn[HealingJob]) -> None:
 
 
 def _is_protected(turn: Turn[HealingJob]) -> bool:
-    """Return whether all that was stored when the job began has its copies or pieces."""
+    """Return whether the objects stored before the job began have all their copies or pieces.
+
+    Any obstacle to their protection is reported as the job's error.
+    """
     if protection_goal.current() is None:
         return True
     progress = goal_progress.current(turn.job.cursor)
@@ -71,6 +76,10 @@ def _is_protected(turn: Turn[HealingJob]) -> bool:
 
 
 def _remove_next_keys(turn: Turn[HealingJob], threads: JobThreads) -> None:
+    """Verify the copies of the next batch of keys, delete MinIO's files, and advance the cursor.
+
+    At the end of a bucket, this only moves the cursor to the next bucket or begins the last phase.
+    """
     job = turn.job
     name, after = json.loads(job.cursor)
     imports = {one.bucket: one for one in takeover_status.jobs()}
@@ -83,11 +92,12 @@ def _remove_next_keys(turn: Turn[HealingJob], threads: JobThreads) -> None:
         return
     removal = KeyRemoval(name, takeover_status.bucket_of(imports[name]), keys)
     if not removal.verify_copies(threads):
-        # A check fetches the failed copies again. The removal waits for it, and repeats these keys.
+        # The check job fetches the failed copies again. The removal waits for the check, and then
+        # repeats these keys.
         recheck.check_again([name])
         recheck.start_if_needed()
         return
-    # What justifies the removal must survive a loss of power.
+    # The copies and their records must survive a power loss before the originals are deleted.
     database.wait_for_sync()
     if not removal_plan.why_not_now():
         result = removal.remove()
@@ -99,7 +109,7 @@ def _remove_next_keys(turn: Turn[HealingJob], threads: JobThreads) -> None:
 
 
 def _name_what_is_left(turn: Turn[HealingJob]) -> None:
-    """List what is still on the drives, and end the job."""
+    """Record the files that remain on the drives as remarks in the catalog, and end the job."""
     state = minio_catalog.state()
     assert state is not None
     minio_catalog.delete_remarks(minio_catalog.NOT_REMOVED)
@@ -125,7 +135,11 @@ def _name_what_is_left(turn: Turn[HealingJob]) -> None:
 
 
 def _files_left(drive: str, folder: str, buckets: Sequence[str]) -> Iterator[list[str]]:
-    """Yield the files below a folder, and delete its empty folders. Only buckets are entered."""
+    """Yield the paths that remain below a folder of a drive, and delete empty folders on the way.
+
+    At the top of the drive, only the folders of `buckets` are entered. Any other folder there, and
+    any folder that cannot be listed, is yielded as a single path.
+    """
     entries = drive_reads.read_one(drive, partial(_list_folder, f"{drive}/{folder}"))
     if entries is None:
         yield [folder or drive]
@@ -143,7 +157,7 @@ def _files_left(drive: str, folder: str, buckets: Sequence[str]) -> Iterator[lis
 
 
 def _list_folder(path: str) -> dict[str, bool] | None:
-    """Return whether each name in a folder is a folder itself; None if it cannot be listed."""
+    """List a folder as a map from each name to whether it is a subfolder; None on an error."""
     found = {}
     try:
         with os.scandir(path) as entries:

@@ -7,7 +7,7 @@ from replication.models import HealingJob, TakenState, TakenVersion
 from replication.regions.importing.fetched_objects import Transfer
 from replication.regions.s3_endpoints.parallel_transfers import ParallelTransfers, window_of
 
-# A job saves its position after so many keys.
+# The number of keys that a job handles before it saves its position.
 KEYS_PER_STEP = 100
 
 
@@ -26,6 +26,10 @@ class JobThreads:
             self.transfer.halted.set()
 
     def count_checked(self, records: Iterable[TakenVersion]) -> None:
+        """Add checked versions to the job's counters, and save the job.
+
+        Repaired versions count as moved, and wrong versions as damaged.
+        """
         job = self._turn.job
         for record in records:
             job.done_bytes += record.size_bytes

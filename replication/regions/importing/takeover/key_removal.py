@@ -1,7 +1,8 @@
-"""Removes MinIO's files of some keys.
+"""Removes MinIO's files for one batch of keys.
 
-The files of a key go only if each of its versions has a record that settles it. A copy that is
-still here is read and compared once more, directly before its original is removed.
+The files of a key are deleted only if each of its versions has a record in a settled state:
+verified, repaired or replaced. Each copy that is still stored here is read and verified once more,
+directly before its original is deleted.
 """
 
 from collections.abc import Sequence
@@ -28,7 +29,8 @@ from replication.regions.importing.takeover.job_threads import JobThreads
 from rs3gw.storage.core.objects import WRONG_BYTES
 from rs3gw.storage.models import Bucket
 
-# An object may have 10,000 parts. A drive has its time limit for so many of them.
+# The number of files that one call deletes. Each call must end within the disk timeout, which may
+# be too short for an object with 10,000 parts.
 FILES_PER_CALL = 100
 # The versions of one key on MinIO's drives.
 Key = Sequence[ListedVersion]
@@ -36,7 +38,12 @@ Key = Sequence[ListedVersion]
 
 @dataclass(slots=True)
 class Result:
-    """The versions whose files are gone, and the number of keys of which some could not go."""
+    """The outcome of removing MinIO's files for a batch of keys.
+
+    Attributes:
+        versions: The versions whose files were deleted.
+        failed_keys: The number of keys with a file that could not be deleted.
+    """
 
     versions: list[ListedVersion] = field(default_factory=list)
     freed_bytes: int = 0
@@ -58,12 +65,12 @@ class KeyRemoval:
         self._files = self._find_files()
 
     def _settled(self, keys: Sequence[Key]) -> list[Key]:
-        """Return the keys that the node no longer needs MinIO's files for."""
+        """Return the keys for which the node no longer needs MinIO's files."""
         etags = {one.tag for versions in keys for one in versions}
         # A client's copy with wrong bytes can be repaired only from these files.
         wrong = taken_versions.in_state(TakenState.WRONG).filter(etag__in=etags)
         needed_etags = set(wrong.values_list("etag", flat=True))
-        # An entry that is in quarantine is absent, but no client has deleted it.
+        # A quarantined entry is absent from the index, although no client has deleted it.
         quarantined = QuarantinedVersion.objects.filter(bucket=self._name, key__in=self._here)
         needed_keys = set(quarantined.values_list("key", flat=True))
         return [
@@ -74,6 +81,11 @@ class KeyRemoval:
         ]
 
     def _is_settled(self, version: ListedVersion) -> bool:
+        """Return whether a version's record allows the deletion of MinIO's files.
+
+        If a client has deleted or overwritten a wrong or unverified copy, the record is changed to
+        `REPLACED` in memory. `remove` saves that change.
+        """
         record = taken_versions.record_of(self._records, version)
         if record is None:
             return False
@@ -102,7 +114,10 @@ class KeyRemoval:
         return found
 
     def verify_copies(self, threads: JobThreads) -> bool:
-        """Read the copies; return whether all are right. The others lose their settled state."""
+        """Read the stored copies of the keys to remove, and return whether all are verified.
+
+        A copy that fails is recorded as unverified, so that MinIO's files of its key are kept.
+        """
         copies = [
             StoredCopy(self._bucket, entry, [(self._name, one)])
             for versions in self._keys
@@ -123,7 +138,10 @@ class KeyRemoval:
         return not failed
 
     def remove(self) -> Result:
-        """Delete the files, after `verify_copies` has passed."""
+        """Delete MinIO's files of the settled keys, and mark their records as removed.
+
+        Call this only after `verify_copies` has returned True.
+        """
         result, removed = Result(), list[TakenVersion]()
         for versions in self._keys:
             files = self._files[versions[0].key]
@@ -134,7 +152,8 @@ class KeyRemoval:
                 continue
             if files:
                 result.versions += versions
-            # A missing drive still has its files, and a later removal is to show them.
+            # A missing drive still has its files. The records then stay unmarked, so that the plan
+            # of a later removal counts these versions.
             if not self._volume.absent:
                 removed += map(self._record_of, versions)
         changed = [record for record in removed if not record.is_removed]
@@ -148,6 +167,7 @@ class KeyRemoval:
 
 
 def _delete(drive: str, paths: Sequence[str]) -> file_deletion.Deletion:
+    """Delete files from one drive in batches, until a batch fails or the drive hangs."""
     freed_bytes = 0
     for start in range(0, len(paths), FILES_PER_CALL):
         delete = partial(file_deletion.delete, drive, paths[start : start + FILES_PER_CALL])

@@ -1,7 +1,8 @@
-"""Sends the corrections again to the paired regions that still ran 0.5.0 when they were made.
+"""Resends corrected versions to the paired regions that ran 0.5.0 when the check repaired them.
 
-That release refuses other bytes for a version that a lock or a bucket's history protects. The check
-does not wait with its repairs for such a region. It only stays open until the region is upgraded.
+Release 0.5.0 refuses new bytes for a version that a lock or a bucket's history protects. The check
+repairs this region without waiting for the older regions. Its job then stays open until all paired
+regions are upgraded and the corrections are sent again.
 """
 
 from cluster.errors import PeerError
@@ -25,16 +26,20 @@ from replication.regions.sending import region_routes
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import selectors
 
-# The phases of the check's job. In the last one, its cursor is the id of a record.
+# The phases of the check's job. In `_SENDING_AGAIN`, the job's cursor is the id of the last
+# `TakenVersion` that was sent again.
 _ALL_ACCEPT, _MUST_SEND_AGAIN, _SENDING_AGAIN = range(3)
 _corrected = TakenVersion.objects.filter(state__in=(TakenState.REPAIRED, TakenState.WRONG))
 
 
 @fallback_for(Level.V0_5_0)
 def note_before_repairs(job: HealingJob) -> None:
-    """Remember in the job if a region may refuse the corrections that follow."""
+    """Note in the check's job that corrections must be resent, if a region may refuse them now.
+
+    Call this before the check repairs any version.
+    """
     if job.phase == _SENDING_AGAIN:
-        # The check has begun again, and needs the cursor.
+        # The check has restarted, and its search for clients' copies needs the job's cursor.
         job.phase, job.cursor = _MUST_SEND_AGAIN, ""
     elif job.phase == _ALL_ACCEPT and _refusing_regions():
         job.phase = _MUST_SEND_AGAIN
@@ -47,7 +52,11 @@ def is_sending_again(job: HealingJob) -> bool:
 
 @fallback_for(Level.V0_5_0)
 def send_again(turn: Turn[HealingJob]) -> bool:
-    """Go on writing the corrected versions again, if that is needed; return whether it is done."""
+    """Rewrite the corrected versions so that the log resends them; return whether that is done.
+
+    Nothing is rewritten if all regions accepted corrections from the start. While a region still
+    refuses them, the job's error names the region and the result is False.
+    """
     job = turn.job
     if job.phase == _ALL_ACCEPT or not _corrected.exists():
         return True
@@ -84,6 +93,7 @@ def _refusing_regions() -> list[str]:
 
 
 def _accepts(region: ReplicationRegion) -> bool:
+    """Ask a region whether it accepts corrections. No answer counts as a refusal."""
     try:
         peer = event_transport.peer_group(region_routes.region_destination(region))
         return call(peer, ACCEPTS_CORRECTIONS, None).get("accepts", False)

@@ -1,7 +1,11 @@
-"""Checks the buckets that were taken over without records, as release 0.5.0 did, and repairs them.
+"""The job that checks and repairs the buckets which were taken over from MinIO unverified.
 
-The job belongs to this node and not to the region, because no other node can read the drives. It
-also fetches what a drive has brought back to a node in a cluster, where no import can run.
+Release 0.5.0 copied MinIO's versions without keeping a `TakenVersion` record of each. The job
+compares these copies with what MinIO recorded, and fetches wrong or missing versions again.
+
+The job belongs to this node and not to the region, because no other node can read the drives. On a
+node in a cluster, where no import from the drives can run, the job also fetches the versions that
+become readable when a missing drive returns.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -48,14 +52,15 @@ from rs3gw.storage.models import Bucket, ObjectVersion
 
 REASON = "the objects were not verified when they were taken over"
 _NO_CATALOG = "MinIO's drives cannot be listed. Restart the node: its log says why."
-# The versions of each key in the catalog; none for a key that is only here.
+# Maps each key to its versions in the catalog. A key that exists only in this region has none.
 Keys = Mapping[str, Sequence[ListedVersion]]
 
 
 def adopt_unrecorded_imports() -> list[CopyJob]:
     """Mark the buckets of imports that have left no records as unchecked; return those imports.
 
-    Call this before an import starts again, which overwrites what its job says of the past.
+    The outcome of each import is saved as an `EarlierImport`. Call this before an import restarts,
+    because a restart overwrites that outcome in the import's job.
     """
     known = set(TakenBucket.objects.values_list("name", flat=True))
     adopted = [job for job in takeover_status.jobs() if job.bucket not in known and _is_ours(job)]
@@ -90,12 +95,15 @@ def _is_ours(job: CopyJob) -> bool:
 
 
 def check_again(buckets: Collection[str] | None = None) -> None:
-    """Mark buckets as unchecked; all without `buckets`. Settled versions are not read again."""
+    """Mark the named buckets, or all buckets, as unchecked, so that the check repeats them.
+
+    The check does not read the versions again whose records are already settled.
+    """
     rows = TakenBucket.objects.all()
     named = rows if buckets is None else rows.filter(name__in=buckets)
 
     def mark() -> None:
-        # A client's wrong copy may be in any bucket, so the search for those is repeated too.
+        # A client's wrong copy may be in any bucket, so the search for copies is repeated too.
         rows.filter(stage=CheckStage.CHECKED).update(stage=CheckStage.WALKED)
         named.update(stage=CheckStage.UNCHECKED, cursor_key="")
 
@@ -115,7 +123,7 @@ def decide_unexplained(*, should_fetch: bool) -> None:
 
 
 def start_if_needed(author: str = "") -> HealingJob | None:
-    """Return the open job, which is started if a bucket is unchecked; None if all are checked."""
+    """Return the open check job, starting it if needed; None if all buckets are checked."""
     if job := takeover_status.open_job(JobKind.RECHECK):
         return job
     if not (names := takeover_status.unchecked_buckets()):
@@ -137,6 +145,7 @@ def work(turn: Turn[HealingJob]) -> None:
 
 
 def _check(turn: Turn[HealingJob]) -> None:
+    """Run one turn of the check: walk the buckets, search clients' copies, resend corrections."""
     state = minio_catalog.state()
     has_files = bool(traces.read(open_drives.answering()))
     if has_files and (state is None or state.format != minio_catalog.FORMAT):
@@ -179,14 +188,14 @@ def _announce_checked(jobs: Iterable[CopyJob]) -> None:
 
 
 def _result() -> str:
-    """Return what the check could not put right; "" if there is nothing."""
+    """Describe the versions that the check could not repair or verify; "" if there are none."""
     states = TakenState.WRONG, TakenState.MISSING, TakenState.UNEXPLAINED, TakenState.UNVERIFIED
     named = {state: taken_versions.named(state) for state in states}
     return " ".join(f"These {state.label}: {keys}." for state, keys in named.items() if keys.count)
 
 
 class _BucketWalk:
-    """Goes through the keys that a bucket has here or in the catalog."""
+    """Checks one bucket in key order, covering the keys in the catalog and those stored here."""
 
     def __init__(
         self,
@@ -202,6 +211,7 @@ class _BucketWalk:
         self._source = DriveSource(taken.name)
 
     def run(self) -> None:
+        """Check batches of keys from the bucket's cursor on, until the bucket or the turn ends."""
         taken, threads = self._taken, self._threads
         checks = CopyAudit(taken.name, self._bucket, threads.transfer, threads.parallel)
         while taken.stage == CheckStage.UNCHECKED and self._turn.should_continue():
@@ -220,10 +230,11 @@ class _BucketWalk:
             if not commit.run(
                 partial(position.update, stage=taken.stage, cursor_key=taken.cursor_key)
             ):
-                # Somebody has asked for the check to begin again.
+                # `check_again` has reset the bucket's cursor in the meantime.
                 return
 
     def _next_keys(self) -> Keys:
+        """Return the next batch of keys after the cursor, from the catalog and the index."""
         name, after = self._taken.name, self._taken.cursor_key
         listed = []
         if self._has_catalog:

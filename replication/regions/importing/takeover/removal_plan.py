@@ -1,4 +1,4 @@
-"""Says what a removal of MinIO's files would do, and what forbids it now."""
+"""Previews the removal of MinIO's files, and says why the removal cannot run now."""
 
 from dataclasses import dataclass
 from functools import partial
@@ -54,6 +54,7 @@ class RemovalPlan:
 
 
 def current() -> RemovalPlan:
+    """Return what a removal would delete and keep now, according to the versions' records."""
     records = TakenVersion.objects.filter(is_removed=False)
     for state in _UNSETTLED_STATES:
         of_key = taken_versions.in_state(state).filter(
@@ -78,9 +79,9 @@ def current() -> RemovalPlan:
 
 
 def why_not_now() -> str:
-    """Return why no file may be removed at this moment; "" if nothing forbids it."""
+    """Return the reason why MinIO's files may not be removed now; "" if they may."""
     takeover, state = takeover_status.current(), minio_catalog.state()
-    # The status may be some seconds old.
+    # The status may be a few seconds old, so the drives are read again for traces of MinIO.
     now = traces.read(open_drives.answering())
     if takeover is None or not now:
         return NO_FILES
@@ -94,6 +95,7 @@ def why_not_now() -> str:
 
 
 def may_delete() -> bool:
+    """Return whether this process may delete in MinIO's buckets on every drive that answers."""
     state = minio_catalog.state()
     reads = [
         (drive, partial(file_deletion.may_delete, drive, state.buckets if state else []))
@@ -111,6 +113,7 @@ def _describe_protection() -> str:
 
 
 def _what_stays() -> list[str]:
+    """Return one sentence for each kind of file that a removal would leave on the drives."""
     if minio_catalog.state() is None:
         return []
     named = {
@@ -125,7 +128,7 @@ def _what_stays() -> list[str]:
 
 
 def files_left() -> minio_catalog.Named:
-    """Return what the last removal has left on the drives, by its path on a drive."""
+    """Return the count and the first paths of the files that the last removal has left."""
     if minio_catalog.state() is None:
         return minio_catalog.Named(0, [])
     return minio_catalog.with_remark(minio_catalog.NOT_REMOVED, LEFT_NAMED_MAX)

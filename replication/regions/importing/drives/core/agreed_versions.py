@@ -24,7 +24,12 @@ class Held(NamedTuple):
     records: dict[int, Record]
 
     def is_on_write_quorum(self, drives: int, missing: int) -> bool:
-        """Return whether as many drives may have the version as had to when it was written."""
+        """Return whether the version may be on as many drives as MinIO needs to accept a write.
+
+        Args:
+            drives: The number of drives in the erasure set.
+            missing: The number of missing drives, each of which is assumed to have the version.
+        """
         return len(self.records) + missing >= _quorums(self.version, drives)[1]
 
 
@@ -33,8 +38,8 @@ class Agreement:
     """The versions of a key, the oldest first.
 
     Attributes:
-        doubtful: Too few drives have them, but missing drives may have them too, or healing
-            drives may have had them.
+        doubtful: The versions that too few drives have to be read, but that missing drives may
+            have too, or that healing drives may have had.
         has_leftovers: Whether some drives have a version that was deleted, or never completed.
     """
 
@@ -86,11 +91,11 @@ def is_unknown(copies: Sequence[Copy], healing: Collection[int] = ()) -> bool:
 
 
 def is_bucket(holders: int, lacking: int, drives: int) -> bool:
-    """Return whether a folder is a bucket, and not a deleted one that an outdated drive still has.
+    """Return whether a folder is a bucket, rather than a deleted bucket on an outdated drive.
 
     Args:
         holders: How many drives of the set have the folder.
-        lacking: How many lack it, not counting those that are missing or healing.
+        lacking: How many drives lack the folder, not counting missing or healing drives.
     """
     return holders >= lacking or 2 * lacking < drives
 

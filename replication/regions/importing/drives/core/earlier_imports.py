@@ -1,8 +1,8 @@
 """Decides why a version on MinIO's drives is not here, after an import that kept no records.
 
-Either the import missed the version, or a client has deleted it and its tombstone is gone. Fetching
-a deleted version undoes a client's delete, and removing the files of a missed one loses it. So the
-answer is "unknown" unless the evidence decides.
+Either the import missed the version, or a client has deleted the version and its tombstone is gone.
+Fetching a deleted version undoes a client's delete, and removing the files of a missed version
+loses data. So the answer is "unknown" unless the evidence decides.
 """
 
 from collections.abc import Callable, Sequence
@@ -13,6 +13,8 @@ from replication.regions.importing.core.import_plan import ListedVersion
 
 
 class Absence(Enum):
+    """The reason why one of MinIO's versions has neither an entry nor a tombstone here."""
+
     NEVER_ARRIVED = auto()
     DELETED_HERE = auto()
     UNKNOWN = auto()
@@ -23,12 +25,15 @@ class EarlierImport:
     """The facts that remain of an import from MinIO's drives that kept no record per version.
 
     Attributes:
-        is_finished: Whether it has ended. Until then, its bucket kept all tombstones.
-        scanned_ms: When the drives were listed for it.
-        since_ms: It skipped the versions up to this date, which a former import was to have copied.
-        failed_count: How many keys it could not copy; `failed_keys` has the first of them.
+        is_finished: Whether the import has ended. Until then, its bucket kept all tombstones.
+        scanned_ms: When the drives were listed for the import.
+        since_ms: The import skipped the versions up to this date, because a previous import should
+            have copied them. With 0, no version was skipped.
+        failed_count: How many keys the import could not copy.
+        failed_keys: The first of the keys that the import could not copy.
         is_index_the_same: False if the node has lost its records, and perhaps objects with them, as
-            in a restore without the index. Then the catalog of that import proves no delete.
+            in a restore without the index. A version that the import listed may then be absent
+            although no client deleted it.
     """
 
     is_finished: bool
@@ -49,8 +54,10 @@ def explain_absence(
     """Return why a version has neither an entry nor a tombstone here.
 
     Args:
-        was_listed: Whether the catalog of that import has the version; None if that is lost.
-        is_on_write_quorum: Reads the drives. 0.5.0 took only a version on fewer drives for deleted.
+        was_listed: Whether the earlier import's catalog has the version; None if that catalog is
+            lost.
+        is_on_write_quorum: Reads the drives to tell whether a write quorum may have the version.
+            Release 0.5.0 could mistake a version for deleted only if it was on fewer drives.
     """
     if was_listed is False or version.key in earlier.failed_keys:
         return Absence.NEVER_ARRIVED

@@ -1,7 +1,8 @@
 """Parses the additional checksum, such as a CRC32, that MinIO keeps of an object's bytes.
 
-The attribute begins with a number whose bits give the algorithm and the form. The digest follows,
-and for an upload in parts the number of parts. Both numbers have seven bits in each byte.
+MinIO's attribute `crc` begins with a number whose bits give the algorithm and the checksum's type.
+The digest follows, and then the number of parts if the object was a multipart upload. Both numbers
+are varints, with seven bits in each byte.
 """
 
 from typing import NamedTuple
@@ -14,11 +15,11 @@ _NUMBER_BYTES_MAX = 5
 
 
 class RecordedChecksum(NamedTuple):
-    """A checksum of an object.
+    """The additional checksum that MinIO has stored with an object.
 
     Attributes:
-        part_count: 0 if it was computed from the object's bytes. Otherwise it was computed from
-            the checksums of so many parts.
+        part_count: For a composite checksum, the number of part checksums from which the digest was
+            computed. 0 if the digest was computed from the object's bytes.
     """
 
     algorithm: str
@@ -43,7 +44,7 @@ def parse(packed: bytes) -> RecordedChecksum | None:
 
 
 def _split_number(packed: bytes) -> tuple[int, bytes]:
-    """Return the number that some bytes begin with, and the other bytes; 0 if there is none."""
+    """Decode a leading varint, and return it with the remaining bytes; (0, b"") if invalid."""
     number = 0
     for place, byte in enumerate(packed[:_NUMBER_BYTES_MAX]):
         number |= (byte & 0x7F) << (7 * place)

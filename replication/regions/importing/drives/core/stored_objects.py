@@ -86,8 +86,8 @@ class OpenedObject:
 
     @cached_property
     def checksum(self) -> RecordedChecksum | None:
-        """The additional checksum that its writer sent, if its bytes can be compared with it."""
-        # That of an encrypted object is encrypted too, and the cipher verifies those bytes.
+        """The additional checksum that the client sent, or None if it cannot verify the bytes."""
+        # An encrypted object's checksum is encrypted too, and the cipher verifies its bytes anyway.
         packed = b"" if self.object_key else self.version.internal.get("crc", b"")
         found = recorded_checksums.parse(packed)
         return found if found and found.part_count in (0, len(self.part_sizes)) else None

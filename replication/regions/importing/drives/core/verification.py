@@ -1,8 +1,8 @@
 """Compares the bytes of a version with what MinIO recorded when the version was written.
 
-Three records can verify the bytes: the tags of the cipher, the entity tag, and an additional
-checksum. The checksums of shards and a spare shard cannot. They show that each shard is intact,
-but not that the right shards were put together in the right order.
+Three records can verify the bytes: the cipher's authentication tags, the entity tag, and an
+additional checksum. The shards' checksums and a spare shard cannot verify the bytes. They show that
+each shard is intact, but not that the right shards were put together in the right order.
 """
 
 import base64
@@ -19,10 +19,12 @@ class Mismatch(ValueError):
 
 
 class Verdict(NamedTuple):
-    """The result of comparing a version's bytes with MinIO's records, if no record disagrees.
+    """The result of comparing a version's bytes with MinIO's records, unless that is a `Mismatch`.
 
     Attributes:
-        digests: Of each part if the entity tag has parts, and otherwise of the whole.
+        is_verified: True if a record matches the bytes, False if no record can be compared.
+        digests: The size and MD5 of each part if the entity tag is a multipart tag, and otherwise
+            of the whole object.
     """
 
     is_verified: bool
@@ -30,13 +32,16 @@ class Verdict(NamedTuple):
 
 
 def can_be_refuted(opened: OpenedObject, *, has_random_etags: bool) -> bool:
-    """Return whether wrong bytes of a version would contradict one of its records."""
+    """Return whether MinIO has a record of a version that would reveal wrong bytes."""
     has_digest_as_etag = opened.has_comparable_etag and not has_random_etags
     return bool(opened.object_key) or has_digest_as_etag or opened.checksum is not None
 
 
 class Comparison:
-    """Takes the decrypted bytes of one version in order, and judges them at the end."""
+    """Hashes the decrypted bytes of one version, and compares the digests with MinIO's records.
+
+    For each part in order, call `begin_part` and then `update` with its bytes. Then call `finish`.
+    """
 
     def __init__(self, opened: OpenedObject, *, has_random_etags: bool) -> None:
         self._opened, self._has_random_etags = opened, has_random_etags
@@ -60,7 +65,7 @@ class Comparison:
         parts = [part.finish() for part in self._parts]
         hashed = parts if self._has_md5_of_parts else [whole]
         digests = [PartDigest(size_bytes, md5) for size_bytes, md5, _, _ in hashed]
-        # Bytes that could be decrypted have passed the tags of the cipher.
+        # Decryption has already checked the authentication tags of an encrypted object.
         if opened.object_key or gives_etag([one.md5 for one in digests], opened.listed.tag):
             return Verdict(is_verified=True, digests=digests)
         if checksum := opened.checksum:

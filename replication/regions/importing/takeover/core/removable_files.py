@@ -1,4 +1,4 @@
-"""Decides which of the files that one drive has of a key may be removed."""
+"""Decides which files of a key may be deleted from one of MinIO's drives."""
 
 from collections.abc import Sequence
 
@@ -11,13 +11,14 @@ from rs3gw.storage.core.objects import NULL_VERSION
 def removable_files(
     records: Sequence[Record], settled: Sequence[ListedVersion], *, are_drives_whole: bool
 ) -> list[str]:
-    """Return paths in the key's folder, in the order of their removal.
+    """Return the files of a key that may be deleted from one drive, in the order of deletion.
 
-    One file describes all versions of the key. So nothing is returned unless every version that the
-    drive has is accounted for. That file comes last, so that an interrupted removal can go on.
+    The paths are relative to the key's folder. A single `xl.meta` describes all versions of the
+    key, so the result is empty unless every version on the drive is accounted for. `xl.meta` comes
+    last, because an interrupted removal needs it to find the remaining part files.
 
     Args:
-        records: What the drive has.
+        records: The version records in the drive's `xl.meta`.
         settled: MinIO's versions of the key. Each is verified here, or was replaced by a client.
         are_drives_whole: Whether no drive is missing or healing.
     """
@@ -32,7 +33,7 @@ def removable_files(
             return version.is_deleted and are_drives_whole
         if version.version_id != NULL_VERSION:
             return True
-        # An outdated drive has an object that a client has overwritten at MinIO.
+        # An older `null` version is on an outdated drive that missed an overwrite at MinIO.
         modified_ms, settled_ms = version.modified_ns // 1_000_000, dates[NULL_VERSION]
         return modified_ms == settled_ms or (modified_ms < settled_ms and are_drives_whole)
 
