@@ -11,6 +11,7 @@ from django.conf import settings
 from replication.bodies import body_search
 from replication.repair.protection import protection_goal
 from rs3gw.common import node_confirmation
+from rs3gw.common.environment import silent_drives
 from rs3gw.storage.core import pieces
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
 from rs3gw.storage.core.pieces import Piece
@@ -66,10 +67,10 @@ def require_surviving_disks(node_id: str, paths: Sequence[str]) -> None:
     if settings.RS3GW_STAY_UNCONFIRMED or node_confirmation.is_rehearsal():
         return
     own = [*map(str, settings.RS3GW_BODY_DIRS), *(d.path for d in disk_list.all_disks() if d.path)]
-    known = set(map(os.path.realpath, own))
+    known = set(map(os.path.realpath, silent_drives.leave_out(own)))
     left_out = [
         path
-        for path in paths
+        for path in silent_drives.leave_out(paths)
         if os.path.realpath(path) not in known
         and (marker := disk_probes.probe_path(path).marker)
         and marker.node_id == node_id

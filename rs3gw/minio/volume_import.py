@@ -15,6 +15,7 @@ from replication.models import CopyJob, JobState, TakenState
 from replication.regions.importing import import_jobs
 from replication.regions.importing.core.import_plan import Options, Phase
 from replication.regions.importing.drives import (
+    drive_reads,
     minio_catalog,
     scan,
     taken_versions,
@@ -23,6 +24,7 @@ from replication.regions.importing.drives import (
 )
 from replication.regions.importing.drives.volume import VolumeUnusable, open_volume
 from replication.regions.importing.takeover import recheck
+from rs3gw.common.environment import silent_drives
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.minio import volume_contents, volume_survey
 from rs3gw.minio.import_report import Report, Result
@@ -33,6 +35,7 @@ from rs3gw.storage import selectors
 
 def look_first(say: Say) -> Survey:
     """Return what the drives have, or raise `Refused`. It needs no database."""
+    _skip_silent_drives()
     try:
         survey = volume_survey.look(say)
     except VolumeUnusable as error:
@@ -50,6 +53,7 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
     Args:
         protect: Lets so many drives fail, unless the node has a protection or buckets.
     """
+    _skip_silent_drives()
     jobs, now = takeover_status.jobs(), traces.read(settings.RS3GW_MINIO_DRIVES)
     is_open = any(job.is_open for job in jobs)
     if is_open and settings.RS3GW_CLUSTER_ENABLED:
@@ -66,6 +70,11 @@ def take_over(say: Say, protect: Callable[[int], None]) -> None:
         _retry_unsettled()
     if recheck.start_if_needed():
         say("The objects from MinIO are being checked. Buckets > Move from MinIO shows the result")
+
+
+def _skip_silent_drives() -> None:
+    """Do not wait a second time for the drives that hung at the beginning of this start."""
+    drive_reads.give_up(silent_drives.among(settings.RS3GW_MINIO_DRIVES))
 
 
 def _import_what_is_new(

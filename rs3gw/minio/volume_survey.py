@@ -10,7 +10,7 @@ from replication.bodies.core.node_room import Room
 from replication.regions.importing.drives import minio_catalog, scan, traces
 from replication.regions.importing.drives.core.stored_objects import Obstacle
 from replication.regions.importing.drives.volume import Volume, VolumeUnusable, open_volume
-from rs3gw.common.environment import env, minio_drives
+from rs3gw.common.environment import env, minio_drives, silent_drives
 from rs3gw.common.environment.minio_drives import OWN_FOLDER
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_bytes
@@ -226,7 +226,8 @@ def parity_notes(survey: Survey, parity: int) -> Iterator[str]:
 def _measure_drives() -> drive_room.Drives:
     """Folders on one drive count as one."""
     data_dir = str(settings.RS3GW_DATA_DIR)
-    disks = list(filter(None, map(_disk_at, settings.RS3GW_BODY_DIRS or [data_dir])))
+    folders = silent_drives.leave_out(settings.RS3GW_BODY_DIRS or [data_dir])
+    disks = list(filter(None, map(_disk_at, folders)))
     if not disks:
         raise Refused(f"The node cannot use the folder {OWN_FOLDER} on any drive.")
     groups, index_device = by_drive(disks), shared_space.space_at(data_dir).device

@@ -12,6 +12,7 @@ from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.newer_index import Database
 from rs3gw.backup_status import index_copies
 from rs3gw.common import identity
+from rs3gw.common.environment import silent_drives
 
 
 def prepare_drives(say: Callable[[str], None]) -> None:
@@ -59,4 +60,5 @@ def recover_index(say: Callable[[str], None]) -> bool:
 
 
 def _has_backups() -> bool:
-    return any(disk_layout.files_on(path, disk_layout.HEADS) for path in settings.RS3GW_BODY_DIRS)
+    disks = silent_drives.leave_out(settings.RS3GW_BODY_DIRS)
+    return any(disk_layout.files_on(path, disk_layout.HEADS) for path in disks)

@@ -22,7 +22,7 @@ from replication.repair.protection import protection_goal
 from rs3gw.backup import disk_layout, newer_index
 from rs3gw.common import identity
 from rs3gw.common.crypto import keyring, secretbox
-from rs3gw.common.environment import env, join_grant, minio_drives, minio_variables
+from rs3gw.common.environment import env, join_grant, minio_drives, minio_variables, silent_drives
 from rs3gw.common.errors import SealError, SettingError
 from rs3gw.people.password_hasher import hash_random_password
 from rs3gw.s3.accounts import access_keys
@@ -127,7 +127,7 @@ def prepare(say: Callable[[str], None] = logger.info) -> FirstStart:
 
 def _why_folders_are_unsafe() -> list[str]:
     folders = dict.fromkeys([str(settings.RS3GW_DATA_DIR), *settings.RS3GW_BODY_DIRS])
-    return minio_drives.why_any_is_unsafe(folders)
+    return minio_drives.why_any_is_unsafe(silent_drives.leave_out(folders))
 
 
 def _look_at_minio(say: Callable[[str], None]) -> None:
@@ -159,7 +159,7 @@ def _refuse_disks_of_lost_node() -> None:
     )
     if identity.path().exists() or joins_others:
         return
-    if reason := disk_layout.why_no_new_node(settings.RS3GW_BODY_DIRS):
+    if reason := disk_layout.why_no_new_node(silent_drives.leave_out(settings.RS3GW_BODY_DIRS)):
         raise DiskError(reason)
 
 

@@ -6,21 +6,19 @@ database with the journal on the other drives.
 
 import os
 import shutil
-import signal
+import sys
 from collections.abc import Sequence
 from contextlib import suppress
-from multiprocessing.connection import Connection, Pipe
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
 from rs3gw.backup import disk_layout
-from rs3gw.common import clock, disk_check
-from rs3gw.common.environment import env, generated_key, minio_drives
+from rs3gw.common import disk_check
+from rs3gw.common.environment import env, generated_key, minio_drives, silent_drives
 from rs3gw.storage.core.disk_states import MARKER_NAME
 
 IDENTITY = "identity.json"
-# A drive may have to spin up.
-ANSWER_SECONDS = 20.0
 
 
 class Drive(NamedTuple):
@@ -36,7 +34,11 @@ class Drive(NamedTuple):
 
 def own_folders(drives: Sequence[Path]) -> list[Path]:
     """Return the node's folder on each drive; beside MinIO's files, that is a hidden one."""
-    if not minio_drives.are_of_minio(drives):
+    while len(drives) > 1 and silent_drives.find(drives):
+        if minio_drives.have_a_store(silent_drives.leave_out(drives)):
+            break
+        _ask_again(drives, "no other drive has any data")
+    if not minio_drives.are_of_minio(silent_drives.leave_out(drives)):
         return list(drives)
     os.environ[minio_drives.SETTING] = ",".join(map(os.path.abspath, drives))
     return [drive / minio_drives.OWN_FOLDER for drive in drives]
@@ -44,15 +46,44 @@ def own_folders(drives: Sequence[Path]) -> list[Path]:
 
 def use(folders: Sequence[Path], failed: str = "") -> tuple[Path, list[Path]]:
     """Set the variables of a node on these folders. Return its data directory, and older ones."""
-    # A drive without MinIO's files may be the empty place of one that is not mounted.
-    folder, drives = next(filter(_is_on_present_drive, folders), folders[0]), []
+    drives = []
     if len(folders) > 1:
-        drives = _survey([one for one in folders if os.path.realpath(one) != failed])
-        folder = _choose(drives) or folder
+        drives = _survey(folders, failed)
         named = [*map(os.path.abspath, folders), *listed_disks()]
         os.environ["RS3GW_BODY_DIRS"] = ",".join(dict.fromkeys(named))
+    answering = silent_drives.leave_out(folders)
+    # A drive without MinIO's files may be the empty place of one that is not mounted.
+    folder = _choose(drives) or next(filter(_is_on_present_drive, answering), answering[0])
     os.environ["RS3GW_DATA_DIR"] = str(folder)
     return folder, [one.folder for one in drives if one.index_made_at and one.folder != folder]
+
+
+def _survey(folders: Sequence[Path], failed: str) -> list[Drive]:
+    """Return what the drives have, without those that fail or hang.
+
+    If the only index of a node may be on a drive that hangs, this waits for that drive.
+    """
+    while True:
+        drives = list(filter(None, silent_drives.ask_each(folders, partial(_look_at, failed))))
+        if not (silent := silent_drives.among(folders)):
+            return drives
+        if _choose(drives) or _await_takeover(silent_drives.leave_out(folders)):
+            sys.stderr.write(f"rs3gw: {silent_drives.describe(silent)} The others are used.\n")
+            return drives
+        _ask_again(folders, "no other drive has the index or a backup of it")
+
+
+def _await_takeover(folders: Sequence[Path]) -> bool:
+    """Return whether these folders are on MinIO's drives, and no node has used any of them yet."""
+    is_beside_minio = any(folder.name == minio_drives.OWN_FOLDER for folder in folders)
+    return is_beside_minio and not any(os.access(one / MARKER_NAME, os.F_OK) for one in folders)
+
+
+def _ask_again(drives: Sequence[Path], reason: str) -> None:
+    """Say why the start waits for the drives that hang, and let the next test include them."""
+    problem = silent_drives.describe(silent_drives.among(drives))
+    sys.stderr.write(f"rs3gw: {problem} The start goes on asking, because {reason}.\n")
+    silent_drives.forget()
 
 
 def _is_on_present_drive(folder: Path) -> bool:
@@ -76,32 +107,12 @@ def _rank(drive: Drive) -> tuple[float, ...]:
     return drive.index_made_at, drive.has_key, drive.has_backup, drive.free_bytes
 
 
-def _survey(folders: Sequence[Path]) -> list[Drive]:
-    """Leave out those that fail or hang. A thread that hangs would keep this process too."""
-    children = [_start_look(folder) for folder in folders]
-    drives, deadline = [], clock.monotonic() + ANSWER_SECONDS
-    for child, pipe in children:
-        with pipe, suppress(EOFError):
-            if not pipe.poll(max(0.0, deadline - clock.monotonic())):
-                os.kill(child, signal.SIGKILL)
-                continue
-            os.waitpid(child, 0)
-            drives.append(pipe.recv())
-    return drives
-
-
-def _start_look(folder: Path) -> tuple[int, Connection]:
-    ours, theirs = Pipe(duplex=False)
-    if not (child := os.fork()):
-        try:
-            theirs.send(_look_at(folder))
-        finally:
-            os._exit(0)
-    theirs.close()
-    return child, ours
-
-
-def _look_at(folder: Path) -> Drive:
+def _look_at(failed: str, folder: Path) -> Drive | None:
+    """Return what a drive has; None for the drive whose failure has restarted the node."""
+    if os.path.realpath(folder) == failed:
+        return None
+    # Beside MinIO's files, the folder does not exist before the first start.
+    silent_drives.try_writing(folder.parent if folder.name == minio_drives.OWN_FOLDER else folder)
     identity, is_writable = folder / IDENTITY, False
     with suppress(OSError):
         require_working(folder)

@@ -9,7 +9,14 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
-from rs3gw.common.environment import cpu_cores, env, env_file, minio_drives, minio_variables
+from rs3gw.common.environment import (
+    cpu_cores,
+    env,
+    env_file,
+    minio_drives,
+    minio_variables,
+    silent_drives,
+)
 from rs3gw.common.environment.minio_drives import FOLDERS_MAX
 from rs3gw.common.errors import SettingError
 from rs3gw.minio.core import known_settings
@@ -52,7 +59,8 @@ def translate(words: Sequence[str]) -> list[str]:
         _set_default(ours, os.environ.get(theirs, ""))
     folders = _folders(options.folder or os.environ.get("MINIO_VOLUMES", "").split())
     folder, with_old_index = index_drive.use(folders, options.failed_drive)
-    data_volume.prepare(folder, disks=[*folders, *map(Path, index_drive.listed_disks())])
+    disks = silent_drives.leave_out([*folders, *map(Path, index_drive.listed_disks())])
+    data_volume.prepare(folder, disks)
     if len(folders) > 1:
         _say(f"Each folder is a disk, and {folder} also has the index.")
     if len(folders) > 1 and minio_drives.SETTING not in os.environ:

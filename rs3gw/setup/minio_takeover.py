@@ -4,7 +4,7 @@ import os
 from dataclasses import replace
 from pathlib import Path
 
-from rs3gw.common.environment import minio_drives, minio_variables
+from rs3gw.common.environment import minio_drives, minio_variables, silent_drives
 from rs3gw.minio.core import known_settings
 from rs3gw.setup.core.choices import Choices, SetupError
 
@@ -20,6 +20,11 @@ _OF_NEW_NODE = {
 def adapt(choices: Choices, survived_disks: int | None, *, is_new: bool) -> Choices:
     """Put the node into a hidden folder on MinIO's drives; refuse one that MinIO could erase."""
     drives = list(map(Path, choices.disks))
+    if silent := silent_drives.find(choices.disks, silent_drives.try_writing):
+        raise SetupError(
+            f"{silent_drives.describe(silent)} Nothing was changed. Bring that drive back or "
+            "unmount it, and run this again."
+        )
     if not minio_drives.are_of_minio(drives):
         for reason in filter(None, map(minio_drives.why_unsafe, drives if is_new else ())):
             raise SetupError(reason)

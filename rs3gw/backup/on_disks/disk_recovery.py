@@ -24,6 +24,7 @@ from rs3gw.backup.region import first_node
 from rs3gw.backup.region.stored_backup import RegionBackup
 from rs3gw.backup_status import index_copies
 from rs3gw.backup_status.index_copies import Copy, State
+from rs3gw.common.environment import silent_drives
 from rs3gw.storage.core.disk_states import WORKING_STATES, DiskState
 from rs3gw.storage.disks import disk_probes, disk_stamps
 
@@ -110,8 +111,9 @@ class Recovery:
         self, *, is_replacing: bool, allows_damage: bool, must_be_whole: bool = False
     ) -> services.Summary:
         """Leave the node unconfirmed unless it provably has all that it has answered."""
-        listed = set(map(os.path.realpath, newer_index.own_paths()))
-        if not listed.issuperset(map(os.path.realpath, self._disks)):
+        own = newer_index.own_paths()
+        listed = set(map(os.path.realpath, silent_drives.leave_out(own)))
+        if not all(disk in own or os.path.realpath(disk) in listed for disk in self._disks):
             raise BackupError(
                 f"Set RS3GW_BODY_DIRS={','.join(self._disks)} for this command and for the node."
             )

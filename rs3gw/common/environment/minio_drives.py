@@ -40,16 +40,22 @@ def _expanded(word: str) -> Iterator[str]:
 
 def are_of_minio(drives: Sequence[Path]) -> bool:
     """Return whether a node belongs into `OWN_FOLDER` on these drives, also when MinIO is gone."""
+    return not _any_has(drives, *_FILES_OF_NODE) and _any_has(drives, SYSTEM_FOLDER, OWN_FOLDER)
 
-    def any_has(*names: str) -> bool:
-        return any(os.access(drive / name, os.F_OK) for name in names for drive in drives)
 
-    return not any_has(*_FILES_OF_NODE) and any_has(SYSTEM_FOLDER, OWN_FOLDER)
+def have_a_store(drives: Sequence[Path]) -> bool:
+    """Return whether any of these drives has the files of a node or of MinIO."""
+    return _any_has(drives, *_FILES_OF_NODE, SYSTEM_FOLDER, OWN_FOLDER)
+
+
+def _any_has(drives: Sequence[Path], *names: str) -> bool:
+    return any(os.access(drive / name, os.F_OK) for name in names for drive in drives)
 
 
 def make_own_folder(folder: Path) -> None:
     """Create `OWN_FOLDER` on a drive that exists. Whoever uses the folder reports a failure."""
-    if folder.name == OWN_FOLDER:
+    # On a frozen file system, even the creation of an existing folder would wait.
+    if folder.name == OWN_FOLDER and not os.access(folder, os.F_OK):
         with suppress(OSError):
             folder.mkdir(mode=0o700)
 

@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import sys
 from contextlib import ExitStack, contextmanager
+from pathlib import Path
 
 import requests
 
@@ -31,6 +32,20 @@ def minio_on_drives(count, size_mib, **release):
             subprocess.run(["mount", "-t", "tmpfs", "-o", options, "none", drive], check=True)
             stack.callback(subprocess.run, ["umount", "--lazy", drive], check=True)
         yield stack.enter_context(minio)
+
+
+@contextmanager
+def hanging(drive):
+    """Let every call to a drive hang, by covering it with a FUSE mount that nobody serves."""
+    with Path("/dev/fuse").open("r+b", buffering=0) as device:
+        options = f"fd={device.fileno()},rootmode=40000,user_id=0,group_id=0"
+        mount = ["mount", "--internal-only", "-t", "fuse", "-o", options, "none", drive]
+        subprocess.run(mount, pass_fds=[device.fileno()], check=True, timeout=30)
+        try:
+            yield
+        finally:
+            device.close()
+            subprocess.run(["umount", "--lazy", "--no-canonicalize", drive], check=True)
 
 
 class Node(ExitStack):

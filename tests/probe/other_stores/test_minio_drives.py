@@ -10,7 +10,7 @@ from tests.clients.drivers.restic_client import Restic
 from tests.crash.client import SECRET_KEY
 from tests.minio_server import ROOT_USER
 from tests.minio_volumes import BUCKETS, MIB, content, everything, files_of
-from tests.probe.other_stores.takeover_nodes import DONE, Node, minio_on_drives
+from tests.probe.other_stores.takeover_nodes import DONE, Node, hanging, minio_on_drives
 
 ALL_BUCKETS = (*BUCKETS, "restic")
 
@@ -63,6 +63,20 @@ def test_one_changed_line_and_the_way_back(tmp_path, drives, is_oldest):
         assert everything(node.s3, ALL_BUCKETS) == seen
         restic(node.url).check("restic")
         assert node.run("buckets", RS3GW_DATA_DIR=minio.pattern).stdout.count("photos") == 1
+
+
+def test_takeover_begins_although_a_drive_hangs(tmp_path):
+    with minio_on_drives(4, 300) as minio, Node(minio, tmp_path) as node:
+        minio.s3.create_bucket(Bucket="photos")
+        minio.s3.put_object(Bucket="photos", Key="a", Body=content(MIB))
+        minio.shut_down()
+        node.env["RS3GW_DISK_TIMEOUT"] = "5s"
+
+        with hanging(minio.drives[0]):
+            node.start()
+            assert node.s3.get_object(Bucket="photos", Key="a")["Body"].read() == content(MIB)
+
+        assert f"No answer came from {minio.drives[0]}" in node.process.log()
 
 
 def test_room_decides_how_many_drives_may_fail(tmp_path):

@@ -15,7 +15,7 @@ from django.db import connection, connections
 
 from cluster import certificates
 from rs3gw.common import data_location, identity
-from rs3gw.common.environment import minio_variables, rehearsal_mark
+from rs3gw.common.environment import minio_variables, rehearsal_mark, silent_drives
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.management_command import NodeCommand
 from rs3gw.server import (
@@ -57,7 +57,7 @@ class Command(NodeCommand):
         is_on_drives = options["on_drives"]
         is_new_and_alone = not settings.RS3GW_CLUSTER_ENABLED and not identity.path().exists()
         try:
-            _check_variables()
+            _check_environment()
             certificate = _certificate()
             if is_on_drives and _run_in_child(partial(drives_alone.recover_index, self._print)):
                 supervisor.restart_process()
@@ -127,11 +127,17 @@ class Command(NodeCommand):
         self.stdout.flush()
 
 
-def _check_variables() -> None:
-    """Check the first buckets, and read MinIO's file of variables for all processes of the node."""
+def _check_environment() -> None:
+    """Check the first buckets, read MinIO's file of variables, and find its drives that hang.
+
+    This runs in the supervisor, so that all processes of the node inherit the results.
+    """
     first_buckets.check()
-    if settings.RS3GW_MINIO_DRIVES:
+    if drives := settings.RS3GW_MINIO_DRIVES:
         minio_variables.resolve()
+        # The node cannot start without the drive of its data directory, so it waits for that one.
+        data_dir = settings.RS3GW_DATA_DIR
+        silent_drives.find([drive for drive in drives if not data_dir.is_relative_to(drive)])
 
 
 def _certificate() -> Certificate | None:

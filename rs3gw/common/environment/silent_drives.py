@@ -1,0 +1,99 @@
+"""Finds the drives that hang when a node starts, so that the start can go on without them.
+
+A call into a file system cannot be interrupted, and a thread that hangs keeps its process from
+ending. So a child process makes the calls for each drive. This module needs no settings. Once the
+node runs, the probes of its disks decide which ones hang.
+"""
+
+import os
+import signal
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from multiprocessing.connection import Connection, Pipe
+from pathlib import Path
+from typing import TypeVar
+
+from rs3gw.common import clock, process_state
+
+# A drive may have to spin up.
+ANSWER_SECONDS = 20.0
+_ABSENT_NAME = ".rs3gw-absent"
+Place = TypeVar("Place", str, Path)
+Answer = TypeVar("Answer")
+# The absolute paths that have not answered. The child processes of a start inherit them.
+_silent: set[str] = process_state.resettable(set())
+
+
+def try_reading(drive: str | Path) -> None:
+    """Block while a drive does not answer reads. An error is an answer too."""
+    with suppress(OSError):
+        os.statvfs(drive)
+
+
+def try_writing(drive: str | Path) -> None:
+    """Block while a drive does not answer writes, without changing anything on it.
+
+    A frozen file system answers reads, but it holds back even the removal of an absent folder.
+    """
+    with suppress(OSError):
+        Path(drive, _ABSENT_NAME).rmdir()
+
+
+def find(drives: Sequence[Place], test: Callable[[Place], None] = try_reading) -> list[Place]:
+    """Test all drives at once, and return the drives that do not answer in time."""
+    ask_each(drives, test)
+    return among(drives)
+
+
+def among(drives: Iterable[Place]) -> list[Place]:
+    """Return the drives that have not answered during this start, without asking them again."""
+    return list(filter(_is_silent, drives))
+
+
+def leave_out(folders: Iterable[Place]) -> list[Place]:
+    """Return the folders, except those on a drive that has not answered during this start."""
+    return [folder for folder in folders if not _is_silent(folder)]
+
+
+def describe(silent: Iterable[str | Path]) -> str:
+    """Return the sentence that names the drives which have not answered."""
+    return f"No answer came from {', '.join(map(str, silent))} for {ANSWER_SECONDS:g} s."
+
+
+def forget() -> None:
+    """Forget which drives have not answered, for a start that cannot go on without them."""
+    _silent.clear()
+
+
+def ask_each(folders: Sequence[Place], ask: Callable[[Place], Answer]) -> list[Answer]:
+    """Call `ask` for all folders at once, and return the answers that come in time.
+
+    A call that raises has no answer. A folder that hangs is remembered, and is not asked again.
+    """
+    children = {folder: _start_child(folder, ask) for folder in leave_out(folders)}
+    answers, deadline = [], clock.monotonic() + ANSWER_SECONDS
+    for folder, (child, pipe) in children.items():
+        with pipe, suppress(EOFError):
+            if not pipe.poll(max(0.0, deadline - clock.monotonic())):
+                os.kill(child, signal.SIGKILL)
+                _silent.add(os.path.abspath(folder))  # noqa: PTH100  (`resolve` would hang too)
+                continue
+            os.waitpid(child, 0)
+            answers.append(pipe.recv())
+    return answers
+
+
+def _start_child(folder: Place, ask: Callable[[Place], object]) -> tuple[int, Connection]:
+    ours, theirs = Pipe(duplex=False)
+    if not (child := os.fork()):
+        try:
+            theirs.send(ask(folder))
+        finally:
+            os._exit(0)
+    theirs.close()
+    return child, ours
+
+
+def _is_silent(folder: str | Path) -> bool:
+    path = Path(os.path.abspath(folder))  # noqa: PTH100  (`resolve` could hang)
+    return any(map(path.is_relative_to, _silent))
