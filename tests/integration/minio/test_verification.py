@@ -68,6 +68,21 @@ def test_intact_shards_of_other_bytes_are_never_served(takeover, monkeypatch, dr
     assert len(takeover.read("files", "right", Range="bytes=0-9")) == 10
 
 
+def test_block_that_rots_after_a_verified_read_is_not_served(takeover):
+    data = os.urandom(3 * MIB + 7)
+    with MinioServer() as minio:
+        minio.s3.create_bucket(Bucket="files")
+        minio.s3.put_object(Bucket="files", Key="a", Body=data)
+        minio.shut_down()
+        takeover.use(minio).start()
+    assert takeover.read("files", "a", Range=f"bytes={MIB - 2}-") == data[MIB - 2 :]
+
+    takeover.damage(0, "files/a/*/part.1")
+
+    assert_refused(takeover, "a", Range="bytes=-3")
+    assert takeover.read("files", "a", Range=f"bytes=5-{MIB}") == data[5 : MIB + 1]
+
+
 def test_foreign_entity_tag_needs_a_checksum_or_a_decision(takeover, settings):
     data = content(200_021)
     with MinioServer() as minio:

@@ -30,8 +30,9 @@ from rs3gw.storage.models import ObjectVersion
 # A client that asks for a range waits until its whole object is verified, up to this size.
 VERIFIED_FIRST_BYTES_MAX = 2**30
 VERIFIED_KEPT_MAX = 10_000
-# The versions whose bytes this process has read whole without a mismatch.
-_verified: set[tuple[str, ListedVersion]] = process_state.resettable(set())
+# The versions whose bytes this process has read whole without a mismatch, each with the CRC32 of
+# its blocks. Those take four bytes for each MiB.
+_verified: dict[tuple[str, ListedVersion], Sequence[int]] = process_state.resettable({})
 # Clients fetch the ranges of an object at the same time; one of their threads verifies it.
 _verifying = tuple(threading.Lock() for _ in range(64))
 
@@ -141,21 +142,21 @@ class DriveSource:
             elif length == listed.size_bytes and (is_one_block or length > WHOLE_BYTES_MAX):
                 yield from reader.read_and_verify()
             elif listed.size_bytes <= VERIFIED_FIRST_BYTES_MAX:
-                self._verify_once(reader)
-                yield from reader.read(start, length, is_strict=False)
+                yield from reader.read_again(start, length, self._verify_once(reader))
             else:
                 self._require_no_failed_copy(listed)
                 yield from reader.read(start, length, is_strict=True)
 
-    def _verify_once(self, reader: VersionReader) -> None:
-        """Read and verify a whole version, unless this process remembers having verified it."""
+    def _verify_once(self, reader: VersionReader) -> Sequence[int]:
+        """Verify a whole version unless this process has done so; return its blocks' checksums."""
         name = self._name, reader.opened.listed
         with _verifying[hash(name) % len(_verifying)]:
-            if name not in _verified:
-                reader.verify()
+            if (block_sums := _verified.get(name)) is None:
+                block_sums = reader.verify_blocks()
                 if len(_verified) >= VERIFIED_KEPT_MAX:
                     _verified.clear()
-                _verified.add(name)
+                _verified[name] = block_sums
+        return block_sums
 
     def _require_no_failed_copy(self, listed: ListedVersion) -> None:
         """Raise `ValueError` if the import has recorded that it could not copy a version."""

@@ -4,7 +4,9 @@ A spare shard reveals a damaged shard. `core/verification.py` verifies the objec
 All reads raise `ValueError` for an object that is damaged beyond repair.
 """
 
-from collections.abc import Generator, Iterable, Iterator
+import zlib
+from array import array
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property, partial
@@ -20,7 +22,7 @@ from replication.regions.importing.drives.core.highway_hash import DIGEST_BYTES
 from replication.regions.importing.drives.core.sealed_data import PACKET_BYTES, PAYLOAD_BYTES
 from replication.regions.importing.drives.core.shard_decoding import Shard
 from replication.regions.importing.drives.core.stored_objects import OpenedObject
-from replication.regions.importing.drives.core.verification import Comparison, Verdict
+from replication.regions.importing.drives.core.verification import Comparison, Mismatch, Verdict
 from replication.regions.importing.drives.volume import Found
 from replication.regions.importing.import_source import Pace
 
@@ -105,6 +107,33 @@ class VersionReader:
         for _ in pace(blocks()):
             pass
         return verdicts[0]
+
+    def verify_blocks(self) -> Sequence[int]:
+        """Verify a whole unencrypted object; return the CRC32 of each block for `read_again`."""
+        return array("I", map(zlib.crc32, self.read_and_verify()))
+
+    def read_again(self, start: int, length: int, block_sums: Sequence[int]) -> Iterator[bytes]:
+        """Yield a range of an object that was verified earlier, and compare each block with then.
+
+        Without a spare shard, nothing else would notice a drive that has begun to return other
+        bytes. The shards' own checksums would notice it too, but are many times slower to compute.
+
+        Raises:
+            Mismatch: A block differs from the verified one.
+        """
+        block_bytes, end, at = self.opened.stored.block_bytes, start + length, 0
+        sizes = (
+            min(block_bytes, part_bytes - offset)
+            for part_bytes in self.opened.part_sizes
+            for offset in range(0, part_bytes, block_bytes)
+        )
+        for size, block_sum in zip(sizes, block_sums, strict=True):
+            if start < at + size and at < end:
+                block = b"".join(self.read(at, size, is_strict=False))
+                if zlib.crc32(block) != block_sum:
+                    raise Mismatch("its bytes have changed since they were verified")
+                yield block[max(0, start - at) : end - at]
+            at += size
 
     def _decrypt(self, part: int, stored_bytes: int, start: int, end: int) -> Iterator[bytes]:
         key, first = self.opened.part_key(part), start // PAYLOAD_BYTES
