@@ -22,7 +22,7 @@ from replication.regions.importing import import_jobs
 from replication.regions.importing.drives import minio_catalog, takeover_status
 from replication.regions.importing.drives.drive_source import DriveSource
 from replication.regions.importing.drives.takeover_status import Stage
-from replication.regions.importing.takeover import recheck
+from replication.regions.importing.takeover import older_regions, recheck
 from replication.repair.placement import plan_room
 from rs3gw.common import clock, process_state
 from rs3gw.console.minio_findings import minio_findings
@@ -196,6 +196,27 @@ def test_without_minios_files_wrong_objects_are_named_and_withheld(takeover, old
     takeover.start(), takeover.copy(), takeover.check()
     assert takeover.read("empty", "copy") == takeover.read("plain", "large") == content(2 * MIB + 5)
     assert takeover.read("plain", "parts") == b"again" and "a-b" not in takeover.keys("plain")
+
+
+def test_check_that_stays_open_searches_again_when_minios_files_return(takeover, old, monkeypatch):
+    def wait_for_a_region(turn):
+        turn.set_error("Another region still runs 0.5.0.")
+        return False
+
+    with as_0_5_0(takeover.use(old.minio), monkeypatch):
+        takeover.s3.copy_object(Bucket="empty", Key="copy", CopySource="plain/large")
+        takeover.s3.put_object(Bucket="empty", Key="later", Body=b"later")
+    monkeypatch.setattr(older_regions, "send_again", wait_for_a_region)
+    away = {drive: drive.rename(f"{drive}-away") for drive in takeover.drives}
+    takeover.start()
+    assert takeover.check().is_open
+    assert_withheld(takeover, "empty", "copy")
+
+    for drive, place in away.items():
+        place.rename(drive)
+    takeover.start(), takeover.copy(), takeover.check()
+
+    assert takeover.read("empty", "copy") == content(2 * MIB + 5)
 
 
 def test_without_minios_files_a_moved_object_is_found_by_its_own_entity_tag(

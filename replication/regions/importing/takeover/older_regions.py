@@ -5,6 +5,8 @@ repairs this region without waiting for the older regions. Its job then stays op
 regions are upgraded and the corrections are sent again.
 """
 
+from django.db.models import QuerySet
+
 from cluster.errors import PeerError
 from cluster.rpc import call
 from replication.core.failure_causes import Cause
@@ -38,11 +40,14 @@ def note_before_repairs(job: HealingJob) -> None:
 
     Call this before the check repairs any version.
     """
-    if job.phase == _SENDING_AGAIN:
-        # The check has restarted, and its search for clients' copies needs the job's cursor.
-        job.phase, job.cursor = _MUST_SEND_AGAIN, ""
-    elif job.phase == _ALL_ACCEPT and _refusing_regions():
+    if job.phase == _ALL_ACCEPT and _refusing_regions():
         job.phase = _MUST_SEND_AGAIN
+
+
+@fallback_for(Level.V0_5_0)
+def postpone_sending(jobs: QuerySet[HealingJob]) -> None:
+    """Let a check that begins again resend its corrections only after its new search."""
+    jobs.filter(phase=_SENDING_AGAIN).update(phase=_MUST_SEND_AGAIN)
 
 
 @fallback_for(Level.V0_5_0)

@@ -20,6 +20,7 @@ from replication.jobs import controls
 from replication.jobs.turns import Turn
 from replication.log.errors import EventRefused, WritesHeld
 from replication.models import (
+    OPEN_STATES,
     CheckStage,
     CopyJob,
     HealingJob,
@@ -106,6 +107,10 @@ def check_again(buckets: Collection[str] | None = None) -> None:
         # A client's wrong copy may be in any bucket, so the search for copies is repeated too.
         rows.filter(stage=CheckStage.CHECKED).update(stage=CheckStage.WALKED)
         named.update(stage=CheckStage.UNCHECKED, cursor_key="")
+        # Without its lease, a turn that is under way cannot save its former cursor.
+        open_jobs = HealingJob.objects.filter(kind=JobKind.RECHECK, state__in=OPEN_STATES)
+        open_jobs.update(cursor="", lease_token="", lease_until=None)
+        older_regions.postpone_sending(open_jobs)
 
     commit.run(mark)
 
