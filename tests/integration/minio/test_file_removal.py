@@ -2,6 +2,7 @@
 
 import os
 import shutil
+from types import SimpleNamespace
 
 import pytest
 
@@ -109,6 +110,25 @@ def test_original_stays_if_its_copy_is_lost_and_the_copy_is_made_again(takeover,
     settle()
     assert takeover.remove_files().outcome == "complete" and not left_on(drives[0])
     assert takeover.read("plain", "large") == content(2 * MIB + 5)
+
+
+def test_removal_waits_for_the_protection_of_a_copy_that_was_made_again(takeover, old, monkeypatch):
+    drives = takeover.use(old.minio).drives
+    takeover.start(), takeover.copy()
+    entry = selectors.find_entry(selectors.get_bucket("plain"), "large")
+    blobs.file_path(entry.sha256).write_bytes(bytes(entry.size_bytes))
+    job = takeover.remove_files()
+    takeover.check(), settle()
+
+    with monkeypatch.context() as patch:
+        unprotected = SimpleNamespace(is_done=False, mark="", obstacles=[])
+        patch.setattr(file_removal, "goal_progress", SimpleNamespace(current=lambda _: unprotected))
+        patch.setattr(file_removal, "protection_goal", SimpleNamespace(current=lambda: "a goal"))
+        turns.run_time_slice(job)
+
+    assert any(path.startswith("plain/large/") for path in left_on(drives[0]))
+    job = takeover.remove_files()
+    assert (job.outcome, job.done_bodies) == ("complete", job.total_bodies)
 
 
 def test_files_that_cannot_be_deleted_are_not_reported_as_removed(takeover, old, monkeypatch):

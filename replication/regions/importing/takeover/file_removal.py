@@ -3,12 +3,15 @@
 import json
 import os
 from collections.abc import Iterator, Sequence
+from datetime import datetime
 from functools import partial
+
+from django.db.models import Q
 
 from replication.jobs import controls
 from replication.jobs.turns import Turn
 from replication.log.errors import ControlError
-from replication.models import HealingJob, JobKind, JobState
+from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
 from replication.regions.importing.drives import (
     drive_reads,
     minio_catalog,
@@ -19,7 +22,7 @@ from replication.regions.importing.takeover import file_deletion, recheck, remov
 from replication.regions.importing.takeover.job_threads import KEYS_PER_STEP, JobThreads
 from replication.regions.importing.takeover.key_removal import KeyRemoval
 from replication.repair.protection import goal_progress, protection_goal
-from rs3gw.common import database
+from rs3gw.common import clock, database
 from rs3gw.common.environment.minio_drives import OWN_FOLDER
 
 REASON = "their objects are verified and protected here"
@@ -45,7 +48,12 @@ def start(author: str) -> HealingJob:
 def work(turn: Turn[HealingJob]) -> None:
     """Continue to delete MinIO's files until the job's turn ends or an obstacle appears."""
     job, threads = turn.job, JobThreads(turn)
+    looked_at = job.worked_at or job.started_at
     while turn.should_continue():
+        since, looked_at = looked_at, clock.utcnow()
+        if job.phase != _NAMING and _has_check_run(since):
+            # The copies that the check has fetched again need their protection too.
+            job.phase, job.cursor, job.damaged_bodies = _WAITING_FOR_PROTECTION, "", 0
         turn.set_error(removal_plan.why_not_now())
         if job.last_error:
             return
@@ -59,6 +67,12 @@ def work(turn: Turn[HealingJob]) -> None:
             _name_what_is_left(turn)
             return
         turn.save()
+
+
+def _has_check_run(since: datetime) -> bool:
+    """Return whether a check of the copies is open, or has ended after this time."""
+    checks = HealingJob.objects.filter(kind=JobKind.RECHECK)
+    return checks.filter(Q(state__in=OPEN_STATES) | Q(finished_at__gte=since)).exists()
 
 
 def _is_protected(turn: Turn[HealingJob]) -> bool:
@@ -93,7 +107,7 @@ def _remove_next_keys(turn: Turn[HealingJob], threads: JobThreads) -> None:
     removal = KeyRemoval(name, takeover_status.bucket_of(imports[name]), keys)
     if not removal.verify_copies(threads):
         # The check job fetches the failed copies again. The removal waits for the check, and then
-        # repeats these keys.
+        # begins again.
         recheck.check_again([name])
         recheck.start_if_needed()
         return
