@@ -133,11 +133,14 @@ def _check_environment() -> None:
     This runs in the supervisor, so that all processes of the node inherit the results.
     """
     first_buckets.check()
-    if drives := settings.RS3GW_MINIO_DRIVES:
+    drives = settings.RS3GW_MINIO_DRIVES
+    if drives:
         minio_variables.resolve()
-        # The node cannot start without the drive of its data directory, so it waits for that one.
-        data_dir = settings.RS3GW_DATA_DIR
-        silent_drives.find([drive for drive in drives if not data_dir.is_relative_to(drive)])
+    # Without its data directory, a node waits for all drives, because any may have its index.
+    if drives and identity.path().exists():
+        silent_drives.find(
+            [one for one in drives if not settings.RS3GW_DATA_DIR.is_relative_to(one)]
+        )
 
 
 def _certificate() -> Certificate | None:
