@@ -18,6 +18,7 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
+from typing import Any
 
 from django.conf import settings
 from django.db.models import Count, F, Min, Q, QuerySet
@@ -132,15 +133,13 @@ def is_tombstone_scan_open() -> bool:
 
 def _purge_stable_tombstones(common: CommonProgress, before: int) -> int:
     removed = checked = 0
-    # An import must not bring back keys that were deleted here, however long ago.
-    kept = set(Bucket.objects.filter(name__in=selectors.importing_buckets()).values_list("pk"))
     while checked < TOMBSTONES_SCANNED_MAX:
         at_hlc, at_id = _cursor[0]
         page = database.fetch_all(_TOMBSTONES, (before, before, at_hlc, at_hlc, at_id, BATCH_ROWS))
         settled = [
             row
-            for row in page
-            if (row[1],) not in kept and common.is_settled(_tombstone_from_row(row))
+            for row in _without_awaited_keys(page)
+            if common.is_settled(_tombstone_from_row(row))
         ]
         places = sorted({(row[1], row[2], row[3]) for row in settled})
         removed += _purge_versions(places, common, before)
@@ -155,6 +154,17 @@ def _tombstone_from_row(row: Sequence[object]) -> Sibling:
     actor, seq, stamp = (int(str(number)) for number in row[4:7])
     context = VectorClock.from_json(json.loads(str(row[7])))
     return Sibling(Stamp(actor, seq, stamp), context, is_tombstone=True)
+
+
+def _without_awaited_keys(page: Sequence[Sequence[Any]]) -> list[Sequence[Any]]:
+    """Leave out the tombstones that keep an import from bringing their keys back."""
+    if not page:
+        return []
+    buckets = Bucket.objects.filter(pk__in={row[1] for row in page})
+    names = dict(buckets.values_list("pk", "name"))
+    keys = [(names.get(row[1], ""), row[2]) for row in page]
+    awaited = selectors.keys_awaiting_import(keys)
+    return [row for row, key in zip(page, keys, strict=True) if key not in awaited]
 
 
 def _purge_versions(

@@ -183,6 +183,14 @@ def _import(survey: Survey, say: Say, *, is_first: bool) -> None:
 def _save_state(survey: Survey, report: str) -> None:
     state = replace(survey.state, buckets=sorted(survey.contents.buckets), report=report)
     state.total_keys, state.total_bytes = minio_catalog.totals()
+    scans = {
+        job.bucket: Options.from_json(job.options).scanned_ms for job in takeover_status.jobs()
+    }
+    state.outdated_buckets = [
+        name
+        for name, scanned_ms in scans.items()
+        if scanned_ms != state.scanned_ms and minio_catalog.has_versions_after(name, scanned_ms)
+    ]
     minio_catalog.save_state(state)
 
 

@@ -5,7 +5,7 @@ to be summed up, each event once, however many lanes wait for it.
 """
 
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cache
@@ -35,6 +35,8 @@ from replication.models import (
     ReplicationEventRecord,
     ReplicationRegion,
     TakenBucket,
+    TakenState,
+    TakenVersion,
 )
 from rs3gw.common import clock, database
 from rs3gw.common.prepared_query import prepared, prepared_exists, prepared_for_arguments
@@ -59,6 +61,8 @@ _unfinished_imports = prepared(
         kind=CopyKind.IMPORT,
     )
 )
+_missing_versions = TakenVersion.objects.filter(state=TakenState.MISSING)
+_has_missing_versions = prepared_exists(_missing_versions)
 has_open_deliveries = prepared_exists(
     Delivery.objects.filter(state__in=[DeliveryState.RETRY, DeliveryState.PARKED])
 )
@@ -168,6 +172,23 @@ def buckets_lacking_imported_objects() -> frozenset[str]:
     for bucket in {job.bucket for job in jobs if _is_cancelled_takeover(job)}:
         jobs += _finished_imports_of(bucket)
     return import_gaps.buckets_lacking_objects(map(_import_progress, jobs)) | unchecked
+
+
+def keys_awaiting_import(keys: Collection[tuple[str, str]]) -> set[tuple[str, str]]:
+    """Return those of these pairs of bucket name and key that an import may still bring.
+
+    A client's delete of such a key needs its tombstone, however old, or the import would undo it.
+    A cancelled takeover goes on at the next start, and a finished one fetches its missing versions
+    when a drive returns.
+    """
+    buckets = importing_buckets() | buckets_lacking_imported_objects()
+    found = {(bucket, key) for bucket, key in keys if bucket in buckets}
+    if _has_missing_versions():
+        missing = _missing_versions.filter(
+            bucket__in={bucket for bucket, _ in keys}, key__in={key for _, key in keys}
+        )
+        found |= set(keys).intersection(missing.values_list("bucket", "key"))
+    return found
 
 
 def _is_cancelled_takeover(job: CopyJob) -> bool:

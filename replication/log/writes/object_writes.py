@@ -21,7 +21,7 @@ from replication.log.core.durability import copy_rule
 from replication.log.entry_conversion import attribute_event, event_from_entry
 from replication.log.errors import WriteIndeterminate
 from replication.log.sending import worker_wakeup
-from replication.log.status.selectors import importing_buckets
+from replication.log.status.selectors import keys_awaiting_import
 from replication.log.visibility import change_notes
 from replication.log.writes import bucket_consistency, key_claims, write_modes
 from replication.models import AppliedActor
@@ -392,8 +392,7 @@ def _skippable_deletes(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> list
     if bucket.versioning or all(one.condition for one in deletes):
         return []
     unknown = versions.keys_without_versions([(bucket.id, delete.key) for delete in deletes])
-    # An import under way must not bring the object back.
-    if not unknown or bucket.name in importing_buckets():
+    if not unknown or keys_awaiting_import([(bucket.name, key) for _, key in unknown]):
         return []
     return [one for one in deletes if one.condition is None and (bucket.id, one.key) in unknown]
 

@@ -4,6 +4,7 @@ import os
 import shutil
 from contextlib import contextmanager
 from dataclasses import dataclass
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -13,8 +14,9 @@ from replication.models import JobKind
 from replication.regions.importing import fetch_on_read
 from replication.regions.importing.drives import minio_catalog, takeover_status, traces
 from replication.regions.importing.takeover import file_removal
+from replication.repair import log_and_tombstone_cleanup
 from replication.repair.healing import healing_jobs
-from rs3gw.common import process_state
+from rs3gw.common import clock, process_state
 from rs3gw.minio import volume_import
 from rs3gw.storage.models import ObjectState, ObjectVersion
 from tests import minio_volumes
@@ -87,6 +89,12 @@ class Takeover:
 
     def forget_deletes(self):
         ObjectVersion.objects.filter(state=ObjectState.TOMBSTONE).delete()
+
+    def clean_up_tombstones(self):
+        """Run the worker's cleanup as if all deletes were old."""
+        self._settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS = 0
+        log_and_tombstone_cleanup.trim_log(before=clock.utcnow() + timedelta(seconds=1))
+        return log_and_tombstone_cleanup.purge_tombstones()
 
     def read(self, bucket, key, **more):
         return self.s3.get_object(Bucket=bucket, Key=key, **more)["Body"].read()

@@ -4,6 +4,8 @@ import shutil
 
 import pytest
 
+from replication.jobs import controls
+from replication.regions.importing import import_jobs
 from replication.regions.importing.drives import takeover_status, traces
 from replication.regions.importing.drives.takeover_status import Stage
 from rs3gw.console.minio_findings import minio_findings
@@ -52,6 +54,61 @@ def test_what_minio_has_got_meanwhile_is_copied_and_nothing_is_lost(takeover):
             job = takeover.copy()["files"]
         assert job.causes == {"changed here, and later in MinIO": 1, "deleted at the source": 1}
         assert takeover_status.current().stage is Stage.INCOMPLETE
+
+
+@pytest.mark.parametrize("has_new_object", [False, True])
+def test_no_all_clear_for_new_objects_in_a_bucket_that_was_deleted_here(takeover, has_new_object):
+    with MinioServer() as minio:
+        minio.s3.create_bucket(Bucket="files"), put(minio.s3, "old")
+        minio.shut_down()
+        takeover.use(minio, is_copy=False).start(), takeover.copy()
+        takeover.s3.delete_object(Bucket="files", Key="old")
+        takeover.s3.delete_bucket(Bucket="files")
+        minio.start()
+        if has_new_object:
+            put(minio.s3, "new")
+        minio.shut_down()
+
+        takeover.start(), takeover.copy()
+
+        wanted = Stage.INCOMPLETE if has_new_object else Stage.DONE
+        assert takeover_status.current().stage is wanted
+
+
+def test_delete_outlasts_a_cancelled_import_that_the_next_start_resumes(takeover):
+    with MinioServer() as minio:
+        minio.s3.create_bucket(Bucket="files"), put(minio.s3, "deleted"), put(minio.s3, "kept")
+        minio.shut_down()
+        takeover.use(minio).start()
+    controls.cancel(import_jobs.find("files"), author="")
+    takeover.s3.delete_object(Bucket="files", Key="deleted")
+    takeover.clean_up_tombstones()
+
+    takeover.start(), takeover.copy()
+
+    assert takeover.keys("files") == ["kept"]
+
+
+def test_delete_of_a_missing_object_outlasts_the_return_of_its_drive(takeover):
+    with MinioServer(4) as minio:
+        minio.s3.create_bucket(Bucket="files"), put(minio.s3, "missing"), put(minio.s3, "other")
+        minio.shut_down()
+        drives = takeover.use(minio).drives
+    away = drives[3].rename(f"{drives[3]}-away")
+    for drive in drives[:2]:
+        shutil.rmtree(drive / "files/missing")
+    takeover.start(), takeover.copy()
+    import_jobs.finish(import_jobs.find("files"), author="admin")
+    assert takeover.copy()["files"].state == "done"
+    for key in ("missing", "other"):
+        takeover.s3.delete_object(Bucket="files", Key=key)
+    assert takeover.clean_up_tombstones() == 1
+
+    away.rename(drives[3])
+    takeover.start(), takeover.copy()
+
+    assert takeover.keys("files") == []
+    assert takeover_status.current().stage is Stage.DONE
 
 
 def test_minio_in_another_container_shows_itself_by_its_writes(takeover, monkeypatch):

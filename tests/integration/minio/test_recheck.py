@@ -17,7 +17,7 @@ from replication.bodies.errors import TransferInterrupted
 from replication.jobs import controls, turns
 from replication.log.errors import ControlError
 from replication.log.status import selectors
-from replication.models import TakenBucket, TakenVersion
+from replication.models import CopyJob, TakenBucket, TakenVersion
 from replication.regions.importing import import_jobs
 from replication.regions.importing.drives import minio_catalog, takeover_status
 from replication.regions.importing.drives.drive_source import DriveSource
@@ -286,6 +286,17 @@ def test_person_decides_about_versions_that_no_evidence_explains(
     recheck.check_again(), recheck.start_if_needed(), takeover.check()
     assert ("a/b" in takeover.keys("plain")) == should_fetch
     assert takeover_status.current().stage is Stage.DONE
+
+
+def test_absent_versions_of_a_cancelled_import_wait_for_a_person(takeover, old, monkeypatch):
+    with as_0_5_0(takeover.use(old.minio), monkeypatch, missed=()):
+        takeover.s3.delete_object(Bucket="plain", Key="a-b")
+    CopyJob.objects.filter(bucket="plain").update(state="cancelled")
+
+    takeover.start(), takeover.copy(), takeover.check()
+
+    assert "a-b" not in takeover.keys("plain")
+    assert "missed them: plain/a-b." in takeover_status.current().advice
 
 
 def test_objects_that_are_lost_with_the_records_do_not_count_as_deleted(takeover, old, monkeypatch):

@@ -76,6 +76,8 @@ class State:
     Attributes:
         traces: MinIO's, when the scan began.
         buckets: The folders that are buckets to MinIO; with a report, those that are to be here.
+        outdated_buckets: The buckets that got versions in MinIO after their import had begun, and
+            whose import could not be started again, for example because they were deleted here.
         report: Of the import of buckets and users, as JSON; "" until that is complete.
         parity: How many drives could fail under MinIO.
         hiding_drives: The missing drives, if they may have objects that the scan could not see.
@@ -87,6 +89,7 @@ class State:
     scanned_ms: int
     format: int = 0
     buckets: list[str] = field(default_factory=list)
+    outdated_buckets: list[str] = field(default_factory=list)
     report: str = ""
     parity: int = 0
     hiding_drives: list[str] = field(default_factory=list)
@@ -214,6 +217,13 @@ def totals() -> tuple[int, int]:
     with _opened() as database:
         [(keys, size_bytes)] = database.execute(_TOTALS)
         return keys, int(size_bytes)
+
+
+def has_versions_after(bucket: str, time_ms: int) -> bool:
+    """Return whether MinIO has written an object into a bucket after this time."""
+    query = "SELECT 1 FROM versions WHERE bucket = ? AND modified_ns > ? AND NOT is_delete LIMIT 1"
+    with _opened() as database:
+        return bool(database.execute(query, (bucket, time_ms * 10**6)).fetchone())
 
 
 def with_obstacle(obstacle: Obstacle) -> Named:

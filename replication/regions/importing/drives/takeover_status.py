@@ -102,7 +102,7 @@ def open_job(kind: JobKind) -> HealingJob | None:
 
 def _read_state() -> tuple[minio_catalog.State | None, list[str]]:
     state = minio_catalog.state()
-    return state, buckets_without_import(state) if state else []
+    return state, [*buckets_without_import(state), *state.outdated_buckets] if state else []
 
 
 def _read_notable() -> dict[TakenState, minio_catalog.Named]:

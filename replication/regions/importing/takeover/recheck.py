@@ -72,6 +72,7 @@ def adopt_unrecorded_imports() -> list[CopyJob]:
         failed = [one["key"] for one in job.sample if one["cause"] in (NOT_READ, NOT_STORED)]
         earlier = EarlierImport(
             is_finished=job.state == JobState.DONE,
+            was_cancelled=job.state == JobState.CANCELLED,
             scanned_ms=job.options.get("scanned_ms", 0),
             since_ms=job.options.get("since_ms", 0),
             failed_count=job.left,

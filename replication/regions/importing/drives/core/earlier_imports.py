@@ -26,6 +26,7 @@ class EarlierImport:
 
     Attributes:
         is_finished: Whether the import has ended. Until then, its bucket kept all tombstones.
+        was_cancelled: Whether the import was cancelled. Its bucket then kept no tombstones.
         scanned_ms: When the drives were listed for the import.
         since_ms: The import skipped the versions up to this date, because a previous import should
             have copied them. With 0, no version was skipped.
@@ -37,6 +38,7 @@ class EarlierImport:
     """
 
     is_finished: bool
+    was_cancelled: bool
     scanned_ms: int
     since_ms: int
     failed_count: int
@@ -63,7 +65,7 @@ def explain_absence(
         return Absence.NEVER_ARRIVED
     was_not_skipped = not earlier.since_ms or version.modified_ms > earlier.since_ms
     if was_not_skipped and not earlier.is_finished:
-        return Absence.NEVER_ARRIVED
+        return Absence.UNKNOWN if earlier.was_cancelled else Absence.NEVER_ARRIVED
     has_arrived = was_listed and earlier.failed_count <= len(earlier.failed_keys)
     if was_not_skipped and has_arrived and earlier.is_index_the_same:
         return Absence.DELETED_HERE
