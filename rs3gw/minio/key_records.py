@@ -100,8 +100,8 @@ def publish() -> bool:
 def _can_send() -> bool:
     """Return whether this node can replicate review records now.
 
-    This node must accept writes, and all nodes must run release 0.6.0 or later, because earlier
-    releases do not know this kind of register. The review runs while a node starts, and a node of a
+    This node must accept writes, and all nodes must run release 0.6.0 or later, because release
+    0.5.0 does not know this kind of register. The review runs while a node starts, and a node of a
     cluster accepts no writes at that time.
     """
     return not (
