@@ -67,13 +67,13 @@ def _survey(folders: Sequence[Path], failed: str) -> list[Drive]:
         drives = list(filter(None, silent_drives.ask_each(folders, partial(_look_at, failed))))
         if not (silent := silent_drives.among(folders)):
             return drives
-        if _choose(drives) or _await_takeover(silent_drives.leave_out(folders)):
+        if _choose(drives) or _is_before_takeover(silent_drives.leave_out(folders)):
             sys.stderr.write(f"rs3gw: {silent_drives.describe(silent)} The others are used.\n")
             return drives
         _ask_again(folders, "no other drive has the index or a backup of it")
 
 
-def _await_takeover(folders: Sequence[Path]) -> bool:
+def _is_before_takeover(folders: Sequence[Path]) -> bool:
     """Return whether these folders are on MinIO's drives, and no node has used any of them yet."""
     is_beside_minio = any(folder.name == minio_drives.OWN_FOLDER for folder in folders)
     return is_beside_minio and not any(os.access(one / MARKER_NAME, os.F_OK) for one in folders)

@@ -51,7 +51,7 @@ _open_imports = prepared(
 )
 _unchecked_takeovers = TakenBucket.objects.filter(stage=CheckStage.UNCHECKED).values("name")
 _checked_imports = CopyJob.objects.filter(kind=CopyKind.IMPORT, options__is_checked=True)
-# The node that runs a check has rows for it. Every other node waits for the word in the job.
+# Only the node that runs a check has `TakenBucket` rows. The others read the job's `is_checked`.
 _awaits_check = Q(bucket__in=_unchecked_takeovers) | ~Q(pk__in=_checked_imports.values("pk"))
 # An import from MinIO's drives that is done counts until the copies of its bucket are checked.
 _unfinished_imports = prepared(
@@ -175,9 +175,9 @@ def buckets_lacking_imported_objects() -> frozenset[str]:
 
 
 def keys_awaiting_import(keys: Collection[tuple[str, str]]) -> set[tuple[str, str]]:
-    """Return those of these pairs of bucket name and key that an import may still bring.
+    """Return the keys that an import may still copy; each is a pair of bucket name and key.
 
-    A client's delete of such a key needs its tombstone, however old, or the import would undo it.
+    The tombstones of these keys must be stored and kept, or the import would undo clients' deletes.
     A cancelled takeover goes on at the next start, and a finished one fetches its missing versions
     when a drive returns.
     """
