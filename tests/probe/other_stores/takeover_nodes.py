@@ -62,8 +62,8 @@ class Node(ExitStack):
         place = {"s3_url": self.url, "region": "us-east-1"}
         self.s3 = DevCluster.client_with(place, ROOT_USER, SECRET_KEY)
 
-    def run(self, *words, **variables):
-        line, env = [sys.executable, self.manage, *words], self.env | variables
+    def run(self, *words, wrapper=(), **variables):
+        line, env = [*wrapper, sys.executable, self.manage, *words], self.env | variables
         return subprocess.run(
             line, env=env, cwd=self.folder, capture_output=True, text=True, timeout=240, check=False
         )

@@ -3,6 +3,7 @@
 import os
 import re
 import shutil
+from functools import partial
 
 from botocore.exceptions import ClientError
 
@@ -15,6 +16,12 @@ from tests.servers import wait_until
 BUCKETS = ("locked", "plain")
 SIZES = (5000, 5001, 5002, 5003, 100_000, 100_001, MIB + 1, MIB + 2)
 NODE_USER = 10001
+# The checkout may be in a folder that is closed to the node's user. With this wrapper, a command
+# that becomes that user can still read all files, but can change only that user's files.
+READS_ALL_FILES = (
+    *("setpriv", "--securebits", "+no_setuid_fixup"),
+    *("--bounding-set", "-all,+dac_read_search,+setuid,+setgid"),
+)
 
 
 def fill(minio):
@@ -120,11 +127,12 @@ def test_root_removes_the_files_that_the_nodes_user_may_not(tmp_path):
             os.lchown(path, NODE_USER, NODE_USER)
         minio.directory.chmod(0o755)
         command = ("takeover", "remove-files")
+        run = partial(node.run, wrapper=READS_ALL_FILES, RS3GW_DATA_DIR=minio.pattern)
 
-        asked = node.run(*command, RS3GW_DATA_DIR=minio.pattern)
+        asked = run(*command)
         assert "This stays" in asked.stdout and "Add --yes" in asked.stderr
         assert (drive / "photos/a/b/xl.meta").exists()
-        done = node.run(*command, "--yes", RS3GW_DATA_DIR=minio.pattern)
+        done = run(*command, "--yes")
 
         assert done.returncode == 0 and ".minio.sys" in done.stdout, done.stderr
         assert {path.name for path in drive.iterdir()} == {".minio.sys", ".rs3gw"}
