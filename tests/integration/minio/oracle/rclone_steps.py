@@ -5,7 +5,7 @@ import subprocess
 
 from tests.crash.client import SECRET_KEY
 from tests.integration.minio.oracle import drawn_values
-from tests.integration.minio.oracle.minio_session import BUCKETS
+from tests.integration.minio.oracle.minio_session import BUCKETS, DRIVES
 from tests.integration.minio.oracle.signed_requests import OPERATOR
 from tests.programs import program
 
@@ -15,7 +15,8 @@ FILE_NAMES = ("a.bin", "b.bin", "notes ä.txt", "photos/1.jpg", "photos/2.jpg")
 def sync(session):
     """Change some files, and sync them to the bucket of this seed.
 
-    If only the date of a file has changed, rclone copies its object onto itself.
+    If only the date of a file has changed, rclone copies its object onto itself. While a drive is
+    away, MinIO may refuse that copy for lack of a write quorum; the history then goes on.
     """
     rng, folder = session.rng, session.minio.directory / "synced"
     bucket = session.synced_bucket = session.synced_bucket or rng.choice(BUCKETS)
@@ -23,7 +24,10 @@ def sync(session):
         change = _change_file(rng, folder / name)
         session.note((bucket, f"synced/{name}"), f"rclone sync, after the file {change}")
         session.versions.setdefault((bucket, f"synced/{name}"), [])
-    _run_rclone(session.minio, "sync", folder, f"old:{bucket}/synced")
+    done = _run_rclone(session.minio, "sync", folder, f"old:{bucket}/synced")
+    if done.returncode:
+        assert "SlowDownWrite" in done.stderr, done.stderr
+        session.note(DRIVES, f"MinIO refused a part of rclone sync: {done.stderr}")
 
 
 def _change_file(rng, path):
@@ -49,7 +53,7 @@ def _run_rclone(minio, *words):
     )
     options = ["--config", config, "--retries", "1", "--low-level-retries", "1"]
     # rclone fails if a default encryption gives an entity tag that is no MD5, unless told so.
-    done = subprocess.run(
+    return subprocess.run(
         [program("rclone"), *options, "--ignore-checksum", *words],
         env={"HOME": str(minio.directory)},
         capture_output=True,
@@ -57,4 +61,3 @@ def _run_rclone(minio, *words):
         timeout=120,
         check=False,
     )
-    assert done.returncode == 0, done.stderr
