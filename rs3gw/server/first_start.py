@@ -2,13 +2,10 @@
 
 import contextlib
 import logging
-import secrets
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from django.conf import settings
-from django.contrib.auth import get_user_model
-from django.contrib.auth.hashers import make_password
 
 from cluster import conf as cluster_conf
 from cluster import last_members
@@ -21,15 +18,15 @@ from replication.repair import writer_ids
 from replication.repair.protection import protection_goal
 from rs3gw.backup import disk_layout, newer_index
 from rs3gw.common import identity
-from rs3gw.common.crypto import keyring, secretbox
+from rs3gw.common.crypto import keyring
 from rs3gw.common.environment import env, join_grant, minio_drives, minio_variables, silent_drives
 from rs3gw.common.errors import SealError, SettingError
-from rs3gw.people.password_hasher import hash_random_password
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts import users as accounts_users
 from rs3gw.s3.models import AccessKey
 from rs3gw.server import (
     database_checks,
+    first_login,
     migrating,
     minio_root_key,
     secret_key_change,
@@ -49,7 +46,6 @@ from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused, DiskError
 
 logger = logging.getLogger(__name__)
 KEYS_SHOWN_MAX = 5
-ADMIN_USER = "admin"
 CLUSTER_SETTINGS = ("RS3GW_CLUSTER_SEED_NODES", "RS3GW_CLUSTER_ADVERTISE_ADDR")
 
 
@@ -102,7 +98,7 @@ def prepare(say: Callable[[str], None] = logger.info) -> FirstStart:
     writer_ids.adopt_former_database()
     clock_shards.init_clock()
     unconfirmed_start.detect_restore_or_copy()
-    admin_user, admin_password = _ensure_admin()
+    admin_user, admin_password = first_login.ensure_admin()
     created = FirstStart(node_id=node.node_id, admin_user=admin_user, admin_password=admin_password)
     if minio_user:
         (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).unlink(missing_ok=True)
@@ -181,44 +177,6 @@ def _refuse_accidental_standalone() -> None:
             "a node of a region; if it joined by a token and lost its disk, then run `rs3gw join` "
             "with a new token. Set false for a new standalone node",
         )
-
-
-def _ensure_admin() -> tuple[str, str]:
-    """Create the admin that the settings name; by default, one with a random password.
-
-    Returns the name ("" if no admin was created), and the password if it was generated.
-    """
-    name, password = settings.RS3GW_INIT_ADMIN_USER, settings.RS3GW_INIT_ADMIN_PASSWORD
-    users = get_user_model().objects
-    generated = ""
-    has_people = users.exists() or _has_a_region()
-    if not name and settings.RS3GW_HAS_OWN_KEY and not has_people:
-        name, password = ADMIN_USER, (generated := secrets.token_urlsafe(12))
-    if not name or not password:
-        return "", ""
-    if existing := users.filter(username=name).first():
-        if not existing.check_password(password):
-            logger.info(
-                "%s has a password other than RS3GW_INIT_ADMIN_PASSWORD, which only applies to a "
-                "new user; `rs3gw changepassword %s` sets one",
-                name,
-                name,
-            )
-        return "", ""
-    # The same settings give the same hash on all nodes, so they recognise the same user.
-    secret = settings.RS3GW_CLUSTER_SECRET
-    salt = secretbox.derive_key(secret, f"first-admin/{name}").hex()[:32] if secret else None
-    hashed = hash_random_password(password) if generated else make_password(password, salt)
-    fields = {"password": hashed, "is_staff": True, "is_superuser": True}
-    # Hashing takes a while, and the worker may have received this user from the region meanwhile.
-    _, is_new = users.get_or_create(username=name, defaults=fields)
-    return (str(name), generated) if is_new else ("", "")
-
-
-def _has_a_region() -> bool:
-    """Return whether this node gets its people from members that it has met before."""
-    has_met_members = cluster_conf.is_enabled() and bool(last_members.addresses())
-    return has_met_members or join_grant.exists(settings.RS3GW_DATA_DIR)
 
 
 def _has_access_key(wanted: str) -> bool:

@@ -11,7 +11,7 @@ from cluster.transport import PeerClient, PeerResponse, PeerUnreachable
 from rs3gw.common import clock, identity, process_state
 from rs3gw.common.errors import SettingError
 from rs3gw.s3.models import AccessKey
-from rs3gw.server import first_start
+from rs3gw.server import first_login, first_start
 
 KEY = {"scope": "access_key", "name": "AKREGION", "value": {"is_enabled": True}}
 
@@ -109,7 +109,7 @@ def test_admin_replicated_during_startup_is_kept(db, settings, monkeypatch):
         User.objects.create(username="ann", password="of the region")
         return "of this node"
 
-    monkeypatch.setattr(first_start, "make_password", hash_while_the_user_arrives)
+    monkeypatch.setattr(first_login, "make_password", hash_while_the_user_arrives)
 
     assert first_start.prepare().admin_user == ""
     assert User.objects.get().password == "of the region"
