@@ -1,18 +1,14 @@
 """Initialises a new node: tables, identity, clock, first admin and first key."""
 
-import contextlib
 import logging
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass
 
 from django.conf import settings
 
 from cluster import conf as cluster_conf
-from cluster import last_members
-from cluster.models import Node
 from cluster.services import joining
 from replication.bodies import copy_counts
-from replication.log.receiving import copy_on_join
 from replication.log.sending import lanes
 from replication.repair import writer_ids
 from replication.repair.protection import protection_goal
@@ -20,15 +16,12 @@ from rs3gw.backup import disk_layout, newer_index
 from rs3gw.common import identity
 from rs3gw.common.crypto import keyring
 from rs3gw.common.environment import env, join_grant, minio_drives, minio_variables, silent_drives
-from rs3gw.common.errors import SealError, SettingError
-from rs3gw.s3.accounts import access_keys
-from rs3gw.s3.accounts import users as accounts_users
-from rs3gw.s3.models import AccessKey
+from rs3gw.common.errors import SettingError
 from rs3gw.server import (
     database_checks,
+    first_key,
     first_login,
     migrating,
-    minio_root_key,
     secret_key_change,
     token_startup,
     unconfirmed_start,
@@ -45,7 +38,6 @@ from rs3gw.storage.disks import (
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused, DiskError
 
 logger = logging.getLogger(__name__)
-KEYS_SHOWN_MAX = 5
 CLUSTER_SETTINGS = ("RS3GW_CLUSTER_SEED_NODES", "RS3GW_CLUSTER_ADVERTISE_ADDR")
 
 
@@ -70,7 +62,7 @@ class FirstStart:
     keys_of_region: str = ""
 
 
-def prepare(say: Callable[[str], None] = logger.info) -> FirstStart:
+def prepare(say: Callable[[str], None] = logger.info, *, is_serving: bool = False) -> FirstStart:
     """Create what this node is missing, and change nothing that exists.
 
     Raises:
@@ -89,7 +81,7 @@ def prepare(say: Callable[[str], None] = logger.info) -> FirstStart:
     _refuse_accidental_standalone()
     if settings.RS3GW_MINIO_DRIVES:
         minio_variables.resolve()
-    minio_user, minio_password = _key_from_minio()
+    minio_key = first_key.from_minio()
     settings.RS3GW_DATA_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
     if not identity.path().exists():
         _look_at_minio(say)
@@ -99,25 +91,9 @@ def prepare(say: Callable[[str], None] = logger.info) -> FirstStart:
     clock_shards.init_clock()
     unconfirmed_start.detect_restore_or_copy()
     admin_user, admin_password = first_login.ensure_admin()
-    created = FirstStart(node_id=node.node_id, admin_user=admin_user, admin_password=admin_password)
-    if minio_user:
-        (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).unlink(missing_ok=True)
-    else:
-        _note_ignored_minio_key()
-    if _has_access_key(settings.RS3GW_INIT_ACCESS_KEY or minio_user):
-        _warn_of_changed_secret()
-        return created
-    if keys_of_region := _region_keys_message():
-        return replace(created, keys_of_region=keys_of_region)
-    key, secret = access_keys.create_access_key(
-        name="first",
-        access_key_id=settings.RS3GW_INIT_ACCESS_KEY or minio_user or None,
-        secret_key=settings.RS3GW_INIT_SECRET_KEY or minio_password or None,
-    )
-    if minio_password == "minioadmin":  # noqa: S105
-        logger.warning("everybody knows the secret minioadmin: replace this key before production")
-    return replace(
-        created, access_key=key.access_key_id, secret_key=secret, is_from_minio=bool(minio_user)
+    key = first_key.ensure(minio_key, may_defer=is_serving)
+    return FirstStart(
+        node_id=node.node_id, admin_user=admin_user, admin_password=admin_password, **asdict(key)
     )
 
 
@@ -134,17 +110,6 @@ def _look_at_minio(say: Callable[[str], None]) -> None:
         from rs3gw.minio import volume_import, volume_survey
 
         volume_survey.parity_that_fits(volume_import.look_first(say))
-
-
-def _key_from_minio() -> tuple[str, str]:
-    """Return MinIO's root user and password for a new standalone node that is given no other key.
-
-    An empty node of a cluster cannot know that its region is new: the others may just be down.
-    """
-    is_awaited = (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).exists()
-    is_new = (is_awaited or not identity.path().exists()) and not cluster_conf.is_enabled()
-    has_own = settings.RS3GW_INIT_ACCESS_KEY or settings.RS3GW_INIT_SECRET_KEY
-    return minio_root_key.read() if is_new and not has_own else ("", "")
 
 
 def _refuse_disks_of_lost_node() -> None:
@@ -177,66 +142,6 @@ def _refuse_accidental_standalone() -> None:
             "a node of a region; if it joined by a token and lost its disk, then run `rs3gw join` "
             "with a new token. Set false for a new standalone node",
         )
-
-
-def _has_access_key(wanted: str) -> bool:
-    keys = AccessKey.objects.filter(access_key_id=wanted) if wanted else AccessKey.objects.all()
-    return keys.exists()
-
-
-def _warn_of_changed_secret() -> None:
-    """Warn if RS3GW_INIT_SECRET_KEY differs from the secret of the existing key."""
-    name, secret = settings.RS3GW_INIT_ACCESS_KEY, settings.RS3GW_INIT_SECRET_KEY
-    if not name or not secret:
-        return
-    key = AccessKey.objects.get(access_key_id=name)
-    with contextlib.suppress(SealError):
-        if access_keys.decrypt_secret(key) != secret:
-            logger.warning(
-                "the access key %s keeps its original secret: RS3GW_INIT_SECRET_KEY only applies "
-                "to a new key. Replace the key under Access keys in the admin",
-                name,
-            )
-
-
-def _note_ignored_minio_key() -> None:
-    with contextlib.suppress(SettingError, SealError):
-        name, secret = minio_root_key.read()
-        key = AccessKey.objects.filter(access_key_id=name).first()
-        if name and (key is None or access_keys.decrypt_secret(key) != secret):
-            logger.info(
-                "MINIO_ROOT_USER and MINIO_ROOT_PASSWORD only apply to a new node without a "
-                "cluster. Change keys under Access keys in the admin"
-            )
-
-
-def _region_keys_message() -> str:
-    """Return a message about the region's access keys; "" if this node creates the first key.
-
-    Nodes of a new region that start together may all find no key. They all create a named key,
-    but only the node with the lowest address creates a random one.
-    """
-    config = cluster_conf.cluster_config()
-    seeds = config.other_seeds()
-    has_others = seeds or last_members.addresses() or Node.objects.exclude(is_self=True).exists()
-    if not cluster_conf.is_enabled() or not has_others:
-        return ""
-    region = settings.RS3GW_REGION
-    known = dict(AccessKey.objects.values_list("access_key_id", "is_enabled"))
-    if not known:
-        registers = copy_on_join.fetch_registers(accounts_users.KEY_SCOPE, seeds)
-        known = {name: bool(value and value["is_enabled"]) for name, value in registers.items()}
-    if known:
-        usable = [name for name, is_enabled in known.items() if is_enabled]
-        shown = ", ".join(sorted(usable)[:KEYS_SHOWN_MAX]) or "none is enabled"
-        more = f" and {len(usable) - KEYS_SHOWN_MAX} more" if len(usable) > KEYS_SHOWN_MAX else ""
-        return f"The access keys of the region {region} work on this node too: {shown}{more}."
-    if join_grant.exists(settings.RS3GW_DATA_DIR) or not (seeds or settings.RS3GW_INIT_ACCESS_KEY):
-        return f"The access keys of the region {region} work on this node too."
-    first = min([config.advertise_addr, *seeds])
-    if settings.RS3GW_INIT_ACCESS_KEY or first == config.advertise_addr:
-        return ""
-    return f"The first access key of the region {region} is created by its node at {first}."
 
 
 def check(*, has_tables: bool = False) -> None:

@@ -105,7 +105,7 @@ class Command(NodeCommand):
         first_start.check(has_tables=may_create)
 
     def _create(self) -> None:
-        made = first_start.prepare(self._print)
+        made = first_start.prepare(self._print, is_serving=True)
         if made.admin_password:
             scheme = "https" if settings.RS3GW_TLS_CERT else "http"
             self.stdout.write(f"admin {scheme}://{settings.RS3GW_BIND_ADDR}/admin/")

@@ -1,0 +1,136 @@
+"""Creates the first access key of a new region."""
+
+import contextlib
+import logging
+from dataclasses import dataclass
+
+from django.conf import settings
+
+from cluster import conf as cluster_conf
+from cluster import last_members
+from cluster.models import Node
+from replication.log.receiving import copy_on_join
+from rs3gw.common import identity
+from rs3gw.common.environment import join_grant
+from rs3gw.common.errors import SealError, SettingError
+from rs3gw.s3.accounts import access_keys
+from rs3gw.s3.accounts import users as accounts_users
+from rs3gw.s3.models import AccessKey
+from rs3gw.server import minio_root_key
+
+logger = logging.getLogger(__name__)
+KEYS_SHOWN_MAX = 5
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FirstKey:
+    """What a start has to tell the operator about access keys.
+
+    Attributes:
+        access_key: "" if no key was created.
+        is_from_minio: Whether the key is MINIO_ROOT_USER with MINIO_ROOT_PASSWORD.
+        keys_of_region: For a node that joins others: a message that names their access keys.
+    """
+
+    access_key: str = ""
+    secret_key: str = ""
+    is_from_minio: bool = False
+    keys_of_region: str = ""
+
+
+def from_minio() -> tuple[str, str]:
+    """Return MinIO's root user and password for a new standalone node that is given no other key.
+
+    An empty node of a cluster cannot know that its region is new: the others may just be down.
+    """
+    is_awaited = (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).exists()
+    is_new = (is_awaited or not identity.path().exists()) and not cluster_conf.is_enabled()
+    has_own = settings.RS3GW_INIT_ACCESS_KEY or settings.RS3GW_INIT_SECRET_KEY
+    return minio_root_key.read() if is_new and not has_own else ("", "")
+
+
+def ensure(minio_key: tuple[str, str], *, may_defer: bool) -> FirstKey:
+    """Create the first access key, unless this node or its region has one.
+
+    Args:
+        minio_key: What `from_minio` returned before the node got its identity.
+        may_defer: Whether this start goes on to serve, and so can print a key later.
+    """
+    minio_user, minio_password = minio_key
+    if minio_user:
+        (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).unlink(missing_ok=True)
+    else:
+        _note_ignored_minio_key()
+    if _has_access_key(settings.RS3GW_INIT_ACCESS_KEY or minio_user):
+        _warn_of_changed_secret()
+        return FirstKey()
+    if keys_of_region := _region_keys_message():
+        return FirstKey(keys_of_region=keys_of_region)
+    key, secret = access_keys.create_access_key(
+        name="first",
+        access_key_id=settings.RS3GW_INIT_ACCESS_KEY or minio_user or None,
+        secret_key=settings.RS3GW_INIT_SECRET_KEY or minio_password or None,
+    )
+    if minio_password == "minioadmin":  # noqa: S105
+        logger.warning("everybody knows the secret minioadmin: replace this key before production")
+    return FirstKey(access_key=key.access_key_id, secret_key=secret, is_from_minio=bool(minio_user))
+
+
+def _has_access_key(wanted: str) -> bool:
+    keys = AccessKey.objects.filter(access_key_id=wanted) if wanted else AccessKey.objects.all()
+    return keys.exists()
+
+
+def _warn_of_changed_secret() -> None:
+    """Warn if RS3GW_INIT_SECRET_KEY differs from the secret of the existing key."""
+    name, secret = settings.RS3GW_INIT_ACCESS_KEY, settings.RS3GW_INIT_SECRET_KEY
+    if not name or not secret:
+        return
+    key = AccessKey.objects.get(access_key_id=name)
+    with contextlib.suppress(SealError):
+        if access_keys.decrypt_secret(key) != secret:
+            logger.warning(
+                "the access key %s keeps its original secret: RS3GW_INIT_SECRET_KEY only applies "
+                "to a new key. Replace the key under Access keys in the admin",
+                name,
+            )
+
+
+def _note_ignored_minio_key() -> None:
+    with contextlib.suppress(SettingError, SealError):
+        name, secret = minio_root_key.read()
+        key = AccessKey.objects.filter(access_key_id=name).first()
+        if name and (key is None or access_keys.decrypt_secret(key) != secret):
+            logger.info(
+                "MINIO_ROOT_USER and MINIO_ROOT_PASSWORD only apply to a new node without a "
+                "cluster. Change keys under Access keys in the admin"
+            )
+
+
+def _region_keys_message() -> str:
+    """Return a message about the region's access keys; "" if this node creates the first key.
+
+    Nodes of a new region that start together may all find no key. They all create a named key,
+    but only the node with the lowest address creates a random one.
+    """
+    config = cluster_conf.cluster_config()
+    seeds = config.other_seeds()
+    has_others = seeds or last_members.addresses() or Node.objects.exclude(is_self=True).exists()
+    if not cluster_conf.is_enabled() or not has_others:
+        return ""
+    region = settings.RS3GW_REGION
+    known = dict(AccessKey.objects.values_list("access_key_id", "is_enabled"))
+    if not known:
+        registers = copy_on_join.fetch_registers(accounts_users.KEY_SCOPE, seeds)
+        known = {name: bool(value and value["is_enabled"]) for name, value in registers.items()}
+    if known:
+        usable = [name for name, is_enabled in known.items() if is_enabled]
+        shown = ", ".join(sorted(usable)[:KEYS_SHOWN_MAX]) or "none is enabled"
+        more = f" and {len(usable) - KEYS_SHOWN_MAX} more" if len(usable) > KEYS_SHOWN_MAX else ""
+        return f"The access keys of the region {region} work on this node too: {shown}{more}."
+    if join_grant.exists(settings.RS3GW_DATA_DIR) or not (seeds or settings.RS3GW_INIT_ACCESS_KEY):
+        return f"The access keys of the region {region} work on this node too."
+    first = min([config.advertise_addr, *seeds])
+    if settings.RS3GW_INIT_ACCESS_KEY or first == config.advertise_addr:
+        return ""
+    return f"The first access key of the region {region} is created by its node at {first}."
