@@ -9,7 +9,7 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.services import own_weight
 from replication.bodies.census import deleted_bodies
-from replication.log import bucket_state, notification_hooks
+from replication.log import bucket_state, handed_keys, notification_hooks
 from replication.log.sending import (
     clock_skew_retries,
     drain,
@@ -17,6 +17,7 @@ from replication.log.sending import (
     lanes,
     large_transfers,
     link_breakers,
+    operator_actions,
 )
 from replication.log.sending.worker_wakeup import TASK_CARRY, TASK_DRAIN_LANE, notifier
 from replication.log.status import member_progress
@@ -38,6 +39,7 @@ from rs3gw.common.background_tasks.declarations import Every, Queue, background_
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.releases import Level
 
 TRIM_SECONDS = settings.RS3GW_TRIM_INTERVAL_SECONDS
 
@@ -124,6 +126,19 @@ def update_map(**_: object) -> NextRun:
         own_weight.announce_if_changed, first_goal.record_if_possible, map_versions.store_if_changed
     )
     return AGAIN if any(is_waiting) else IDLE
+
+
+@background_task("replication.tasks.hand_over_keys", Every(5.0, "hand-over-keys"))
+def hand_over_keys(**_: object) -> NextRun:
+    """Give the region the keys for what this node encrypted before it had a cluster secret."""
+    if not handed_keys.missing() or cluster_selectors.nodes_below(Level.V0_6_0):
+        return IDLE
+    if cluster_selectors.write_refusal_reason() or not member_progress.is_active_member():
+        return AGAIN
+    # This comes first, so that a crash between the two steps repeats both.
+    operator_actions.retry_sealed()
+    handed_keys.hand_over()
+    return IDLE
 
 
 @background_task("replication.tasks.rejoin", Every(TRIM_SECONDS, "rejoin"))

@@ -232,9 +232,8 @@ RS3GW_CLASS_CHECK_OBJECTS = envint("RS3GW_CLASS_CHECK_OBJECTS", 1000, minimum=0,
 #: `name = base64 of 32 bytes`. The first key encrypts new objects; the others still decrypt old
 #: ones. The same on every node of a region. Without it one key, `cluster`, is derived from the
 #: cluster secret, or from `RS3GW_SECRET_KEY` on a standalone node; objects encrypted with that key
-#: stay readable on this node when a keyring or a cluster secret is set later. If a node may join a
-#: cluster later, give it a keyring from the start: the other nodes cannot derive its key. The node
-#: warns if the file is world-readable.
+#: stay readable on all nodes when a keyring or a cluster secret is set later. The node warns if the
+#: file is world-readable.
 RS3GW_KEYRING = envsecret("RS3GW_KEYRING", bytes_min=32)
 #: The address of [Vault or OpenBao](vault.md), such as
 #: `https://vault.example.com:8200`. A private authority goes into `RS3GW_CA_BUNDLE`.

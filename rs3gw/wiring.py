@@ -43,8 +43,8 @@ from replication.clocks import clock_readings, clock_recovery, stored_timestamps
 from replication.core.rules import Rule
 from replication.jobs import job_registers
 from replication.jobs.turns import JobHandler, Turn, kinds
-from replication.log import notification_hooks, region_hooks, registers, write_holds
-from replication.log.receiving import applier, body_receivers
+from replication.log import handed_keys, notification_hooks, region_hooks, registers, write_holds
+from replication.log.receiving import applier, body_receivers, copy_on_join
 from replication.log.sending import drain, event_transport, lane_routes
 from replication.log.status import link_reports, member_progress
 from replication.log.writes import bucket_consistency, bucket_writes, upload_sharing
@@ -111,7 +111,7 @@ from rs3gw.alerts import alert_registers, measuring
 from rs3gw.backup_status import backup_registers, index_copies, node_backups
 from rs3gw.common import database
 from rs3gw.common.background_tasks import clock_jumps
-from rs3gw.common.crypto import named_keys
+from rs3gw.common.crypto import named_keys, secretbox
 from rs3gw.conditions.core.condition import Finding
 from rs3gw.console import lifecycle_findings, minio_findings
 from rs3gw.console.checklist import dismissed_items
@@ -286,6 +286,7 @@ def _connect_peer_secrets() -> None:
     auth.register_scope_secret(join_requests.SCOPE, token_admission.keys_for)
     auth.register_scope_secret(PAIR_PREFIX.rstrip(":"), pairing_keys.accepted_secrets)
     auth.register_scope_secret(INVITE_SCOPE, pairing.invite_secrets)
+    secretbox.handed_key_sets.connect(handed_keys.of_region)
     plain_requests.region_calls_with_tls.connect(tls_links.is_required_from)
 
 
@@ -498,6 +499,7 @@ def _connect_shared_settings() -> None:
     member_trace.readable_version.connect(admin_actions.get_version_by_name)
     current_login.is_region_protected.connect(own_people.is_region_protected)
     one_time_codes.claim_time_step.connect(used_codes.claim_time_step)
+    copy_on_join.publish_people.connect(people_registers.publish_changes)
     share_agreements.mark_shared_people.connect(people_registers.publish_changes)
     share_agreements.mark_shared_targets.connect(shared_targets.assign_owning_region)
     people_registers.admit_person.connect(arriving_people.validate_remote_person)
@@ -577,6 +579,7 @@ def _define_registers() -> None:
         dismissed_items.DISMISSED,
         key_records.RECORDS,
         unproven_bodies.UNPROVEN,
+        handed_keys.KEYS,
     )
 
 

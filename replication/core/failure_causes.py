@@ -140,7 +140,8 @@ CATALOGUE: dict[Cause, Advice] = {
         "the object is encrypted with a key that is not available",
         "If a client encrypted the object with its own key (SSE-C), only that client can copy "
         "it: skip the change. For a named key (SSE-KMS), the reason says what is missing. "
-        "Otherwise both regions need the same pairing key, and all nodes the same secret key.",
+        "Otherwise both regions need the same pairing key, and all nodes of a region the same "
+        "cluster secret and keyring.",
     ),
     Cause.NOT_SHARED: Advice(
         "{it} does not share teams and settings with this region",

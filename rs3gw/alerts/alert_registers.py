@@ -5,8 +5,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, NotRequired, TypedDict
 
-from django.conf import settings
-
 from replication.log import registers
 from replication.log.writes.register_writes import write_register
 from rs3gw.alerts.core.alert_rules import Rule
@@ -86,9 +84,8 @@ class Partner:
 
 
 def unseal(sealed: str) -> str:
-    """Decrypt a register's secret, which may be from before this node had a cluster secret."""
-    keys = [key for key in (settings.RS3GW_CLUSTER_SECRET, *secretbox.node_secrets()) if key]
-    return secretbox.unseal_with_any(keys, sealed, purpose=PURPOSE).decode()
+    """Decrypt a register's secret."""
+    return secretbox.unseal_from_cluster(sealed, purpose=PURPOSE).decode()
 
 
 def apply_rule(name: str, value: AlertRuleValue | None) -> None:

@@ -1,7 +1,8 @@
 """Re-encrypts the secrets in the database after RS3GW_SECRET_KEY has changed.
 
 It works in small batches and replaces only rows that are unchanged since it read them, so the node
-can keep running. An interrupted run can be repeated. It logs no replication events.
+can keep running. An interrupted run can be repeated. It changes no value that other nodes
+have: the region keeps the keys that open the shared secrets (`replication.log.handed_keys`).
 """
 
 import json
@@ -15,6 +16,7 @@ from django.core.checks import CheckMessage, Warning
 from django.db import DatabaseError, connection, models, transaction
 from django.db.models.functions import Cast
 
+from replication.log import handed_keys
 from rs3gw.common import cache
 from rs3gw.common.crypto import keyring, secretbox
 from rs3gw.common.environment import join_grant
@@ -95,7 +97,12 @@ def reseal(report: Callable[[str, int], None]) -> Outcome:
 
     Args:
         report: Called after each batch with the column and the number of rows read.
+
+    Raises:
+        WriteRefused: The region lacks the former keys, and this node cannot hand them over now.
     """
+    if settings.SECRET_KEY_FALLBACKS:
+        handed_keys.hand_over()
     outcome = Outcome()
     try:
         join_grant.reseal(settings.RS3GW_DATA_DIR)

@@ -104,7 +104,7 @@ def _pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
             yield partial(_publish_removal, person)
     shared: dict[str, Value] = dict(PEOPLE.read_all())
     has_partners = bool(pairing_keys.partners(Share.PEOPLE))
-    may_begin = has_partners or cluster.quorum_size() > 1
+    may_begin = has_partners or token_registers.has_neighbours()
     related = ("groups", "authenticator_set", "socialaccount_set")
     for user in User.objects.select_related("person").prefetch_related(*related):
         person, value = services.person_for_user(user), shared.pop(user.username, {})

@@ -50,9 +50,14 @@ class TokenValue(TypedDict):
     sources: NotRequired[list[str]]
 
 
+def has_neighbours() -> bool:
+    """Return whether the region has other nodes; for a member, one that is joining counts too."""
+    return cluster.quorum_size() > 1 or bool(cluster.peers() and cluster.self_info().is_member)
+
+
 def should_replicate_tokens() -> bool:
     """Return whether other nodes or regions need tokens and used codes."""
-    has_members = settings.RS3GW_CLUSTER_ENABLED and cluster.quorum_size() > 1
+    has_members = settings.RS3GW_CLUSTER_ENABLED and has_neighbours()
     return bool(has_members or pairing_keys.partners(Share.PEOPLE))
 
 

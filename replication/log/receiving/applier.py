@@ -49,6 +49,7 @@ from replication.log.receiving.attached_bodies import Arrivals
 from replication.log.region_hooks import Gate
 from replication.log.sending.worker_wakeup import notifier
 from rs3gw.common import clock, database, hlc
+from rs3gw.common.errors import SealError
 from rs3gw.common.slots import Slot
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import (
@@ -459,6 +460,9 @@ def _failure_result(event: ReplicationEvent, error: Exception) -> ItemResult:
     if isinstance(error, EntryDamaged):
         # The damaged row is copied from a member now, and the event is sent again.
         return _item_result(event, "retry", reason_text(Cause.BODY_BROKEN, error))
+    if isinstance(error, SealError):
+        # The keys that its sender hands over may come later in the log.
+        return _item_result(event, "retry", reason_text(Cause.SEALED, error.message))
     logger.error("event %s.%s cannot be applied", event.actor, event.seq, exc_info=error)
     return _item_result(
         event, "parked", reason_text(Cause.CANNOT_APPLY, f"{type(error).__name__}: {error}")

@@ -21,7 +21,7 @@ from cluster.rpc import call, call_many, peer_threads
 from replication.bodies import body_reads
 from replication.core.events import ReplicationEvent
 from replication.core.register_merging import times_of
-from replication.log import bucket_state, entry_conversion, register_store, registers
+from replication.log import bucket_state, entry_conversion, handed_keys, register_store, registers
 from replication.log.bucket_state import BucketResolver
 from replication.log.core.batch_encoding import Batch, decode_batch, encode_batch
 from replication.log.member_endpoints import (
@@ -37,6 +37,7 @@ from replication.log.status import selectors
 from replication.models import AppliedActor
 from replication.models.register import Register, RegisterRevision
 from rs3gw.common import clock, database, hlc, identity
+from rs3gw.common.slots import Slot
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import (
     clock_shards,
@@ -58,6 +59,8 @@ FEW_CHANGES = 5000
 MERGE_ROWS = 50
 ATOMIC_STEPS_MAX = 100
 REQUEST_TIMEOUT_SECONDS = 5.0
+# Writes the registers of the logins that only this node has so far.
+publish_people: Slot[[], object] = Slot()
 _WRITE_FIELDS = ("value", "is_deleted", "actor", "seq", "hlc", "author")
 _REVISION_FIELDS = (*_WRITE_FIELDS, "is_winner")
 _PAGE = (
@@ -252,12 +255,14 @@ def merge_control_snapshot(snapshot: Mapping[str, Any]) -> None:
     """Merge the writers, buckets and registers of another node, a few at a time."""
     limit = future_changes.newest_hlc()
     newest = max((one["hlc"] for one in snapshot["registers"] if one["hlc"] <= limit), default=0)
+    # The handed keys come first, because they may be needed to open the other registers.
+    records = sorted(snapshot["registers"], key=lambda one: one["scope"] != handed_keys.KEYS.scope)
     steps: list[Callable[[], None]] = [
         *(partial(_merge_remote_writer, *item) for item in snapshot.get("remote", {}).items()),
         *(partial(_merge_bucket, record) for record in snapshot["buckets"]),
         *(
             partial(_merge_register, record)
-            for record in snapshot["registers"]
+            for record in records
             if registers.is_defined(record["scope"])
         ),
     ]

@@ -3,8 +3,9 @@
 from collections.abc import Iterable, Iterator, Sequence
 
 from django.db import transaction
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 
+from replication.core.failure_causes import Cause
 from replication.core.pause import Pause
 from replication.log import region_hooks
 from replication.log.core.circuit_breaker import BreakerState
@@ -150,6 +151,17 @@ def retry_failures(
     for lane in lanes:
         retry_lane(lane)
     return count + retry_all(failed.filter(state=DeliveryState.PARKED))
+
+
+def retry_sealed() -> None:
+    """Send the events again that have failed because a node could not open their secrets."""
+    # Up to 0.5.0, a member answered such an event with the name of the error.
+    failed = Delivery.objects.filter(
+        Q(cause=Cause.SEALED) | Q(cause=Cause.CANNOT_APPLY, reason__startswith="SealError")
+    )
+    waiting = failed.filter(state=DeliveryState.RETRY)
+    short_transactions.update_in_batches(waiting, next_attempt_at=clock.utcnow(), attempts=0)
+    retry_all(failed.filter(state=DeliveryState.PARKED))
 
 
 def skip_failures(

@@ -1,9 +1,9 @@
-"""The keys that encrypt the data keys of objects. They are never in the database.
+"""The keys that encrypt the data keys of objects. The database alone reveals none of them.
 
 `RS3GW_KEYRING` or `RS3GW_KEYRING_FILE` has one on each line: `name = base64 of 32 bytes`. The first
 encrypts new data keys; the others still decrypt old ones. Without a keyring, the node derives a key
-from the cluster secret, or from its secret key if it is alone. Those objects stay readable after a
-keyring or a cluster is set up.
+from the cluster secret, or from its secret key if it is alone. Those objects stay readable on every
+node after a keyring or a cluster is set up.
 """
 
 import base64
@@ -13,7 +13,7 @@ import os
 import re
 import secrets
 import stat
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
@@ -31,6 +31,7 @@ FILE_SETTING = "RS3GW_KEYRING_FILE"
 KEY_BYTES = 32
 NONCE_BYTES = 12
 CLUSTER_KEY = "cluster"
+PURPOSE = "keyring"
 _LINE = re.compile(r"([A-Za-z0-9._-]{1,64})\s*=\s*(\S+)")
 
 
@@ -54,13 +55,12 @@ def unwrap(name: str, wrapped: str) -> bytes:
     Raises:
         SealError: This node has no key of that name, or another one.
     """
-    keys = _candidate_keys(name)
-    if not keys:
+    if name != CLUSTER_KEY and name not in _configured_keys():
         raise SealError(
             f"The object was encrypted with the key {name!r}, which this node does not have. Add "
             "it to RS3GW_KEYRING on every node."
         )
-    if data_key := unwrap_with(keys, name, wrapped):
+    if data_key := unwrap_with(_candidate_keys(name), name, wrapped):
         return data_key
     raise SealError(
         f"The key {name!r} of this node is not the one that the object was encrypted with."
@@ -76,12 +76,12 @@ def rewrap(name: str, wrapped: str) -> tuple[str, str]:
     if name != CLUSTER_KEY:
         return name, wrapped
     data_key = unwrap(name, wrapped)
-    former = [secretbox.derive_key(old, "keyring") for old in settings.SECRET_KEY_FALLBACKS]
-    lasting = [key for key in _candidate_keys(name) if key not in former]
+    former = [secretbox.derive_key(old, PURPOSE) for old in settings.SECRET_KEY_FALLBACKS]
+    lasting = (key for key in _candidate_keys(name) if key not in former)
     return (name, wrapped) if unwrap_with(lasting, name, wrapped) else wrap(data_key)
 
 
-def unwrap_with(keys: Sequence[bytes], name: str, wrapped: str) -> bytes:
+def unwrap_with(keys: Iterable[bytes], name: str, wrapped: str) -> bytes:
     """Decrypt a data key with one of these keys; return b"" if none fits."""
     try:
         raw = base64.b64decode(wrapped, validate=True)
@@ -121,13 +121,15 @@ def _configured_keys() -> Mapping[str, bytes]:
 def _derived_keys() -> list[bytes]:
     """Return the keys derived from this node's secrets, the current one first."""
     masters = filter(None, (settings.RS3GW_CLUSTER_SECRET, *secretbox.node_secrets()))
-    return [secretbox.derive_key(master, "keyring") for master in masters]
+    return [secretbox.derive_key(master, PURPOSE) for master in masters]
 
 
-def _candidate_keys(name: str) -> list[bytes]:
-    """Return the keys that may be meant by a name, best first."""
-    keys = [key for given, key in _configured_keys().items() if given == name]
-    return [*keys, *_derived_keys()] if name == CLUSTER_KEY else keys
+def _candidate_keys(name: str) -> Iterator[bytes]:
+    """Yield the keys that may be meant by a name, best first."""
+    if given := _configured_keys().get(name):
+        yield given
+    if name == CLUSTER_KEY:
+        yield from secretbox.keys_for_cluster(PURPOSE)
 
 
 @lru_cache(maxsize=4)

@@ -6,7 +6,7 @@ data and into the key, so that a value sealed for one place cannot be moved to a
 
 import base64
 import secrets
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
 
@@ -17,9 +17,27 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from django.conf import settings
 
 from rs3gw.common.errors import SealError
+from rs3gw.common.slots import Slot
 
 PREFIX = "v1."
 NONCE_BYTES = 12
+# What a node without a cluster secret seals with its own secret key, although other nodes need it.
+SHARED_PURPOSES = (
+    "access-key",
+    "alert-channel",
+    "backup-schedule",
+    "former-pairing",
+    "keyring",
+    "notification-target",
+    "pairing",
+    "person",
+    "s3-credentials",
+)
+# The keys that are derived from one secret, by purpose.
+KeySet = Mapping[str, bytes]
+
+# The `shared_keys_of` the secret keys of the region's nodes, which they have handed over.
+handed_key_sets: Slot[[], Sequence[KeySet]] = Slot()
 
 
 @lru_cache(maxsize=64)
@@ -27,6 +45,23 @@ def derive_key(master: str, purpose: str) -> bytes:
     """Return the 32-byte key of one purpose."""
     hkdf = HKDF(algorithm=SHA256(), length=32, salt=None, info=f"rs3gw/{purpose}".encode())
     return hkdf.derive(master.encode())
+
+
+def shared_keys_of(master: str) -> KeySet:
+    """Return the keys that open a lone node's shared secrets. They do not reveal `master`."""
+    return {purpose: derive_key(master, purpose) for purpose in SHARED_PURPOSES}
+
+
+def keys_for_cluster(purpose: str) -> Iterator[bytes]:
+    """Yield every key that may have sealed a shared secret, the one for new secrets first.
+
+    A node that began without a cluster secret has sealed with its own secret key. The keys of other
+    such nodes come last, so that the database is read only if they are needed.
+    """
+    for master in filter(None, (settings.RS3GW_CLUSTER_SECRET, *node_secrets())):
+        yield derive_key(master, purpose)
+    if settings.RS3GW_CLUSTER_SECRET and purpose in SHARED_PURPOSES:
+        yield from (keys[purpose] for keys in handed_key_sets() if purpose in keys)
 
 
 def seal(plaintext: bytes, *, purpose: str) -> str:
@@ -73,9 +108,14 @@ def unseal_from_cluster(token: str, *, purpose: str) -> bytes:
     Raises:
         SealError: The text was changed, or the sender's cluster secret is not ours.
     """
-    # A node that began without a cluster has sealed its first secrets with its own key.
-    masters = [*filter(None, [settings.RS3GW_CLUSTER_SECRET]), *node_secrets()]
-    return unseal_with_any(masters, token, purpose=purpose)
+    for key in keys_for_cluster(purpose):
+        with suppress(SealError):
+            return _unseal_with_key(key, token, purpose)
+    raise SealError(
+        "A secret of the region cannot be decrypted on this node. If the region began as a single "
+        "node, upgrade all nodes and start that one: it then hands over its keys. If a secret was "
+        "changed, add its former value to RS3GW_SECRET_KEY_FALLBACKS."
+    )
 
 
 def unseal_with_any(masters: Sequence[str], token: str, *, purpose: str) -> bytes:
@@ -91,7 +131,7 @@ def unseal_with_any(masters: Sequence[str], token: str, *, purpose: str) -> byte
 
 
 def _cluster_master_secret() -> str:
-    # A node without a cluster still logs its changes; they can only be read by itself.
+    # A node without a cluster still logs its changes; it hands over the keys for them later.
     return settings.RS3GW_CLUSTER_SECRET or settings.SECRET_KEY
 
 
@@ -103,9 +143,12 @@ def seal_with(master: str, plaintext: bytes, *, purpose: str) -> str:
 
 def unseal_with(master: str, token: str, *, purpose: str) -> bytes:
     """Decrypt the result of `seal_with`; raise `SealError` for a changed text or another secret."""
+    return _unseal_with_key(derive_key(master, purpose), token, purpose)
+
+
+def _unseal_with_key(key: bytes, token: str, purpose: str) -> bytes:
     try:
         raw = base64.urlsafe_b64decode(token.removeprefix(PREFIX))
-        cipher = AESGCM(derive_key(master, purpose))
-        return cipher.decrypt(raw[:NONCE_BYTES], raw[NONCE_BYTES:], purpose.encode())
+        return AESGCM(key).decrypt(raw[:NONCE_BYTES], raw[NONCE_BYTES:], purpose.encode())
     except (InvalidTag, ValueError):
         raise SealError from None

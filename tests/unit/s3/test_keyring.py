@@ -4,7 +4,7 @@ import base64
 
 import pytest
 
-from rs3gw.common.crypto import keyring
+from rs3gw.common.crypto import keyring, secretbox
 from rs3gw.common.errors import SealError, SettingError
 
 DATA_KEY = bytes(range(32))
@@ -73,15 +73,19 @@ def test_cluster_secret_still_unwraps_after_keyring_file_is_added(ring, settings
     assert keyring.unwrap(name, wrapped) == DATA_KEY
 
 
-def test_node_unwraps_its_old_keys_after_joining_cluster(ring, settings):
+def test_node_unwraps_its_old_keys_after_joining_cluster(ring, settings, monkeypatch):
+    handed = []
+    monkeypatch.setattr(secretbox, "handed_key_sets", lambda: handed)
     ring("")
     settings.RS3GW_CLUSTER_SECRET = ""
     name, wrapped = keyring.wrap(DATA_KEY)
     settings.RS3GW_CLUSTER_SECRET = "s" * 40
     assert keyring.unwrap(name, wrapped) == DATA_KEY
-    settings.SECRET_KEY = "another node's " * 4
+    first_key, settings.SECRET_KEY = settings.SECRET_KEY, "another node's " * 4
     with pytest.raises(SealError, match="is not the one"):
         keyring.unwrap(name, wrapped)
+    handed.append(secretbox.shared_keys_of(first_key))
+    assert keyring.unwrap(name, wrapped) == DATA_KEY
 
 
 @pytest.mark.parametrize(("mode", "is_warned"), [(0o600, False), (0o640, False), (0o644, True)])
