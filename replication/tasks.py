@@ -21,7 +21,7 @@ from replication.log.sending import (
 )
 from replication.log.sending.worker_wakeup import TASK_CARRY, TASK_DRAIN_LANE, notifier
 from replication.log.status import member_progress
-from replication.log.writes import multipart_uploads, upload_sharing
+from replication.log.writes import key_handover, multipart_uploads, upload_sharing
 from replication.repair import eviction, log_and_tombstone_cleanup
 from replication.repair.anti_entropy import comparison_jobs, index_sums, missing_events
 from replication.repair.healing import (
@@ -131,13 +131,13 @@ def update_map(**_: object) -> NextRun:
 @background_task("replication.tasks.hand_over_keys", Every(5.0, "hand-over-keys"))
 def hand_over_keys(**_: object) -> NextRun:
     """Give the region the keys for what this node encrypted before it had a cluster secret."""
-    if not handed_keys.missing() or cluster_selectors.nodes_below(Level.V0_6_0):
+    if not handed_keys.missing_registers() or cluster_selectors.nodes_below(Level.V0_6_0):
         return IDLE
     if cluster_selectors.write_refusal_reason() or not member_progress.is_active_member():
         return AGAIN
     # This comes first, so that a crash between the two steps repeats both.
     operator_actions.retry_sealed()
-    handed_keys.hand_over()
+    key_handover.hand_over()
     return IDLE
 
 

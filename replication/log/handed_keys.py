@@ -1,4 +1,4 @@
-"""Gives the region the keys with which a node sealed shared secrets before it had a cluster secret.
+"""Keeps the keys with which nodes sealed shared secrets before they had a cluster secret.
 
 Such secrets and data keys lie in registers, events, index rows and backups. None of these is
 rewritten: the keys become a register, sealed with the cluster secret. Every node hands its keys
@@ -14,8 +14,7 @@ from typing import TypedDict
 from django.conf import settings
 
 from replication.log import registers
-from replication.log.writes.register_writes import write_registers
-from rs3gw.common import cache, identity
+from rs3gw.common import cache
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.crypto.secretbox import KeySet
 from rs3gw.common.errors import SealError
@@ -50,28 +49,18 @@ def _read_sets(cluster_secret: str) -> list[KeySet]:
 _cached_sets = cache.cached(_read_sets)
 
 
-def missing() -> Mapping[str, KeySet]:
-    """Return the sets of keys that only this node can open, by the names of their registers."""
-    if not settings.RS3GW_CLUSTER_SECRET:
+def missing_registers() -> Mapping[str, HandedValue]:
+    """Return, by name, the registers for the sets of keys that only this node has."""
+    secret = settings.RS3GW_CLUSTER_SECRET
+    if not secret:
         return {}
     known = [*map(secretbox.shared_keys_of, secretbox.node_secrets()), *of_region()]
     handed = KEYS.read_all()
-    return {name: keys for keys in known if (name := _name_of(keys)) not in handed}
-
-
-def hand_over() -> None:
-    """Give the region the keys that it lacks.
-
-    Raises:
-        WriteRefused: This node takes no changes now.
-    """
-    secret = settings.RS3GW_CLUSTER_SECRET
-    values = {
+    return {
         name: HandedValue(sealed=secretbox.seal_with(secret, _encode(keys), purpose=PURPOSE))
-        for name, keys in missing().items()
+        for keys in known
+        if (name := _name_of(keys)) not in handed
     }
-    if values:
-        write_registers(KEYS, values, author=identity.load().node_id)
 
 
 def _name_of(keys: KeySet) -> str:

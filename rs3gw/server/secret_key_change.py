@@ -16,7 +16,7 @@ from django.core.checks import CheckMessage, Warning
 from django.db import DatabaseError, connection, models, transaction
 from django.db.models.functions import Cast
 
-from replication.log import handed_keys
+from replication.log.writes import key_handover
 from rs3gw.common import cache
 from rs3gw.common.crypto import keyring, secretbox
 from rs3gw.common.environment import join_grant
@@ -102,7 +102,7 @@ def reseal(report: Callable[[str, int], None]) -> Outcome:
         WriteRefused: The region lacks the former keys, and this node cannot hand them over now.
     """
     if settings.SECRET_KEY_FALLBACKS:
-        handed_keys.hand_over()
+        key_handover.hand_over()
     outcome = Outcome()
     try:
         join_grant.reseal(settings.RS3GW_DATA_DIR)
