@@ -5,7 +5,7 @@ from typing import Any
 from django.conf import settings
 from django.core.checks import CheckMessage, Error, Warning, register
 
-from cluster import conf
+from cluster import cluster_port, conf
 
 
 @register("cluster")
@@ -33,4 +33,10 @@ def check_addresses(app_configs: Any, **_: Any) -> list[CheckMessage]:
                 id="cluster.W001",
             )
         )
+    listening = cluster_port.listening()
+    if problem := listening.loopback_problem():
+        problems.append(Warning(problem, hint=listening.advice(), id="cluster.W002"))
+    elif problem := listening.port_problem():
+        hint = "Unless a proxy or tunnel forwards one port to the other, give both the same number."
+        problems.append(Warning(problem, hint=hint, id="cluster.W003"))
     return problems

@@ -4,6 +4,7 @@ import socket
 import ssl
 from http.client import BadStatusLine
 
+from cluster import cluster_port
 from cluster.connections import AddressRefused, TlsMissing
 from cluster.core import diagnoses
 from cluster.core.diagnoses import Cause, Diagnosis, Link
@@ -15,7 +16,7 @@ _CLOSED = (ssl.SSLEOFError, ssl.SSLZeroReturnError, ssl.SSLSyscallError)
 
 def unreachable(address: str, error: Exception, link: Link) -> PeerUnreachable:
     kind = PeerTimeout if isinstance(error, TimeoutError) else PeerUnreachable
-    return kind.at(address, _tls_failure(error, link) or _network_failure(error))
+    return kind.at(address, _tls_failure(error, link) or _network_failure(error, link))
 
 
 def _tls_failure(error: Exception, link: Link) -> Diagnosis | None:
@@ -28,7 +29,7 @@ def _tls_failure(error: Exception, link: Link) -> Diagnosis | None:
     return diagnoses.AUTO_TLS_MISSING if isinstance(error, TlsMissing) else None
 
 
-def _network_failure(error: Exception) -> Diagnosis:
+def _network_failure(error: Exception, link: Link) -> Diagnosis:
     if isinstance(error, socket.gaierror):
         return diagnoses.UNKNOWN_HOST
     if isinstance(error, AddressRefused):
@@ -36,8 +37,17 @@ def _network_failure(error: Exception) -> Diagnosis:
         return Diagnosis(Cause.NETWORK, f"is not allowed: {error}", advice)
     if isinstance(error, _CLOSED):
         return diagnoses.no_answer("it closed the connection")
+    if isinstance(error, ConnectionRefusedError):
+        return diagnoses.refused_connection(_own_problem() if link.is_in_region else "")
     if isinstance(error, TimeoutError):
         return diagnoses.no_answer("timed out")
     if type(error) is BadStatusLine:
         return diagnoses.OTHER_SERVER
     return diagnoses.no_answer(getattr(error, "strerror", "") or str(error) or repr(error))
+
+
+def _own_problem() -> str:
+    listening = cluster_port.known_listening()
+    if listening is None or not listening.loopback_problem():
+        return ""
+    return f"{listening.loopback_problem()} {listening.advice()}"

@@ -11,6 +11,7 @@ from rs3gw.backup.region import source_reads
 from rs3gw.kms import login_turns
 from rs3gw.monitoring import member_findings, task_list
 from rs3gw.notifications import queue_sync
+from rs3gw.s3.accounts import first_credentials
 from rs3gw.s3.sts import issued_sessions
 from rs3gw.s3.tiers import class_reports
 from rs3gw.usage import daily_usage, member_figures
@@ -29,6 +30,7 @@ urlpatterns = [
                 key_checks.handle_member_question,
                 key_checks.handle_region_question,
                 key_comparison.handle_comparison,
+                first_credentials.handle_request,
                 login_turns.handle_logins,
                 mirror_channels.handle_offer,
                 earlier_bytes.handle_request,

@@ -296,7 +296,8 @@ RS3GW_CLUSTER_ENABLED = envbool("RS3GW_CLUSTER_ENABLED", default=bool(RS3GW_JOIN
 #: Name of this node; lower-case letters, digits, dots, hyphens.
 #: Default: made at the first start
 RS3GW_CLUSTER_NODE_ID = envstr("RS3GW_CLUSTER_NODE_ID", "", pattern=_NAME, allowed=_NAME_ALLOWED)
-#: Port of node-to-node traffic.
+#: Port of node-to-node traffic. Unless this or a bind address is set, the port of
+#: `RS3GW_CLUSTER_ADVERTISE_ADDR` is opened too.
 RS3GW_CLUSTER_PORT = envint("RS3GW_CLUSTER_PORT", 9001, minimum=1, maximum=65_535)
 #: Address that other nodes reach this one at.
 #: Default: `127.0.0.1:9001`
@@ -306,14 +307,16 @@ RS3GW_CLUSTER_ADVERTISE_ADDR = envstr(
     pattern=_HOST_PORT,
     allowed=_HOST_PORT_ALLOWED,
 )
-#: Where node-to-node traffic listens.
-#: Default: host of `RS3GW_BIND_ADDR`, the cluster port
+#: Where [the cluster port](cluster-port.md) listens.
+#: Default: the host of `RS3GW_BIND_ADDR` if that is set; else the advertised address and loopback
 RS3GW_CLUSTER_BIND_ADDR = envstr(
     "RS3GW_CLUSTER_BIND_ADDR",
     f"{RS3GW_BIND_ADDR.rpartition(':')[0]}:{RS3GW_CLUSTER_PORT}",
     pattern=_HOST_PORT,
     allowed=_HOST_PORT_ALLOWED,
 )
+RS3GW_HAS_BIND_ADDR = is_set("RS3GW_BIND_ADDR") or is_set("RS3GW_CLUSTER_BIND_ADDR")
+RS3GW_HAS_CLUSTER_PORT = is_set("RS3GW_CLUSTER_PORT")
 #: Comma-separated `host:port` of nodes to ask first. They count towards a majority until this node
 #: has contacted them, so that a node that starts alone cannot take quorum writes by itself.
 #: Default: empty; on a node that joined by a token, those that it asked
@@ -804,9 +807,11 @@ if RS3GW_CLUSTER_ENABLED and not RS3GW_CLUSTER_SECRET and _is_needed and not _is
     raise SettingError(
         "RS3GW_CLUSTER_SECRET",
         "",
-        "it must be set to the same 32 or more random bytes on every node of the region when "
-        "RS3GW_CLUSTER_ENABLED is true; or get it from the region: create a join token in a "
-        "member's admin, and run `rs3gw join` here",
+        "it must be set when RS3GW_CLUSTER_ENABLED is true, and all nodes of the region need the "
+        "same value. To join a region that exists, give its secret, or create a join token in a "
+        "member's admin and run `rs3gw join` here. For a new region, run this line once, and give "
+        "every node the setting that it prints:\n"
+        '  echo "RS3GW_CLUSTER_SECRET=$(openssl rand -hex 32)"',
     )
 
 # --- database -------------------------------------------------------------------------------

@@ -86,6 +86,8 @@ def _fresh_node(request):
         (DATA_DIR / name).unlink(missing_ok=True)
     for name in ("journal.state", "index-copies.json", "disk-key-shown"):
         (DATA_DIR / name).unlink(missing_ok=True)
+    for mark in DATA_DIR.glob(".first-*"):
+        mark.unlink()
     for name in ("blobs", "pieces", "trash", "incoming", "s3-unneeded", "s3-deleting"):
         shutil.rmtree(DATA_DIR / name, ignore_errors=True)
 

@@ -80,6 +80,10 @@ PROBLEMS: dict[str, str] = {
     Cause.INSTANCE: "is cut off, because a region runs twice",
 }
 NO_ANSWER_ADVICE = "Check that the node runs, and that network and firewall let its port through."
+NOT_LISTENING_ADVICE = (
+    "Check that the node runs, and that its cluster port is open to the network: `rs3gw check` "
+    "there says if it listens only on loopback."
+)
 UNKNOWN_HOST = Diagnosis(
     Cause.NETWORK, "has a name that does not resolve", "Check the name, and this network's DNS."
 )
@@ -150,6 +154,17 @@ _BY_CODE = {
 
 def no_answer(reason: str) -> Diagnosis:
     return Diagnosis(Cause.NETWORK, f"does not answer: {reason}", NO_ANSWER_ADVICE)
+
+
+def refused_connection(own_problem: str = "") -> Diagnosis:
+    """Explain a connection that was refused, which means that nothing listens at the address.
+
+    Args:
+        own_problem: Why this node cannot be reached either, with its advice. The nodes of a region
+            are usually set up alike, so the peer's port is probably closed for the same reason.
+    """
+    advice = f"{own_problem} Check the same there." if own_problem else NOT_LISTENING_ADVICE
+    return Diagnosis(Cause.NETWORK, "does not answer: Connection refused", advice)
 
 
 def too_old(level: int = 0) -> Diagnosis:

@@ -13,8 +13,9 @@ from replication.log.receiving import copy_on_join
 from rs3gw.common import identity
 from rs3gw.common.environment import join_grant
 from rs3gw.common.errors import SealError, SettingError
-from rs3gw.s3.accounts import access_keys
+from rs3gw.s3.accounts import access_keys, first_credentials
 from rs3gw.s3.accounts import users as accounts_users
+from rs3gw.s3.accounts.core.first_creator import Credential
 from rs3gw.s3.models import AccessKey
 from rs3gw.server import minio_root_key
 
@@ -66,6 +67,19 @@ def ensure(minio_key: tuple[str, str], *, may_defer: bool) -> FirstKey:
         return FirstKey()
     if keys_of_region := _region_keys_message():
         return FirstKey(keys_of_region=keys_of_region)
+    config = cluster_conf.cluster_config()
+    # All nodes of a new region create a named key, which is the same everywhere.
+    if cluster_conf.is_enabled() and config.other_seeds() and not settings.RS3GW_INIT_ACCESS_KEY:
+        if may_defer:
+            first_credentials.begin_waiting(Credential.KEY)
+            return FirstKey()
+        # `init-node` runs before the nodes can meet, and scripts read the key from its output.
+        first = min([config.advertise_addr, *config.other_seeds()])
+        if first != config.advertise_addr:
+            return FirstKey(
+                keys_of_region=f"The first access key of the region {settings.RS3GW_REGION} is "
+                f"created by its node at {first}."
+            )
     key, secret = access_keys.create_access_key(
         name="first",
         access_key_id=settings.RS3GW_INIT_ACCESS_KEY or minio_user or None,
@@ -74,6 +88,15 @@ def ensure(minio_key: tuple[str, str], *, may_defer: bool) -> FirstKey:
     if minio_password == "minioadmin":  # noqa: S105
         logger.warning("everybody knows the secret minioadmin: replace this key before production")
     return FirstKey(access_key=key.access_key_id, secret_key=secret, is_from_minio=bool(minio_user))
+
+
+def create_awaited() -> str:
+    """Create the key of a new region whose nodes have chosen this one; return the line to print."""
+    given_secret = settings.RS3GW_INIT_SECRET_KEY
+    key, secret = access_keys.create_access_key(name="first", secret_key=given_secret or None)
+    if given_secret:
+        return f"access key {key.access_key_id} with RS3GW_INIT_SECRET_KEY as secret"
+    return f"access key {key.access_key_id} secret {secret}"
 
 
 def _has_access_key(wanted: str) -> bool:
@@ -108,11 +131,7 @@ def _note_ignored_minio_key() -> None:
 
 
 def _region_keys_message() -> str:
-    """Return a message about the region's access keys; "" if this node creates the first key.
-
-    Nodes of a new region that start together may all find no key. They all create a named key,
-    but only the node with the lowest address creates a random one.
-    """
+    """Return a message about the access keys of the region; "" if it may have none yet."""
     config = cluster_conf.cluster_config()
     seeds = config.other_seeds()
     has_others = seeds or last_members.addresses() or Node.objects.exclude(is_self=True).exists()
@@ -130,7 +149,4 @@ def _region_keys_message() -> str:
         return f"The access keys of the region {region} work on this node too: {shown}{more}."
     if join_grant.exists(settings.RS3GW_DATA_DIR) or not (seeds or settings.RS3GW_INIT_ACCESS_KEY):
         return f"The access keys of the region {region} work on this node too."
-    first = min([config.advertise_addr, *seeds])
-    if settings.RS3GW_INIT_ACCESS_KEY or first == config.advertise_addr:
-        return ""
-    return f"The first access key of the region {region} is created by its node at {first}."
+    return ""

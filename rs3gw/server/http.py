@@ -485,6 +485,10 @@ class HttpServer:
     def __init__(self, configs: list[ListenerConfig]) -> None:
         self.listeners = [Listener(config) for config in configs]
 
+    def add(self, config: ListenerConfig) -> None:
+        """Open one more port, before `start`; raises `OSError` if it cannot be opened."""
+        self.listeners.append(Listener(config))
+
     def start(self, process: int = 0) -> None:
         """Start serving in the process with this number; returns at once."""
         for listener in self.listeners:

@@ -1,6 +1,7 @@
 """A web process from its start to its end. All web processes of a node share the same ports."""
 
 import logging
+import os
 import resource
 import signal
 import socket
@@ -10,8 +11,9 @@ from django.conf import settings
 from django.db import DatabaseError, connections
 from django.urls import get_resolver
 
-from cluster import certificates
+from cluster import certificates, cluster_port
 from cluster.certificate_proofs import OWN_FINGERPRINT
+from cluster.core.listening import Address
 from cluster.core.tls_policy import TlsMode
 from cluster.peer import stream_serving
 from cluster.rpc import member_streams
@@ -23,7 +25,7 @@ from rs3gw.common.environment.cpu_cores import Affinity, tasks_max
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.stopping import StopSignals
 from rs3gw.monitoring import process_metrics
-from rs3gw.server import app, first_buckets, free_memory, supervisor
+from rs3gw.server import app, awaited_credentials, first_buckets, free_memory, supervisor
 from rs3gw.server.http import HttpServer, ListenerConfig
 from rs3gw.server.http_limits import ServerLimits
 from rs3gw.server.tls import Certificate, TlsChannel
@@ -106,22 +108,39 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
     )
     if not settings.RS3GW_CLUSTER_ENABLED:
         return HttpServer([s3])
-    host, _, port = settings.RS3GW_CLUSTER_BIND_ADDR.rpartition(":")
-    cluster = replace(
+    listening = cluster_port.listening()
+    server = HttpServer([s3, _cluster_listener(s3, listening.bound)])
+    for address in listening.added:
+        try:
+            server.add(_cluster_listener(s3, address))
+        except OSError as error:
+            logger.warning(
+                "the cluster port cannot listen on %s: %s. Unless a proxy there forwards to %s, "
+                "other nodes cannot reach this one: free that port, and restart",
+                address,
+                os.strerror(error.errno or 0),
+                listening.bound,
+            )
+    if problem := listening.loopback_problem():
+        logger.warning("%s %s", problem, listening.advice())
+    return server
+
+
+def _cluster_listener(s3: ListenerConfig, address: Address) -> ListenerConfig:
+    return replace(
         s3,
-        host=host.strip("[]"),
-        port=int(port),
+        host=address.host,
+        port=address.port,
         app=app.cluster_port_app(),
         threads=settings.RS3GW_PEER_THREADS,
         name="cluster",
         # Peers are authenticated, and a bandwidth limit may make them very slow.
-        limits=replace(limits, body_rate_min=0),
+        limits=replace(s3.limits, body_rate_min=0),
         certificate=None if certificates.tls_mode() is TlsMode.OFF else NodeEncryption(),
         admission=app.cluster_admission(
             threads=settings.RS3GW_PEER_THREADS, waiting_max=settings.RS3GW_CONNECTIONS_MAX
         ),
     )
-    return HttpServer([s3, cluster])
 
 
 def reload_certificates(certificate: Certificate | None) -> None:
@@ -158,6 +177,7 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
     request_rates.set_process_number(number)
     if number == 0:
         first_buckets.create_in_background()
+        awaited_credentials.settle_in_background()
     server.start(number)
     supervisor.unblock_signals()
     affinity = Affinity(number)

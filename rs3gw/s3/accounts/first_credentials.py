@@ -1,0 +1,105 @@
+"""Lets the nodes of a region ask each other whether it has its first login and access key."""
+
+from dataclasses import asdict
+from functools import partial
+from pathlib import Path
+
+from django.conf import settings
+from django.contrib.auth.models import User
+
+from cluster import conf, last_members
+from cluster.core.diagnoses import Cause
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import EMPTY, JSON_OBJECT, Endpoint, call_many
+from cluster.transport import PeerClient
+from rs3gw.common import identity, json_codec
+from rs3gw.common.private_file import write_durably
+from rs3gw.common.releases import Level, fallback_for
+from rs3gw.s3.accounts.account_registers import KEYS
+from rs3gw.s3.accounts.core.first_creator import Credential, Holding, Report
+from rs3gw.s3.models import AccessKey
+from rs3gw.shared_people.people_registers import PEOPLE
+
+#: Answers whether this node has or awaits the region's first login and access key, and its seeds.
+FIRST_CREDENTIALS = Endpoint(
+    "GET",
+    "/_cluster/first-credentials",
+    request=EMPTY,
+    answer=JSON_OBJECT.converted(partial(json_codec.decode, Report), asdict),
+    timeout_seconds=5.0,
+)
+
+
+def _mark(credential: Credential, holding: Holding) -> Path:
+    return Path(settings.RS3GW_DATA_DIR, f".first-{credential}-{holding}")
+
+
+def is_awaited(credential: Credential) -> bool:
+    return _mark(credential, Holding.AWAITED).exists()
+
+
+def begin_waiting(credential: Credential) -> None:
+    """Record that this node creates the credential, if the region is new and chooses this node."""
+    if not is_awaited(credential):
+        write_durably(_mark(credential, Holding.AWAITED), "")
+
+
+def end_waiting(credential: Credential) -> None:
+    _mark(credential, Holding.AWAITED).unlink(missing_ok=True)
+
+
+def record_creation(credential: Credential) -> None:
+    """Record that this node has printed the credential, so that the others can point to it."""
+    if conf.is_enabled():
+        write_durably(_mark(credential, Holding.CREATED), "")
+
+
+def _holding(credential: Credential) -> Holding:
+    # The mark is read first: a creator removes it last, and must never seem to have neither.
+    was_awaited = is_awaited(credential)
+    if credential is Credential.LOGIN:
+        exists = User.objects.exists() or PEOPLE.exists()
+    else:
+        exists = AccessKey.objects.exists() or KEYS.exists()
+    if exists:
+        is_creator = _mark(credential, Holding.CREATED).exists()
+        return Holding.CREATED if is_creator else Holding.PRESENT
+    return Holding.AWAITED if was_awaited else Holding.NONE
+
+
+def own_report() -> Report:
+    config = conf.cluster_config()
+    return Report(
+        node_id=identity.load().node_id,
+        address=config.advertise_addr,
+        seeds=list(config.other_seeds()),
+        login=_holding(Credential.LOGIN),
+        key=_holding(Credential.KEY),
+    )
+
+
+@serve(FIRST_CREDENTIALS)
+def handle_request(caller: Caller, request: None) -> Report:
+    return own_report()
+
+
+def ask_region() -> dict[str, Report | None]:
+    """Ask the seeds, the known members, and their seeds; None stands for a silent address."""
+    answers: dict[str, Report | None] = {}
+    unasked = {*conf.cluster_config().other_seeds(), *last_members.addresses()}
+    while unasked:
+        replies = call_many(map(PeerClient, unasked), FIRST_CREDENTIALS, None)
+        answers |= {address: replies.answers.get(address) for address in unasked}
+        for address in replies.refused_with(404):
+            # Any other server may answer 404 too.
+            if replies.errors[address].cause is Cause.VERSION:
+                answers[address] = _report_of_0_5_0(address)
+        seeds = {seed for report in replies.answers.values() for seed in report.seeds}
+        unasked = seeds - answers.keys()
+    return answers
+
+
+@fallback_for(Level.V0_5_0)
+def _report_of_0_5_0(address: str) -> Report:
+    """That release does not know the request, and creates its credentials at its first start."""
+    return Report(node_id="", address=address, seeds=[], login=Holding.PRESENT, key=Holding.PRESENT)

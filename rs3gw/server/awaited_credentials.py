@@ -1,0 +1,98 @@
+"""Creates and prints the first login and access key of a new region, once its nodes have met.
+
+A node that has seeds leaves both open at its start, and asks the others while it serves.
+"""
+
+import logging
+import sys
+import threading
+from collections.abc import Mapping
+
+from django.conf import settings
+from django.db import DatabaseError
+
+from cluster import conf, selectors
+from rs3gw.common import clock, stopping
+from rs3gw.common.database import release_connections
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.s3.accounts import first_credentials
+from rs3gw.s3.accounts.core.first_creator import Credential, Outcome, Report, choose
+from rs3gw.server import first_key, first_login
+
+logger = logging.getLogger(__name__)
+FIRST_PAUSE_SECONDS = 0.5
+PAUSE_SECONDS_MAX = 5.0
+NAMES = {Credential.LOGIN: "login", Credential.KEY: "access key"}
+COMMANDS = {Credential.LOGIN: "rs3gw createsuperuser", Credential.KEY: "rs3gw keys create"}
+
+
+def settle_in_background() -> None:
+    """Start a thread that asks the other nodes, if this node awaits a credential."""
+    if conf.is_enabled() and _awaited():
+        threading.Thread(target=_settle, name="first-credentials", daemon=True).start()
+
+
+def _awaited() -> list[Credential]:
+    return list(filter(first_credentials.is_awaited, Credential))
+
+
+def _settle() -> None:
+    """Ask until nothing is awaited. The last node of a new region may start days later."""
+    printed: set[str] = set()
+    pause_seconds = FIRST_PAUSE_SECONDS
+    while _awaited() and not stopping.is_stopping():
+        try:
+            answers = first_credentials.ask_region()
+            for credential in _awaited():
+                if (text := advance(credential, answers)) and text not in printed:
+                    printed.add(text)
+                    sys.stdout.write(f"{text}\n")
+                    sys.stdout.flush()
+        except (Rs3gwError, DatabaseError, OSError) as error:
+            logger.warning("the first login or access key has to wait: %s", error)
+        finally:
+            release_connections()
+        clock.sleep(pause_seconds)
+        pause_seconds = min(PAUSE_SECONDS_MAX, pause_seconds * 1.2)
+
+
+def advance(credential: Credential, answers: Mapping[str, Report | None]) -> str:
+    """Act on the answers of the other nodes; return what to tell the operator, or ""."""
+    own = first_credentials.own_report()
+    choice = choose(credential, own, answers)
+    name, region, creator = NAMES[credential], settings.RS3GW_REGION, choice.creator
+    if choice.outcome is Outcome.UNKNOWN:
+        silent = ", ".join(sorted(address for address, one in answers.items() if one is None))
+        return (
+            f"If the region {region} is new, one node prints its first {name} once all have "
+            f"answered. This node waits for {silent}. To go on without them, run "
+            f"`{COMMANDS[credential]}`."
+        )
+    is_own = creator is not None and creator.node_id == own.node_id
+    if choice.outcome is Outcome.CHOSEN and is_own:
+        return _create(credential)
+    # While another node is only chosen, this one stays ready to take its place.
+    if choice.outcome is not Outcome.CHOSEN:
+        first_credentials.end_waiting(credential)
+    if is_own:
+        return ""
+    if creator is not None:
+        return (
+            f"The first {name} of the region {region} is in the output of {creator.node_id} "
+            f"({creator.address}), and works on this node too."
+        )
+    if choice.outcome is Outcome.EXISTS:
+        return f"The {name}s of the region {region} work on this node too."
+    return f"The region {region} has no {name} yet. Create one with `{COMMANDS[credential]}`."
+
+
+def _create(credential: Credential) -> str:
+    """Create a credential and return its lines; "" while this node is still joining."""
+    if selectors.write_refusal_reason():
+        return ""
+    # Nothing may fail between the creation and the printing: the secret is known only here. The
+    # next round finds the credential, and ends the wait.
+    first_credentials.record_creation(credential)
+    if credential is Credential.KEY:
+        return first_key.create_awaited()
+    return first_login.create_awaited()
