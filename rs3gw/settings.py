@@ -272,6 +272,9 @@ if RS3GW_VAULT_ADDR and bool(RS3GW_VAULT_ROLE_ID) == bool(
 #: At least 16 bytes. `/metrics` answers to `Authorization: Bearer <token>`; without it only to an
 #: admin.
 RS3GW_METRICS_TOKEN = envsecret("RS3GW_METRICS_TOKEN")
+#: Whether `/api/cluster/status`, `/api/cluster/nodes`, `/api/cluster/replication` and `/metrics`
+#: can be read [without a login](security.md#status-without-a-login). The demo sets it.
+RS3GW_PUBLIC_STATUS = envbool("RS3GW_PUBLIC_STATUS", default=False)
 #: The lowest level that is logged: `debug`, `info`, `warning` or `error`.
 RS3GW_LOG_LEVEL = envchoice(
     "RS3GW_LOG_LEVEL", "info", {"debug", "info", "warning", "error"}

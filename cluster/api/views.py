@@ -1,5 +1,7 @@
 """`/api/cluster/nodes` and `/api/cluster/matrix`: nodes, their connections, and their departure."""
 
+from dataclasses import replace
+
 from drf_spectacular.utils import extend_schema
 from rest_framework import status
 from rest_framework.exceptions import NotFound
@@ -18,21 +20,29 @@ from cluster.api.serializers import (
     NodesSerializer,
     TransitionSerializer,
 )
-from cluster.core.node import NodeInfo
+from cluster.core.node import LABEL_SECRETS, NodeInfo
 from cluster.models import LeaveRun
 from cluster.services import hooks, leaving, reachability
 from cluster.services.errors import ClusterConflict
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import operation
+from rs3gw.common.rest.public_status import PublicStatus, is_public
 
 
-class NodesView(APIView):
+class NodesView(PublicStatus, APIView):
     access = Access(read=ANY_LOGIN)
 
     @operation("cluster_nodes_list", answer=NodesSerializer)
     def get(self, request: Request) -> object:
         """Return the nodes that have not left, as the answering node knows them."""
-        return {"nodes": selectors.with_last_seen(selectors.members())}
+        nodes = selectors.with_last_seen(selectors.members())
+        return {"nodes": list(map(_without_fingerprints, nodes)) if is_public(request) else nodes}
+
+
+def _without_fingerprints(node: NodeInfo) -> NodeInfo:
+    """Leave out the label with which guesses at the cluster secret could be tested."""
+    labels = {name: value for name, value in node.metadata.items() if name != LABEL_SECRETS}
+    return replace(node, metadata=labels)
 
 
 class MatrixView(APIView):

@@ -16,6 +16,9 @@ from replication.repair.api.protection import ProtectionSerializer
 from replication.repair.protection import protection_status
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.common.rest.public_status import PublicStatus, is_public
+
+HIDDEN_ERROR = "Log in to read this error."
 
 
 class HealthSerializer(Serializer):
@@ -45,7 +48,7 @@ DurabilitySerializer = serializer_of(durability_report.Durability, **_PROMISE_HE
 class StatusSerializer(Serializer):
     """The region as this node sees it."""
 
-    cluster_id = serializers.CharField()
+    cluster_id = serializers.CharField(help_text="Empty without a login.")
     node_id = serializers.CharField()
     region = serializers.CharField()
     version = serializers.CharField()
@@ -92,7 +95,7 @@ class ReplicationSerializer(Serializer):
     )
 
 
-class StatusView(APIView):
+class StatusView(PublicStatus, APIView):
     access = Access(read=ANY_LOGIN)
 
     @operation("cluster_status", answer=StatusSerializer)
@@ -100,7 +103,8 @@ class StatusView(APIView):
         """Return the state of this node's region."""
         node = cluster.self_info()
         return {
-            "cluster_id": cluster_id(),
+            # With the id, guesses at the cluster secret could be tested.
+            "cluster_id": "" if is_public(request) else cluster_id(),
             "node_id": node.node_id,
             "region": settings.RS3GW_REGION,
             "version": settings.RS3GW_VERSION,
@@ -117,7 +121,7 @@ class StatusView(APIView):
         }
 
 
-class ReplicationView(APIView):
+class ReplicationView(PublicStatus, APIView):
     access = Access(read=ANY_LOGIN)
 
     @operation("cluster_replication", answer=ReplicationSerializer)
@@ -132,4 +136,9 @@ class ReplicationView(APIView):
             "frontiers": replication.frontiers(),
         }
         context = {"statuses": {status.lane.pk: status for status in statuses}}
-        return Response(ReplicationSerializer(answer, context=context).data)
+        data = ReplicationSerializer(answer, context=context).data
+        if is_public(request):
+            # An error may name an object, or quote the answer of another server.
+            for lane in data["lanes"]:
+                lane["last_error"] = HIDDEN_ERROR if lane["last_error"] else ""
+        return Response(data)

@@ -11,6 +11,7 @@ from rest_framework.permissions import BasePermission
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from rs3gw.common.rest import public_status
 from rs3gw.monitoring import prometheus_metrics
 
 SCRAPER = "metrics-token"
@@ -31,10 +32,12 @@ class MetricsToken(BaseAuthentication):
 
 class IsScraperOrStaff(BasePermission):
     def has_permission(self, request: Request, view: APIView) -> bool:
+        if public_status.is_open(view, request.method):
+            return True
         return request.auth == SCRAPER or bool(request.user and request.user.is_staff)
 
 
-class MetricsView(APIView):
+class MetricsView(public_status.PublicStatus, APIView):
     authentication_classes = (MetricsToken, *APIView.authentication_classes)
     permission_classes = (IsScraperOrStaff,)
     schema = None

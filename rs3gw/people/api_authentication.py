@@ -13,6 +13,7 @@ from rest_framework.authentication import BaseAuthentication, get_authorization_
 from rest_framework.permissions import SAFE_METHODS, BasePermission
 from rest_framework.request import Request
 
+from rs3gw.common.rest import public_status
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.people import members, services
 from rs3gw.people.core.roles import Role, is_allowed
@@ -93,6 +94,8 @@ class RolePermission(BasePermission):
     """Admits people who have the permission that the view declares as its `access`."""
 
     def has_permission(self, request: Request, view: "APIView") -> bool:
+        if public_status.is_open(view, request.method):
+            return True
         user = request.user
         if not user or not user.is_active or not (user.is_staff or members.is_member(user)):
             return False

@@ -9,6 +9,7 @@ from rest_framework.response import Response
 from rest_framework.views import exception_handler
 
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.rest.public_status import HOW_TO_OPEN, PublicStatus
 
 CONFLICTS = frozenset(
     {
@@ -64,6 +65,8 @@ def handle(error: Exception, context: Mapping[str, Any]) -> Response | None:
         codes = error.get_codes()
         code = codes if isinstance(codes, str) else error.default_code
         message = f"{error.detail} {_NEXT_STEPS.get(code, '')}".strip()
+        if code == "not_authenticated" and isinstance(context.get("view"), PublicStatus):
+            message += f" {HOW_TO_OPEN}"
         response.data = {"code": code, "message": message}
     else:
         status = HTTPStatus(response.status_code)

@@ -20,6 +20,8 @@ SETTINGS = {
     "RS3GW_COMPARE_INTERVAL": "5m",
     # Nothing rotates the logs, and the continuous writes would add lines without end.
     "RS3GW_LOG_LEVEL": "warning",
+    # The demo listens on this machine only, and a first `curl` should work.
+    "RS3GW_PUBLIC_STATUS": "true",
 }
 FIRST_SYNC_SECONDS = 120.0
 # Shorter, because somebody may have paused replication on purpose.

@@ -118,6 +118,18 @@ def test_every_operation_declares_an_existing_permission(node):
     }
 
 
+def test_public_status_opens_four_reads_and_nothing_else(callers, settings):
+    def allowed():
+        anybody = callers["anonymous"]
+        return {one for one in operations() if is_allowed(view_at(one[1]), *one, anybody)}
+
+    before = allowed()
+    settings.RS3GW_PUBLIC_STATUS = True
+
+    status = ["/api/cluster/status", "/api/cluster/nodes", "/api/cluster/replication", "/metrics"]
+    assert allowed() - before == {("GET", path) for path in status}
+
+
 def test_viewers_may_change_nothing_but_their_own_tokens(callers):
     allowed = {
         path

@@ -1,5 +1,6 @@
 """The demo, and the commands of the README on it."""
 
+import json
 import os
 import re
 import shutil
@@ -114,6 +115,17 @@ def test_commands_of_the_readme_work_as_written(demo):
 
     assert re.search(rf" {README.stat().st_size} logs/today.md$", printed, re.MULTILINE)
     assert keys_in(demo, demo.node("eu-west-1-1"), "app") == {"logs/today.md"}
+
+
+def test_status_urls_of_the_manual_need_no_login(demo):
+    manual = (ROOT / "docs/reference/demo.md").read_text()
+    lines = re.findall(r"^curl http://localhost:9000/api/cluster/\w+$", manual, re.MULTILINE)
+
+    answers = [json.loads(demo.shell(line.replace("9000", str(demo.base_port)))) for line in lines]
+
+    status, nodes, replication = answers
+    assert status["health"]["total_nodes"] == len(nodes["nodes"]) == 3
+    assert replication["lanes"]
 
 
 def test_killed_node_catches_up_as_the_manual_says(demo):

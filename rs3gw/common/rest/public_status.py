@@ -1,0 +1,29 @@
+"""The status URLs that `RS3GW_PUBLIC_STATUS` opens to callers without a login."""
+
+from typing import Any
+
+from django.conf import settings
+
+HOW_TO_OPEN = (
+    "Or log in with a password, as `curl -u admin` does. RS3GW_PUBLIC_STATUS=true opens just "
+    "/api/cluster/status, /api/cluster/nodes, /api/cluster/replication and /metrics to everybody."
+)
+
+
+class PublicStatus:
+    """Marks a REST view as one of the status URLs.
+
+    Its answer to callers for whom `is_public` is true must have no value that is derived from a
+    secret, and no text that another server has sent.
+    """
+
+
+def is_open(view: object, method: str | None) -> bool:
+    """Return whether a request needs no login."""
+    is_read = method in ("GET", "HEAD")
+    return bool(settings.RS3GW_PUBLIC_STATUS and is_read and isinstance(view, PublicStatus))
+
+
+def is_public(request: Any) -> bool:
+    """Return whether a request for a status URL was admitted only because the URL is open."""
+    return not request.user.is_staff
