@@ -15,6 +15,15 @@ from django.conf import settings
 from cluster.core.listening import Address, Listening, is_loopback, is_wildcard
 from rs3gw.common import process_state
 
+CONNECT_SECONDS_MAX = 3.0
+CLOSED = (
+    "This node's cluster port is closed, so no other node or region can connect to it. To open it, "
+    "set RS3GW_CLUSTER_ENABLED=true, RS3GW_CLUSTER_ADVERTISE_ADDR to the host:port at which others "
+    "reach this node, and RS3GW_CLUSTER_SECRET to the output of `openssl rand -hex 32`; then "
+    "restart. On a node that `rs3gw setup` has made, run "
+    "`rs3gw setup --set RS3GW_CLUSTER_ENABLED=true`."
+)
+
 
 def listening() -> Listening:
     """Return where the cluster port listens with this node's settings. It may resolve names."""
@@ -26,6 +35,34 @@ def listening() -> Listening:
     hosts = _own_hosts(advertised.host, tuple(settings.RS3GW_CLUSTER_SEED_NODES))
     added = [Address(host, port) for host in hosts if Address(host, port) != bound]
     return Listening(advertised=advertised, bound=bound, added=added)
+
+
+def why_unreachable() -> str:
+    """Return why no other node or region can call this node, and how to change that; else "".
+
+    A loopback address may be advertised: it serves nodes and regions on the same machine.
+    """
+    if not settings.RS3GW_CLUSTER_ENABLED:
+        return CLOSED
+    found = listening()
+    if is_wildcard(found.advertised.host):
+        return (
+            f"This node advertises {found.advertised}, which names no machine. Set "
+            "RS3GW_CLUSTER_ADVERTISE_ADDR to the address at which others reach it, and restart."
+        )
+    problem = found.loopback_problem() or found.port_problem()
+    if not problem or _is_forwarded(found.advertised):
+        return ""
+    return f"{problem} Nothing answers at {found.advertised}. {found.advice()}"
+
+
+def _is_forwarded(advertised: Address) -> bool:
+    """Return whether a proxy or tunnel takes connections at this node's own advertised address."""
+    try:
+        socket.create_connection((advertised.host, advertised.port), CONNECT_SECONDS_MAX).close()
+    except (OSError, UnicodeError):
+        return False
+    return True
 
 
 def known_listening() -> Listening | None:

@@ -16,7 +16,7 @@ _CLOSED = (ssl.SSLEOFError, ssl.SSLZeroReturnError, ssl.SSLSyscallError)
 
 def unreachable(address: str, error: Exception, link: Link) -> PeerUnreachable:
     kind = PeerTimeout if isinstance(error, TimeoutError) else PeerUnreachable
-    return kind.at(address, _tls_failure(error, link) or _network_failure(error, link))
+    return kind.at(address, _tls_failure(error, link) or _network_failure(address, error, link))
 
 
 def _tls_failure(error: Exception, link: Link) -> Diagnosis | None:
@@ -29,7 +29,7 @@ def _tls_failure(error: Exception, link: Link) -> Diagnosis | None:
     return diagnoses.AUTO_TLS_MISSING if isinstance(error, TlsMissing) else None
 
 
-def _network_failure(error: Exception, link: Link) -> Diagnosis:
+def _network_failure(address: str, error: Exception, link: Link) -> Diagnosis:
     if isinstance(error, socket.gaierror):
         return diagnoses.UNKNOWN_HOST
     if isinstance(error, AddressRefused):
@@ -38,7 +38,9 @@ def _network_failure(error: Exception, link: Link) -> Diagnosis:
     if isinstance(error, _CLOSED):
         return diagnoses.no_answer("it closed the connection")
     if isinstance(error, ConnectionRefusedError):
-        return diagnoses.refused_connection(_own_problem() if link.is_in_region else "")
+        if link in (Link.NEW_NODE, Link.NEW_REGION):
+            return diagnoses.refused_token_address(address)
+        return diagnoses.refused_connection(_own_problem() if link is Link.MEMBER else "")
     if isinstance(error, TimeoutError):
         return diagnoses.no_answer("timed out")
     if type(error) is BadStatusLine:

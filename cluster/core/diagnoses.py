@@ -2,10 +2,12 @@
 
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
+from urllib.parse import urlsplit
 
 from cluster.core import announced_levels
+from cluster.core.listening import is_loopback
 
 TEXT_CHARS_MAX = 300
 # How a port with RS3GW_CLUSTER_TLS=require begins its answer to a plain request.
@@ -165,6 +167,18 @@ def refused_connection(own_problem: str = "") -> Diagnosis:
     """
     advice = f"{own_problem} Check the same there." if own_problem else NOT_LISTENING_ADVICE
     return Diagnosis(Cause.NETWORK, "does not answer: Connection refused", advice)
+
+
+def refused_token_address(address: str) -> Diagnosis:
+    """Explain a refused connection to the node that has made a join or pairing token."""
+    host = urlsplit(address if "://" in address else f"//{address}").hostname or ""
+    if not is_loopback(host):
+        return refused_connection()
+    advice = (
+        "That is a loopback address, which no network reaches. Unless the token's node runs on "
+        "this machine, set its RS3GW_CLUSTER_ADVERTISE_ADDR, restart it, and create a new token."
+    )
+    return replace(refused_connection(), advice=advice)
 
 
 def too_old(level: int = 0) -> Diagnosis:

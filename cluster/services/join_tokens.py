@@ -12,7 +12,7 @@ from django.conf import settings
 from django.db import transaction
 from django.utils.text import Truncator
 
-from cluster import selectors
+from cluster import cluster_port, selectors
 from cluster.core.membership import MalformedMessage
 from cluster.core.token_states import (
     LIFETIME_MS_MAX,
@@ -28,7 +28,7 @@ from cluster.models import JoinToken as Row
 from cluster.models import JoinVote
 from cluster.services.broadcast import send_gossip_section
 from cluster.services.errors import ClusterConflict, require_enabled
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.prepared_query import prepared
 from rs3gw.people import current_login
@@ -56,7 +56,7 @@ def create(
 ) -> tuple[Row, str]:
     """Create a token for one new node; return its row and its text, which cannot be read again."""
     current_login.require_own_person("add a node")
-    require_enabled()
+    _require_reachable()
     if not LIFETIME_SECONDS_MIN <= lifetime_seconds <= LIFETIME_SECONDS_MAX:
         raise ClusterConflict("A join token can be valid for one minute to 30 days.")
     delete_expired()
@@ -83,6 +83,13 @@ def create(
     logger.info("join token %s was created by %s", token_id, by)
     text = format_token(token_id, secret, settings.RS3GW_REGION, _seeds())
     return Row.objects.get(token_id=token_id), text
+
+
+def _require_reachable() -> None:
+    """Refuse a token that would name an address where the new node finds nobody."""
+    if not node_confirmation.is_rehearsal() and (reason := cluster_port.why_unreachable()):
+        raise ClusterConflict(reason)
+    require_enabled()
 
 
 def revoke(token_id: str, *, author: str) -> Row:

@@ -43,7 +43,7 @@ ALLOWED = {
     "replication/log/sending/throttle_state.py": "from_url",
     "rs3gw/common/logs/otlp.py": "OTLPSpanExporter",
     # These only look, or reach the node's own processes.
-    "cluster/cluster_port.py": "socket",
+    "cluster/cluster_port.py": "create_connection socket",
     "rs3gw/backup/folder_mounts.py": "FolderDestination",
     "rs3gw/backup/serve_backup.py": "HTTPConnection Popen socket",
     "rs3gw/backup/services.py": "create_connection only_reading",

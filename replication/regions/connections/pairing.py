@@ -6,7 +6,7 @@ from datetime import timedelta
 
 from django.conf import settings
 
-from cluster import certificates
+from cluster import certificates, cluster_port
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from cluster.core.tls_policy import TlsMode
@@ -63,6 +63,8 @@ def invite_region(*, author: str = "", expires_seconds: float = EXPIRES_SECONDS)
         raise ControlError("This node is a rehearsal: no region can connect to it.")
     if not 0 < expires_seconds <= EXPIRES_SECONDS_MAX:
         raise ControlError("A pairing token lasts for more than 0 seconds and at most 30 days.")
+    if reason := cluster_port.why_unreachable():
+        raise ControlError(reason)
     mark = TLS_MARK if cluster_selectors.enforced_tls_mode() == TlsMode.AUTO else ""
     token = PairingToken(
         invite_id=secrets.token_hex(12),

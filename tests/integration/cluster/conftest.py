@@ -20,6 +20,7 @@ def own_node(transactional_db, settings):
     """Give the test a node of its own, in a cluster, that has not been started."""
     settings.RS3GW_CLUSTER_ENABLED = True
     settings.RS3GW_CLUSTER_ADVERTISE_ADDR = "node-1:9001"
+    settings.RS3GW_CLUSTER_BIND_ADDR, settings.RS3GW_HAS_BIND_ADDR = "0.0.0.0:9001", True
     settings.RS3GW_CLUSTER_SEED_NODES = []
     settings.ROOT_URLCONF = "tests.integration.cluster.urls"
     process_state.reset()

@@ -145,7 +145,6 @@ def test_metrics_count_nodes_in_every_state(seeded):
 )
 def test_system_check_reports_unusable_addresses(settings, advertised, seeds, found):
     settings.RS3GW_CLUSTER_ADVERTISE_ADDR = advertised
-    settings.RS3GW_CLUSTER_BIND_ADDR, settings.RS3GW_HAS_BIND_ADDR = "0.0.0.0:9001", True
     settings.RS3GW_CLUSTER_SEED_NODES = seeds
 
     assert [message.id for message in checks.check_addresses(None)] == found

@@ -6,7 +6,10 @@ import pytest
 
 from cluster import checks, cluster_port
 from cluster.errors import PeerUnreachable
+from cluster.services import join_tokens
 from cluster.transport import PeerClient
+from replication.regions.connections import pairing
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.server import web_process
 from tests.servers import free_port
 
@@ -20,6 +23,7 @@ def names(settings, monkeypatch):
     settings.RS3GW_CLUSTER_BIND_ADDR, settings.RS3GW_CLUSTER_SEED_NODES = "127.0.0.1:9001", []
     settings.RS3GW_HAS_BIND_ADDR = settings.RS3GW_HAS_CLUSTER_PORT = False
     known = {"debian": ["127.0.1.1"], "two": [ELSEWHERE, "127.0.0.2"], "127.0.0.1": ["127.0.0.1"]}
+    known |= {"tunnel": ["127.0.0.1"]}
     real = socket.getaddrinfo
 
     def resolve(host, *arguments, **options):
@@ -120,3 +124,43 @@ def test_refused_connection_does_not_blame_the_firewall(settings, advertised, ad
 
     assert advice in raised.value.advice
     assert "firewall" not in raised.value.message
+
+
+@pytest.fixture(params=["pairing", "join"])
+def make_token(request, seeded):
+    seeded()
+    if request.param == "pairing":
+        return pairing.invite_region
+    return lambda: join_tokens.create(lifetime_seconds=600, author="ann")
+
+
+@pytest.mark.parametrize(
+    ("changed", "advice"),
+    [
+        ({"RS3GW_CLUSTER_ENABLED": False}, "closed.*RS3GW_CLUSTER_ENABLED=true"),
+        ({"RS3GW_CLUSTER_ADVERTISE_ADDR": "0.0.0.0:9001"}, "Set RS3GW_CLUSTER_ADVERTISE_ADDR"),
+        ({"RS3GW_CLUSTER_ADVERTISE_ADDR": "unknown:9001"}, "loopback.*BIND_ADDR=0.0.0.0:9001"),
+        ({"RS3GW_CLUSTER_ADVERTISE_ADDR": "127.0.0.1:9"}, "cluster port is 9001. Nothing answers"),
+    ],
+)
+def test_no_token_is_made_for_a_port_that_nobody_reaches(settings, make_token, changed, advice):
+    for name, value in {"RS3GW_HAS_BIND_ADDR": True, **changed}.items():
+        setattr(settings, name, value)
+
+    with pytest.raises(Rs3gwError, match=advice):
+        make_token()
+
+
+def test_tokens_are_made_for_this_machine_and_behind_a_tunnel(settings, make_token):
+    settings.RS3GW_HAS_BIND_ADDR, settings.RS3GW_CLUSTER_ADVERTISE_ADDR = True, "127.0.0.1:9001"
+    assert make_token()
+
+    with socket.create_server(("127.0.0.1", 0)) as tunnel:
+        settings.RS3GW_CLUSTER_ADVERTISE_ADDR = f"tunnel:{tunnel.getsockname()[1]}"
+        assert make_token()
+
+
+def test_token_with_a_loopback_address_is_explained_where_it_is_used():
+    client = PeerClient("127.0.0.1:9", scope="invite:1", secret="s" * 40)
+    with pytest.raises(PeerUnreachable, match=r"loopback address.*RS3GW_CLUSTER_ADVERTISE_ADDR"):
+        client.request("GET", "/_cluster/ping")

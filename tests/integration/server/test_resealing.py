@@ -15,6 +15,7 @@ from django.apps import apps
 from django.contrib.auth import get_user_model
 from django.core.management import call_command
 from django.db import connection
+from django.test import override_settings
 
 from replication.models import PairingInvite, ReplicationEventRecord, ReplicationRegion
 from replication.models.register import Register
@@ -70,7 +71,8 @@ def s3(alone):
         name="west", endpoints=["http://127.0.0.1:9"], pairing_key="p" * 40, author=""
     )
     share_agreements.put_pairing("west", PairingKeys("p" * 40, "n" * 40, clock.now_ms()), {}, "")
-    pairing.invite_region()
+    with override_settings(RS3GW_CLUSTER_ENABLED=True):
+        pairing.invite_region()
     options = S3Options(access_key="a", secret_key="its secret")
     save_s3_region(name="aws", endpoints=["http://127.0.0.1:9"], options=options)
     alerts.save_webhook("ops", url="http://127.0.0.1:9/T0KEN", secret="", author="")

@@ -23,7 +23,7 @@ from replication.regions.pauses import region_pauses
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import secret_page
 from rs3gw.common.web.form_fields import PastedKeyField
-from rs3gw.common.web.pages import page, respond
+from rs3gw.common.web.pages import page, redirect_back, respond
 from rs3gw.common.web.results import show_result
 from rs3gw.common.web.undo import Undo, show_success
 
@@ -171,7 +171,11 @@ def _test_result_context(draft: RegionDraft, checks: list[Check]) -> dict[str, A
 @may_add
 def invite(request: HttpRequest) -> HttpResponse:
     """Create a pairing token for another region, and show it once."""
-    token = pairing.invite_region(author=request.user.get_username())
+    try:
+        token = pairing.invite_region(author=request.user.get_username())
+    except Rs3gwError as error:
+        messages.error(request, error.message)
+        return redirect_back(request)
     context = {
         "title": "Pairing token",
         "intro": (

@@ -48,6 +48,7 @@ class Node(Site):
             "RS3GW_DATA_DIR": directory,
             "RS3GW_CLUSTER_NODE_ID": self.name,
             "RS3GW_CLUSTER_ADVERTISE_ADDR": f"{self.host}:9",
+            "RS3GW_CLUSTER_BIND_ADDR": f"{self.host}:9",
             "RS3GW_CLUSTER_SEED_NODES": [f"{seed.host}:9" for seed in seeds],
             "RS3GW_CLUSTER_SECRET": secret,
             "SECRET_KEY": f"{secret}-{number}",

@@ -6,7 +6,7 @@ import pytest
 from django.conf import settings as current
 from django.db import connection
 
-from cluster import certificates, connections
+from cluster import certificates, cluster_port, connections
 from tests.fixtures.one_thread import *  # noqa: F403
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, Region, pair
 from tests.simulation.regions.sites import Network
@@ -28,6 +28,7 @@ def network(transactional_db, one_thread, settings, monkeypatch, tmp_path):
     links = Network()
     monkeypatch.setattr(connections, "connect", links.connect)
     monkeypatch.setattr(certificates, "address_for_regions", lambda _: f"{current.RS3GW_REGION}:9")
+    monkeypatch.setattr(cluster_port, "why_unreachable", lambda: "")
     settings.RS3GW_COMPARE_INTERVAL_SECONDS = 0
     settings.RS3GW_DATA_DIR = tmp_path
     connection.ensure_connection()
