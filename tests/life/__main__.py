@@ -37,10 +37,13 @@ def _arguments():
 
 def _read_story(file):
     from tests.life.feature_kit import STEPS
+    from tests.life.features.ways_in import WAYS
     from tests.life.story import Story
 
     try:
         story = Story.parse(file.read_text("utf-8-sig"))
+        if story.installation.way not in WAYS:
+            raise KeyError(story.installation.way)
         for name, *words in map(str.split, story.lines):
             inspect.signature(STEPS[name]).bind(None, *words)
     except (KeyError, TypeError, ValueError) as error:

@@ -3,7 +3,9 @@
 import random
 
 from tests.life.feature_kit import CLIENT_STEPS, EPISODES, OPTIONS, STEPS
+from tests.life.features import growing
 from tests.life.features.upgrades import upgrade_lines
+from tests.life.features.ways_in import LONE_WAYS
 from tests.life.story import Installation, Story
 
 DISK_SIZES_MIB = (32, 64, 64, 128)
@@ -58,16 +60,30 @@ def installation_of(seed):
         database=lot.one("inside", "apart"),
         features=",".join(name for name in sorted(OPTIONS) if lot.one(True, False)),
         release=lot.one(*["this"] * 5, "last"),
+        way=(way := lot.one(*["setup"] * 5, "cluster", "cluster", *LONE_WAYS)),
+        joins="token" if way == "setup" else lot.one("secret", "secret", "token"),
         chance=seed,
     )
 
 
 def story_of(seed, acts):
     lot = Lot(f"story {seed}", installation_of(seed))
-    lines = [line for _ in range(acts) for line in (*_act(lot), "recover")]
+    first_lot, lines = lot, []
+    if lot.installation.way in LONE_WAYS:
+        first_lot = Lot(f"lone story {seed}", growing.first_node_of(lot.installation))
+        lines += growing.lines_before_growth(first_lot)
+        if acts > 1 and lot.one(True, False):
+            lines += _acts(first_lot, 1)
+            acts -= 1
+        lines += growing.growth_lines(lot)
+    lines += _acts(lot, acts)
     lines += lot.one([], ["delete_everything"])
-    upgrade = upgrade_lines(lot) if lot.installation.release == "last" else ()
-    return Story(lot.installation, (*upgrade, *lines))
+    upgrade = upgrade_lines(first_lot) if lot.installation.release == "last" else ()
+    return Story(first_lot.installation, (*upgrade, *lines))
+
+
+def _acts(lot, count):
+    return [line for _ in range(count) for line in (*_act(lot), "recover")]
 
 
 def _act(lot):

@@ -9,12 +9,15 @@ from dataclasses import dataclass, field
 from tests.life.feature_kit import HOOKS, STEPS, NotNow, only_if
 from tests.life.model import Model
 
+REGIONS_AND_SUBNETS = {"east": ("us-east-1", "127.0.1"), "west": ("eu-west-1", "127.0.2")}
+
 
 @dataclass(eq=False, repr=False)
 class Site:
     """A region.
 
     Attributes:
+        cluster_secret: What its nodes have in their variables; "" if that lets no node in.
         spare_disks: How many disks it said at its last rest that it can lose, less those lost.
         spare_nodes: The same for nodes.
         writes_are_safe: It said that a write survives such a loss from its answer on.
@@ -25,6 +28,7 @@ class Site:
     subnet: str
     nodes: list = field(default_factory=list)
     password: str = ""
+    cluster_secret: str = ""
     last_number: int = 0
     spare_disks: int = 0
     spare_nodes: int = 0
@@ -44,13 +48,16 @@ class Site:
         return only_if(self.serving)[0]
 
 
+def new_site(name):
+    return Site(name, *REGIONS_AND_SUBNETS[name])
+
+
 class Life:
     """`is_calm` says that no accident has happened since the last rest."""
 
     def __init__(self, world, installation, folder):
         self.world, self.installation, self.folder = world, installation, folder
-        both = Site("east", "us-east-1", "127.0.1"), Site("west", "eu-west-1", "127.0.2")
-        self.sites = [site for site in both if site.name in installation.sites]
+        self.sites = list(map(new_site, installation.sites))
         self.main, self.model, self.is_calm = self.sites[0], Model(), True
         self.settings = {"RS3GW_LOCAL_TARGETS": "loopback"}
         # What ends each accident; then what finishes each procedure, until it returns True.

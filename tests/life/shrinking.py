@@ -6,6 +6,8 @@ from tests.life.feature_kit import STEPS
 
 PLAINER = (
     {"release": "this"},
+    {"way": "setup"},
+    {"joins": "token"},
     {"link": "none", "west": "none"},
     {"features": ""},
     {"mode": "async", "database": "inside"},

@@ -13,6 +13,8 @@ class Installation:
         protection: How many disks may fail; 0 leaves it to the replication factor.
         database: SQLite `inside` the data directory or `apart` from it, or `postgresql`.
         release: Whether the sites are set up with `this` release or the `last` one.
+        way: How the first node of each site is made; `features/ways_in.py` has the ways.
+        joins: Whether further nodes join by a `token`, or by seeds and the shared `secret`.
         chance: The seed of all that the nodes and the simulation draw.
     """
 
@@ -24,6 +26,8 @@ class Installation:
     database: str = "inside"
     features: str = ""
     release: str = "this"
+    way: str = "setup"
+    joins: str = "token"
     chance: int = 0
 
     @property

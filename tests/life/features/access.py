@@ -1,6 +1,7 @@
 """Nobody reads without the right: not the other account, a stranger, or one whose access ended."""
 
 import json
+from functools import partial
 
 from tests.life.feature_kit import at_rest, client_episode, episode, only_if, step
 from tests.life.world.http_calls import secret_of
@@ -23,9 +24,10 @@ class Access:
 
     Attributes:
         ending: It is in doubt if an accident may have undone the end.
+        giving: The same for its beginning; None unless it has worked, and nobody tried to end it.
     """
 
-    ending = None
+    ending = giving = None
 
     def __init__(self, name):
         self.name = name
@@ -199,11 +201,23 @@ def grant(life, kind):
     for other in life.main.serving if life.is_calm else ():
         works = life.wait_until(lambda: access.works_at(other), 40)  # noqa: B023
         assert works, f"shut out: {other} answers the new {kind} with {works}"
+        access.giving = life.model.witness()
+
+
+@step
+def use_grants(life):
+    """Each access that still stands works at all nodes of the main site, also at newer ones."""
+    only_if(life.is_calm and not life.procedures and life.main is life.sites[0])
+    for kind, access in only_if(life.state(Grants)).items():
+        for node in life.main.nodes if access.giving and not access.giving.is_in_doubt else ():
+            works = life.wait_until(partial(access.works_at, node), 40)
+            assert works, f"shut out: {node} answers the earlier {kind} with {works}"
 
 
 @step
 def revoke(life, kind, how):
     access, node = only_if(life.state(Grants).get(kind)), only_if(life.main.serving)[-1]
+    access.giving = None
     only_if(access.works_at(node) and getattr(access, how)(node))
     access.ending = life.model.witness()
     if life.is_calm:

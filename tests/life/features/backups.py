@@ -152,7 +152,7 @@ def take_over(life, node):
 
 def _restore(node, *flags):
     node.set_up("--restore", FOLDER, "--key-file", KEY_FILE, *flags)
-    assert (node.system.path / "rs3gw.env").exists(), f"unrestorable: {node.output}"
+    assert node.has_settings, f"unrestorable: {node.output}"
     assert node.start(), f"unrestorable: {node.output}"
 
 

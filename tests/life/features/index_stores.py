@@ -7,6 +7,7 @@ from tests.life.features import disks, members, objects
 from tests.life.world.namespaces import HOME
 
 JOURNAL_SECONDS = 60
+RECOVERY_COMMAND = re.compile("setup --recover|backup restore --from-disks")
 
 
 def is_lone_and_protected(installation):
@@ -97,14 +98,14 @@ def _take_away(life, node):
 
 
 def _start_or_do_as_told(life, node):
-    if not node.start() and "setup --recover" in node.output:
-        node.command("setup", "--recover")
+    if not node.start() and (recovery := RECOVERY_COMMAND.search(node.output)):
+        node.command(*recovery[0].split())
     elif "or replace the node" in " ".join(node.output.split()) and node.site.nodes[1:]:
         node.lose_system()
     elif "cluster-secret take" in node.output:
         members.copy_cluster_secret(node.site.admin, node)
     if node.site.nodes[1:]:
-        return members.join(node)
+        return members.join(life, node)
     return _serve_and_confirm(life, node)
 
 
@@ -168,9 +169,10 @@ def recover_on_new_machine(life, node):
     only_if(not node.site.nodes[1:])
     _lose_index(life, node)
     node.lose_system()
+    node.site.cluster_secret = ""
 
     def recover():
-        if not (node.system.path / "rs3gw.env").exists():
+        if not node.has_settings:
             node.set_up("--recover", "--key-file", HOME / "disk.key")
         return _serve_and_confirm(life, node)
 

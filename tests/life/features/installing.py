@@ -10,17 +10,7 @@ from tests.life.world.http_calls import secret_of
 @required_step
 def install(life):
     for site in life.sites:
-        first, *others = life.installation.nodes(site.name)
-        members.start_region(life, site, first)
-        for disks in others:
-            node = members.new_computer(life, site, disks)
-            assert life.wait_until(lambda: members.join(node)), f"start: {node.output}"  # noqa: B023
-        if life.installation.protection:
-            life.wait(bool(others))
-            # What the machines cannot give is refused.
-            wishes = range(life.installation.protection, 0, -1)
-            any(site.admin.post("protection", disks=disks) for disks in wishes)
-            life.wait()
+        members.build_site(life, site)
     _create_buckets(life, life.main.admin)
     life.run_hooks("start")
     for bucket in life.state(Buckets).owners:

@@ -4,7 +4,7 @@ import re
 from functools import partial
 
 from tests.life.feature_kit import advice, early_step, episode, only_if, step
-from tests.life.features import room
+from tests.life.features import room, ways_in
 from tests.life.model import Place
 from tests.life.story import disk_sizes
 from tests.life.world.computers import Computer
@@ -24,10 +24,28 @@ def new_computer(life, site, disks):
 
 def start_region(life, site, disks):
     node = new_computer(life, site, disks)
-    words = "--region", site.region, "--name", node.name, "--write-mode", life.installation.mode
-    assert node.set_up(*words), f"start: {node.output}"
-    site.password = (node.system.path / "rs3gw-secrets/admin_password").read_text().strip()
+    site.password = ways_in.WAYS[life.installation.way](life, node)
     assert life.wait_until(lambda: serve(node)), f"start: {node.output}"
+    if node.variables:
+        node.node_id = node.get("cluster/status")["node_id"]
+    if life.installation.link != "none":
+        ways_in.enter_cluster_mode(life, site)
+
+
+def build_site(life, site):
+    """Give a new site the nodes and the protection of the installation."""
+    first, *others = life.installation.nodes(site.name)
+    start_region(life, site, first)
+    for disks in others:
+        ways_in.enter_cluster_mode(life, site)
+        node = new_computer(life, site, disks)
+        assert life.wait_until(partial(join, life, node)), f"start: {node.output}"
+    if life.installation.protection:
+        life.wait(bool(others))
+        # What the machines cannot give is refused.
+        wishes = range(life.installation.protection, 0, -1)
+        any(site.admin.post("protection", disks=disks) for disks in wishes)
+        life.wait()
 
 
 def serve(node):
@@ -36,19 +54,29 @@ def serve(node):
     return node.serves
 
 
-def join(node):
+def join(life, node):
     """Get a new or emptied machine further; return whether it serves."""
-    if not (node.system.path / "rs3gw.env").exists():
+    if not node.has_settings and ways_in.joins_by_secret(life, node.site):
+        ways_in.give_variables_of_a_member(life, node)
+    elif not node.has_settings:
         token = node.site.admin.post("cluster/join-tokens", is_preapproved=True).get("token")
         if not (token and node.set_up(token, "--name", node.node_id)):
             return False
-    return serve(node)
+    if serve(node):
+        _update_seeds(node.site)
+    return node.serves
+
+
+def _update_seeds(site):
+    for node in site.nodes:
+        ways_in.name_seeds(node, site.nodes)
 
 
 def discard(life, node):
     """Switch a machine off for good."""
     stop_caring_for(life, node)
     node.site.nodes.remove(node)
+    _update_seeds(node.site)
 
 
 class Lost(list):
@@ -93,9 +121,10 @@ def add_node(life, site, disks):
     # A write may need the new node.
     if life.installation.mode != "async":
         life.disturb()
+    ways_in.enter_cluster_mode(life, site)
     node = new_computer(life, site, disk_sizes(disks))
     site.writes_are_safe = False
-    life.begin_procedure(node, lambda: join(node))
+    life.begin_procedure(node, lambda: join(life, node))
 
 
 @step
@@ -132,7 +161,7 @@ def replace_system_disk(life, node):
     life.lose_store(node.site, is_node=True)
     stop_caring_for(life, node)
     node.lose_system()
-    life.procedures[node] = lambda: join(node)
+    life.procedures[node] = lambda: join(life, node)
 
 
 @early_step
@@ -145,7 +174,7 @@ def lose_most_system_disks(life, site):
     for node in site.nodes[1:]:
         stop_caring_for(life, node)
         node.lose_system()
-        life.procedures[node] = partial(join, node)
+        life.procedures[node] = partial(join, life, node)
     life.wait(5)
 
 
@@ -193,6 +222,8 @@ def end_maintenance(life, node):
 
 @early_step
 def replace_cluster_secret(life, site):
+    only_if(not ways_in.lacks_cluster_mode(site.admin))
+    site.cluster_secret = ""
     only_if(site.admin.post("cluster/secret"))
 
 

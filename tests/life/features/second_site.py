@@ -159,6 +159,7 @@ def lose_site(life, site):
     busy_clients.stop_all(life)
     life.rely_on_copies()
     multipart.forget_all(life)
+    site.cluster_secret = ""
     sizes = [bay.drive.size_mib for bay in site.nodes[0].disks]
     for node in list(site.nodes):
         members.discard(life, node)

@@ -10,7 +10,6 @@ import socket
 import sys
 import traceback
 from dataclasses import dataclass, field
-from functools import partial
 
 from tests.life.simulated import syncs
 from tests.life.simulated.timeline import timeline
@@ -33,12 +32,12 @@ class Process:
 
 
 class Kernel:
-    """`start`, `skip`, `status` and `signal` are the requests of processes."""
+    """`start`, `replace`, `skip`, `status` and `signal` are the requests of processes."""
 
     def __init__(self, seed, run_program):
         self._rng, self._run_program = random.Random(seed), run_program
         self._processes, self._statuses, self._poller = {}, {}, _poll()
-        self._skips_to = 0.0
+        self._skips_to, self._successors = 0.0, {}
 
     def run(self, first):
         """Run a function as the first process, until it ends."""
@@ -71,7 +70,10 @@ class Kernel:
             answer = getattr(self, name)(*arguments)
 
     def start(self, words, environment, folder, streams, leader):
-        program = partial(self._run_program, words, environment, folder)
+        def program():
+            sys.orig_argv = [sys.executable, "rs3gw", *words]
+            self._run_program(words, environment, folder)
+
         flags = (os.O_RDONLY, os.O_WRONLY | os.O_APPEND, os.O_WRONLY | os.O_APPEND)
         files = list(map(os.open, streams, flags))
         pid = self._fork(program, environment[HOST_VARIABLE], files)
@@ -80,15 +82,31 @@ class Kernel:
             os.close(file)
         return pid
 
+    def replace(self, pid, *command):
+        """Start a process in place of one that is about to end, as `execv` does.
+
+        The new process has another ID, but `status` and `signal` also find it by the old one.
+        """
+        successor = self._successors[pid] = self.start(*command, pid)
+        self._processes[successor].signals = self._processes[pid].signals
+        for process in self._processes.values():
+            if process.group == pid:
+                process.group = successor
+
+    def _present(self, pid):
+        while pid in self._successors:
+            pid = self._successors[pid]
+        return pid
+
     def skip(self, seconds):
         """It waits for a pause: a sync that lasted for days would be an accident."""
         self._skips_to = timeline.now + seconds
 
     def status(self, pid):
-        return self._statuses.get(pid)
+        return self._statuses.get(self._present(pid))
 
     def signal(self, pid, number, is_for_group):
-        if target := self._processes.get(pid):
+        if target := self._processes.get(self._present(pid)):
             group = [one for one in self._processes.values() if one.group == target.group]
             for process in group if is_for_group else [target]:
                 process.is_stopped = number == signal.SIGSTOP

@@ -81,6 +81,15 @@ class Popen:
         return cls
 
 
+def execv(_program, args):
+    """Run a command of rs3gw in place of this process, with its variables and its streams."""
+    streams = [f"/proc/{os.getpid()}/fd/{number}" for number in range(3)]
+    words = args[args.index("rs3gw") + 1 :]
+    turns.ask_kernel("replace", os.getpid(), words, dict(os.environ), Path.cwd(), streams)
+    os._exit(0)
+
+
 def install():
+    os.execv = execv
     subprocess.Popen = Popen
     os.killpg = lambda pid, number: turns.ask_kernel("signal", pid, number, True)

@@ -17,10 +17,17 @@ from tests.life.world.own_postgresql import Postgresql
 COMMAND_SECONDS, START_SECONDS, SYSTEM_MIB = 180, 180, 160
 # `check --upgrade` asks for so much free space.
 UPGRADE_MIB = 256
+SERVICE = ("serve", "--init", "--worker")
 
 
 class Computer:
-    """`serves` is whether a balancer sends clients to it."""
+    """A machine for one node.
+
+    Attributes:
+        serves: Whether a balancer sends clients to it.
+        variables: The settings of a node that `setup` has not made. All its commands get them.
+        service: The command that runs the node.
+    """
 
     def __init__(self, life, site, number, disk_sizes):
         self._life, self.site, self.number = life, site, number
@@ -38,6 +45,7 @@ class Computer:
         for size_mib in disk_sizes:
             self.add_bay(Drive(size_mib))
         self.process, self.serves, self.is_frozen = None, False, False
+        self.variables, self.service = {}, SERVICE
 
     def __repr__(self):
         return self.name
@@ -51,10 +59,16 @@ class Computer:
         self.power_off()
         for bay in dict.fromkeys([self.system, self.database]):
             bay.replace_drive()
+        self.variables, self.service = {}, SERVICE
+
+    @property
+    def has_settings(self):
+        return bool(self.variables) or (self.system.path / "rs3gw.env").exists()
 
     # Commands
 
-    def _launch(self, words, typed=""):
+    def launch(self, words, variables, typed=""):
+        """Begin a command with further variables, and return its process."""
         if self._postgresql:
             self._postgresql.start()
         environment = {n: v for n, v in os.environ.items() if not n.startswith("RS3GW_")}
@@ -68,7 +82,7 @@ class Computer:
             self._output_start = log.tell()
             return subprocess.Popen(
                 [*self._life.world.program, *words],
-                env=environment | {HOST_VARIABLE: self.host},
+                env=environment | self.variables | variables | {HOST_VARIABLE: self.host},
                 cwd=self.system.path,
                 stdin=stdin,
                 stdout=log,
@@ -81,9 +95,9 @@ class Computer:
         """What was printed since the last command began."""
         return self.log.read_bytes()[self._output_start :].decode(errors="replace")
 
-    def command(self, *words, typed=""):
+    def command(self, *words, typed="", **variables):
         """Return whether it has succeeded in time."""
-        process = self._launch(list(map(str, words)), typed)
+        process = self.launch(list(map(str, words)), variables, typed)
         try:
             process.wait(COMMAND_SECONDS)
         except subprocess.TimeoutExpired:
@@ -91,13 +105,18 @@ class Computer:
         self._life.note(f"{self} $ rs3gw {words[0]}: status {process.wait()}")
         return process.returncode == 0
 
-    def set_up(self, *words):
+    @property
+    def common_settings(self):
+        """The settings that the node gets in each way of making it."""
         settings = self._life.world.settings | self._life.settings
         if self._postgresql:
             settings["RS3GW_DATABASE_URL"] = self._postgresql.url
         elif self.database is not self.system:
             settings["RS3GW_DATABASE_URL"] = f"sqlite://{self.database.path}/index.sqlite3"
-        flags = [f"--set={name}={value}" for name, value in settings.items()]
+        return settings
+
+    def set_up(self, *words):
+        flags = [f"--set={name}={value}" for name, value in self.common_settings.items()]
         flags += [f"--disks={bay.path}" for bay in self.disks]
         return self.command("setup", *words, f"--address={self.host}", *flags)
 
@@ -107,16 +126,16 @@ class Computer:
     def is_running(self):
         return self.process is not None and self.process.poll() is None
 
-    def start(self):
-        """Return whether the node runs. It may refuse to."""
+    def start(self, **variables):
+        """Start the node with further variables, and return whether it runs. It may refuse to."""
         if self.is_running:
             return True
         self.power_off()
         # Without its settings, a service fails. A plain `serve` would make a new node.
-        if not (self.system.path / "rs3gw.env").exists():
+        if not self.has_settings:
             return False
         self.hardware.boots += 1
-        self.process = self._launch(["serve", "--init", "--worker"])
+        self.process = self.launch(self.service, variables)
         deadline = time.monotonic() + START_SECONDS
         while self.is_running and not self.health("live"):
             assert time.monotonic() < deadline, f"start: {self} neither serves nor gives up"

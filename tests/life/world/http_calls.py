@@ -12,7 +12,7 @@ from urllib.parse import quote, urlencode
 
 from tests.integration.s3.signing import Signed
 
-PORT, TIMEOUT_SECONDS = 9000, 70
+PORT, CLUSTER_PORT, TIMEOUT_SECONDS = 9000, 9001, 70
 
 
 @dataclass
@@ -48,9 +48,9 @@ class Reply:
         return 400 <= self.status < 500
 
 
-def send(host, method, target, body=b"", headers=()):
+def send(host, method, target, body=b"", headers=(), port=PORT):
     try:
-        with closing(http.client.HTTPConnection(host, PORT, TIMEOUT_SECONDS)) as connection:
+        with closing(http.client.HTTPConnection(host, port, TIMEOUT_SECONDS)) as connection:
             # A node may answer before it has read the body.
             with suppress(BrokenPipeError, ConnectionResetError):
                 connection.request(method, target, body, dict(headers))
