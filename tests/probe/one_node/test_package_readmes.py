@@ -16,8 +16,6 @@ from tests.server_process import without_settings
 ROOT = Path(__file__).parents[3]
 EXAMPLE = re.compile(r"^```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
 PREPARATION = re.compile(r"## Running the examples\n.*?```sh\n(.*?)```", re.DOTALL)
-    r"^## Running the examples\n.*?^```sh\n(.*?)^```", re.MULTILINE | re.DOTALL
-)
 READMES = sorted(
     str(path.relative_to(ROOT))
     for package in ("cluster", "replication", "rs3gw")
