@@ -12,7 +12,7 @@ from typing import IO, Any, Self
 
 from django.conf import settings
 from django.core.management import call_command
-from django.db import DatabaseError, transaction
+from django.db import DatabaseError, connection, transaction
 
 from replication.bodies import body_holders
 from replication.log.status.selectors import buckets_lacking_imported_objects
@@ -50,6 +50,7 @@ from rs3gw.backup.restored_bodies import RestoredBodies
 from rs3gw.common import clock, connection_guard, data_location, identity, ids, node_confirmation
 from rs3gw.common.identity import Identity
 from rs3gw.common.private_file import sync_directory, write_durably
+from rs3gw.common.sqlite import direct_writes
 from rs3gw.s3.tiers import reading
 from rs3gw.s3.tiers.errors import EndpointFailed
 from rs3gw.storage import clock_shards
@@ -402,8 +403,8 @@ class Restorer(Consumer):
 
     loader: tables.Loader
 
-    def __init__(self, stack: ExitStack) -> None:
-        self._stack = stack
+    def __init__(self, stack: ExitStack, *, saves_room: bool = False) -> None:
+        self._stack, self._saves_room = stack, saves_room
         self.garbage: dict[str, float] = {}
 
     def on_manifest(self, manifest: Mapping[str, Any]) -> None:
@@ -415,6 +416,8 @@ class Restorer(Consumer):
         self._stack.enter_context(disk_restore.prepared_disks(str(manifest["node_id"])))
         self._bodies = RestoredBodies(str(manifest["node_id"]))
         models = tables.migrate_to_backup_schema(manifest["tables"])
+        if self._saves_room:
+            self._stack.enter_context(direct_writes.without_log(connection))
         self._stack.enter_context(transaction.atomic())
         self.loader = tables.Loader(has_index=has_index(manifest), models_of=models)
         journal_notes.remove_triggers()
@@ -459,11 +462,15 @@ def replace_database(
     *,
     is_replacing: bool,
     reason: str = node_confirmation.RESTORED,
+    saves_room: bool = False,
 ) -> tuple[Summary, Mapping[str, float]]:
     """Do the first part of `restore_from`; also return the garbage that the backup names.
 
     The node gets a new writer id: other nodes may know changes that it made after the backup, under
     the numbers that it would use again. In a region it joins as with a new disk.
+
+    Args:
+        saves_room: Whether SQLite writes the index only once, for a disk that may be nearly full.
     """
     require_stopped()
     if identity.path().exists() and not is_replacing:
@@ -473,7 +480,7 @@ def replace_database(
         )
     try:
         with _mark_node_unconfirmed(reason), ExitStack() as stack:
-            consumer = Restorer(stack)
+            consumer = Restorer(stack, saves_room=saves_room)
             summary = summarize(lambda _: reader(consumer), consumer)
             consumer.loader.reset_sequences()
             node_id = str(consumer.manifest["node_id"])
@@ -481,6 +488,11 @@ def replace_database(
             if not is_older:
                 _propose_new_identity(node_id)
     except DatabaseError as error:
+        if direct_writes.is_disk_full(error):
+            raise BackupError(
+                f"The index does not fit into {settings.RS3GW_DATA_DIR}. Make room there, or run "
+                "the restore and the node with RS3GW_DATA_DIR on a disk that has room."
+            ) from None
         raise BackupError(f"The backup is inconsistent: {error}") from None
     opening.resume_at_next_use()
     if is_older:

@@ -55,6 +55,7 @@ def back_up_index(**_: object) -> NextRun:
         return IDLE
     from rs3gw.backup.journal import opening
     from rs3gw.backup.on_disks import copy_upkeep
+    from rs3gw.storage.disks import spare_drives
 
     if count:
         copy_upkeep.take_turn(count)
@@ -64,6 +65,7 @@ def back_up_index(**_: object) -> NextRun:
         # The disks keep what they have.
         opening.give_up_backups()
         opening.end()
+        spare_drives.keep_room(())
     # A disk fails without a commit.
     return AGAIN
 

@@ -14,7 +14,7 @@ from rs3gw.backup_status.index_copies import Copy, State
 from rs3gw.common import clock, node_confirmation
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
-from rs3gw.storage.disks import disk_devices, disk_list, disk_stamps
+from rs3gw.storage.disks import disk_devices, disk_list, disk_reserve, disk_stamps, spare_drives
 from rs3gw.storage.disks.body_folders import disk_folder
 
 logger = logging.getLogger(__name__)
@@ -26,7 +26,7 @@ def take_turn(count: int) -> None:
     """Make the backups that are due on so many disks. If none is, no disk is touched."""
     writing.keep_notes_few()
     state, key_id = index_copies.load(), journal_keys.current().id
-    chosen = _choose(state, count)
+    chosen = spare_drives.keep_room(_choose(state, count))
     copies = {disk: _copy_on(disk, state) for disk in chosen}
     basis, current = index_changes.basis(len(chosen)), index_copies.current_disks(state)
     due = [
@@ -57,13 +57,17 @@ def end(state: State) -> None:
         with suppress(BackupError):
             copy_writing.mark_ended(disk, state.serial)
     opening.end()
+    spare_drives.keep_room(())
     _erase_others(state, [], "")
     index_copies.save(State(serial=state.serial))
 
 
 def _choose(state: State, count: int) -> list[Disk]:
-    """A backup stays on its disk as long as that works, unless the database is there too."""
-    beside_index = disk_devices.beside_data_directory()
+    """A backup stays on its disk as long as that works, unless the database is there too.
+
+    A backup also moves if only another disk has the room to recover the index.
+    """
+    beside_index, successor = disk_devices.beside_data_directory(), spare_drives.successor()
 
     def rank(disk: Disk) -> tuple[object, ...]:
         copy = state.copies.get(disk.id)
@@ -71,6 +75,7 @@ def _choose(state: State, count: int) -> list[Disk]:
             copy.failures // FAILURES_MAX if copy else 0,
             disk.use != DiskUse.IN_USE,
             disk in beside_index,
+            disk != successor and not disk_reserve.has_room_for_index(disk),
             not (copy and copy.made_at),
             copy is None,
             disk.state != DiskState.OK,

@@ -85,8 +85,8 @@ def _move_database_aside() -> Path | None:
     if connection.vendor != "sqlite":
         return None
     connection.close()
-    name = connection.settings_dict["NAME"]
-    files = [file for end in ("", "-wal", "-shm") if (file := Path(f"{name}{end}")).exists()]
+    name, ends = connection.settings_dict["NAME"], ("", "-wal", "-shm", "-journal")
+    files = [file for end in ends if (file := Path(f"{name}{end}")).exists()]
     if not any(file.stat().st_size for file in files):
         return None
     folder = Path(name).with_name(f"before-recovery-{clock.utcnow():%Y%m%dT%H%M%SZ}")

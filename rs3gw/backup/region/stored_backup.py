@@ -81,12 +81,19 @@ class RegionBackup:
         catalog_path: Path,
         allows_damage: bool,
         after_index: Callable[[], None] = lambda: None,
+        may_fill: bool = False,
     ) -> Totals:
-        """Give a restore the rows, and then the small bodies that the database needs."""
+        """Give a restore the rows, and then the small bodies that the database needs.
+
+        Args:
+            may_fill: Whether to try even if the index may not fit, or may take the disk's reserve.
+                A node whose other drives are full has no better place.
+        """
         # A node that only shows a backup reads small bodies from there too.
         has_small_bodies = not settings.RS3GW_STAY_UNCONFIRMED
         with open_catalog(catalog_path) as catalog:
-            self._require_space(has_small_bodies=has_small_bodies)
+            if not may_fill:
+                self._require_space(has_small_bodies=has_small_bodies)
             if damaged := self._find_packs(catalog):
                 # The packs of other backups may have what is lost.
                 others = (name for name, _ in self.store.walk() if name.endswith(PACK_SUFFIX))

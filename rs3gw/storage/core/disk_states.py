@@ -64,6 +64,8 @@ class Disk:
         problem_ms: When it was last seen slow or with errors.
         recovered_ms: When it last stopped hanging or failing.
         relapses: How often in a row it has failed soon after it had recovered.
+        free_bytes: What is free besides `kept_bytes`.
+        kept_bytes: The room that it keeps for the index, in case the index's own drive dies.
         device: The number of its file system or ZFS pool. Disks that share one have the same.
             It tells who shares free space; `by_drive` tells who fails together.
         dataset: The number of its ZFS dataset, whose total leaves out what the others use.
@@ -85,6 +87,7 @@ class Disk:
     relapses: int = 0
     total_bytes: int = 0
     free_bytes: int = 0
+    kept_bytes: int = 0
     device: int = 0
     dataset: int = 0
     drives: tuple[Drive, ...] = ()

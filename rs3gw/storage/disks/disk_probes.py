@@ -49,6 +49,8 @@ def check_all(node_id: str = "") -> tuple[Disk, ...]:
     listed = settings.RS3GW_BODY_DIRS
     if not listed and not disk_list.all_disks():
         return ()
+    if not node_id and _is_data_directory_unmounted():
+        return disk_list.all_disks()
     node_id = node_id or identity.load().node_id
     disks = disk_list.update(_with_listed_paths)
     probes = _probe_all([disk for disk in disks if disk.path], node_id)
@@ -63,6 +65,12 @@ def check_all(node_id: str = "") -> tuple[Disk, ...]:
         if disk.use == DiskUse.NEW and disk.state in {DiskState.OK, DiskState.FULL}:
             _set_up_listed(disk, node_id)
     return disk_list.all_disks()
+
+
+def _is_data_directory_unmounted() -> bool:
+    """Return whether the disk of the index is gone. Its mount point must not become a new disk."""
+    is_disk = str(settings.RS3GW_DATA_DIR) in settings.RS3GW_BODY_DIRS
+    return is_disk and not os.access(identity.path(), os.F_OK)
 
 
 def _with_listed_paths(disks: tuple[Disk, ...]) -> list[Disk]:
@@ -171,7 +179,7 @@ def _probe(disk: Disk, node_id: str) -> Probe:
     found = Probe(
         marker=marker,
         total_bytes=max(1, usage.used + usage.free),
-        free_bytes=usage.free,
+        free_bytes=max(0, usage.free - disk.kept_bytes),
         device=space.device,
         dataset=space.dataset,
         drives=space.drives,
@@ -183,8 +191,9 @@ def _probe(disk: Disk, node_id: str) -> Probe:
         return replace(
             found, state=state, problem=f"It cannot be written: {why_not_written(error)}"
         )
-    if usage.free < disk_reserve.reserve_bytes(usage.total):
-        return replace(found, state=DiskState.FULL, problem="Only its reserve is free.")
+    if found.free_bytes < disk_reserve.reserve_bytes(usage.total):
+        left = "its reserve and the room for the index are" if disk.kept_bytes else "its reserve is"
+        return replace(found, state=DiskState.FULL, problem=f"Only {left} free.")
     return found
 
 

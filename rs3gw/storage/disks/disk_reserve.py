@@ -9,8 +9,12 @@ from pathlib import Path
 from django.conf import settings
 from django.db import connection
 
-from rs3gw.common import database, process_state
+from rs3gw.common import database, process_state, traffic_tables
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.slots import Slot
+from rs3gw.storage.core import room_for_index
+from rs3gw.storage.core.disk_states import Disk
+from rs3gw.storage.disks import disk_list
 
 RESERVE_BYTES = 256 * 2**20
 RESERVE_FRACTION = 0.05
@@ -25,6 +29,10 @@ others_have_room: Slot[[], bool] = Slot()
 has_stand_ins: Slot[[], bool] = Slot()
 INDEX_FRACTION = 0.01
 _UNUSED = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size"
+_USED = (
+    "SELECT (page_count - freelist_count) * page_size "
+    "FROM pragma_page_count, pragma_freelist_count, pragma_page_size"
+)
 
 
 def disk_full_error() -> OSError:
@@ -62,7 +70,7 @@ def require_space(directory: str, size_bytes: int = 0, kept_share: float = 0.0) 
         kept_share: A further part of the disk that must stay free.
     """
     disk = shutil.disk_usage(directory)
-    spare_bytes = disk.free - reserve_bytes(disk.total)
+    spare_bytes = disk.free - reserve_bytes(disk.total) - _kept_for_index(directory)
     is_tight = disk.free - size_bytes < INDEX_FRACTION * disk.total
     if is_tight and directory == str(settings.RS3GW_DATA_DIR):
         spare_bytes -= index_room_bytes(disk.total)
@@ -75,10 +83,43 @@ def require_space(directory: str, size_bytes: int = 0, kept_share: float = 0.0) 
         raise OSError(errno.EFBIG, "no disk of this node has room for a body of this size")
 
 
+def _kept_for_index(directory: str) -> int:
+    """Return the room for the index on the disk whose folder for bodies this is."""
+    disks = (disk for disk in disk_list.all_disks() if disk.kept_bytes)
+    return next((one.kept_bytes for one in disks if directory.endswith(f"/disk-{one.id}")), 0)
+
+
+def may_index_grow() -> bool:
+    """Return False if drives keep room for the index, and that room can grow on none of them."""
+    spare = [disk for disk in disk_list.all_disks() if disk.kept_bytes and disk.is_working]
+    return not spare or any(map(has_room_for_index, spare))
+
+
+def has_room_for_index(disk: Disk) -> bool:
+    """Return whether a disk keeps room for the index, and that room can grow.
+
+    It may grow into half of the reserve, so small objects are accepted longer than large ones.
+    """
+    if not disk.kept_bytes or connection.vendor != "sqlite":
+        return False
+    spare_bytes = room_for_index.spare_bytes(disk.free_bytes, disk.kept_bytes, index_bytes())
+    return 2 * spare_bytes >= reserve_bytes(disk.total_bytes)
+
+
+@cached_while_quiet
+def index_bytes() -> int:
+    """Return the size of an SQLite database without the pages that deleted rows have left."""
+    traffic_tables.record_use()
+    row = database.fetch_one(_USED, ())
+    return int(row[0]) if row else 0
+
+
 @process_state.resettable
 @lru_cache(maxsize=1)
 def has_database_space(_moment: int) -> bool:
     """Return whether small objects fit; the result is cached while `_moment` stays the same."""
+    if not may_index_grow():
+        return False
     if has_free_space() or connection.vendor != "sqlite":
         return True
     # SQLite's file does not shrink, but the pages of deleted objects are used again.

@@ -167,11 +167,13 @@ def _delete_file(folder: Folder, sha256: str, cutoff: float) -> Delay:
             if _is_unknown(folder, sha256, status):
                 return UNKNOWN_SECONDS
             return _reset_age(folder, folder.file_name(sha256))
-        if status.st_mtime <= cutoff and absent_writer_may_need(
+        arrival_cutoff = _arrival_cutoff(folder, cutoff)
+        if status.st_mtime <= arrival_cutoff and absent_writer_may_need(
             pieces.hash_of(sha256), status.st_mtime, status.st_size
         ):
             return GRACE_SECONDS_MAX
-        return _wait_for_age(status.st_mtime, cutoff) or _trash(folder, sha256, status, cutoff)
+        seconds = _wait_for_age(status.st_mtime, arrival_cutoff)
+        return seconds or _trash(folder, sha256, status, cutoff)
     trashed = folder.stat(folder.trash_name(sha256))
     if trashed and _is_misdated(trashed.st_ctime):
         return _reset_age(folder, folder.trash_name(sha256))
@@ -182,6 +184,17 @@ def _delete_file(folder: Folder, sha256: str, cutoff: float) -> Delay:
             partial(folder.trash_path(sha256).unlink, missing_ok=True), size_bytes=trashed.st_size
         )
     return None
+
+
+def _arrival_cutoff(folder: Folder, cutoff: float) -> float:
+    """Return up to when a file must have arrived to go to the trash now.
+
+    A recovered index may have taken the last room of its disk. The files from before a recovery
+    wait for no commit of this node, so on a full disk their time in the trash is enough.
+    """
+    if folder.disk is None or folder.disk.state != DiskState.FULL:
+        return cutoff
+    return max(cutoff, min(blind_periods.known_until(), clock.now()))
 
 
 def _is_misdated(seconds: float) -> bool:
@@ -207,7 +220,7 @@ def _trash(folder: Folder, sha256: str, status: os.stat_result, cutoff: float) -
     if trashed is None:
         return None
     # The same bytes may have arrived again between the check and the move.
-    if trashed.st_mtime > cutoff or is_referenced(sha256):
+    if trashed.st_mtime > max(cutoff, status.st_mtime) or is_referenced(sha256):
         restore_from_trash(folder, sha256)
     return max(0.0, trashed.st_ctime - cutoff)
 

@@ -1,6 +1,7 @@
 import shutil
 
 import pytest
+from django.db import connection
 
 from cluster.services import joining
 from replication.log.writes import bucket_writes
@@ -13,6 +14,8 @@ from rs3gw.storage.disks import disk_probes
 from tests.integration.backup.index_disks import disks as disks
 from tests.integration.backup.schedules import KEY
 from tests.servers import free_port
+
+collect_ignore = [] if connection.vendor == "sqlite" else ["test_room_for_index.py"]
 
 
 @pytest.fixture
