@@ -25,17 +25,22 @@ def address() -> str:
 
 
 def is_alive() -> bool:
-    """Ask the S3 port, over TLS when it has a certificate."""
+    """Ask the S3 port. It answers plain HTTP with 400 if it has found MinIO's certificate."""
+    status = status_of_port(has_tls=bool(os.environ.get("RS3GW_TLS_CERT")))
+    return (status_of_port(has_tls=True) if status == 400 else status) == 200
+
+
+def status_of_port(*, has_tls: bool) -> int:
     host, _, port = address().rpartition(":")
     if host in EVERYWHERE:
         host = "127.0.0.1"
     connection = HTTPConnection(host, int(port), timeout=TIMEOUT_SECONDS)
-    if os.environ.get("RS3GW_TLS_CERT"):
+    if has_tls:
         # The certificate is for the name that clients use; nobody stands between here and there.
         unchecked = ssl._create_unverified_context()  # noqa: S323
         connection = HTTPSConnection(host, int(port), timeout=TIMEOUT_SECONDS, context=unchecked)
     connection.request("GET", "/healthz/live")
-    return connection.getresponse().status == 200
+    return connection.getresponse().status
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 """Findings that begin and end without a commit. On an idle node, they must use no disk."""
 
+import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from replication.repair.healing import body_health
 from rs3gw.common import clock, node_confirmation, unchanged_files
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.crypto import named_keys
+from rs3gw.common.environment import held_certificate
 from rs3gw.common.web.buttons import OPEN_NODES, Button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
@@ -113,10 +115,11 @@ def https_certificate_expiry() -> float:
     """Return when RS3GW_TLS_CERT expires, in seconds since 1970; 0 if there is none to read."""
     if not settings.RS3GW_TLS_CERT:
         return 0.0
+    file = settings.RS3GW_TLS_CERT
+    if not os.access(file, os.R_OK):
+        file = held_certificate.path_of(held_certificate.CERT) or file
     try:
-        certificate = x509.load_pem_x509_certificate(
-            unchanged_files.read_bytes(Path(settings.RS3GW_TLS_CERT))
-        )
+        certificate = x509.load_pem_x509_certificate(unchanged_files.read_bytes(Path(file)))
     except (OSError, ValueError):
         return 0.0
     return certificate.not_valid_after_utc.timestamp()

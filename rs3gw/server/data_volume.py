@@ -5,14 +5,20 @@ This is no entry script, because compose files often replace `entrypoint:` with 
 
 import os
 import shlex
+import stat
 import sys
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from rs3gw.common.environment import env, minio_drives
+from rs3gw.common.environment import env, held_certificate, minio_drives
 from rs3gw.common.errors import SettingError
 from rs3gw.server import minio_root_key
+
+_ON_HOST = (
+    "For a container, run this on its host, with the container's volume and image:\n"
+    "  docker run --rm --user 0 --volume VOLUME:/v --entrypoint"
+)
 
 
 def prepare(folder: Path, disks: Sequence[Path] = ()) -> None:
@@ -27,8 +33,9 @@ def prepare(folder: Path, disks: Sequence[Path] = ()) -> None:
         sys.exit(f"rs3gw: {error.message}")
     if user and os.geteuid() == 0:
         try:
-            owner = _take_from_root(folder.resolve(), user)
+            owner = _take_from_root(folder.resolve(), disks, user)
             _give_new_disks(disks, owner)
+            _open_volumes([folder, *disks], owner)
             _restart_as(*owner, home=folder)
         except OSError as error:
             why = f"The node cannot give up root's rights for {folder}: {error.strerror}."
@@ -46,30 +53,87 @@ def _is_read_only(folder: Path) -> bool:
 
 
 def _advice(folder: Path, user: int) -> str:
+    """Say how a user gets a folder. No advice changes the owner of files that may be MinIO's."""
     if _is_read_only(folder):
         return "The folder is read-only: mount a volume there that can be written."
-    if folder.name == minio_drives.OWN_FOLDER:
+    volume = _volume_of(folder)
+    if _is_closed(volume, user):
+        if owner := volume.stat().st_uid:
+            return (
+                f"Only its owner may enter {volume}. Run the node as the user {owner}; for a "
+                f"container, set `user: '{owner}'` or leave `user:` out."
+            )
+        line = f"chown {user} . && if ! test -e .minio.sys; then chown -R {user} .; fi"
+        return (
+            "As root, give the folder to that user. If MinIO's files are in it, they keep their "
+            f"owner: cd {shlex.quote(str(volume))} && {line}\n"
+            f"{_ON_HOST} sh IMAGE -c 'cd /v && {line}'"
+        )
+    if volume != folder or os.access(volume / minio_drives.SYSTEM_FOLDER, os.F_OK):
+        own_folder = shlex.quote(str(volume / minio_drives.OWN_FOLDER))
         return (
             "As root, make that folder on each drive, which leaves MinIO's files as they are: "
-            f"install -d -m 700 -o {user} {shlex.quote(str(folder))}"
+            f"install -d -m 700 -o {user} {own_folder}"
         )
     return (
         f"As root, give the folder to that user: chown -R {user} {shlex.quote(str(folder))}\n"
-        "For a container, run this on its host, with the container's volume and image:\n"
-        f"  docker run --rm --user 0 --volume VOLUME:/v --entrypoint chown IMAGE -R {user} /v"
+        f"{_ON_HOST} chown IMAGE -R {user} /v"
     )
 
 
-def _take_from_root(folder: Path, user: int) -> tuple[int, int]:
+def _volume_of(folder: Path) -> Path:
+    return folder.parent if folder.name == minio_drives.OWN_FOLDER else folder
+
+
+def _is_closed(folder: Path, user: int, group: int | None = None) -> bool:
+    """Return whether the mode of a folder keeps a user out; by default, in our own groups."""
+    try:
+        status = folder.stat()
+    except OSError:
+        return False
+    groups = {os.getegid() if group is None else group, *filter(None, os.getgroups())}
+    bit = stat.S_IXGRP if status.st_gid in groups else stat.S_IXOTH
+    return stat.S_ISDIR(status.st_mode) and status.st_uid != user and not status.st_mode & bit
+
+
+def _take_from_root(folder: Path, disks: Sequence[Path], user: int) -> tuple[int, int]:
     """Give root's files to the folder's owner, or to `user` if that is root; return the owner."""
-    status = folder.stat()
-    if not status.st_uid and folder.name == minio_drives.OWN_FOLDER:
+    candidates = [folder]
+    if folder.name == minio_drives.OWN_FOLDER:
+        own_folders = [folder, *(one for one in disks if one.name == minio_drives.OWN_FOLDER)]
+        _take_back_if_unusable(own_folders)
         # The node must be able to read MinIO's files, which keep their owner.
-        with suppress(OSError):
-            status = folder.with_name(minio_drives.SYSTEM_FOLDER).stat()
-    owner = (status.st_uid, status.st_gid or status.st_uid) if status.st_uid else (user, user)
+        candidates += [one.with_name(minio_drives.SYSTEM_FOLDER) for one in own_folders]
+        candidates += [one.parent for one in own_folders]
+    owner = next(filter(None, map(_owner_unless_root, candidates)), (user, user))
     _give(str(folder), owner, None)
     return owner
+
+
+def _owner_unless_root(path: Path) -> tuple[int, int] | None:
+    try:
+        status = path.stat()
+    except OSError:
+        return None
+    return (status.st_uid, status.st_gid or status.st_uid) if status.st_uid else None
+
+
+def _take_back_if_unusable(own_folders: Sequence[Path]) -> None:
+    """Take empty folders from a user who cannot reach them all, as a start of 0.5.0 left them."""
+    owners = {one: owner for one in own_folders if (owner := _owner_unless_root(one))}
+    with suppress(OSError):
+        is_unreachable = any(_is_closed(one.parent, *owner) for one, owner in owners.items())
+        if is_unreachable and not any(any(one.iterdir()) for one in owners):
+            for one in owners:
+                os.chown(one, 0, 0, follow_symlinks=False)
+
+
+def _open_volumes(folders: Iterable[Path], owner: tuple[int, int]) -> None:
+    """Give the top folder of each of MinIO's drives to the user, if only root may enter it."""
+    for volume in {one.parent for one in folders if one.name == minio_drives.OWN_FOLDER}:
+        with suppress(OSError):
+            if volume.stat().st_uid == 0 and _is_closed(volume, *owner):
+                os.chown(volume, *owner)
 
 
 def _give_new_disks(disks: Iterable[Path], owner: tuple[int, int]) -> None:
@@ -100,9 +164,11 @@ def _give(name: str, owner: tuple[int, int], parent: int | None) -> None:
 
 def _restart_as(uid: int, gid: int, *, home: Path) -> None:
     minio_root_key.move_files_to_variables()
+    certificate = held_certificate.read_as_root()
     os.setgroups([group for group in os.getgroups() if group])
     os.setgid(gid)
     os.setuid(uid)
+    held_certificate.hold(certificate)
     os.environ["HOME"] = str(home.resolve())
     # Otherwise /proc would keep this process's files for root.
     os.execv(sys.executable, sys.orig_argv)  # noqa: S606

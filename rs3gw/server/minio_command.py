@@ -13,6 +13,7 @@ from rs3gw.common.environment import (
     cpu_cores,
     env,
     env_file,
+    held_certificate,
     minio_drives,
     minio_variables,
     silent_drives,
@@ -53,7 +54,7 @@ def translate(words: Sequence[str]) -> list[str]:
     if "server" not in words[:1] and list(words[:2]) not in _WITH_PROGRAM:
         return list(words)
     options = _parser().parse_intermixed_args(words[words.index("server") + 1 :])
-    _refuse_silent_loss_of_tls(options.certs_dir)
+    _use_certificate(options.certs_dir)
     _read_variables(is_silo=words[0] == "silo")
     for theirs, ours in _EQUIVALENTS.items():
         _set_default(ours, os.environ.get(theirs, ""))
@@ -107,7 +108,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("folder", nargs="*", help="the data directory, or disks: /data{1...4}")
     parser.add_argument("--address", "-address", help="HOST:PORT or :PORT of S3 and the admin")
     parser.add_argument("--console-address", "-console-address", help="has no effect")
-    parser.add_argument("--certs-dir", "-S", help="needs RS3GW_TLS_CERT and RS3GW_TLS_KEY")
+    parser.add_argument("--certs-dir", "-S", help="has public.crt and private.key, for HTTPS")
     parser.add_argument("--json", action="store_true", help="log as JSON")
     parser.add_argument("--no-compat", action="store_true", help="MinIO's entity tags are random")
     parser.add_argument("--quiet", "--anonymous", "--compat", action="store_true", help="no effect")
@@ -115,14 +116,22 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
-def _refuse_silent_loss_of_tls(certs_dir: str | None) -> None:
+def _use_certificate(certs_dir: str | None) -> None:
+    """Serve HTTPS with MinIO's certificate, unless the settings name another one."""
     folder = certs_dir or os.path.expanduser("~/.minio/certs")  # noqa: PTH111  (there may be no home)
-    has_tls = certs_dir or os.access(f"{folder}/public.crt", os.F_OK)
-    if has_tls and not env.is_set("RS3GW_TLS_CERT"):
+    cert, key = (Path(folder, name).absolute() for name in ("public.crt", "private.key"))
+    is_named = env.is_set("RS3GW_TLS_CERT") or held_certificate.named_file("RS3GW_TLS_CERT")
+    if is_named or not (certs_dir or os.access(cert, os.F_OK)):
+        return
+    # Without the files, clients would silently lose TLS.
+    if unreadable := [str(file) for file in (cert, key) if not os.access(file, os.R_OK)]:
         _refuse(
-            f"For HTTPS, set RS3GW_TLS_CERT={folder}/public.crt and "
-            f"RS3GW_TLS_KEY={folder}/private.key."
+            f"The user {os.geteuid()} cannot read {' and '.join(unreadable)}. For HTTPS, mount "
+            f"those files, or name others in place of RS3GW_TLS_CERT={folder}/public.crt and "
+            f"RS3GW_TLS_KEY={folder}/private.key. For HTTP, leave out --certs-dir and that folder."
         )
+    os.environ.update(RS3GW_TLS_CERT=str(cert), RS3GW_TLS_KEY=str(key))
+    _say(f"The port speaks HTTPS with {cert}. Certificates in subfolders are not used.")
 
 
 def _folders(words: Sequence[str]) -> list[Path]:

@@ -7,6 +7,7 @@ bytes that wait inside OpenSSL.
 
 import contextlib
 import logging
+import os
 import socket
 import ssl
 from collections.abc import Callable, Mapping
@@ -14,6 +15,8 @@ from pathlib import Path
 from typing import Protocol
 
 from rs3gw.common import crowd
+from rs3gw.common.environment import held_certificate
+from rs3gw.common.environment.held_certificate import CERT, KEY
 from rs3gw.common.errors import SettingError
 from rs3gw.common.web.taken_connections import IncompleteRecordError
 from rs3gw.server.file_slice import FileSlice
@@ -45,12 +48,19 @@ class Certificate:
     def __init__(self, cert_file: str, key_file: str) -> None:
         """Read both files, or raise `SettingError`."""
         self._files = (cert_file, key_file)
-        self.reload()
+        held = held_certificate.path_of(CERT), held_certificate.path_of(KEY)
+        self._is_held = all(held)
+        self._load(*(held if self._is_held else self._files))
 
     def reload(self) -> None:
         """Read the files again for new connections; on a `SettingError` the old ones stay."""
-        cert_file, key_file = self._files
-        for name, path in (("RS3GW_TLS_CERT", cert_file), ("RS3GW_TLS_KEY", key_file)):
+        if self._is_held and not all(os.access(file, os.R_OK) for file in self._files):
+            why = "only root can read the certificate's files. Restart the container to renew it"
+            raise SettingError(KEY, self._files[1], why)
+        self._load(*self._files)
+
+    def _load(self, cert_file: str, key_file: str) -> None:
+        for name, path in ((CERT, cert_file), (KEY, key_file)):
             try:
                 Path(path).read_bytes()
             except OSError as error:
@@ -63,11 +73,9 @@ class Certificate:
         try:
             context.load_cert_chain(cert_file, key_file, password=_no_passphrase)
         except (ssl.SSLError, _PassphraseError) as error:
-            raise SettingError(
-                "RS3GW_TLS_KEY",
-                key_file,
-                f"it must be the PEM private key, without passphrase, of {cert_file} ({error})",
-            ) from None
+            named_cert, named_key = self._files
+            why = f"it must be the PEM private key, without passphrase, of {named_cert} ({error})"
+            raise SettingError(KEY, named_key, why) from None
         self._context = context
 
     def channel(self, sock: socket.socket, send_timeout_seconds: float) -> "TlsChannel":

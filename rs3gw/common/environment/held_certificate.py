@@ -1,0 +1,56 @@
+"""Keeps the certificate of the S3 port in memory when the node gives up root's rights.
+
+MinIO ran as root, so its private key is often for root alone. The copies are anonymous files, which
+outlast `exec` and are gone with the node's processes. So no key is written to a disk, and the
+original keeps its owner and its mode.
+"""
+
+import os
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from rs3gw.common.environment import env, env_file
+from rs3gw.common.errors import SettingError
+
+CERT, KEY = "RS3GW_TLS_CERT", "RS3GW_TLS_KEY"
+_OPEN_FILES = Path("/proc/self/fd")
+
+
+def named_file(setting: str) -> str:
+    """Return the path in `CERT` or `KEY` before the settings are read; "" if there is none."""
+    # The settings report a file that cannot be used.
+    with suppress(SettingError):
+        if path := env.raw_value(setting):
+            return path
+        if file := env.raw_value(env_file.VARIABLE):
+            return env_file.read(file).get(setting, "")
+    return ""
+
+
+def read_as_root() -> dict[str, bytes]:
+    """Return the contents of both files by their setting; nothing unless both can be read."""
+    try:
+        return {setting: Path(named_file(setting)).read_bytes() for setting in (CERT, KEY)}
+    except OSError:
+        return {}
+
+
+def hold(contents: Mapping[str, bytes]) -> None:
+    """Keep what `read_as_root` has returned, unless the present user can read both files too."""
+    if all(os.access(named_file(setting), os.R_OK) for setting in contents):
+        return
+    for setting, data in contents.items():
+        with open(os.memfd_create(setting, flags=0), "wb", closefd=False) as file:
+            os.fchmod(file.fileno(), 0o400)
+            file.write(data)
+
+
+def path_of(setting: str) -> str:
+    """Return the path at which this process reads its copy of a file; "" if it holds none."""
+    with suppress(OSError):
+        for link in _OPEN_FILES.iterdir():
+            with suppress(OSError):
+                if str(link.readlink()) == f"/memfd:{setting} (deleted)":
+                    return str(link)
+    return ""
