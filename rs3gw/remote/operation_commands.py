@@ -4,13 +4,13 @@ import base64
 import sys
 from collections.abc import Callable, Mapping
 from contextlib import nullcontext
-from pathlib import PurePosixPath
 from typing import Any, BinaryIO, cast
 from urllib.parse import quote
 
 import click
 
 from rs3gw.common import terminal
+from rs3gw.common.environment import minio_drives
 from rs3gw.common.json_text import read_json
 from rs3gw.common.text_files import BOM
 from rs3gw.remote import (
@@ -125,10 +125,10 @@ def _listing_of(operation: Operation) -> str:
 
 
 def find_disk(name: str) -> Any:
-    """Return the disk with this ID or path."""
+    """Return the disk with this ID or path, or in `.rs3gw` on the drive with this path."""
     disks = invocation.api().send("GET", "/api/disks/")["results"]
-    path = str(PurePosixPath(name))
-    found = [disk for disk in disks if name == disk["id"] or path == disk["path"]]
+    paths = minio_drives.disk_paths_for(name)
+    found = [one for path in paths for one in disks if name == one["id"] or path == one["path"]]
     if not found:
         raise RemoteError(f"The node has no disk {name}. `rs3gw disks` lists them.")
     return found[0]

@@ -1,10 +1,11 @@
 """Changes the choices of a setup whose disks are the drives of a stopped MinIO."""
 
 import os
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from rs3gw.common.environment import minio_drives, minio_variables, silent_drives
+from rs3gw.common.environment import minio_drives, minio_variables, restored_settings, silent_drives
 from rs3gw.minio.core import known_settings
 from rs3gw.setup.core.choices import Choices, SetupError
 
@@ -53,6 +54,18 @@ def adapt(choices: Choices, survived_disks: int | None, *, is_new: bool) -> Choi
     if survived_disks is not None:
         wanted["RS3GW_INIT_PROTECTION_DISKS"] = str(survived_disks)
     return replace(choices, settings={**wanted, **choices.settings})
+
+
+def after_recovery(data_dir: Path, given: Mapping[str, str]) -> dict[str, str]:
+    """Return the settings with which a recovered node goes on with its takeover, if it has one.
+
+    Args:
+        given: The settings from the command line, which win.
+    """
+    restored = restored_settings.load(data_dir)
+    if minio_drives.SETTING not in restored:
+        return {}
+    return {**_variables_of_minio(), **restored, **given}
 
 
 def _variables_of_minio() -> dict[str, str]:

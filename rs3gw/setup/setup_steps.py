@@ -14,7 +14,7 @@ from pathlib import Path
 from rs3gw.backup import disk_layout
 from rs3gw.common.environment import env_file, join_grant, rehearsal_mark
 from rs3gw.common.private_file import sync_directory
-from rs3gw.setup import node_processes, wanted_settings
+from rs3gw.setup import minio_takeover, node_processes, wanted_settings
 from rs3gw.setup.core.choices import Choices, SetupError, Token, name_after, refuse_change
 from rs3gw.setup.core.settings_text import HEADER, with_values
 from rs3gw.setup.found_backup import FROM_DISKS, FoundBackup, run_restore
@@ -88,9 +88,15 @@ def restore(files: NodeFiles, choices: Choices, backup: FoundBackup) -> Outcome:
     mark = _data_dir(files, values) / RESTORE_MARK
     mark.touch(0o644)
     backup.restore(files, is_replacing=bool(stored_name(mark.parent)))
+    _keep_takeover(files, choices, mark.parent)
     _adopt_draft(files)
     mark.unlink()
     return Outcome.REHEARSAL if is_rehearsal else Outcome.RESTORED
+
+
+def _keep_takeover(files: NodeFiles, choices: Choices, data_dir: Path) -> None:
+    if changes := minio_takeover.after_recovery(data_dir, choices.settings):
+        files.write(files.draft, with_values(files.draft.read_text("utf-8"), changes))
 
 
 def can_recover_itself(files: NodeFiles, *, has_key_file: bool) -> bool:

@@ -14,7 +14,7 @@ from rs3gw.backup.destinations import UNFINISHED, Destination
 from rs3gw.backup.disk_layout import ENDED, STORE_ID
 from rs3gw.backup.journal import segments, writing
 from rs3gw.backup.journal.journal_link import JournalLink
-from rs3gw.backup.on_disks import index_changes
+from rs3gw.backup.on_disks import index_changes, recovered_takeover
 from rs3gw.backup.on_disks.disk_destination import DiskDestination
 from rs3gw.backup.on_disks.inline_rows import INLINE_BYTES_MAX, InlineRows
 from rs3gw.backup.packs import catalog_file
@@ -134,6 +134,7 @@ def _manifest() -> dict[str, object]:
         "nodes": [manifest["node_id"]],
         "absent_nodes": [],
         "disk_paths": paths,
+        **recovered_takeover.for_manifest(),
         "packed_body_max_bytes": settings.RS3GW_INLINE_BODY_MAX_BYTES,
     }
 

@@ -18,7 +18,7 @@ from rs3gw.backup.destinations import FolderDestination
 from rs3gw.backup.disk_layout import HEADS, STORE_ID, ended_serial, files_on
 from rs3gw.backup.journal.journal_link import JournalLink
 from rs3gw.backup.journal.replay import Continuation, FoundJournal
-from rs3gw.backup.on_disks import recovered_node
+from rs3gw.backup.on_disks import recovered_node, recovered_takeover
 from rs3gw.backup.packs.pack_store import Store, key_id
 from rs3gw.backup.region import first_node
 from rs3gw.backup.region.stored_backup import RegionBackup
@@ -134,7 +134,10 @@ class Recovery:
             return totals
 
         reason = recovered_node.INTERRUPTED
-        summary, _ = services.replace_database(read, is_replacing=is_replacing, reason=reason)
+        summary, _ = services.replace_database(
+            read, is_replacing=is_replacing, reason=reason, saves_room=True
+        )
+        recovered_takeover.adopt(source.backup.head.manifest)
         # The new machine's clock may be behind.
         newest = max(one.name for one in self.backups)
         state = State(serial=_serial(newest), key_ids=[newest.key_id])
@@ -152,7 +155,7 @@ class Recovery:
 
         with tempfile.TemporaryDirectory(dir=settings.RS3GW_DATA_DIR) as folder:
             load = partial(source.backup.load, catalog_path=Path(folder, "packs"))
-            return load(restorer, allows_damage=allows_damage, after_index=replay)
+            return load(restorer, allows_damage=allows_damage, after_index=replay, may_fill=True)
 
     def _copies(self) -> dict[str, Copy]:
         """Return those that the journal may go on with, until they are checked and replaced."""

@@ -52,6 +52,11 @@ def _any_has(drives: Sequence[Path], *names: str) -> bool:
     return any(os.access(drive / name, os.F_OK) for name in names for drive in drives)
 
 
+def disk_paths_for(name: str) -> tuple[str, str]:
+    """Return the paths that a disk may have if a person names this folder or mount point."""
+    return str(Path(name)), str(Path(name, OWN_FOLDER))
+
+
 def make_own_folder(folder: Path) -> None:
     """Create `OWN_FOLDER` on a drive that exists. Whoever uses the folder reports a failure."""
     # On a frozen file system, even the creation of an existing folder would wait.

@@ -1,5 +1,7 @@
 """Adds, replaces and removes disks. `replication.repair.healing.disk_jobs` moves their bodies."""
 
+import os
+import shlex
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -13,7 +15,7 @@ from rs3gw.common.environment.systemd_node import (
     is_beside_services,
     is_within,
 )
-from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
+from rs3gw.storage.core.disk_states import MARKER_NAME, Disk, DiskState, DiskUse
 from rs3gw.storage.disks import disk_list, disk_probes, mount_checks, used_disks
 from rs3gw.storage.disks.body_folders import disk_folder
 from rs3gw.storage.errors import DiskError, NoSuchDisk
@@ -22,15 +24,41 @@ DISKS_MAX = 256
 
 
 def named(name: str) -> Disk:
-    """Return the disk with this ID or path.
+    """Return the disk with this ID or path, or in `.rs3gw` on the drive with this path.
 
     Raises:
         NoSuchDisk: This node has none.
     """
-    for disk in disk_list.all_disks():
-        if name == disk.id or (disk.path and str(Path(name)) == disk.path):
-            return disk
+    for path in minio_drives.disk_paths_for(name):
+        for disk in disk_list.all_disks():
+            if name == disk.id or path == disk.path:
+                return disk
     raise NoSuchDisk(f"This node has no disk {name}. `rs3gw disks` lists them.")
+
+
+def folder_on(path: str) -> str:
+    """Return the folder of the disk that a person means by a path, which may be a mount point.
+
+    After a takeover, a node's disks are the folders `.rs3gw` on its drives. A further drive gets
+    one too, because `rs3gw server` looks for the same folder on all drives.
+    """
+    if not Path(path).is_absolute() or "\0" in path:
+        return path
+    plain, hidden = minio_drives.disk_paths_for(path)
+    known = {disk.path for disk in disk_list.all_disks() if disk.path}
+    if plain in known or Path(plain).name == minio_drives.OWN_FOLDER:
+        return path
+    if hidden in known:
+        return hidden
+    found = disk_probes.probe_path(plain)
+    if found.marker or not found.total_bytes:
+        return path
+    if os.access(f"{hidden}/{MARKER_NAME}", os.F_OK):
+        return hidden
+    folders = known or {str(settings.RS3GW_DATA_DIR)}
+    was_taken_over = any(Path(one).name == minio_drives.OWN_FOLDER for one in folders)
+    is_drive = os.path.ismount(plain) or minio_drives.have_a_store([Path(plain)])
+    return hidden if was_taken_over and is_drive else path
 
 
 def add(path: str, *, allow_shared: bool | None = None) -> Disk:
@@ -39,6 +67,7 @@ def add(path: str, *, allow_shared: bool | None = None) -> Disk:
     Raises:
         DiskError: The folder cannot be used, or a known disk belongs there.
     """
+    path = folder_on(path)
     for known in disk_list.all_disks():
         if known.path == str(Path(path)) and known.has_marker:
             return _use_again(known)
@@ -69,7 +98,7 @@ def replace_disk(old: Disk, path: str = "", *, allow_shared: bool | None = None)
         DiskError: The old disk is still there, or the folder cannot be used.
     """
     disk_probes.check_all()
-    old, path = named(old.id), path or old.path
+    old, path = named(old.id), folder_on(path) or old.path
     if old.is_working and old.use != DiskUse.DRAINED:
         raise DiskError(f"{old.path} works. Drain it before you replace it.")
     if not path:
@@ -125,7 +154,7 @@ def _set_up(path: str, old: Disk | None, *, allow_shared: bool | None) -> Disk:
         raise DiskError(f"Another disk of this node belongs at {path}.")
     if reason := minio_drives.why_unsafe(path):
         raise DiskError(reason)
-    minio_drives.make_own_folder(Path(path))
+    _make_own_folder(Path(path))
     mount_checks.require_mounted(path, old, allow_shared=allow_shared)
     new = _claim(path, old)
 
@@ -136,6 +165,17 @@ def _set_up(path: str, old: Disk | None, *, allow_shared: bool | None) -> Disk:
     disk_list.update(insert)
     disk_probes.check_all()
     return named(new.id)
+
+
+def _make_own_folder(folder: Path) -> None:
+    """Create `.rs3gw` on a drive. A new file system belongs to root, so the node may be unable."""
+    minio_drives.make_own_folder(folder)
+    is_missing = folder.name == minio_drives.OWN_FOLDER and not os.access(folder, os.F_OK)
+    if is_missing and os.access(folder.parent, os.F_OK):
+        raise DiskError(
+            f"The node cannot create {folder}. Check that the drive is mounted for writing, and "
+            f"run as root: install -d -m 700 -o {os.geteuid()} {shlex.quote(str(folder))}"
+        )
 
 
 def _claim(path: str, old: Disk | None) -> Disk:

@@ -1,6 +1,7 @@
 """`server` and `setup` start on the drives of a real MinIO; each is a tmpfs, which needs root."""
 
 import shutil
+import subprocess
 from types import SimpleNamespace
 
 import pytest
@@ -11,6 +12,7 @@ from tests.crash.client import SECRET_KEY
 from tests.minio_server import ROOT_USER
 from tests.minio_volumes import BUCKETS, MIB, content, everything, files_of
 from tests.probe.other_stores.takeover_nodes import DONE, Node, hanging, minio_on_drives
+from tests.servers import wait_until
 
 ALL_BUCKETS = (*BUCKETS, "restic")
 
@@ -101,6 +103,61 @@ def test_room_decides_how_many_drives_may_fail(tmp_path):
         node.wait_for(DONE)
         node.remove_minios_files()
         assert everything(node.s3, ["photos"]) == seen
+
+
+@pytest.mark.parametrize("command", ["setup", "backup"])
+def test_takeover_goes_on_after_the_system_disk_is_lost(tmp_path, command):
+    old, new = tmp_path / "old", tmp_path / "new"
+    old.mkdir(), new.mkdir()
+    with minio_on_drives(4, 200) as minio, Node(minio, old) as node:
+        seen = minio_volumes.fill(minio)
+        minio.shut_down()
+        node.env = {name: text for name, text in node.env.items() if "_INIT_" not in name}
+        assert (
+            node.run("setup", "--address", node.address, "--disks", minio.pattern).returncode == 0
+        )
+        password = (old / "rs3gw-secrets/admin_password").read_text()
+        # Without a worker, nothing is copied before the pause.
+        node.start("serve", "--init", password=password)
+        node.api("POST", "imports/photos/pause/"), node.process.stop()
+        node.start("serve", password=password)
+        others = [f"imports/{name}/" for name in BUCKETS if name != "photos"]
+        wait_until(
+            lambda: all(node.api("GET", one)["percent"] == 100 for one in others),
+            seconds=90,
+            what="other buckets are copied",
+        )
+        (tmp_path / "key").write_text(node.run("backup", "disk-key").stdout)
+        (tmp_path / "key").chmod(0o600)
+        node.process.kill_all(), shutil.rmtree(old)
+        node.folder = new
+        node.env = {name: text for name, text in node.env.items() if "MINIO_ROOT" not in name}
+        # One drive is lost too.
+        subprocess.run(["mount", "-t", "tmpfs", "none", minio.drives[0]], check=True)
+        node.callback(subprocess.run, ["umount", "--lazy", minio.drives[0]], check=True)
+        left, key = ",".join(map(str, minio.drives[1:])), f"--key-file={tmp_path}/key"
+
+        if command == "setup":
+            done = node.run("setup", "--recover", "--address", node.address, "--disks", left, key)
+            node.env = {name: text for name, text in node.env.items() if "MINIO" not in name}
+        else:
+            node.env |= {"RS3GW_BIND_ADDR": node.address, "RS3GW_DATA_DIR": str(new / "data")}
+            node.env["RS3GW_BODY_DIRS"] = ",".join(f"{one}/.rs3gw" for one in minio.drives[1:])
+            secrets = node.run("backup", "secrets", left, "--from-disks", key, f"--output={new}")
+            node.env |= dict(line.split("=") for line in secrets.stdout.splitlines())
+            done = node.run("backup", "restore", left, "--from-disks", key)
+
+        assert done.returncode == 0, done.stderr
+        assert "is not finished" in done.stdout and "every change" not in done.stdout
+        node.start("serve", "--init", "--worker", password=password)
+        assert everything(node.s3) == seen
+        node.wait_for("MinIO's objects are here")
+        assert everything(node.s3) == seen
+        # A person names a disk by the mount point of its drive.
+        added = node.run("disks", "add", str(minio.drives[0]))
+        assert added.returncode == 0, added.stderr
+        assert "works" in node.run("disks", "replace", str(minio.drives[1])).stderr
+        assert (minio.drives[0] / ".rs3gw/rs3gw-disk.json").exists()
 
 
 def test_setup_takes_over_and_the_node_can_grow_afterwards(tmp_path):

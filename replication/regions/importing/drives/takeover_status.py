@@ -126,6 +126,13 @@ def current() -> Takeover | None:
     state, skipped = _state()
     if state and traces.have_changed(state.traces, now):
         return _after_minio_has_run()
+    if not settings.RS3GW_MINIO_DRIVES and any(map(is_copying, _jobs())):
+        return Takeover(
+            Stage.INCOMPLETE,
+            "The takeover has stopped, because the node does not know MinIO's drives",
+            "Name all of them in RS3GW_MINIO_DRIVES, set RS3GW_CLUSTER_ENABLED=false, and restart "
+            "the node. Keep MinIO's files.",
+        )
     if _unchecked():
         return _while_checking(has_files=bool(now))
     if not now and not any(job.is_open for job in _jobs() if settings.RS3GW_MINIO_DRIVES):

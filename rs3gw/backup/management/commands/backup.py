@@ -31,7 +31,7 @@ from rs3gw.backup.core import unfinished_imports
 from rs3gw.backup.core.backup_names import SUFFIX
 from rs3gw.backup.core.region_format import HEAD_SUFFIX
 from rs3gw.backup.destinations import Destination
-from rs3gw.backup.on_disks import own_recovery
+from rs3gw.backup.on_disks import own_recovery, recovered_takeover
 from rs3gw.backup.on_disks.disk_recovery import Recovery
 from rs3gw.backup.region import finding, first_node
 from rs3gw.backup.region.finding import Found, Location
@@ -48,7 +48,7 @@ from rs3gw.common.management_command import ReportCommand, add_json_option, read
 from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import SECONDS
 from rs3gw.common.units import format_bytes
-from rs3gw.storage.disks import location_fill
+from rs3gw.storage.disks import disk_changes, location_fill
 from rs3gw.storage.models import ObjectVersion
 
 UNCONFIRMED = (
@@ -58,6 +58,7 @@ UNCONFIRMED = (
 )
 REGION_UNCONFIRMED = f"The node is unconfirmed. {node_confirmation.EFFECT}"
 WHOLE = "Its index has every change that it has answered, so it needs no confirmation."
+NO_CONFIRMATION = "The node has lost no write of its clients, so it needs no confirmation."
 FILE_HELP = (
     "a name from `backup list`, a destination for its newest backup, or - for standard input"
 )
@@ -174,8 +175,10 @@ class Command(ReportCommand):
         self._show_summary("The node is recovered from its disks", summary)
         location_fill.finish()
         mark = node_confirmation.unconfirmed_mark()
-        outcome = f"{mark.reason} {REGION_UNCONFIRMED}" if mark else WHOLE
-        self.progress(*_unreadable_objects(), *region_settings.changes(), outcome)
+        confirmed = NO_CONFIRMATION if recovered_takeover.is_unfinished() else WHOLE
+        outcome = f"{mark.reason} {REGION_UNCONFIRMED}" if mark else confirmed
+        self.progress(*_unreadable_objects(), *region_settings.changes())
+        self.progress(*recovered_takeover.notes(), outcome)
 
     def _handle_backup(self, key: BackupKey, options: dict[str, Any]) -> None:
         action = options["action"]
@@ -333,7 +336,7 @@ def _given_key(options: dict[str, Any]) -> BackupKey:
 
 def _named_disks(options: dict[str, Any]) -> Recovery:
     disks = [one.strip() for one in options["file"].split(",") if one.strip()]
-    return Recovery(disks, _given_key(options))
+    return Recovery(list(map(disk_changes.folder_on, disks)), _given_key(options))
 
 
 def _handle_stop_signal(*_: object) -> None:

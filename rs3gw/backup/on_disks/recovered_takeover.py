@@ -1,0 +1,94 @@
+"""Lets the takeover of MinIO's drives go on after a recovery has lost the node's settings.
+
+MinIO's own variables are not kept on the disks, because they have its keys.
+"""
+
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from django.conf import settings
+
+from replication.regions.importing.drives import takeover_status
+from rs3gw.common import identity
+from rs3gw.common.environment import env, minio_drives, restored_settings
+from rs3gw.storage.disks import disk_list
+
+FIELD = "takeover_settings"
+# These are read before the data directory is known, so a file there cannot set them.
+_READ_EARLY = ("RS3GW_CORS_ORIGINS", "RS3GW_ACCEPT_ANY_REGION", "RS3GW_ENCRYPT_NEW_OBJECTS")
+_SETTINGS = (minio_drives.SETTING, "RS3GW_MINIO_IS_SILO", "RS3GW_MINIO_RANDOM_ETAGS", *_READ_EARLY)
+
+
+def for_manifest() -> dict[str, dict[str, str]]:
+    """Return the field of a backup's manifest with the settings of this node's takeover."""
+    values = {name: value for name in _SETTINGS if (value := env.raw_value(name))}
+    return {FIELD: values if settings.RS3GW_MINIO_DRIVES else {}}
+
+
+def adopt(manifest: Mapping[str, Any]) -> None:
+    """Make the settings of the takeover the defaults of the next start, unless they are set."""
+    if env.is_set(minio_drives.SETTING):
+        return
+    values = dict(manifest[FIELD] if FIELD in manifest else _settings_of_older_backup(manifest))
+    if not values:
+        return
+    drives = values[minio_drives.SETTING].split(",")
+    values[minio_drives.SETTING] = ",".join(_at_present_paths(drives, manifest["disk_paths"]))
+    if any(job.is_open for job in takeover_status.jobs()):
+        # Other nodes could not read the objects that are still to be copied.
+        values["RS3GW_CLUSTER_ENABLED"] = "false"
+    folder = settings.RS3GW_DATA_DIR
+    restored_settings.save(folder, restored_settings.load(folder) | values)
+
+
+def _settings_of_older_backup(manifest: Mapping[str, Any]) -> dict[str, str]:
+    """Find MinIO's drives by the disks of a backup that was stored before 0.6.0."""
+    drives = list(filter(None, map(_drive_of, manifest["disk_paths"].values())))
+    has_jobs = any(job.node in ("", identity.load().node_id) for job in takeover_status.jobs())
+    return {minio_drives.SETTING: ",".join(drives)} if drives and has_jobs else {}
+
+
+def _at_present_paths(drives: Sequence[str], former_paths: Mapping[str, str]) -> list[str]:
+    """Follow the drives that are mounted elsewhere now. A dead drive keeps a place in the list."""
+    moves = {
+        _drive_of(former_paths.get(disk.id, "")): _drive_of(disk.path)
+        for disk in disk_list.all_disks()
+        if disk.is_working
+    }
+    moved = [moves.get(drive.strip()) or drive.strip() for drive in drives]
+    return list(dict.fromkeys([*moved, *drives]))[: len(drives)]
+
+
+def _drive_of(disk_path: str) -> str:
+    path = Path(disk_path)
+    return str(path.parent) if path.name == minio_drives.OWN_FOLDER else ""
+
+
+def is_unfinished() -> bool:
+    """Return whether some of MinIO's objects are still only in MinIO's files."""
+    return any(map(takeover_status.is_copying, takeover_status.jobs()))
+
+
+def notes() -> Iterator[str]:
+    """Yield what the person who has recovered the node must know about its takeover."""
+    restored = restored_settings.load(settings.RS3GW_DATA_DIR)
+    drives = restored.get(minio_drives.SETTING) or ",".join(settings.RS3GW_MINIO_DRIVES)
+    if is_unfinished():
+        yield "The takeover of MinIO's drives is not finished, so keep MinIO's files."
+        folders = (Path(drive, minio_drives.SYSTEM_FOLDER) for drive in drives.split(",") if drive)
+        if any(os.access(folder, os.F_OK) for folder in folders):
+            yield (
+                f"It goes on when the node runs, from {drives}. If MinIO had a key for encryption, "
+                f"the node needs {minio_drives.MASTER_KEY} again."
+            )
+        else:
+            yield (
+                "Its other objects cannot be read until you mount MinIO's drives, and name all of "
+                f"them in {minio_drives.SETTING}."
+            )
+    lost = [name for name in _READ_EARLY if name in restored and not env.is_set(name)]
+    if lost:
+        values = " ".join(f"{name}={restored[name]}" for name in lost)
+        yield f"Unless `rs3gw setup` has recovered the node, set these again: {values}"
