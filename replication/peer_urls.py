@@ -23,7 +23,7 @@ from replication.regions.sharing import share_comparison
 from replication.regions.sync_status import freshness, region_watch, statement_answers
 from replication.repair import peer_views as repair
 from replication.repair.anti_entropy import index_fingerprint
-from replication.repair.healing import unreadable_bodies
+from replication.repair.healing import majority_writes, unreadable_bodies
 from replication.repair.protection import goal_progress, machine_drawing
 
 urlpatterns = [
@@ -36,6 +36,7 @@ urlpatterns = [
         checked_codes.handle_checked_notice,
         copy_proofs.handle_proof_request,
         deleted_bodies.handle_deletion_request,
+        majority_writes.handle_majority_query,
         member_disks.handle_locate_request,
         own_files.handle_discard_request,
         own_files.handle_keep_request,

@@ -28,6 +28,7 @@ from replication.repair.healing import (
     disk_jobs,
     disk_workers,
     healing_jobs,
+    majority_writes,
     outdated_files,
     scrub_jobs,
 )
@@ -243,6 +244,7 @@ def run_disk_jobs(**_: object) -> NextRun:
     """Start the workers of the disks, and the jobs that failed, drained and new disks need."""
     states = disk_jobs.disk_states()
     try:
+        majority_writes.observe()
         if states:
             _run_disk_round(states)
             outdated_files.take_turn()

@@ -99,7 +99,13 @@ from replication.regions.sync_status import region_watch, sync_report, version_s
 from replication.regions.tracing import member_trace
 from replication.repair import eviction, index_repair, returned_members, writer_ids
 from replication.repair.anti_entropy import comparison_jobs, missing_events
-from replication.repair.healing import disk_owners, disk_reports, leave_handover, scrub
+from replication.repair.healing import (
+    disk_owners,
+    disk_reports,
+    leave_handover,
+    majority_writes,
+    scrub,
+)
 from replication.repair.placement import map_versions, node_maintenance, room_checks, scheme_notices
 from replication.repair.protection import (
     goal_status,
@@ -314,6 +320,7 @@ def _connect_log() -> None:
     stream_encoding.accepted_secrets.connect(pairing_keys.accepted_secrets)
     region_hooks.keep_deleted.connect(arriving_deletes.keep_for_member)
     region_hooks.mirror_holds.connect(held_changes.write_hold_lookup)
+    majority_writes.is_own_standby.connect(mirror_terms.is_own_standby)
     region_hooks.mirror_reasons.connect(mirror_terms.reason_lookup)
     region_hooks.check_new_bucket.connect(mirror_terms.check_new_bucket)
     report_exchange.count_unreturned_writes.connect(bucket_copies.counts_missing_at_source)

@@ -6,6 +6,7 @@ import pytest
 
 from cluster import selectors as cluster
 from replication.models import DeletedBody
+from replication.repair.healing import majority_writes
 from rs3gw.common import clock
 from rs3gw.storage.core.disk_states import MARKER_NAME
 from rs3gw.storage.disks import disk_list, unknown_files
@@ -18,6 +19,8 @@ from tests.simulation.regions.body_life.coded_regions import (
 )
 from tests.simulation.regions.body_life.disk_region import SMALL_BYTES
 from tests.simulation.regions.body_life.storage_nodes import StorageNode, hash_of
+
+MODE = "RS3GW_REPLICATION_MODE"
 
 
 @pytest.fixture
@@ -68,9 +71,20 @@ def start_with_new_index(region, old):
     node = StorageNode(old.region, old.number, old.secret, directory, region.up[:1])
     node.disks, node.settings["RS3GW_BODY_DIRS"] = old.disks, old.settings["RS3GW_BODY_DIRS"]
     region.nodes[old.number - 1] = region.connect(node)
+    node.settings |= {name: old.settings[name] for name in old.settings.keys() & {MODE}}
     node.start()
     node.create_admin()
     return node
+
+
+def leave_file(node, byte):
+    """Put the file of a write that no member has heard of onto a disk of a node."""
+    name = hash_of(byte * SMALL_BYTES)
+    trace = next(node.disks[0].glob("disk-*")) / "blobs" / name[:2] / name
+    trace.parent.mkdir(parents=True, exist_ok=True)
+    trace.write_bytes(byte * SMALL_BYTES)
+    node.files()
+    return trace
 
 
 def test_removal_names_its_loss_and_disks_of_an_older_release_undo_it(pair):
@@ -159,11 +173,8 @@ def test_two_of_three_members_take_their_disks_back(region_with_disks):
 
 def test_files_of_deleted_objects_go_and_that_of_an_unheard_write_stays(region_with_disks):
     region = coded(region_with_disks(2, 2, 2))
-    old, unheard = region.nodes[2], b"x" * SMALL_BYTES
-    trace = next(old.disks[0].glob("disk-*")) / "blobs" / hash_of(unheard)[:2] / hash_of(unheard)
-    trace.parent.mkdir(parents=True, exist_ok=True)
-    trace.write_bytes(unheard)
-    old.files()
+    old = region.nodes[2]
+    trace = leave_file(old, b"x")
     kill(region, old)
     for key in (LARGE, SMALL):
         assert region.s3("DELETE", key).status == 204
@@ -180,3 +191,43 @@ def test_files_of_deleted_objects_go_and_that_of_an_unheard_write_stays(region_w
     assert on(region.nodes[0], DeletedBody.objects.exists)
     clock.sleep(15 * 86_400)
     region.wait_for(lambda: not on(region.nodes[0], DeletedBody.objects.exists))
+
+
+def switch_to_quorum(region):
+    for node in region.nodes:
+        node.settings[MODE] = "quorum"
+        node.restart()
+        region.wait()
+    clock.sleep(2 * majority_writes.MARGIN_MS / 1000)
+    region.wait(3)
+
+
+def test_files_from_the_time_of_quorum_writes_go_and_earlier_ones_stay(region_with_disks):
+    region = coded(region_with_disks(2, 2, 2))
+    old = region.nodes[2]
+    of_async_write = leave_file(old, b"a")
+    switch_to_quorum(region)
+    never_acknowledged = leave_file(old, b"q")
+    kill(region, old)
+
+    new = start_with_new_index(region, old)
+    region.wait_for(lambda: unknown_hashes(new) == {of_async_write.name})
+    pass_grace_periods(region)
+    assert of_async_write.exists() and not never_acknowledged.exists()
+    region.require_readable()
+
+
+@pytest.mark.parametrize("doubt", ["a majority is lost", "a bucket is async"])
+def test_unknown_file_stays_if_a_quorum_proves_nothing(region_with_disks, doubt):
+    region = coded(region_with_disks(2, 2, 2))
+    if doubt == "a bucket is async":
+        region.nodes[0].api("PUT", "buckets/docs/consistency/", {"write": "async"})
+    switch_to_quorum(region)
+    lost = region.nodes[1:] if doubt == "a majority is lost" else region.nodes[2:]
+    trace = leave_file(lost[-1], b"x")
+    kill(region, *lost)
+
+    new = [start_with_new_index(region, old) for old in lost][-1]
+    region.wait_for(lambda: unknown_hashes(new) == {trace.name})
+    pass_grace_periods(region)
+    assert unknown_hashes(new) == {trace.name} and trace.exists()

@@ -102,6 +102,12 @@ def main_region(mirror: Mirror) -> str:
     return roles(mirror).main
 
 
+def is_own_standby(region: str) -> bool:
+    """Return whether a region is the read-only standby of this one."""
+    mirror = read_mirror(region)
+    return mirror is not None and mirror.writes == WRITES_MAIN and main_region(mirror) != region
+
+
 def main_since_ms(mirror: Mirror) -> int:
     """Return since when the mirror has had its present main region."""
     return max(mirror.since_ms, roles(mirror).since_ms)

@@ -1,7 +1,8 @@
-"""Releases the unknown files of disks that were taken over, if a member saw their objects go.
+"""Releases the unknown files of disks that were taken over, if no lost object can need them.
 
-A file that no member remembers stays on the list: it may be the only trace of a write that the
-lost index had told nobody.
+That is so if a member saw their objects go, or if the members have every write that was
+acknowledged at their time. Any other file stays on the list: it may be the only trace of a write
+that the lost index had told nobody.
 """
 
 from collections.abc import Mapping, Sequence
@@ -12,6 +13,7 @@ from cluster.rpc import call_many
 from replication.bodies import body_requests
 from replication.bodies.census import deleted_bodies
 from replication.bodies.census.deleted_bodies import DELETED_BODIES, IN_USE
+from replication.repair.healing import majority_writes
 from rs3gw.common import clock, process_state
 from rs3gw.storage.core import pieces
 from rs3gw.storage.disks import body_locations, disk_list, unknown_files
@@ -65,7 +67,8 @@ def _review(page: Sequence[UnknownFile], taken_ms: Mapping[str, int]) -> bool:
     hashes = sorted({pieces.hash_of(row.name) for row in page})
     peers = body_requests.reachable_peers()
     replies = call_many(peers, DELETED_BODIES, hashes)
-    if replies.errors:
+    proven_ms = majority_writes.proven_since_ms()
+    if replies.errors or proven_ms is None:
         return False
     answers = [deleted_bodies.times_of(hashes), *replies.answers.values()]
     disks = body_locations.disks_of([row.name for row in page])
@@ -76,11 +79,12 @@ def _review(page: Sequence[UnknownFile], taken_ms: Mapping[str, int]) -> bool:
         sha256, written_ms = pieces.hash_of(row.name), clock.to_ms(row.written_at)
         times_ms = [answer[sha256] for answer in answers if sha256 in answer]
         came_with_disk = restored_ms < written_ms <= taken_ms.get(disks.get(row.name, ""), 0)
+        was_deleted = times_ms and written_ms <= max(times_ms) + LATE_FILE_MS
         if is_referenced(sha256):
             explained.append(row.name)
         elif IN_USE in times_ms:
             is_final = False
-        elif came_with_disk and times_ms and written_ms <= max(times_ms) + LATE_FILE_MS:
+        elif came_with_disk and (was_deleted or written_ms > proven_ms):
             explained.append(row.name)
     unknown_files.forget(explained)
     return is_final
