@@ -11,7 +11,7 @@ S3_ENDPOINT_TESTS := $(addprefix tests/integration/,replication/regions/s3_endpo
 COMPILE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --no-emit-index-url --custom-compile-command "make lock"
 BENCH_OUTPUT := $(if $(BEFORE),--before $(BEFORE),--write-docs)
 # Static checks import the settings; they need a key that nobody uses and no database of a node.
-LINT_ENV := env RS3GW_SECRET_KEY=for-static-checks-only-0123456789abcdef RS3GW_DATABASE_URL=sqlite:///$(CURDIR)/.mypy_cache/lint.sqlite3
+LINT_ENV := env RS3GW_DATA_DIR=$(CURDIR)/.mypy_cache/data RS3GW_SECRET_KEY=for-static-checks-only-0123456789abcdef RS3GW_DATABASE_URL=sqlite:///$(CURDIR)/.mypy_cache/lint.sqlite3
 
 # The tiers of tests. The first is `testpaths` in pyproject.toml; tests/slow_suites.py lists the slow suites.
 IN_PROCESS := $(addprefix tests/,simulation mutants project fuzz integration property/cluster property/replication) \

@@ -8,6 +8,7 @@ So no results are kept, and nothing waits long for the broker.
 """
 
 import os
+import sys
 from functools import partial
 from typing import Any, ClassVar
 
@@ -26,9 +27,13 @@ from rs3gw.common.background_tasks import declarations, message_threads, run_rec
 from rs3gw.common.background_tasks.broker_fallback import BrokerFallback
 from rs3gw.common.background_tasks.declarations import Declaration, Queue
 from rs3gw.common.database import release_connections
+from rs3gw.common.environment import folder_node
 from rs3gw.common.environment.broker_url import socket_path
 from rs3gw.common.environment.socket_directory import socket_directory
+from rs3gw.common.errors import SettingError
+from rs3gw.common.installation import HOME, IS_INSTALLED
 from rs3gw.common.logs import request_ids
+from rs3gw.start import drive_layout
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
 TRANSPORT_ALIASES["pipe"] = "rs3gw.server.pipe_transport:Transport"
@@ -176,4 +181,19 @@ def _end_request_ids(**_: object) -> None:
     release_connections()
 
 
+def _find_node() -> None:
+    """Do for the `celery` command what `rs3gw` does before the settings are read."""
+    if not IS_INSTALLED:
+        # Celery has the current folder on Python's path only while it imports this module.
+        sys.path.append(str(HOME))
+    drive_layout.follow_data_dir_variable()
+    folder_node.use_node_settings("worker")
+    try:
+        settings.INSTALLED_APPS  # noqa: B018  (the first use reads the settings)
+    except SettingError as error:
+        sys.exit(f"rs3gw: {error.message}")
+
+
+if not settings.configured:
+    _find_node()
 app = make_app(MAIN)

@@ -6,6 +6,7 @@ names it. `make docs` writes the tables of `docs/reference/settings.md` from the
 """
 
 import math
+import os
 import secrets as _secrets
 import sys
 from datetime import timedelta
@@ -770,12 +771,14 @@ _SECRETLESS |= {"devcluster", "demo", "cluster_ca", "systemd", "help", "version"
 #: directory; whoever can read that directory can then decrypt its secrets.
 #: Default: made by a new node
 SECRET_KEY = envsecret("RS3GW_SECRET_KEY", bytes_min=32)
-RS3GW_HAS_OWN_KEY = False
-if not SECRET_KEY and not is_set("RS3GW_DATABASE_URL"):
-    SECRET_KEY = generated_key.read(RS3GW_DATA_DIR)
-    if not SECRET_KEY and _command in {"serve", "init_node", "join"}:
-        SECRET_KEY = generated_key.make(RS3GW_DATA_DIR)
-    RS3GW_HAS_OWN_KEY = bool(SECRET_KEY)
+_may_generate_key = not SECRET_KEY and not is_set("RS3GW_DATABASE_URL")
+if _may_generate_key:
+    SECRET_KEY = generated_key.read_for_settings(RS3GW_DATA_DIR)
+# The process then runs on a random key. Only a start that creates the node stores that key.
+RS3GW_LACKS_KEY = not SECRET_KEY
+_has_node = os.access(RS3GW_DATA_DIR / "identity.json", os.F_OK)
+_may_create_node = _command in {"serve", "init_node", "join", "migrate"} and not _has_node
+RS3GW_HAS_OWN_KEY = _may_generate_key and (bool(SECRET_KEY) or _may_create_node)
 # A restore brings back the secrets that were in the data directory.
 _is_restore = sys.argv[1:3] == ["backup", "restore"]
 RS3GW_AWAITS_KEY = _is_restore and not SECRET_KEY and not is_set("RS3GW_DATABASE_URL")
@@ -786,14 +789,15 @@ RS3GW_SECRET_KEY_FALLBACKS = envsecret("RS3GW_SECRET_KEY_FALLBACKS", bytes_min=3
 SECRET_KEY_FALLBACKS = list(filter(None, RS3GW_SECRET_KEY_FALLBACKS.splitlines()))
 SECRET_KEY_FALLBACKS += secrets_with_bom("RS3GW_SECRET_KEY", "RS3GW_CLUSTER_SECRET")
 if not SECRET_KEY:
-    if _command not in _SECRETLESS and not _command.startswith("-") and not RS3GW_AWAITS_KEY:
+    _needs_no_key = _command in _SECRETLESS or _command.startswith("-") or RS3GW_AWAITS_KEY
+    if not _needs_no_key and not RS3GW_HAS_OWN_KEY:
         raise SettingError(
             "RS3GW_SECRET_KEY",
             "",
             "it must be set to at least 32 random bytes (or RS3GW_SECRET_KEY_FILE to a file that "
             "contains them); generate a key with: openssl rand -hex 32. A node that generated "
             "its own key keeps it in its data directory: run this command in the folder where "
-            "you start that node",
+            "you start that node. `rs3gw migrate` generates the key of a new node",
         )
     SECRET_KEY = _secrets.token_hex(32)
 elif _grant is not None and not RS3GW_CLUSTER_SECRET:

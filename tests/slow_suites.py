@@ -108,7 +108,7 @@ GUARDED = {
     "tests/probe/upgrades": [
         "rs3gw/common/releases.py",
         "rs3gw/server/upgrade*.py",
-        "rs3gw/server/migrating.py",
+        "rs3gw/start/migrating.py",
         "*/migrations",
         "tests/probe/released_code.py",
     ],

@@ -10,7 +10,6 @@ import logging
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from cluster import last_members
 from cluster.core.node import NodeInfo
 from cluster.rpc import call_many
 from replication.log.member_endpoints import FRONTIER, FrontierQuery
@@ -82,20 +81,6 @@ def renew_writer_id() -> int:
         identity.adopt_proposed()
     logger.warning("%s uses the writer id %s from now on", node.node_id, node.actor)
     return node.actor
-
-
-def adopt_former_database() -> None:
-    """Go on with a database from before the last new writer id, and join as with a new disk.
-
-    A member gets that id even if it starts only once while its database is not mounted. A lone
-    node has nobody to catch up from, and is still refused.
-    """
-    if not last_members.addresses():
-        return
-    stored = ClockShard.objects.filter(shard=0).values_list("actor", flat=True).first()
-    if stored != identity.load().actor and stored in identity.former_actors():
-        logger.warning("this node has run with another database since it last used this one")
-        renew_writer_id()
 
 
 def switch_writer_id(actor: int) -> None:

@@ -1,6 +1,5 @@
 """Where a disk has the backup of the index. `rs3gw setup` looks there without Django."""
 
-import shlex
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -24,19 +23,3 @@ def files_on(disk: str, pattern: str) -> list[Path]:
 def ended_serial(disks: Sequence[str]) -> int:
     ends = [one.name.removeprefix(ENDED) for disk in disks for one in files_on(disk, f"{ENDED}*")]
     return max(map(int, filter(str.isdecimal, ends)), default=0)
-
-
-def why_no_new_node(disks: Sequence[str], *, has_key: bool = False) -> str:
-    """Return "" unless these disks could bring a node back."""
-    found = [disk for disk in disks if files_on(disk, HEADS)]
-    if not found:
-        return ""
-    command = "rs3gw setup --recover"
-    if not has_key:
-        command += f" --disks {shlex.quote(','.join(disks))} --key-file FILE"
-    return (
-        f"{found[0]} has the objects of a node, and a backup of its index. If that node's data "
-        "directory is only not mounted, mount it. If it is lost, bring the node back:\n"
-        f"  {command}\n"
-        "For a container, see docs/guide/recover-from-disks.md. A new node needs empty disks."
-    )

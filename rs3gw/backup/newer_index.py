@@ -1,14 +1,14 @@
 """Finds out whether the index on the disks is newer than this node's database.
 
-A node that went on with that database would replace it. So it does not start, unless it is
+A node that went on with that database would replace it. So its start is refused, unless it is
 unconfirmed; then its confirmation warns.
 """
 
 import shlex
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
-from enum import StrEnum
+from enum import Enum, auto
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -22,25 +22,26 @@ from rs3gw.backup.disk_layout import HEADS, STORE_ID, ended_serial, files_on
 from rs3gw.backup.journal import notes, segments
 from rs3gw.backup.packs.pack_store import key_id
 from rs3gw.backup_status import index_copies
-from rs3gw.common import clock, data_location, identity, node_confirmation
+from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment import env_file, folder_node, systemd_node
 from rs3gw.storage.core.generations import Expected
 from rs3gw.storage.disks import disk_list, disk_probes, disk_stamps
 from rs3gw.storage.disks.body_folders import disk_folder
-from rs3gw.storage.errors import DiskError
 from rs3gw.storage.models import ClockShard, DiskStamp, JournalNote
 
 GUIDE = "docs/guide/recover-from-disks.md"
 
 
-class Database(StrEnum):
-    """Whose the database is. Each value completes "The database ..." if the disks know more."""
+class Database(Enum):
+    """Whose rows the database has."""
 
-    OWN = "is older than the disks"
-    EMPTY = "is empty"
-    DAMAGED = "is damaged"
-    FOREIGN = "belongs to another data directory"
+    OWN = auto()
+    EMPTY = auto()
+    DAMAGED = auto()
+    # The data directory has had another writer id, and the database still has that one.
+    FORMER = auto()
+    FOREIGN = auto()
 
 
 class Backup(NamedTuple):
@@ -59,38 +60,17 @@ class Backup(NamedTuple):
         return f"from {clock.from_ms(at_ms):%F %T} UTC"
 
 
-def refuse_start() -> None:
-    """Raise `DiskError` if a recovery would give more than the database has; it changes neither."""
-    if reason := why_not_started():
-        raise DiskError(reason)
-
-
-def why_not_started() -> str:
-    if settings.RS3GW_STAY_UNCONFIRMED or settings.IS_REHEARSAL or not own_paths():
-        return ""
-    data_location.detect_copy()
-    database = database_state()
-    if database is Database.OWN and node_confirmation.has_unconfirmed_mark():
-        return ""
+def describe_if_newer(database: Database, paths: Sequence[str]) -> str:
+    """Say from when the index on these disks is, if it has more than the database; else ""."""
     has_copies = bool(index_copies.load().copies)
     newer = [
         one
-        for one, known, lacks_records in _compare(database)
+        for one, known, lacks_records in _compare(database, paths)
         if one.serial > known.highest or (lacks_records and has_copies)
         # A member that joins again takes its disks back once it has the index of the others.
         if not one.is_of_member or disk_list.find(one.disk_id)
     ]
-    if newer:
-        found = f"Its disks have its index {_describe_newest(newer)}."
-    elif database is not Database.OWN and has_copies:
-        found = "It has kept a backup of its index on its disks: mount them."
-    else:
-        return ""
-    return (
-        f"This node does not start, because its database {database}. {found} Nothing on the disks "
-        "was changed. If the right database is only not mounted or not named, correct that. "
-        f"Otherwise, bring the node back with:\n  {recovery_command()}\nSee {GUIDE}."
-    )
+    return _describe_newest(newer) if newer else ""
 
 
 def _describe_newest(backups: Iterable[Backup]) -> str:
@@ -133,7 +113,7 @@ def recovery_command() -> str:
 
 def find() -> list[Backup]:
     """Return the backups that are newer than the database."""
-    compared = _compare(database_state())
+    compared = _compare(database_state(), own_paths())
     return [one for one, known, lacks in compared if one.serial > known.issued or lacks]
 
 
@@ -180,17 +160,19 @@ def database_state() -> Database:
     if actor is None:
         return Database.EMPTY
     own = identity.load() if identity.path().exists() else None, identity.load_proposed()
-    return Database.OWN if any(one and one.actor == actor for one in own) else Database.FOREIGN
+    if any(one and one.actor == actor for one in own):
+        return Database.OWN
+    return Database.FORMER if actor in identity.former_actors() else Database.FOREIGN
 
 
 def _has_table(name: str) -> bool:
     return name in connection.introspection.table_names()
 
 
-def _compare(database: Database) -> Iterator[tuple[Backup, Expected, bool]]:
+def _compare(database: Database, paths: Sequence[str]) -> Iterator[tuple[Backup, Expected, bool]]:
     """Yield each backup, what the database knows of its disk, and whether it lacks records."""
     # First, because a running node's database is never behind records that were read before.
-    backups = list(map(_with_last_record, _own_backups()))
+    backups = list(map(_with_last_record, _own_backups(paths)))
     has_notes = database is Database.OWN and _has_table(JournalNote._meta.db_table)
     position = notes.last_position() if has_notes else 0
     has_rows = database is Database.OWN and _has_table(DiskStamp._meta.db_table)
@@ -222,13 +204,13 @@ def _is_newer(record: Span | None, position: int, known: Expected) -> bool:
 
 
 def _newest_serial() -> int:
-    return max((one.serial for one in _own_backups()), default=0)
+    return max((one.serial for one in _own_backups(own_paths())), default=0)
 
 
-def _own_backups() -> list[Backup]:
+def _own_backups(paths: Sequence[str]) -> list[Backup]:
     """Leave out those of other nodes, and those that were ended."""
     found, ended = list[Backup](), 0
-    for path in own_paths():
+    for path in paths:
         # A disk that hangs now is compared when it returns.
         with suppress(OSError):
             folder = disk_folder(disk_probes.new_disk(path))

@@ -53,18 +53,24 @@ def is_recorded() -> bool:
     return (_directory() / FILE_NAME).exists()
 
 
-def detect_copy() -> None:
-    """Mark this node as unconfirmed if its data directory is a copy, and record where it is."""
+def why_copy() -> str:
+    """Return why the data directory is a copy; "" if nothing proves that."""
     directory = _directory()
     former, now = _recorded_location(directory), _location_of(directory)
     if former is None or former == now or not identity.path().exists():
-        return
-    if reason := _evidence_of_copy(former, now):
+        return ""
+    return _evidence_of_copy(former, now)
+
+
+def detect_copy() -> None:
+    """Mark this node as unconfirmed if its data directory is a copy, before a command uses it."""
+    if reason := why_copy():
         actor = identity.load().actor
         node_confirmation.mark_unconfirmed(
             node_confirmation.Cause.COPIED, reason, shared_actor=actor
         )
-    record()
+    if is_recorded() and _recorded_location(_directory()) != _location_of(_directory()):
+        record()
 
 
 def record() -> None:

@@ -80,6 +80,7 @@ class ReportCommand(NodeCommand):
     # Only checks of settings: Django's own import every page, a third of a command's start.
     requires_system_checks = ["cluster", "server", "storage"]
     is_json = False
+    changes_nothing = False
 
     def add_arguments(self, parser: CommandParser) -> None:
         """Take only `--json`; a command with more arguments replaces this."""
@@ -88,8 +89,9 @@ class ReportCommand(NodeCommand):
     def execute(self, *args: Any, **options: Any) -> Any:
         self.is_json = options.get("json", False)
         try:
-            # A command may be the first to run on a copied data directory.
-            data_location.detect_copy()
+            if not self.changes_nothing:
+                # A command may be the first to run on a copied data directory.
+                data_location.detect_copy()
             return super().execute(*args, **options)
         except Rs3gwError as error:
             raise CommandError(error.message) from None

@@ -1,5 +1,6 @@
 """Prepares a process for background work, under `rs3gw worker` or under `celery`."""
 
+import sys
 from functools import cache
 from typing import Any
 
@@ -8,12 +9,13 @@ from django.conf import settings
 
 from cluster.rpc import member_streams
 from replication.models import CopyJob, CopyKind
-from rs3gw.backup import newer_index
-from rs3gw.common import identity, live_columns, shared_state, stopping
+from rs3gw.common import live_columns, shared_state, stopping
 from rs3gw.common.background_tasks import clock_jumps, status_socket
 from rs3gw.common.environment.broker_url import redis_program
-from rs3gw.server import migrating, token_startup, unconfirmed_start
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.server.broker import EmbeddedBroker
+from rs3gw.start import starting
+from rs3gw.start.core.evidence import Way
 
 
 @cache
@@ -23,18 +25,12 @@ def prepare() -> EmbeddedBroker | None:
     Raises:
         Rs3gwError: The web process has not prepared the node in time, or cannot.
     """
-    if token_startup.must_join():
-        token_startup.wait_for_join()
-    # A supervisor has checked the tables already; that loads all migrations.
+    # A supervisor has started the node before it forked this worker.
     if not shared_state.has_supervisor():
-        migrating.wait_for_tables()
-    identity.load()
+        starting.start(Way.WORK)
     member_streams.enabled.set()
     clock_jumps.start_watching()
     live_columns.copy_from_other_processes()
-    if not shared_state.has_supervisor():
-        newer_index.refuse_start()
-        unconfirmed_start.detect_restore_or_copy()
     _check_takeover_of_another_node()
     program = redis_program()
     if settings.RS3GW_BROKER_URL or program is None:
@@ -63,8 +59,16 @@ def connect_celery_signals() -> None:
     worker_shutting_down.connect(_stop)
 
 
+def prepare_or_exit() -> None:
+    """Like `prepare`, for the `celery` command, which would log a refusal and then go on."""
+    try:
+        prepare()
+    except Rs3gwError as error:
+        sys.exit(f"rs3gw: {error.message}")
+
+
 def _prepare_worker(**_: Any) -> None:
-    prepare()
+    prepare_or_exit()
     status_socket.serve(status_socket.Role.CONSUMER)
 
 

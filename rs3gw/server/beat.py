@@ -212,7 +212,7 @@ class NodeScheduler(Scheduler):
 
     def setup_schedule(self) -> None:
         """Start scheduling, once the node has its tables."""
-        background.prepare()
+        background.prepare_or_exit()
         self._beat = Beat(self.app, settings.RS3GW_WORKER_THREADS)
         status_socket.serve(status_socket.Role.SCHEDULER)
         self._beat.start()

@@ -6,7 +6,6 @@ import os
 import shlex
 import signal
 import sys
-from contextlib import suppress
 from functools import partial
 from importlib import import_module
 from importlib.util import find_spec
@@ -14,11 +13,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from rs3gw.common import terminal
-from rs3gw.common.environment import folder_node, minio_drives, offline_commands, systemd_node
+from rs3gw.common.environment import folder_node, offline_commands, silent_drives, systemd_node
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.remote import catalog, help_page, routing
-from rs3gw.server import data_volume, free_memory, index_drive, minio_command
+from rs3gw.server import data_volume, free_memory, minio_command, runserver_command
 from rs3gw.server.devcluster import demo_node
+from rs3gw.start import drive_layout, folders
+from rs3gw.start.core import new_nodes
+from rs3gw.start.core.evidence import Reach, Way
 
 if TYPE_CHECKING:
     from rs3gw.remote.client import LocalNode
@@ -29,13 +31,14 @@ NOT_RUNNING = "rs3gw: This node is not running. What it knows of other nodes may
 def run_on_machine(args: list[str]) -> None:
     """Run a command that `--url` does not send elsewhere."""
     args = routing.management_words(minio_command.translate(args))
-    _find_data_directory()
+    drive_layout.follow_data_dir_variable()
     if not offline_commands.is_offline(args):
         folder_node.use_node_settings(args[0])
+    args = runserver_command.translate(args)
     if _starts_node(args):
         free_memory.keep_for_reuse()
         if folder := os.environ.get("RS3GW_DATA_DIR"):
-            data_volume.prepare(Path(folder))
+            _prepare_data_volume(Path(folder))
     is_demo_shell = demo_node.is_active()
     demo_node.use_node_settings(args)
     if routing.uses_api(args):
@@ -47,12 +50,14 @@ def run_on_machine(args: list[str]) -> None:
         _run_management_command(args)
 
 
-def _find_data_directory() -> None:
-    """Let `RS3GW_DATA_DIR` name the drives that `server` was given, as in `docker exec`."""
-    named = os.environ.get("RS3GW_DATA_DIR", "")
-    is_beside_minio = named and minio_drives.are_of_minio([Path(named)])
-    if is_beside_minio or minio_drives.RANGE.search(named):
-        index_drive.use(index_drive.own_folders(list(map(Path, minio_drives.expand([named])))))
+def _prepare_data_volume(folder: Path) -> None:
+    """Exit if the data directory hangs or cannot be written; the settings would fail on it."""
+    [found] = silent_drives.ask_each([folder], folders.look) or [folders.silent(folder)]
+    if found.reach in {Reach.SILENT, Reach.UNMOUNTED}:
+        sys.exit(f"rs3gw: {new_nodes.why_unknown(found)}")
+    # The start refuses another store's folder, whose files keep their owner.
+    if found.trace is None or found.trace.store == new_nodes.OUR_STORE:
+        data_volume.prepare(folder)
 
 
 def _starts_node(args: list[str]) -> bool:
@@ -113,24 +118,33 @@ def _open_local_api(command: str, *, is_demo_shell: bool) -> "LocalNode":
     # A command may be the first to run on a copied data directory.
     data_location.detect_copy()
     if not data_location.may_be_in_use():
-        _refuse_outdated_database()
+        try:
+            _ask_for_start(Way.COMMAND)
+        except Rs3gwError as error:
+            raise click.ClickException(error.message) from None
         sys.stderr.write(NOT_RUNNING)
     return LocalApi(command)
 
 
-def _refuse_outdated_database() -> None:
-    """Say why the node does not start, instead of acting on a database that it refuses."""
-    import click
-    from django.db import DatabaseError
+def _way_of_lower_command(args: list[str]) -> Way | None:
+    """Return the start that `join` or `backup restore` needs, and cannot import."""
+    if offline_commands.is_offline(args):
+        return None
+    if args[:1] == ["join"]:
+        return Way.JOIN
+    return Way.RESTORE if args[:2] == ["backup", "restore"] else None
 
-    from rs3gw.backup import newer_index
 
-    try:
-        # The command itself reports a database that does not answer.
-        with suppress(DatabaseError):
-            newer_index.refuse_start()
-    except Rs3gwError as error:
-        raise click.ClickException(error.message) from None
+def _ask_for_start(way: Way) -> None:
+    """Raise `Rs3gwError` if a command may not act on these stores."""
+    import django
+    from django.apps import apps
+
+    if not apps.ready:
+        django.setup()
+    from rs3gw.start import starting
+
+    starting.start(way)
 
 
 def _no_node_here(command: str, token: str) -> str:
@@ -159,6 +173,8 @@ def _run_management_command(args: list[str]) -> None:
     os.environ.setdefault("LOGNAME", system_user())
     try:
         _refuse_unknown_command(args)
+        if way := _way_of_lower_command(args):
+            _ask_for_start(way)
         run = _run_without_apps if args[:1] == ["devcluster"] else execute_from_command_line
         with audit_command(args):
             run(["rs3gw" if _is_module() else sys.argv[0], *args])

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from rs3gw.common.environment import env, held_certificate, minio_drives
 from rs3gw.common.errors import SettingError
-from rs3gw.server import minio_root_key
+from rs3gw.start import minio_root_key
 
 _ON_HOST = (
     "For a container, run this on its host, with the container's volume and image:\n"

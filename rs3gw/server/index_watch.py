@@ -14,7 +14,8 @@ from django.db import OperationalError, connection
 from rs3gw.backup_status import index_copies
 from rs3gw.common import clock, database
 from rs3gw.common.private_file import write_durably
-from rs3gw.server import index_drive, supervisor
+from rs3gw.server import supervisor
+from rs3gw.start import folders
 from rs3gw.storage.disks import disk_devices
 from rs3gw.storage.errors import NO_ROOM_ERRORS, DiskError
 
@@ -73,9 +74,9 @@ class _Watch:
         folder, index_file = settings.RS3GW_DATA_DIR, connection.settings_dict["NAME"]
         is_elsewhere = _is_index_elsewhere()
         # What a failed drive says about the others does not count.
-        index_drive.require_working(folder)
+        folders.require_working(folder)
         # Where the drive was unmounted, the worker may have taken the empty folder for a new disk.
-        (folder / index_drive.IDENTITY).stat()
+        (folder / folders.IDENTITY).stat()
         self.is_index_elsewhere = is_elsewhere
         is_busy = any(_is_locked(Path(f"{index_file}.{end}")) for end in ("lock", "sync"))
         self._busy_count = self._busy_count + 1 if is_busy else 0

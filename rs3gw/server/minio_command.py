@@ -5,7 +5,6 @@ import os
 import re
 import sys
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
@@ -21,7 +20,9 @@ from rs3gw.common.environment import (
 from rs3gw.common.environment.minio_drives import FOLDERS_MAX
 from rs3gw.common.errors import SettingError
 from rs3gw.minio.core import known_settings
-from rs3gw.server import data_volume, index_drive, minio_root_key
+from rs3gw.server import data_volume
+from rs3gw.start import drive_layout, minio_root_key
+from rs3gw.start.core.drive_choice import Layout
 from rs3gw.storage.core.bucket_name_rules import check_new_bucket_name
 from rs3gw.storage.core.pieces import PARITY_MAX
 
@@ -58,16 +59,8 @@ def translate(words: Sequence[str]) -> list[str]:
     _read_variables(is_silo=words[0] == "silo")
     for theirs, ours in _EQUIVALENTS.items():
         _set_default(ours, os.environ.get(theirs, ""))
-    folders = _folders(options.folder or os.environ.get("MINIO_VOLUMES", "").split())
-    folder, with_old_index = index_drive.use(folders, options.failed_drive)
-    disks = silent_drives.leave_out([*folders, *map(Path, index_drive.listed_disks())])
-    data_volume.prepare(folder, disks)
-    if len(folders) > 1:
-        _say(f"Each folder is a disk, and {folder} also has the index.")
-    if len(folders) > 1 and minio_drives.SETTING not in os.environ:
-        _set_default("RS3GW_INIT_PROTECTION_DISKS", _parity())
-    for other in with_old_index:
-        _say(f"{other} has an older index, which is not used. You may delete its rs3gw.sqlite3*.")
+    drives = _drives(options.folder or os.environ.get("MINIO_VOLUMES", "").split())
+    layout = _use_drives(drives, options.failed_drive)
     if address := options.address or os.environ.get("MINIO_ADDRESS"):
         os.environ["RS3GW_BIND_ADDR"] = f"0.0.0.0{address}" if address[0] == ":" else address  # noqa: S104
     if options.no_compat:
@@ -76,11 +69,32 @@ def translate(words: Sequence[str]) -> list[str]:
         _set_default("RS3GW_LOG_FORMAT", "json")
     _set_default("RS3GW_S3_DOMAIN", os.environ.get("MINIO_DOMAIN", "").partition(",")[0])
     _set_defaults_of_minio()
-    _set_first_buckets(folder)
-    _ask_for_root_user(folder)
+    if not layout.is_of_another_store:
+        _set_first_buckets(Path(layout.data_dir.path))
+        _ask_for_root_user(Path(layout.data_dir.path))
     for note in _notes(has_console=bool(options.console_address)):
         _say(note)
-    return ["serve", "--init", "--worker", *["--on-drives"] * (len(folders) > 1)]
+    return ["serve", "--init", "--worker", *(["--on-drives"] if len(drives) > 1 else [])]
+
+
+def _use_drives(drives: Sequence[Path], failed: str) -> Layout:
+    """Find the node's folders on the drives, make them usable, and say what was chosen."""
+    layout = drive_layout.use(drives, failed)
+    # The start refuses those drives, and their files keep their owner.
+    if layout.is_of_another_store:
+        return layout
+    paths = [one.path for one in layout.folders]
+    disks = silent_drives.leave_out(map(Path, [*paths, *drive_layout.listed_disks()]))
+    data_volume.prepare(Path(layout.data_dir.path), disks)
+    if len(drives) > 1:
+        _say(f"Each folder is a disk, and {layout.data_dir.path} also has the index.")
+    if len(drives) > 1 and not layout.is_beside_minio:
+        _set_default("RS3GW_INIT_PROTECTION_DISKS", _parity())
+    for other in layout.older_indexes:
+        _say(f"{other} has an older index, which is not used. You may delete its rs3gw.sqlite3*.")
+    for other in layout.strangers:
+        _say(f"{other} has the files of another node, which are not used. Is its drive mounted?")
+    return layout
 
 
 def _read_variables(*, is_silo: bool) -> None:
@@ -134,7 +148,7 @@ def _use_certificate(certs_dir: str | None) -> None:
     _say(f"The port speaks HTTPS with {cert}. Certificates in subfolders are not used.")
 
 
-def _folders(words: Sequence[str]) -> list[Path]:
+def _drives(words: Sequence[str]) -> list[Path]:
     if not words:
         _refuse("Name a folder, as in `rs3gw server /data`, or run `rs3gw serve`.")
     if any("://" in word for word in words):
@@ -144,16 +158,12 @@ def _folders(words: Sequence[str]) -> list[Path]:
         _refuse(f"Name at most {FOLDERS_MAX} folders.")
     if any("..." in name or ("," in name and len(names) > 1) for name in names):
         _refuse("Name the disks without commas, one by one or as in /data{1...4}.")
-    return index_drive.own_folders(list(dict.fromkeys(map(Path, names))))
+    return list(dict.fromkeys(map(Path, names)))
 
 
 def _set_defaults_of_minio() -> None:
     """Allow all origins and regions, and start few processes, unless a setting says otherwise."""
-    named = set(os.environ)
-    # The settings report a file that cannot be used.
-    with suppress(SettingError):
-        if file := env.raw_value(env_file.VARIABLE):
-            named.update(env_file.read(file))
+    named = env_file.names_in_use()
     is_any = "false" if any(map(os.environ.get, _REGION_VARIABLES)) else "true"
     for name, value in (("RS3GW_CORS_ORIGINS", "*"), ("RS3GW_ACCEPT_ANY_REGION", is_any)):
         if named.isdisjoint((name, f"{name}_FILE")):

@@ -14,7 +14,6 @@ import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from multiprocessing.connection import Connection, Pipe, wait
-from typing import NoReturn
 
 from rs3gw.common import clock, shared_state
 from rs3gw.server import free_memory
@@ -46,13 +45,6 @@ def fork() -> int:
         if os.getppid() != parent:
             os._exit(1)
     return child
-
-
-def restart_process(*words: str) -> NoReturn:
-    """Run the command again in this process, with more words. It reads its settings anew."""
-    sys.stdout.flush()
-    sys.stderr.flush()
-    os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:], *words])  # noqa: S606
 
 
 def unblock_signals() -> None:

@@ -1,7 +1,7 @@
 """Starts a node that has a join token but has not joined its cluster yet.
 
-Joining changes the settings, which are read only once. So each process waits for the join, and then
-restarts itself with the same process id.
+Joining changes the settings, which are read only once. So the process restarts itself
+afterwards, with the same process id.
 """
 
 from collections.abc import Callable, Iterable
@@ -10,29 +10,11 @@ from typing import Any, NoReturn
 from django.conf import settings
 
 from cluster.services import token_join
-from rs3gw.common import clock
-from rs3gw.common.environment import join_grant
-from rs3gw.common.errors import Rs3gwError
-from rs3gw.server import supervisor
+from rs3gw.common import installation
 from rs3gw.server.http import HttpServer, ListenerConfig
 from rs3gw.server.tls import Certificate
 
-POLL_SECONDS = 0.5
-WORKER_WAIT_SECONDS_MAX = 3600.0
 THREADS = 2
-
-
-class NotJoined(Rs3gwError):
-    code = "NotJoined"
-    default_message = (
-        "This node has a join token but has not joined yet. The log of its web process, "
-        "`rs3gw serve`, says what it waits for."
-    )
-
-
-def must_join() -> bool:
-    """Return whether this node must join with its token before it can start."""
-    return bool(settings.RS3GW_JOIN_TOKEN and not settings.RS3GW_CLUSTER_SECRET)
 
 
 def join(certificate: Certificate | None, report: Callable[[str], object]) -> NoReturn:
@@ -67,17 +49,7 @@ def join(certificate: Certificate | None, report: Callable[[str], object]) -> No
         token_join.join_with_token(settings.RS3GW_JOIN_TOKEN, seeds, report=show_progress)
     finally:
         server.stop(0)
-    supervisor.restart_process()
-
-
-def wait_for_join() -> NoReturn:
-    """Wait until the web process has joined, and restart; raise `NotJoined` after a timeout."""
-    deadline = clock.monotonic() + WORKER_WAIT_SECONDS_MAX
-    while not join_grant.exists(settings.RS3GW_DATA_DIR):
-        if clock.monotonic() > deadline:
-            raise NotJoined
-        clock.sleep(POLL_SECONDS)
-    supervisor.restart_process()
+    installation.restart_process()
 
 
 class _NotReadyApp:

@@ -24,7 +24,8 @@ from rs3gw.common import clock, node_confirmation
 from rs3gw.common.build_info import commit, format_release
 from rs3gw.common.identity import IdentityError
 from rs3gw.common.units import format_bytes, format_duration
-from rs3gw.server import migrating, migration_costs, older_tables, upgrade_neighbours, upgrade_rules
+from rs3gw.server import migration_costs, older_tables, upgrade_neighbours, upgrade_rules
+from rs3gw.start import migrating
 from rs3gw.version import VERSION
 
 FREE_BYTES_MIN = 256 * 2**20

@@ -25,10 +25,12 @@ from rs3gw.common.environment.cpu_cores import Affinity, tasks_max
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.stopping import StopSignals
 from rs3gw.monitoring import process_metrics
-from rs3gw.server import app, awaited_credentials, first_buckets, free_memory, supervisor
+from rs3gw.server import app, free_memory, supervisor
 from rs3gw.server.http import HttpServer, ListenerConfig
 from rs3gw.server.http_limits import ServerLimits
 from rs3gw.server.tls import Certificate, TlsChannel
+from rs3gw.start import awaited_credentials, first_buckets
+from rs3gw.start.owned_disks import OwnedDisks
 from rs3gw.usage import request_rates
 
 logger = logging.getLogger(__name__)
@@ -181,7 +183,10 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
     server.start(number)
     supervisor.unblock_signals()
     affinity = Affinity(number)
+    owned_disks = OwnedDisks()
     while not signals.asked.wait(affinity.INTERVAL_SECONDS):
+        if number == 0:
+            owned_disks.follow_list()
         if settings.RS3GW_HOME_CORE:
             requests = sum(listener.answered_count for listener in server.listeners)
             affinity.rebalance(requests + stream_serving.answered.count)

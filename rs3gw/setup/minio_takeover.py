@@ -8,6 +8,7 @@ from pathlib import Path
 from rs3gw.common.environment import minio_drives, minio_variables, restored_settings, silent_drives
 from rs3gw.minio.core import known_settings
 from rs3gw.setup.core.choices import Choices, SetupError
+from rs3gw.start import drive_layout
 
 _OF_NEW_NODE = {
     # Other nodes could not read the objects that are still to be copied.
@@ -26,7 +27,7 @@ def adapt(choices: Choices, survived_disks: int | None, *, is_new: bool) -> Choi
             f"{silent_drives.describe(silent)} Nothing was changed. Bring that drive back or "
             "unmount it, and run this again."
         )
-    if not minio_drives.are_of_minio(drives):
+    if not drives or not drive_layout.survey(drives).is_beside_minio:
         for reason in filter(None, map(minio_drives.why_unsafe, drives if is_new else ())):
             raise SetupError(reason)
         return choices

@@ -11,7 +11,6 @@ from enum import Enum, auto
 from hashlib import sha256
 from pathlib import Path
 
-from rs3gw.backup import disk_layout
 from rs3gw.common.environment import env_file, join_grant, rehearsal_mark
 from rs3gw.common.private_file import sync_directory
 from rs3gw.setup import minio_takeover, node_processes, wanted_settings
@@ -20,6 +19,8 @@ from rs3gw.setup.core.settings_text import HEADER, with_values
 from rs3gw.setup.found_backup import FROM_DISKS, FoundBackup, run_restore
 from rs3gw.setup.node_files import NodeFiles, forget_name, stored_name
 from rs3gw.setup.wanted_settings import ADVERTISED, NAME
+from rs3gw.start import folders
+from rs3gw.start.core import new_nodes
 
 ADMIN_USER = "admin"
 RESTORE_MARK = "restore-under-way"
@@ -53,16 +54,8 @@ def configure(files: NodeFiles, choices: Choices) -> Outcome:
         )
     listed = {**present, **choices.settings}.get("RS3GW_BODY_DIRS", "").split(",")
     disks = choices.disks or list(filter(None, map(str.strip, listed)))
-    has_key = can_recover_itself(files, has_key_file=False)
-    if not choices.join_token and (reason := disk_layout.why_no_new_node(disks, has_key=has_key)):
-        raise SetupError(reason)
-    if files.text().startswith(HEADER) and not choices.token:
-        # A new region would also bring the first login and key back to the other members.
-        raise SetupError(
-            f"A node was set up here, but {data_dir} is empty. Mount its disk. If that is lost, "
-            "run `rs3gw join-token create` on another node, and `rs3gw setup TOKEN` here. If the "
-            f"region has no other node, move {files.settings} away and run this again."
-        )
+    if not name:
+        _require_place_for_new_node(files, choices, data_dir, list(map(Path, disks)))
     values = _write_draft(files, choices, wanted_settings.for_new_node(files, choices, present))
     if choices.join_token:
         _join_region(files, choices, choices.join_token, values)
@@ -70,6 +63,35 @@ def configure(files: NodeFiles, choices: Choices) -> Outcome:
         _create_region(files, values)
     _adopt_draft(files)
     return Outcome.JOINED if choices.join_token else Outcome.NEW_REGION
+
+
+def _require_place_for_new_node(
+    files: NodeFiles, choices: Choices, data_dir: Path, disks: list[Path]
+) -> None:
+    """Refuse what the node's first start would refuse, before any file is written or given away."""
+    found, drives = folders.look_at_node(data_dir, disks)
+    has_backup = any(one.has_backup for one in drives)
+    if has_backup and not choices.join_token and can_recover_itself(files, has_key_file=False):
+        raise SetupError(
+            f"{data_dir} is empty, but the disks have a backup of the node's index. If the data "
+            "directory is only not mounted, mount it. If it is lost, bring the node back:\n"
+            "  rs3gw setup --recover"
+        )
+    if not has_backup:
+        _refuse_second_region(files, choices, data_dir)
+    is_member = bool(choices.join_token)
+    if reason := new_nodes.why_not_here(found, drives, is_member=is_member):
+        raise SetupError(reason)
+
+
+def _refuse_second_region(files: NodeFiles, choices: Choices, data_dir: Path) -> None:
+    if files.text().startswith(HEADER) and not choices.token:
+        # A new region would also bring the first login and key back to the other members.
+        raise SetupError(
+            f"A node was set up here, but {data_dir} is empty. Mount its disk. If that is lost, "
+            "run `rs3gw join-token create` on another node, and `rs3gw setup TOKEN` here. If the "
+            f"region has no other node, move {files.settings} away and run this again."
+        )
 
 
 def restore(files: NodeFiles, choices: Choices, backup: FoundBackup) -> Outcome:

@@ -10,7 +10,6 @@ from replication.regions.gate import deleted_buckets
 from replication.regions.mirrors import missed_deletions
 from replication.repair.placement import plan_room
 from replication.repair.protection import protection_goal
-from rs3gw.backup import newer_index
 from rs3gw.backup.journal import opening
 from rs3gw.backup_status import index_copies, other_instances
 from rs3gw.backup_status.core import retention
@@ -18,6 +17,9 @@ from rs3gw.backup_status.journal_state import Phase
 from rs3gw.common import clock
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.kms import version_checks
+from rs3gw.start import starting
+from rs3gw.start.core.evidence import Contents
+from rs3gw.start.core.verdict import decide
 from rs3gw.storage.core.disk_states import Disk
 from rs3gw.storage.core.generations import Age, Expected
 
@@ -35,9 +37,17 @@ def breaks(law):
     return lambda put_back: FAULTS.setdefault(put_back.__name__, Fault(put_back, law))
 
 
-def _start_despite(state):
-    refuse = newer_index.refuse_start
-    newer_index.refuse_start = lambda: newer_index.database_state() is state or refuse()
+def _start_despite(contents):
+    """Let a start take a database with these contents for one that lacks nothing."""
+
+    def overlooking(evidence):
+        if evidence.database.contents is contents:
+            database = replace(evidence.database, newer_index="", expects_backups=False)
+            history = replace(evidence.history, has_run=contents is Contents.OWN)
+            evidence = replace(evidence, database=database, history=history)
+        return decide(evidence)
+
+    starting.decide = overlooking
 
 
 def _overlook(age):
@@ -47,7 +57,7 @@ def _overlook(age):
 
 @breaks("unfinished")
 def empty_database_erases_the_index():
-    _start_despite(newer_index.Database.EMPTY)
+    _start_despite(Contents.EMPTY)
     _overlook(Age.NEWER)
     is_ended = index_copies.is_ended
     index_copies.is_ended = lambda: protection_goal.current() is None or is_ended()
@@ -55,7 +65,7 @@ def empty_database_erases_the_index():
 
 @breaks("lost")
 def old_database_replaces_the_index():
-    _start_despite(newer_index.Database.OWN)
+    _start_despite(Contents.OWN)
     opening.stop_at_older_database = lambda state: state.reset(Phase.OFF)
     _overlook(Age.NEWER)
 

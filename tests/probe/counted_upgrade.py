@@ -30,14 +30,13 @@ def count_steps(connection, **_):
 def main():
     connection_created.connect(count_steps)
     django.setup()
-    from rs3gw.server import first_buckets, first_start
+    from rs3gw.start import serving, starting
+    from rs3gw.start.core.evidence import Way
 
     with redirect_stdout(io.StringIO()) as report:
         call_command("check", "--upgrade", "--json")
-    first_start.prepare()
-    first_start.check(has_tables=True)
-    first_start.join_cluster()
-    first_buckets.create_missing()
+    starting.start(Way.CREATE_AND_SERVE)
+    serving.begin(Way.CREATE_AND_SERVE, say=len)
     counters = psutil.Process().io_counters()
     work = {"steps": steps, "bytes": counters.read_chars + counters.write_chars}
     json.dump(work | json.loads(report.getvalue()), sys.stdout)

@@ -10,7 +10,10 @@ from tests.source_files import ROOT, name_of, sources
 # These tell all releases apart, to name one that is too old.
 NAME_ALL_LEVELS = {"rs3gw/common/releases.py", "cluster/core/announced_levels.py"}
 # These compare the tables with whichever release has made them.
-SPEAK_OF_ANY_RELEASE = {"rs3gw/server/migrating.py", "rs3gw/server/first_start.py"}
+SPEAK_OF_ANY_RELEASE = {
+    "rs3gw/start/migrating.py",
+    *(f"rs3gw/start/core/{name}.py" for name in ("evidence", "verdict")),
+}
 UNNAMED_RELEASE = re.compile(r"(?i)\b(earlier|older|old|former|previous)[\s#]+releases?\b")
 
 

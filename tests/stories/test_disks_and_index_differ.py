@@ -7,12 +7,13 @@ from itertools import count
 
 import pytest
 
-from rs3gw.backup import newer_index
 from rs3gw.backup.disk_layout import HEADS, files_on
 from rs3gw.backup.journal import segments
 from rs3gw.common import clock
+from rs3gw.start.core.evidence import Way
+from rs3gw.start.starting import StartRefused
 from rs3gw.storage.disks import disk_comparison, disk_stamps, location_fill
-from rs3gw.storage.errors import DiskError
+from tests import starts
 from tests.simulation.regions.body_life.storage_nodes import Crash
 
 
@@ -58,7 +59,7 @@ def contents(disks):
 
 def start(node):
     with node.entered():
-        newer_index.refuse_start()
+        starts.start(Way.COMMAND)
     node.restart()
 
 
@@ -75,7 +76,7 @@ def test_old_database_does_not_start_beside_a_newer_index(region_with_disks, wit
     with rolled_back(node, with_directory=with_directory):
         grow(region)
     before = contents(region.disks)
-    with pytest.raises(DiskError, match=r"(?s)is older than the disks.*restore --from-disks"):
+    with pytest.raises(StartRefused, match=r"(?s)is older than the disks.*restore --from-disks"):
         start(node)
     assert contents(region.disks) == before
 
@@ -89,7 +90,7 @@ def test_disks_without_stamps_are_compared_by_their_backups(region_with_disks, m
     [node] = region.nodes
     with rolled_back(node):
         start(node), grow(region)
-    with pytest.raises(DiskError, match="is older than the disks"):
+    with pytest.raises(StartRefused, match="is older than the disks"):
         start(node)
 
 

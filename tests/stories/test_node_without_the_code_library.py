@@ -5,8 +5,8 @@ import sys
 import pytest
 
 from replication.models import HealingItem
-from rs3gw.server import first_start
 from rs3gw.storage.core import erasure_code
+from tests import starts
 from tests.command_lines import run
 
 
@@ -22,7 +22,7 @@ def test_node_keeps_copies_and_says_what_coding_needs(region_with_disks, monkeyp
         assert not run("protection set --disks 2 --copies-only --yes")[0]
     region.wait_for_forms(large={1: 3}, small={1: 3})
     with node.entered():
-        first_start.check(has_tables=True)
+        starts.start()
 
     # Another member, which has the library, may turn coding on.
     region.protect(disks=2), region.wait(4)
@@ -31,4 +31,4 @@ def test_node_keeps_copies_and_says_what_coding_needs(region_with_disks, monkeyp
     with node.entered():
         assert "Install pyeclib" in str(list(HealingItem.objects.values()))
         with pytest.raises(erasure_code.CodeBroken, match="Install pyeclib"):
-            first_start.check(has_tables=True)
+            starts.start()

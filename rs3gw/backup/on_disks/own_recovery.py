@@ -36,7 +36,7 @@ def recover(
             "The disks have no newer index than the database, so nothing was changed. Start the "
             "node. If its database is damaged, move it away or empty it, and run this again."
         )
-    if database is Database.FOREIGN:
+    if database in {Database.FOREIGN, Database.FORMER}:
         first_node.require_unused_database()
     probes = {path: disk_probes.probe_path(path) for path in newer_index.own_paths()}
     present = {

@@ -8,8 +8,10 @@ unnoticed in an upgrade.
 import os
 import re
 from collections.abc import Mapping, MutableMapping
+from contextlib import suppress
 from pathlib import Path
 
+from rs3gw.common.environment import env
 from rs3gw.common.errors import SettingError
 from rs3gw.common.text_files import decode_text
 
@@ -89,3 +91,13 @@ def _parse_value(number: int, name: str, text: str) -> str:
             "quotes; a comment goes on a line of its own"
         )
     return typed[1:-1] if is_quoted else typed
+
+
+def names_in_use() -> set[str]:
+    """Return the names of the variables in the environment and in the file, before it is loaded."""
+    names = set(os.environ)
+    # The settings report a file that cannot be used.
+    with suppress(SettingError):
+        if file := env.raw_value(VARIABLE):
+            names.update(read(file))
+    return names

@@ -1,8 +1,9 @@
 """The secret key that a node generates in its data directory if none is configured."""
 
-import os
-import secrets
 from pathlib import Path
+
+from rs3gw.common.errors import SettingError
+from rs3gw.common.private_file import locked_directory, write_durably
 
 FILE_NAME = "secret-key"
 
@@ -15,20 +16,18 @@ def read(data_dir: Path) -> str:
         return ""
 
 
-def make(data_dir: Path) -> str:
-    """Generate the key of a new node, in a file that only its user can read.
-
-    Return "" for a data directory that is in use: its secrets need the key that sealed them.
-    """
-    if (data_dir / "rs3gw.sqlite3").exists():
-        return ""
-    data_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
-    try:
-        target = os.open(data_dir / FILE_NAME, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-    except FileExistsError:
+def store(data_dir: Path, key: str) -> str:
+    """Store the key of a new node, unless the folder has one; return the stored key."""
+    with locked_directory(data_dir):
+        if not read(data_dir):
+            write_durably(data_dir / FILE_NAME, f"{key}\n")
         return read(data_dir)
-    with os.fdopen(target, "w", encoding="ascii") as file:
-        file.write(secrets.token_hex(32) + "\n")
-        file.flush()
-        os.fsync(file.fileno())
-    return read(data_dir)
+
+
+def read_for_settings(data_dir: Path) -> str:
+    """Like `read`, but raise `SettingError` if the file cannot be read."""
+    try:
+        return read(data_dir)
+    except (OSError, UnicodeDecodeError) as error:
+        why = f"its secret key cannot be read ({error}). Run this command as the node's user"
+        raise SettingError("RS3GW_DATA_DIR", str(data_dir), why) from None

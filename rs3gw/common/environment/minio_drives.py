@@ -2,7 +2,7 @@
 
 import os
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from itertools import chain, islice
 from pathlib import Path
@@ -20,8 +20,6 @@ MASTER_KEY = "MINIO_KMS_SECRET_KEY"
 SECRETS = Path("/run/secrets")
 FOLDERS_MAX = 256
 RANGE = re.compile(r"\{([0-9]{1,9})\.\.\.([0-9]{1,9})\}")
-# A node has one of these files at the top of its data directory, and of each disk.
-_FILES_OF_NODE = ("identity.json", "rs3gw-disk.json")
 
 
 def expand(words: Iterable[str]) -> list[str]:
@@ -38,18 +36,9 @@ def _expanded(word: str) -> Iterator[str]:
         yield from _expanded(word.replace(found[0], str(number).zfill(len(found[1])), 1))
 
 
-def are_of_minio(drives: Sequence[Path]) -> bool:
-    """Return whether a node belongs into `OWN_FOLDER` on these drives, also when MinIO is gone."""
-    return not _any_has(drives, *_FILES_OF_NODE) and _any_has(drives, SYSTEM_FOLDER, OWN_FOLDER)
-
-
-def have_a_store(drives: Sequence[Path]) -> bool:
-    """Return whether any of these drives has the files of a node or of MinIO."""
-    return _any_has(drives, *_FILES_OF_NODE, SYSTEM_FOLDER, OWN_FOLDER)
-
-
-def _any_has(drives: Sequence[Path], *names: str) -> bool:
-    return any(os.access(drive / name, os.F_OK) for name in names for drive in drives)
+def may_be_of_minio(drive: Path) -> bool:
+    """Return whether a drive has MinIO's system folder, or a node's folder from beside that."""
+    return any(os.access(drive / name, os.F_OK) for name in (SYSTEM_FOLDER, OWN_FOLDER))
 
 
 def disk_paths_for(name: str) -> tuple[str, str]:

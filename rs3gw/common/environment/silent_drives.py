@@ -65,13 +65,15 @@ def forget() -> None:
     _silent.clear()
 
 
-def ask_each(folders: Sequence[Place], ask: Callable[[Place], Answer]) -> list[Answer]:
+def ask_each(
+    folders: Sequence[Place], ask: Callable[[Place], Answer], seconds_max: float | None = None
+) -> list[Answer]:
     """Call `ask` for all folders at once, and return the answers that come in time.
 
     A call that raises has no answer. A folder that hangs is remembered, and is not asked again.
     """
     children = {folder: _start_child(folder, ask) for folder in leave_out(folders)}
-    answers, deadline = [], clock.monotonic() + ANSWER_SECONDS
+    answers, deadline = [], clock.monotonic() + (seconds_max or ANSWER_SECONDS)
     for folder, (child, pipe) in children.items():
         with pipe, suppress(EOFError):
             if not pipe.poll(max(0.0, deadline - clock.monotonic())):
@@ -81,6 +83,16 @@ def ask_each(folders: Sequence[Place], ask: Callable[[Place], Answer]) -> list[A
             os.waitpid(child, 0)
             answers.append(pipe.recv())
     return answers
+
+
+def start_each(folders: Sequence[Place], work: Callable[[Place], object]) -> None:
+    """Call `work` for each folder in a child process, and do not wait. The caller reaps those."""
+    for folder in folders:
+        if not os.fork():
+            try:
+                work(folder)
+            finally:
+                os._exit(0)
 
 
 def _start_child(folder: Place, ask: Callable[[Place], object]) -> tuple[int, Connection]:

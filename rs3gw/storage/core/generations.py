@@ -8,6 +8,7 @@ the disk or the database was replaced.
 A generation is the time in Unix seconds, unless that would not be higher than the last one.
 """
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
@@ -52,3 +53,12 @@ class Expected:
         if generation > self.highest:
             return Age.NEWER
         return Age.OLDER if generation < self.written else Age.SAME
+
+
+def describe_newer_disks(paths: Sequence[str]) -> str:
+    """Return why a lone node with these newer disks is unconfirmed."""
+    return (
+        f"Its database is older than its disks {', '.join(paths)}. If you have a newer database or "
+        "backup, stop the node and put that back. `rs3gw confirm --dry-run` says what the disks "
+        "can give."
+    )

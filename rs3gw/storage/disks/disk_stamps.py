@@ -6,7 +6,7 @@ stay, and a node that has no member to learn from becomes unconfirmed, and so de
 
 import json
 import logging
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, replace
 from functools import partial
@@ -22,7 +22,7 @@ from rs3gw.common.private_file import write_durably
 from rs3gw.common.slots import Slot
 from rs3gw.storage import commit
 from rs3gw.storage.core.disk_states import Disk
-from rs3gw.storage.core.generations import Age, Expected, Stamp
+from rs3gw.storage.core.generations import Age, Expected, Stamp, describe_newer_disks
 from rs3gw.storage.disks import blind_periods, body_locations, disk_list, disk_totals
 from rs3gw.storage.disks.body_folders import Wait, disk_folder
 from rs3gw.storage.errors import DiskError
@@ -92,6 +92,16 @@ def compare(wait: Wait = Wait.BRIEFLY) -> list[Disk]:
     return list(stamps)
 
 
+def ages(*, leave_out: Collection[str]) -> dict[str, tuple[Age, bool]]:
+    """Return by path how each disk compares with the index, and whether a lone node stamped it."""
+    stamps = _read_all((one for one in _present_disks() if one.path not in leave_out), Wait.BRIEFLY)
+    expected = expectations()
+    return {
+        disk.path: (expected[disk.id].age_of(stamp.generation), stamp.is_alone)
+        for disk, stamp in stamps.items()
+    }
+
+
 def has_newer_disk() -> bool:
     expected, stamps = expectations(), _read_all(_present_disks(), Wait.FULLY).items()
     return any(expected[disk.id].age_of(one.generation) is Age.NEWER for disk, one in stamps)
@@ -116,11 +126,7 @@ def _react(stamps: Mapping[Disk, Stamp]) -> None:
 def _wait_for_confirmation(newer: Sequence[Disk]) -> None:
     if node_confirmation.has_unconfirmed_mark():
         return
-    reason = (
-        f"Its database is older than its disks {', '.join(disk.path for disk in newer)}. If you "
-        "have a newer database or backup, stop the node and put that back. `rs3gw confirm "
-        "--dry-run` says what the disks can give."
-    )
+    reason = describe_newer_disks([disk.path for disk in newer])
     node_confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=identity.load().actor)
     logger.error("this node deletes and sends nothing until it is confirmed. %s", reason)
 

@@ -12,7 +12,7 @@ import pytest
 from replication.bodies.core.schemes import Goal
 from replication.log.writes import bucket_writes
 from replication.repair.protection import goal_progress, goal_status, protection_goal
-from rs3gw.backup import newer_index, tables, tasks
+from rs3gw.backup import tables, tasks
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core import journal_format
 from rs3gw.backup.disk_layout import files_on
@@ -22,10 +22,12 @@ from rs3gw.backup.on_disks.disk_recovery import Recovery
 from rs3gw.backup_status import index_copies
 from rs3gw.common import clock, database, node_confirmation
 from rs3gw.s3.accounts import access_keys, users
+from rs3gw.start.core.evidence import Way
+from rs3gw.start.starting import StartRefused
 from rs3gw.storage import selectors
 from rs3gw.storage.disks import disk_probes, unknown_files
-from rs3gw.storage.errors import DiskError
 from rs3gw.storage.models import JournalNote, ObjectVersion
+from tests import starts
 from tests.integration.backup.index_disks import FILE, back_up, conditions, files, recover
 from tests.integration.backup.schedules import SMALL, collect, delete, flip, put_some
 from tests.integration.storage.disks.disk_helpers import entry, read_all
@@ -242,8 +244,8 @@ def test_database_that_lacks_one_answer_does_not_start(disks):
     position = notes.last_position()
     objects = answer(small=SMALL)
     notes.set_positions(position)
-    with pytest.raises(DiskError, match="older than the disks"):
-        newer_index.refuse_start()
+    with pytest.raises(StartRefused, match="older than the disks"):
+        starts.start(Way.COMMAND)
     recover(disks)
     assert read_all(objects) == objects
 

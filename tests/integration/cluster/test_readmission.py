@@ -16,9 +16,9 @@ from rs3gw.backup import confirming
 from rs3gw.common import node_confirmation
 from rs3gw.common.node_confirmation import CannotConfirm
 from rs3gw.monitoring.health_checks import why_not_ready
-from rs3gw.server import unconfirmed_start
 from rs3gw.storage import clock_shards
 from rs3gw.storage.models import Bucket
+from tests import starts
 
 
 @pytest.fixture
@@ -28,7 +28,7 @@ def member(seeded, settings):
     peer.received.clear()
     node_confirmation.mark_unconfirmed()
     settings.RS3GW_CLUSTER_ADVERTISE_ADDR = "elsewhere:9001"
-    unconfirmed_start.prepare()
+    starts.start()
     joining.start()
     return peer
 
@@ -74,7 +74,7 @@ def test_trial_restore_never_displaces_original_node(member, network, ticker):
 
     original.is_down = True
     report(member, Status.FAILED)
-    unconfirmed_start.prepare()
+    starts.start()
     ticker.gossip()
 
     assert not node_confirmation.is_confirmed()
@@ -113,8 +113,9 @@ def test_restored_non_member_needs_manual_confirmation(member, ticker):
 def test_clone_at_new_address_needs_confirmation_only_if_original_is_up(
     seeded, network, settings, is_original_up
 ):
+    clock_shards.init_clock()
     seeded("node-2")
     network.add("node-1").is_down = not is_original_up
     settings.RS3GW_CLUSTER_ADVERTISE_ADDR = "elsewhere:9001"
-    unconfirmed_start.prepare()
+    starts.start()
     assert node_confirmation.has_unconfirmed_mark() == is_original_up

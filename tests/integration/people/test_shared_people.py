@@ -15,9 +15,9 @@ from replication.models import ReplicationEventRecord
 from replication.models.register import Register, RegisterRevision
 from rs3gw.people import passwords, services
 from rs3gw.people.models import ApiToken, Person
-from rs3gw.server import first_start
 from rs3gw.shared_people import people_registers
 from rs3gw.storage.core.siblings import Stamp
+from tests import starts
 
 TABLES = (User, User.groups.through, Person, Authenticator, ApiToken, Register, RegisterRevision)
 
@@ -129,15 +129,15 @@ def test_renamed_username_can_be_reused(at):
 
 def test_initial_admins_with_same_settings_are_merged(at, settings):
     settings.RS3GW_INIT_ADMIN_USER, settings.RS3GW_INIT_ADMIN_PASSWORD = "admin", "first"
-    first_start.prepare()
+    starts.initialise()
     at("a")
     services.change_person(User.objects.get(), password="changed")
     at("b", hears=False)
-    first_start.prepare()
+    starts.initialise()
     at("b")
     logs_in("admin", "changed").delete()
     at("a")
-    first_start.prepare()
+    starts.initialise()
     at("b")
     assert not User.objects.exists(), "a restart elsewhere does not bring the first admin back"
 

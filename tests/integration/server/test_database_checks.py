@@ -13,7 +13,7 @@ from django.db import DatabaseError, connection
 from django.db.utils import ConnectionHandler
 
 from rs3gw.common.environment.database_url import database_settings
-from rs3gw.server import database_checks
+from rs3gw.start import database_checks
 from tests.crash.client import Client
 from tests.crash.node import CrashNode
 from tests.servers import PostgresServer, python_path

@@ -9,9 +9,10 @@ from cluster import conf
 from cluster.models import Node
 from cluster.transport import PeerClient, PeerResponse, PeerUnreachable
 from rs3gw.common import clock, identity, process_state
-from rs3gw.common.errors import SettingError
 from rs3gw.s3.models import AccessKey
-from rs3gw.server import first_login, first_start
+from rs3gw.start import first_login
+from rs3gw.start.starting import StartRefused
+from tests import starts
 
 KEY = {"scope": "access_key", "name": "AKREGION", "value": {"is_enabled": True}}
 
@@ -42,24 +43,26 @@ def seeds(db, settings, monkeypatch):
 def test_joining_node_reports_existing_access_keys_instead_of_creating_one(seeds, settings):
     settings.RS3GW_INIT_ACCESS_KEY = "AKOFMYOWN"
     seeds["d:9001"] = [{**KEY, "is_deleted": False}]
-    made = first_start.prepare()
+    made = starts.initialise()
 
-    assert not made.access_key and not AccessKey.objects.exists()
-    assert "work on this node too: AKREGION." in made.keys_of_region
+    assert not made.key.access_key and not AccessKey.objects.exists()
+    assert "work on this node too: AKREGION." in made.key.keys_of_region
 
 
 def test_restarted_node_creates_no_second_access_key(seeds, settings):
-    made = first_start.prepare()
+    made = starts.initialise()
     settings.RS3GW_INIT_ACCESS_KEY = "AKANOTHER"
 
-    assert f"work on this node too: {made.access_key}." in first_start.prepare().keys_of_region
+    assert (
+        f"work on this node too: {made.key.access_key}." in starts.initialise().key.keys_of_region
+    )
     assert AccessKey.objects.count() == 1
 
 
 def test_initial_access_key_deleted_on_peer_is_not_recreated(seeds):
     seeds["c:9001"] = [{**KEY, "is_deleted": True}]
 
-    assert "none is enabled" in first_start.prepare().keys_of_region
+    assert "none is enabled" in starts.initialise().key.keys_of_region
 
 
 @pytest.mark.parametrize(("address", "makes"), [("b:9001", True), ("e:9001", False)])
@@ -67,17 +70,17 @@ def test_only_first_node_of_new_cluster_creates_initial_access_key(seeds, settin
     settings.RS3GW_CLUSTER_ADVERTISE_ADDR = address
     conf.clear_cache()
     seeds["c:9001"] = []
-    made = first_start.prepare()
+    made = starts.initialise()
 
-    assert bool(made.access_key) == AccessKey.objects.exists() == makes
-    assert ("created by its node at b:9001" in made.keys_of_region) != makes
+    assert bool(made.key.access_key) == AccessKey.objects.exists() == makes
+    assert ("created by its node at b:9001" in made.key.keys_of_region) != makes
 
 
 def test_standalone_node_creates_initial_access_key(seeds, settings):
     settings.RS3GW_CLUSTER_SEED_NODES = []
     conf.clear_cache()
 
-    assert first_start.prepare().access_key
+    assert starts.initialise().key.access_key
 
 
 def test_cluster_member_without_seeds_creates_no_initial_access_key(seeds, settings):
@@ -85,10 +88,10 @@ def test_cluster_member_without_seeds_creates_no_initial_access_key(seeds, setti
     conf.clear_cache()
     now = clock.utcnow()
     Node.objects.create(node_id="other", address="c:9001", last_seen=now, state_changed_at=now)
-    made = first_start.prepare()
+    made = starts.initialise()
 
-    assert made.keys_of_region.endswith("work on this node too.")
-    assert not made.access_key
+    assert made.key.keys_of_region.endswith("work on this node too.")
+    assert not made.key.access_key
 
 
 def test_member_with_empty_disk_refuses_to_start_standalone(db, settings, monkeypatch, tmp_path):
@@ -97,8 +100,8 @@ def test_member_with_empty_disk_refuses_to_start_standalone(db, settings, monkey
     settings.RS3GW_CLUSTER_ENABLED = False
     settings.RS3GW_DATA_DIR = tmp_path / "new-disk"
 
-    with pytest.raises(SettingError, match="`rs3gw join` with a new token"):
-        first_start.prepare()
+    with pytest.raises(StartRefused, match="needs a new token:\n  rs3gw join"):
+        starts.initialise()
     assert not identity.path().exists()
 
 
@@ -111,5 +114,5 @@ def test_admin_replicated_during_startup_is_kept(db, settings, monkeypatch):
 
     monkeypatch.setattr(first_login, "make_password", hash_while_the_user_arrives)
 
-    assert first_start.prepare().admin_user == ""
+    assert starts.initialise().admin_user == ""
     assert User.objects.get().password == "of the region"

@@ -11,10 +11,13 @@ from rs3gw.common.environment import cpu_cores, minio_drives
 from rs3gw.common.errors import SettingError
 from rs3gw.console.minio_findings import minio_findings
 from rs3gw.s3.models import AccessKey
-from rs3gw.server import command_start, first_start, minio_command, minio_root_key
+from rs3gw.server import command_start, minio_command
+from rs3gw.start import minio_root_key
+from rs3gw.start.starting import StartRefused
 from rs3gw.storage.core.disk_states import MARKER_NAME
 from rs3gw.storage.disks import disk_changes
 from rs3gw.storage.errors import DiskError
+from tests import starts
 
 
 @pytest.fixture(autouse=True)
@@ -35,13 +38,13 @@ def new_node(db, settings):
 
 
 def test_only_a_new_node_takes_the_root_user(new_node, variables):
-    made = first_start.prepare()
-    assert (made.access_key, made.secret_key) == ("a-b", "minio123")
+    made = starts.initialise()
+    assert (made.key.access_key, made.key.secret_key) == ("a-b", "minio123")
     for name in ("x", "another"):
         variables["MINIO_ROOT_USER"] = name
-        assert not first_start.prepare().access_key
+        assert not starts.initialise().key.access_key
     AccessKey.objects.all().delete()
-    assert first_start.prepare().access_key != "another"
+    assert starts.initialise().key.access_key != "another"
 
 
 @pytest.mark.parametrize("has_seed", [False, True])
@@ -51,23 +54,23 @@ def test_empty_node_of_a_cluster_does_not_add_the_root_user(new_node, settings, 
     with socket.socket() as silent:
         silent.bind(("127.0.0.1", 0))
         settings.RS3GW_CLUSTER_SEED_NODES = [f"127.0.0.1:{silent.getsockname()[1]}"] * has_seed
-        assert first_start.prepare().access_key != "a-b"
+        assert starts.initialise().key.access_key != "a-b"
 
 
 def test_own_setting_wins_and_is_not_mixed(new_node, settings):
     settings.RS3GW_INIT_ACCESS_KEY = "OURS"
-    made = first_start.prepare()
-    assert made.access_key == "OURS" and made.secret_key != "minio123"
+    made = starts.initialise()
+    assert made.key.access_key == "OURS" and made.key.secret_key != "minio123"
 
 
 def test_unusable_password_leaves_the_node_new(new_node, variables, tmp_path, monkeypatch):
     variables["MINIO_ROOT_PASSWORD"] = "short"
     with pytest.raises(SettingError, match=r"MINIO_ROOT_PASSWORD.*8 to"):
-        first_start.prepare()
+        starts.initialise()
     monkeypatch.setattr(minio_drives, "SECRETS", tmp_path)
     (tmp_path / "password").write_text("from a file\n")
     variables["MINIO_ROOT_PASSWORD_FILE"] = "password"
-    assert first_start.prepare().secret_key == "from a file"
+    assert starts.initialise().key.secret_key == "from a file"
 
 
 def test_command_and_variables_become_settings(variables, tmp_path, capsys):
@@ -137,11 +140,12 @@ def test_node_keeps_to_a_hidden_folder_on_minios_drives(variables, tmp_path, cap
 def test_folder_that_minio_shows_as_a_bucket_is_refused_or_reported(new_node, settings, tmp_path):
     (tmp_path / ".minio.sys").mkdir()
     settings.RS3GW_BODY_DIRS = [str(tmp_path / "rs3gw")]
-    for make in (first_start.prepare, lambda: disk_changes.add(str(tmp_path / "more"))):
-        with pytest.raises(DiskError, match=rf"Use {tmp_path}/\.rs3gw"):
-            make()
+    with pytest.raises(StartRefused, match=rf"Use {tmp_path}/\.rs3gw"):
+        starts.initialise()
+    with pytest.raises(DiskError, match=rf"Use {tmp_path}/\.rs3gw"):
+        disk_changes.add(str(tmp_path / "more"))
     identity.ensure()
-    first_start.check()
+    starts.start()
     assert [finding.id for finding in minio_findings()] == ["folder_in_minio"]
 
 
@@ -205,15 +209,15 @@ def test_bucket_with_a_reserved_name_is_left_out_and_named(variables, tmp_path, 
 def test_node_that_awaits_its_root_user_takes_it_once(new_node, variables, settings):
     (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).touch()
     with mock.patch.dict(variables, MINIO_ROOT_USER="", MINIO_ROOT_PASSWORD=""):
-        assert first_start.prepare().access_key != "minioadmin"
-    assert first_start.prepare().access_key == "a-b"
+        assert starts.initialise().key.access_key != "minioadmin"
+    assert starts.initialise().key.access_key == "a-b"
     AccessKey.objects.filter(access_key_id="a-b").delete()
-    assert not first_start.prepare().access_key
+    assert not starts.initialise().key.access_key
 
 
 def test_login_leaves_the_hash_of_a_random_password_alone(new_node, settings, django_user_model):
     settings.RS3GW_HAS_OWN_KEY = True
-    password = first_start.prepare().admin_password
+    password = starts.initialise().admin_password
     admin = django_user_model.objects.get()
     hashed = admin.password
     assert admin.check_password(password) and not admin.check_password(password[1:])

@@ -6,9 +6,10 @@ from unittest import mock
 import pytest
 
 from rs3gw.common.environment import minio_drives
-from rs3gw.server import minio_command, minio_root_key
+from rs3gw.server import minio_command
 from rs3gw.setup import minio_takeover
 from rs3gw.setup.core.choices import Choices
+from rs3gw.start import minio_root_key
 
 OF_IMAGE = {
     "MINIO_ACCESS_KEY_FILE": "access_key",

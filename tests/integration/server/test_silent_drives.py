@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from rs3gw.common.environment import silent_drives
-from rs3gw.server import index_drive
+from rs3gw.start import drive_layout
+from rs3gw.start.folders import IDENTITY
 from rs3gw.storage.core.disk_states import MARKER_NAME
 
 # The threads of other tests are idle, and the child processes only look at files.
@@ -36,13 +37,13 @@ def drives(tmp_path, monkeypatch):
 
 
 def data_directory(drives):
-    return index_drive.use(index_drive.own_folders(drives))[0]
+    return Path(drive_layout.use(drives).data_dir.path)
 
 
 def make_node(drives, *, index_on):
     for drive in drives:
         (drive / MARKER_NAME).write_text("{}")
-    (drives[index_on] / index_drive.IDENTITY).write_text("{}")
+    (drives[index_on] / IDENTITY).write_text("{}")
 
 
 def test_takeover_begins_on_the_drives_that_answer(drives, capsys):
@@ -72,4 +73,4 @@ def test_no_new_node_is_made_beside_a_drive_that_may_have_a_store(drives, capsys
     (drives[0] / ".minio.sys").mkdir()
 
     assert data_directory(drives) == drives[0] / ".rs3gw"
-    assert "no other drive has any data" in capsys.readouterr().err
+    assert "no other drive has the index" in capsys.readouterr().err

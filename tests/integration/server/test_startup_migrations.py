@@ -1,19 +1,25 @@
 """A node's tables: made by one of its processes, awaited by the other."""
 
+import itertools
+
 import pytest
 from django.db import connection
 from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 
-from rs3gw.server import migrating
+from rs3gw.common import clock
+from rs3gw.start import migrating
+from rs3gw.start.core.evidence import Way
+from rs3gw.start.starting import StartRefused
+from tests import starts
 
 
-def test_waiting_for_migrations_times_out_with_advice(monkeypatch):
-    monkeypatch.setattr(migrating, "pending", lambda: ["a migration"])
-    monkeypatch.setattr(migrating, "WAIT_SECONDS_MAX", -1)
+def test_waiting_for_migrations_times_out_with_advice(db, monkeypatch):
+    hours = itertools.count(step=3600)
+    monkeypatch.setattr(clock, "monotonic", lambda: next(hours))
 
-    with pytest.raises(migrating.TablesMissing, match="serve --init"):
-        migrating.wait_for_tables()
+    with pytest.raises(StartRefused, match="serve --init"):
+        starts.start(Way.WORK)
 
 
 def test_existing_tables_are_left_unchanged(db, monkeypatch):
@@ -21,14 +27,15 @@ def test_existing_tables_are_left_unchanged(db, monkeypatch):
         migrating, "call_command", lambda *_, **__: pytest.fail("nothing is behind")
     )
 
-    migrating.ensure_tables()
+    starts.initialise()
 
 
-def test_older_release_refuses_newer_schema(db):
+@pytest.mark.parametrize("way", [Way.SERVE, Way.INITIALISE, Way.MIGRATE, Way.WORK])
+def test_older_release_refuses_newer_schema(db, way):
+    starts.initialise()
     MigrationRecorder(connection).record_applied("storage", "0999_of_a_newer_release")
-    for start in (migrating.ensure_tables, migrating.check, migrating.wait_for_tables):
-        with pytest.raises(migrating.TablesNewer, match=r"storage\.0999_of_a_newer_release"):
-            start()
+    with pytest.raises(StartRefused, match=r"storage\.0999_of_a_newer_release"):
+        starts.start(way)
 
 
 def test_names_of_migrations_are_those_that_django_finds():

@@ -7,8 +7,13 @@ import requests
 
 from cluster.services import token_join
 from cluster.services.errors import TokenRefused
+from rs3gw.common import clock, installation
 from rs3gw.common.environment import join_grant
-from rs3gw.server import first_start, supervisor, token_startup
+from rs3gw.server import token_startup
+from rs3gw.start.core import verdict
+from rs3gw.start.core.evidence import Way
+from rs3gw.start.starting import StartRefused
+from tests import starts
 from tests.probe.cluster import free_base_port
 
 
@@ -17,11 +22,11 @@ class Replaced(BaseException):
 
 
 @pytest.fixture(autouse=True)
-def outside(settings, tmp_path, monkeypatch):
+def outside(db, settings, tmp_path, monkeypatch):
     def execv(program, words):
         raise Replaced(program, *words)
 
-    monkeypatch.setattr(supervisor.os, "execv", execv)
+    monkeypatch.setattr(installation.os, "execv", execv)
     settings.RS3GW_DATA_DIR = tmp_path
     settings.RS3GW_CLUSTER_SECRET, settings.RS3GW_JOIN_TOKEN = "", "a token"
     settings.RS3GW_BIND_ADDR = f"127.0.0.1:{free_base_port(1)}"
@@ -57,21 +62,19 @@ def test_node_with_refused_join_does_not_start(monkeypatch):
 
 def test_worker_waits_for_the_web_process(monkeypatch, settings):
     given = join_grant.Grant(region="r", cluster_id="c", sealed_secret="s", seed_nodes=())
-    monkeypatch.setattr(
-        token_startup.clock, "sleep", lambda _: join_grant.save(settings.RS3GW_DATA_DIR, given)
-    )
+    monkeypatch.setattr(clock, "sleep", lambda _: join_grant.save(settings.RS3GW_DATA_DIR, given))
 
     with pytest.raises(Replaced):
-        token_startup.wait_for_join()
+        starts.start(Way.WORK)
 
 
 def test_worker_times_out_waiting_for_join(monkeypatch):
-    monkeypatch.setattr(token_startup, "WORKER_WAIT_SECONDS_MAX", -1)
+    monkeypatch.setattr(verdict, "JOIN_SECONDS_MAX", -1)
 
-    with pytest.raises(token_startup.NotJoined, match="has not joined"):
-        token_startup.wait_for_join()
+    with pytest.raises(StartRefused, match="has not joined"):
+        starts.start(Way.WORK)
 
 
 def test_first_start_setup_raises_if_node_has_not_joined():
-    with pytest.raises(token_startup.NotJoined):
-        first_start.prepare()
+    with pytest.raises(StartRefused, match="has not joined"):
+        starts.initialise()

@@ -12,7 +12,9 @@ import sqlite3
 import sys
 import tempfile
 from contextlib import closing
+from functools import partial
 from importlib import import_module
+from importlib.util import find_spec
 
 import botocore.compat
 import django
@@ -57,6 +59,7 @@ def load():
         django.setup()
         _import_everything()
         _slow_down_schedule()
+        _ask_drives_in_turn()
         _copy_empty_tables()
     gc.collect()
     gc.freeze()
@@ -77,6 +80,22 @@ def _import_everything():
     preloading.preload(has_worker=True)
     PBKDF2PasswordHasher.iterations = 1
     serve.Command.handle = _serve
+
+
+def _ask_drives_in_turn():
+    """Do without child processes, which the simulated kernel would not know. No drive hangs."""
+    if _is_last_release():
+        return
+    from rs3gw.common.environment import silent_drives
+
+    def ask_each(drives, ask, *_):
+        return list(map(ask, drives))
+
+    silent_drives.ask_each = silent_drives.start_each = ask_each
+
+
+def _is_last_release():
+    return find_spec("rs3gw.start") is None
 
 
 def _slow_down_schedule():
@@ -126,12 +145,30 @@ def run_command(words, environment, folder):
     main()
 
 
-def _serve(command, **_):
+def _start(command, options):
+    """Start the node as `serve` does, and return what it calls once its ports are open."""
+    from rs3gw.server.management.commands import serve
+    from rs3gw.start import serving, starting
+
+    way = serve.way_of(options | {"init": True})
+    command.show_credentials(starting.start(way, command.say))
+    return partial(serving.begin, way, command.say)
+
+
+def _start_last_release():
+    from rs3gw.server import first_start
+
+    first_start.prepare()
+    first_start.check(has_tables=True)
+    return first_start.join_cluster
+
+
+def _serve(command, **options):
     from rs3gw.celery import NodeApp, app
     from rs3gw.common import data_location, stopping
     from rs3gw.common.background_tasks import status_socket
     from rs3gw.common.background_tasks.broker_fallback import BrokerFallback
-    from rs3gw.server import first_start, rehearsal_guards, supervisor, web_process
+    from rs3gw.server import rehearsal_guards, supervisor, web_process
     from rs3gw.server.beat import Beat
 
     class Worker(BrokerFallback):
@@ -143,13 +180,12 @@ def _serve(command, **_):
         rehearsal_guards.install()
     gc.set_threshold(50_000)
     gc.enable()
-    first_start.prepare()
-    first_start.check(has_tables=True)
+    begin_serving = _start_last_release() if _is_last_release() else _start(command, options)
     server = web_process.open_ports(None)
     data_location.take_in_use_lock()
     NodeApp.fallback = Worker(settings.RS3GW_WORKER_THREADS, settings.RS3GW_CARRY_THREADS)
     NodeApp.fallback._retry_at = float("inf")
-    first_start.join_cluster()
+    begin_serving()
     Beat(app, settings.RS3GW_WORKER_THREADS).start()
     status_socket.serve(status_socket.Role.SCHEDULER)
     supervisor.is_node_stopping = lambda: True

@@ -1,9 +1,10 @@
-"""`manage.py check`: Django's checks and, when asked, what an upgrade would do."""
+"""`manage.py check`: Django's checks, and what a start or an upgrade would do."""
 
+import io
 from typing import Any
 
 from django.conf import settings
-from django.core.management.base import CommandParser
+from django.core.management.base import CommandParser, OutputWrapper
 from django.core.management.commands.check import Command as DjangosCheck
 
 from replication.regions.core.region_checks import Verdict, worst_verdict
@@ -11,13 +12,19 @@ from rs3gw.common.management_command import ReportCommand, add_json_option
 from rs3gw.remote.shared_reports import region_checks
 from rs3gw.server import upgrade
 from rs3gw.server.tls import Certificate
+from rs3gw.start import gathering
+from rs3gw.start.core import report
+from rs3gw.start.core.evidence import Contents, Way
+from rs3gw.start.core.verdict import NO_KEY, Action, decide
 
 
 class Command(ReportCommand, DjangosCheck):
     help = (
-        "Check the settings. With --upgrade, also show how this release would migrate the node's "
-        "data, and exit with status 1 if the node should not be upgraded now. Nothing is changed."
+        "Check the settings, and show the node's stores and what a start would do with them. With "
+        "--upgrade, show how this release would migrate the node's data. The status is 1 if the "
+        "start would be refused, or the node should not be upgraded now. Nothing is changed."
     )
+    changes_nothing = True
 
     def add_arguments(self, parser: CommandParser) -> None:
         DjangosCheck.add_arguments(self, parser)
@@ -25,11 +32,38 @@ class Command(ReportCommand, DjangosCheck):
         add_json_option(parser)
 
     def handle(self, *app_labels: Any, **options: Any) -> None:
-        if not options["upgrade"]:
-            super().handle(*app_labels, **options)
-            if settings.RS3GW_TLS_CERT:
-                Certificate(settings.RS3GW_TLS_CERT, settings.RS3GW_TLS_KEY)
+        if options["upgrade"]:
+            self._show_upgrade()
             return
+        # Django's summary is no JSON; its findings go to standard error.
+        summary = OutputWrapper(io.StringIO()) if self.is_json else self.stdout
+        DjangosCheck(summary, self.stderr, no_color=options["no_color"]).handle(
+            *app_labels, **options
+        )
+        if settings.RS3GW_TLS_CERT:
+            Certificate(settings.RS3GW_TLS_CERT, settings.RS3GW_TLS_KEY)
+        # Test runners call Django's checks too, before there is a database.
+        is_whole = not (app_labels or options["tags"] or options["list_tags"])
+        if is_whole and self._called_from_command_line:
+            self._show_start()
+
+    def _show_start(self) -> None:
+        is_on_drives = str(settings.RS3GW_DATA_DIR) in settings.RS3GW_BODY_DIRS
+        evidence = gathering.gather(Way.SERVE_DRIVES if is_on_drives else Way.CREATE_AND_SERVE)
+        verdict = decide(evidence)
+        facts = [*report.facts(evidence), *(("warning", one) for one in report.warnings(evidence))]
+        lines = [f"{name}: {text}" for name, text in facts]
+        shown = {"evidence": lines, "verdict": verdict.action, "reason": verdict.reason}
+        self.show(shown, ["", *lines, "", f"verdict: {verdict.action}. {verdict.reason}"])
+        # Scripts check settings where there is neither the secret key nor the database.
+        lacks_database = (
+            evidence.database.contents is Contents.UNKNOWN and evidence.database.problem
+        )
+        lacks_key = verdict.reason == NO_KEY
+        if verdict.action is Action.REFUSE and not (lacks_database or lacks_key):
+            raise SystemExit(1)
+
+    def _show_upgrade(self) -> None:
         checks = [check.to_json() for check in upgrade.checks()]
         is_safe = worst_verdict(check["verdict"] for check in checks) is not Verdict.FAILED
         advice = "can be upgraded now" if is_safe else "should not be upgraded now"

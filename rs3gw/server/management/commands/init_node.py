@@ -3,24 +3,28 @@
 from dataclasses import asdict
 from typing import Any
 
+from rs3gw.common import identity
 from rs3gw.common.management_command import ReportCommand
-from rs3gw.server import first_start
+from rs3gw.start import starting
+from rs3gw.start.core.evidence import Way
 
 
 class Command(ReportCommand):
     help = "Create a new node's identity, first admin user and first access key."
 
     def handle(self, *args: Any, **options: Any) -> None:
-        node = first_start.prepare(self.progress)
-        lines = [f"node        {node.node_id}"]
-        if node.admin_user:
-            lines.append(f"admin user  {node.admin_user}")
-        if node.admin_password:
-            lines.append(f"password    {node.admin_password}   (shown this once)")
-        if node.access_key:
-            lines.append(f"access key  {node.access_key}")
-            lines.append(f"secret key  {node.secret_key}   (shown this once)")
-        if node.keys_of_region:
-            lines.append(node.keys_of_region)
+        made = starting.start(Way.INITIALISE, self.progress)
+        node_id, key = identity.load().node_id, made.key
+        lines = [f"node        {node_id}"]
+        if made.admin_user:
+            lines.append(f"admin user  {made.admin_user}")
+        if made.admin_password:
+            lines.append(f"password    {made.admin_password}   (shown this once)")
+        if key.access_key:
+            lines.append(f"access key  {key.access_key}")
+            lines.append(f"secret key  {key.secret_key}   (shown this once)")
+        if key.keys_of_region:
+            lines.append(key.keys_of_region)
+        login = {"admin_user": made.admin_user, "admin_password": made.admin_password}
         if options["verbosity"]:
-            self.show(asdict(node), lines)
+            self.show({"node_id": node_id, **login, **asdict(key)}, lines)

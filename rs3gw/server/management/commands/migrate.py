@@ -15,7 +15,8 @@ from rs3gw.common import clock
 from rs3gw.common.management_command import NodeCommand, ReportCommand
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.models import S3User
-from rs3gw.server import database_checks, migrating
+from rs3gw.start import database_checks, migrating, starting
+from rs3gw.start.core.evidence import Way
 
 # With one of these, the caller asks for something other than the newest tables.
 _OTHER_OPTIONS = ("app_label", "fake", "plan", "check_unapplied", "prune")
@@ -25,8 +26,12 @@ class Command(NodeCommand, migrate.Command):
     requires_system_checks = [*ReportCommand.requires_system_checks, Tags.database, Tags.models]
 
     def execute(self, *args: Any, **options: Any) -> Any:
-        # Before Django's system checks, which use the database too.
-        database_checks.check()
+        # Before Django's system checks, which use the database too. A start and a restore call
+        # this command themselves, and have their verdict already.
+        if self._called_from_command_line and not (options["plan"] or options["check_unapplied"]):
+            starting.start(Way.MIGRATE)
+        else:
+            database_checks.check()
         return super().execute(*args, **options)
 
     def handle(self, *args: Any, **options: Any) -> None:

@@ -3,10 +3,12 @@
 import argparse
 import logging.config
 import os
+import signal
 import sys
 from collections.abc import Callable
 from functools import partial
-from typing import Any
+from multiprocessing.connection import Pipe
+from typing import Any, TypeVar
 
 from django.conf import settings
 from django.core.management import call_command
@@ -14,17 +16,16 @@ from django.core.management.base import CommandError, CommandParser
 from django.db import connection, connections
 
 from cluster import certificates
-from rs3gw.common import data_location, identity
+from rs3gw.common import data_location, installation
 from rs3gw.common.environment import minio_variables, rehearsal_mark, silent_drives
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.management_command import NodeCommand
 from rs3gw.server import (
     code_snapshot,
-    drives_alone,
-    first_buckets,
-    first_start,
+    code_watch,
     index_watch,
     preloading,
+    secret_key_change,
     supervisor,
     token_startup,
     web_process,
@@ -32,8 +33,14 @@ from rs3gw.server import (
 from rs3gw.server.http import HttpServer
 from rs3gw.server.supervisor import Child, Supervisor
 from rs3gw.server.tls import Certificate
+from rs3gw.start import first_buckets, serving, starting
+from rs3gw.start.actions import Started
+from rs3gw.start.core.evidence import Way
+from rs3gw.start.core.verdict import Action
 
+logger = logging.getLogger(__name__)
 STOP_SECONDS_MAX = 40.0
+Result = TypeVar("Result")
 
 
 class Command(NodeCommand):
@@ -48,83 +55,117 @@ class Command(NodeCommand):
             "--worker", action="store_true", help="run the worker too, as a child of this process"
         )
         parser.add_argument("--on-drives", action="store_true", help=argparse.SUPPRESS)
+        # `runserver` gives these two.
+        parser.add_argument("--no-worker", action="store_true", help=argparse.SUPPRESS)
+        parser.add_argument("--reload", action="store_true", help=argparse.SUPPRESS)
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Run until SIGTERM or SIGINT; a second one ends it at once."""
+        way = way_of(options)
         # Without any settings, this one command starts a whole node.
-        is_all_in_one = settings.RS3GW_HAS_OWN_KEY
-        has_worker = options["worker"] or is_all_in_one
-        is_on_drives = options["on_drives"]
-        is_new_and_alone = not settings.RS3GW_CLUSTER_ENABLED and not identity.path().exists()
+        has_worker = options["worker"] or (settings.RS3GW_HAS_OWN_KEY and not options["no_worker"])
         try:
             _check_environment()
             certificate = _certificate()
-            if is_on_drives and _run_in_child(partial(drives_alone.recover_index, self._print)):
-                supervisor.restart_process()
-            if token_startup.must_join():
-                token_startup.join(certificate, self._print)
-            _run_in_child(partial(self._prepare, may_create=options["init"] or is_all_in_one))
+            started = starting.start(way, self.say, _run_in_child)
+            if started.action is Action.JOIN:
+                token_startup.join(certificate, self.say)
+            self.show_credentials(started)
             certificates.validate_certificates()
             server = web_process.open_ports(certificate)
-            # Only now: if the ports are taken, this node may be running already.
             data_location.take_in_use_lock()
-            if is_on_drives or settings.RS3GW_MINIO_DRIVES:
-                _run_in_child(partial(drives_alone.prepare_drives, self._print))
-            _run_in_child(_join)
+            _run_in_child(partial(self._begin, way))
+        except KeyboardInterrupt:
+            sys.exit(128 + signal.SIGINT)
         except (Rs3gwError, OSError) as error:
             raise CommandError(str(error)) from error
-        children = [
-            Child(f"web {number}", partial(web_process.run, number, server, certificate))
-            for number in range(settings.RS3GW_WEB_PROCESSES)
-        ]
-        if has_worker:
-            children.append(Child("worker", partial(_run_worker, server), is_web=False))
-        if is_on_drives and connection.vendor == "sqlite":
-            children.append(_index_watcher(server))
+        children = _children(server, certificate, options, has_worker=has_worker)
         # Set-up jobs give a new node a few seconds, so it saves memory only from its next start on.
-        if not is_new_and_alone:
+        is_new = started.action in {Action.CREATE, Action.TAKE_OVER}
+        if settings.RS3GW_CLUSTER_ENABLED or not is_new or options["reload"]:
             preloading.preload(has_worker=has_worker)
         code_snapshot.install()
         main = Supervisor(children, on_hangup=partial(web_process.reload_certificates, certificate))
         if settings.IS_REHEARSAL:
             rehearsal_mark.record_start(settings.RS3GW_DATA_DIR)
-            self._print(rehearsal_mark.load(settings.RS3GW_DATA_DIR).describe_time())
-        self._print(f"serving on {settings.RS3GW_BIND_ADDR}")
+            self.say(rehearsal_mark.load(settings.RS3GW_DATA_DIR).describe_time())
+        if options["no_worker"]:
+            self._show_what_runserver_serves()
+        self.say(f"serving on {settings.RS3GW_BIND_ADDR}")
         main.run()
         if main.must_restart:
             server.release()
-            supervisor.restart_process(
-                *[f"--failed-drive={settings.RS3GW_DATA_DIR}"] * is_on_drives
-            )
+            failed = [f"--failed-drive={settings.RS3GW_DATA_DIR}"] if options["on_drives"] else []
+            installation.restart_process(*failed)
         server.close()
         main.stop(settings.RS3GW_DRAIN_SECONDS + STOP_SECONDS_MAX)
 
-    def _prepare(self, *, may_create: bool) -> None:
-        if may_create:
-            self._create()
-        first_start.check(has_tables=may_create)
+    def _begin(self, way: Way) -> None:
+        for problem in secret_key_change.check(["default"]):
+            logger.warning("%s %s", problem.msg, problem.hint)
+        serving.begin(way, self.say)
 
-    def _create(self) -> None:
-        made = first_start.prepare(self._print, is_serving=True)
-        if made.admin_password:
-            scheme = "https" if settings.RS3GW_TLS_CERT else "http"
-            self.stdout.write(f"admin {scheme}://{settings.RS3GW_BIND_ADDR}/admin/")
-            self.stdout.write(f"user {made.admin_user} password {made.admin_password}")
-        if made.is_from_minio:
-            self.stdout.write(f"access key {made.access_key} with MINIO_ROOT_PASSWORD as secret")
-            self.stdout.write(
-                f"data in {settings.RS3GW_DATA_DIR}: a container needs its volume there"
-            )
-        elif made.access_key and not settings.RS3GW_INIT_SECRET_KEY:
-            self.stdout.write(f"access key {made.access_key} secret {made.secret_key}")
-        elif made.access_key and not settings.RS3GW_INIT_ACCESS_KEY:
-            self.stdout.write(f"access key {made.access_key} with RS3GW_INIT_SECRET_KEY as secret")
-        if made.keys_of_region:
-            self.stdout.write(made.keys_of_region)
+    def show_credentials(self, started: Started) -> None:
+        """Print the login and the access key that the start has created."""
+        key = started.key
+        if started.admin_password:
+            self.say(f"admin {_admin_url()}")
+            self.say(f"user {started.admin_user} password {started.admin_password}")
+        if key.is_from_minio:
+            self.say(f"access key {key.access_key} with MINIO_ROOT_PASSWORD as secret")
+            self.say(f"data in {settings.RS3GW_DATA_DIR}: a container needs its volume there")
+        elif key.access_key and not settings.RS3GW_INIT_SECRET_KEY:
+            self.say(f"access key {key.access_key} secret {key.secret_key}")
+        elif key.access_key and not settings.RS3GW_INIT_ACCESS_KEY:
+            self.say(f"access key {key.access_key} with RS3GW_INIT_SECRET_KEY as secret")
+        if key.keys_of_region:
+            self.say(key.keys_of_region)
 
-    def _print(self, text: str) -> None:
+    def _show_what_runserver_serves(self) -> None:
+        self.say(f"The admin is at {_admin_url()}, and S3 is on the same port.")
+        if settings.RS3GW_CLUSTER_ENABLED:
+            self.say("The cluster port is served too.")
+        else:
+            self.say("There is no cluster port, because RS3GW_CLUSTER_ENABLED is not true.")
+        self.say("Background tasks need `celery -A rs3gw worker` and `celery -A rs3gw beat`.")
+
+    def say(self, text: str) -> None:
+        """Print a line at once."""
         self.stdout.write(text)
         self.stdout.flush()
+
+
+def _children(
+    server: HttpServer,
+    certificate: Certificate | None,
+    options: dict[str, Any],
+    *,
+    has_worker: bool,
+) -> list[Child]:
+    """Return the processes that the supervisor keeps running."""
+    children = [
+        Child(f"web {number}", partial(web_process.run, number, server, certificate))
+        for number in range(settings.RS3GW_WEB_PROCESSES)
+    ]
+    if has_worker:
+        children.append(Child("worker", partial(_run_worker, server), is_web=False))
+    if options["on_drives"] and connection.vendor == "sqlite":
+        children.append(_index_watcher(server))
+    if options["reload"]:
+        children.append(Child("reload", partial(_watch_code, server), is_web=False))
+    return children
+
+
+def way_of(options: dict[str, Any]) -> Way:
+    """Return the kind of start that these options ask for."""
+    if options["on_drives"]:
+        return Way.SERVE_DRIVES
+    return Way.CREATE_AND_SERVE if options["init"] or settings.RS3GW_HAS_OWN_KEY else Way.SERVE
+
+
+def _admin_url() -> str:
+    scheme = "https" if settings.RS3GW_TLS_CERT else "http"
+    return f"{scheme}://{settings.RS3GW_BIND_ADDR}/admin/"
 
 
 def _check_environment() -> None:
@@ -136,8 +177,6 @@ def _check_environment() -> None:
     drives = settings.RS3GW_MINIO_DRIVES
     if drives:
         minio_variables.resolve()
-    # Without its data directory, a node waits for all drives, because any may have its index.
-    if drives and identity.path().exists():
         silent_drives.find(
             [one for one in drives if not settings.RS3GW_DATA_DIR.is_relative_to(one)]
         )
@@ -149,25 +188,26 @@ def _certificate() -> Certificate | None:
     return Certificate(settings.RS3GW_TLS_CERT, settings.RS3GW_TLS_KEY)
 
 
-def _run_in_child(work: Callable[[], bool | None]) -> bool:
+def _run_in_child(work: Callable[[], Result]) -> Result:
     """Do work that uses the database or threads, which the supervisor must not have.
 
     If it fails, the child reports the error as this command would, and both end.
     """
-    ours, theirs = os.pipe()
+    ours, theirs = Pipe(duplex=False)
     if pid := supervisor.fork():
-        os.close(theirs)
+        theirs.close()
         # A child with a thread that hangs on a drive never ends, so it sends its result.
-        result = os.read(ours, 1)
-        os.close(ours)
-        if not result:
+        try:
+            with ours:
+                result: Result = ours.recv()
+        except EOFError:
             os.waitpid(pid, 0)
             sys.exit(1)
-        return result == b"1"
+        return result
     answer = work()
     connections.close_all()
     sys.stdout.flush()
-    os.write(theirs, b"1" if answer else b"0")
+    theirs.send(answer)
     os._exit(0)
 
 
@@ -181,10 +221,9 @@ def _index_watcher(server: HttpServer) -> Child:
     return Child("watch", watch, is_web=False)
 
 
-def _join() -> None:
-    first_start.join_cluster()
-    if not settings.RS3GW_CLUSTER_ENABLED:
-        first_buckets.create_missing()
+def _watch_code(server: HttpServer) -> None:
+    server.close()
+    code_watch.run()
 
 
 def _run_worker(server: HttpServer) -> None:

@@ -24,7 +24,6 @@ from rs3gw.common import clock, node_confirmation, process_state
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.common.errors import SettingError
-from rs3gw.server import first_start
 from rs3gw.storage import checks
 from rs3gw.storage.core import pieces
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -41,7 +40,7 @@ from rs3gw.storage.disks.blobs import open_local
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyMissing, BodyStoreDown, BodyStoreRefused
 from rs3gw.storage.models import ClockShard, ObjectVersion
-from tests import collector
+from tests import collector, starts
 from tests.answers import watch_s3
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.crash.node import CrashNode
@@ -406,7 +405,7 @@ def test_body_store_prefix_keeps_its_owner_across_secret_key_rotation(at_endpoin
     with pytest.raises(BodyStoreRefused):
         start_with("of another node that has the same name")
     with pytest.raises(SettingError, match="some/where/node-1/owner"):
-        first_start.check()
+        starts.start()
 
 
 def test_startup_check_reports_endpoint_problems(node, place, settings, monkeypatch, caplog):
@@ -419,11 +418,11 @@ def test_startup_check_reports_endpoint_problems(node, place, settings, monkeypa
     settings.RS3GW_BODY_ENDPOINT = missing
     assert "NoSuchBucket" in checks.check_body_endpoint(None)[0].msg
     with pytest.raises(SettingError, match="RS3GW_BODY_STORE_URL.*NoSuchBucket"):
-        first_start.check()
+        starts.start()
     settings.RS3GW_BODY_ENDPOINT = BodyEndpoint(
         bucket="b", url=f"http://127.0.0.1:{free_port()}", access_key="a", secret_key="b"
     )
-    first_start.check()
+    starts.start()
     assert "until the endpoint answers" in caplog.text
 
 

@@ -21,8 +21,10 @@ from rs3gw.common.background_tasks import declarations
 from rs3gw.common.background_tasks.next_run import AGAIN
 from rs3gw.common.commit_detection import QUIET_SECONDS, Marks
 from rs3gw.people import services as people
-from rs3gw.server import first_start, unconfirmed_start
+from rs3gw.start import serving
+from rs3gw.start.core.evidence import Way
 from rs3gw.storage import clock_shards
+from tests import starts
 from tests.simulation.regions.mirror_life.node_memory import Memory
 from tests.simulation.regions.sites import BACKUP_KEY, EU, US, Network, Site
 
@@ -75,8 +77,8 @@ class Node(Site):
         with self.entered():
             identity.ensure()
             clock_shards.init_clock()
-            unconfirmed_start.prepare()
-            first_start.join_cluster()
+            starts.start()
+            serving.begin(Way.SERVE, print)
 
     def create_admin(self):
         with self.entered():

@@ -22,9 +22,10 @@ from replication.regions.delete_guard import held_deletes
 from replication.regions.rules import rule_writes
 from replication.regions.s3_endpoints import endpoint_connection, listing_comparison
 from replication.regions.sync_status import canaries
-from rs3gw.server import unconfirmed_start
+from rs3gw.start.core.evidence import Way
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.models import ClockShard, ObjectVersion
+from tests import starts
 from tests.command_lines import call_rs3gw
 from tests.integration.replication.verify_jobs import verify, work
 
@@ -153,7 +154,7 @@ def test_old_database_neither_deletes_nor_replaces_later_copies(copied):
         model.objects.all().delete(), model.objects.bulk_create(rows)
     ClockShard.objects.update(position=1000)
     ReplicationEventRecord.objects.all().delete()
-    unconfirmed_start.detect_restore_or_copy()
+    starts.start(Way.WORK)
     for _ in range(10):
         copied.put("b", b"new b")
     delete_without_tombstone("c")

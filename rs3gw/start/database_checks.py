@@ -1,8 +1,10 @@
 """Checks at the start that the database can hold a node, and says what to do if it cannot."""
 
 import logging
+import shlex
 import sqlite3
 from contextlib import closing
+from pathlib import Path
 from typing import Any, NamedTuple
 
 from django.db import DatabaseError, NotSupportedError, connection, transaction
@@ -49,6 +51,19 @@ def check() -> None:
         _check_postgresql(_read_postgresql_status())
 
 
+def describe_failure(error: DatabaseError) -> str:
+    """Return the refusal for a database that has failed during a start."""
+    reason = " ".join(str(error).split())
+    if connection.vendor != "sqlite":
+        return f"PostgreSQL has failed ({reason}). Its own log says more. Then run:\n  rs3gw check"
+    name = str(connection.settings_dict["NAME"])
+    return (
+        f"The database {name} cannot be used ({reason}). Its folder must be mounted, have free "
+        "space, and belong to the node's user. This shows the folder:\n"
+        f"  ls -la {shlex.quote(str(Path(name).parent))}"
+    )
+
+
 def log_warnings() -> None:
     """Log database problems that do not prevent the start."""
     if connection.vendor == "sqlite":
@@ -93,7 +108,8 @@ def _check_postgresql(facts: _PostgresqlStatus) -> None:
             "This PostgreSQL server is a read-only standby. Name the primary in "
             "RS3GW_DATABASE_URL, or promote the standby."
         )
-    if facts.is_read_only:
+    # `rs3gw check` makes its own connection read-only.
+    if facts.is_read_only and not connection.settings_dict.get("IS_READ_ONLY"):
         raise UnusableDatabase(
             "The database is read-only. Turn default_transaction_read_only off for this database "
             "and its user."

@@ -17,7 +17,7 @@ from rs3gw.s3.accounts import access_keys, first_credentials
 from rs3gw.s3.accounts import users as accounts_users
 from rs3gw.s3.accounts.core.first_creator import Credential
 from rs3gw.s3.models import AccessKey
-from rs3gw.server import minio_root_key
+from rs3gw.start import minio_root_key
 
 logger = logging.getLogger(__name__)
 KEYS_SHOWN_MAX = 5

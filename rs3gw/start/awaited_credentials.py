@@ -17,7 +17,7 @@ from rs3gw.common.database import release_connections
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.accounts import first_credentials
 from rs3gw.s3.accounts.core.first_creator import Credential, Outcome, Report, choose
-from rs3gw.server import first_key, first_login
+from rs3gw.start import first_key, first_login
 
 logger = logging.getLogger(__name__)
 FIRST_PAUSE_SECONDS = 0.5

@@ -1,0 +1,35 @@
+"""A process that has the node of `manage.py runserver` restarted when a source file changes."""
+
+import logging
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+from rs3gw.common import clock
+from rs3gw.common.installation import HOME
+from rs3gw.server import supervisor
+
+logger = logging.getLogger(__name__)
+CHECK_SECONDS = 1.0
+
+
+def run() -> None:
+    """Watch the project's modules that the node has loaded, until one of them changes."""
+    supervisor.unblock_signals()
+    names = (getattr(module, "__file__", None) or "" for module in list(sys.modules.values()))
+    homes = [HOME / package for package in ("rs3gw", "cluster", "replication")]
+    files = [file for file in map(Path, names) if any(map(file.is_relative_to, homes))]
+    before = _change_times(files)
+    while (now := _change_times(files)) == before:
+        clock.sleep(CHECK_SECONDS)
+    changed = next(file for file in files if now.get(file) != before.get(file))
+    logger.info("%s has changed, so the node restarts", changed)
+    supervisor.ask_for_restart()
+
+
+def _change_times(files: list[Path]) -> dict[Path, int]:
+    times = {}
+    for file in files:
+        with suppress(OSError):
+            times[file] = file.stat().st_mtime_ns
+    return times

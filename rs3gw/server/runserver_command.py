@@ -1,0 +1,47 @@
+"""`manage.py runserver`: takes Django's command line, and runs `serve` with it.
+
+Django's own server would have neither S3 nor the cluster port.
+"""
+
+import argparse
+import os
+import re
+from collections.abc import Sequence
+
+from rs3gw.common.environment import env_file
+
+DJANGOS_PORT = 8000
+
+
+def translate(words: Sequence[str]) -> list[str]:
+    """Return `serve` for `runserver`, and set its address; any other command stays as it is."""
+    if list(words[:1]) != ["runserver"]:
+        return list(words)
+    parser = _parser()
+    options, others = parser.parse_known_args(words[1:])
+    found = re.fullmatch(r"(?:(.+):)?([0-9]+)", options.addrport or str(DJANGOS_PORT))
+    if found is None:
+        parser.error(f"{options.addrport} is neither a port nor ADDRESS:PORT")
+    if options.addrport or "RS3GW_BIND_ADDR" not in env_file.names_in_use():
+        # Django takes 0 for all addresses.
+        usual = "[::1]" if options.ipv6 else "127.0.0.1"
+        host = "0.0.0.0" if found[1] == "0" else found[1] or usual  # noqa: S104
+        os.environ["RS3GW_BIND_ADDR"] = f"{host}:{found[2]}"
+    reloading = [] if options.noreload else ["--reload"]
+    return ["serve", "--init", "--no-worker", *reloading, *others]
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="manage.py runserver",
+        description="Run the node without its worker, and restart it when its code changes.",
+    )
+    parser.add_argument(
+        "addrport", nargs="?", help=f"PORT or ADDRESS:PORT; {DJANGOS_PORT} if unset"
+    )
+    parser.add_argument("--ipv6", "-6", action="store_true", help="listen on ::1 by default")
+    parser.add_argument("--noreload", action="store_true", help="do not restart")
+    parser.add_argument(
+        "--nothreading", "--nostatic", "--insecure", action="store_true", help="no effect"
+    )
+    return parser

@@ -1,0 +1,193 @@
+"""Carries out the verdict of a start. Nothing here decides whether a store is old or foreign."""
+
+import logging
+import tempfile
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from enum import Enum, auto
+from pathlib import Path
+
+from django.conf import settings
+from django.db import OperationalError, connection
+
+from cluster.services import member_table
+from replication.repair import writer_ids
+from rs3gw.backup import confirming, unknown_report
+from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.journal import opening
+from rs3gw.backup_status import index_copies
+from rs3gw.common import data_location, identity, node_confirmation
+from rs3gw.common.environment import generated_key, minio_variables, rehearsal_mark
+from rs3gw.common.node_confirmation import Cause
+from rs3gw.start import first_key, first_login, folders, migrating, serving
+from rs3gw.start.core import report
+from rs3gw.start.core.evidence import Contents, Evidence, Tables, Way
+from rs3gw.start.core.verdict import Action, Doubt, Verdict, why_unmappable
+from rs3gw.start.first_key import FirstKey
+from rs3gw.storage import clock_shards, unseen_writes
+from rs3gw.storage.disks import disk_probes
+from rs3gw.storage.errors import DiskError
+
+logger = logging.getLogger(__name__)
+Say = Callable[[str], None]
+
+
+class Next(Enum):
+    """What follows an action that has changed the evidence."""
+
+    ASK_AGAIN = auto()
+    # The settings must be read again too.
+    RESTART = auto()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Started:
+    """What a start has done, with the credentials that it has created for the operator.
+
+    Attributes:
+        admin_user: "" if no admin was created.
+        admin_password: "" unless it was generated.
+    """
+
+    action: Action
+    admin_user: str = ""
+    admin_password: str = ""
+    key: FirstKey = field(default_factory=FirstKey)
+
+
+def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
+    """Do what the verdict says, as far as the way of this start goes."""
+    way, action = evidence.way, verdict.action
+    if way is Way.RESTORE:
+        return Started(action=action)
+    if action is Action.RECOVER:
+        return Next.RESTART if _recover_index(say) else Next.ASK_AGAIN
+    if settings.RS3GW_MINIO_DRIVES and way.initialises:
+        minio_variables.resolve()
+    # Before the node is made, because that shows its first password only once.
+    minio_key = first_key.from_minio() if way.initialises else ("", "")
+    if evidence.is_new and not _prepare_data_directory(evidence, action, say):
+        return Next.RESTART
+    if verdict.doubt and not evidence.is_new:
+        _mark_unconfirmed(verdict.doubt)
+    if action is Action.JOIN or way in {Way.MIGRATE, Way.COMMAND}:
+        return Started(action=action)
+    if evidence.database.tables is Tables.OLDER:
+        migrating.run()
+    if action is Action.UPGRADE:
+        return Next.ASK_AGAIN
+    _open_node(evidence, verdict)
+    if not way.initialises:
+        return Started(action=action)
+    admin_user, admin_password = first_login.ensure_admin()
+    key = first_key.ensure(minio_key, may_defer=way.serves)
+    return Started(action=action, admin_user=admin_user, admin_password=admin_password, key=key)
+
+
+def make_data_directory() -> None:
+    """Create the data directory if it is missing; raise `DiskError` if that is impossible."""
+    try:
+        settings.RS3GW_DATA_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
+    except OSError as error:
+        raise DiskError(
+            f"{settings.RS3GW_DATA_DIR} cannot be created: {error.strerror}. Name a folder that "
+            "this user may write to:\n  RS3GW_DATA_DIR=/another/folder rs3gw serve"
+        ) from None
+
+
+def _prepare_data_directory(evidence: Evidence, action: Action, say: Say) -> bool:
+    """Make a new node's folder and key; return False if another process has made another key."""
+    data_dir = settings.RS3GW_DATA_DIR
+    if evidence.way is Way.MIGRATE and evidence.database.is_named:
+        if Path(connection.settings_dict["NAME"]).is_relative_to(data_dir):
+            make_data_directory()
+        return True
+    make_data_directory()
+    with tempfile.NamedTemporaryFile(dir=data_dir, prefix=".", buffering=0) as probe:
+        probe.write(b"x")
+        if not folders.can_map(Path(probe.name)):
+            raise DiskError(why_unmappable(str(data_dir)))
+    if action is Action.TAKE_OVER and evidence.way.initialises:
+        from rs3gw.minio import volume_import, volume_survey
+
+        volume_survey.parity_that_fits(volume_import.look_first(say))
+    if not settings.RS3GW_LACKS_KEY:
+        return True
+    return generated_key.store(data_dir, settings.SECRET_KEY) == settings.SECRET_KEY
+
+
+def _recover_index(say: Say) -> bool:
+    """Recover a lost or old index if the drives provably have all of it; return whether it did."""
+    from rs3gw.backup.on_disks import own_recovery
+
+    try:
+        own_recovery.recover(None, say, must_be_whole=True)
+    except BackupError as error:
+        say(f"The node does not recover its index by itself. {error.message}")
+        return False
+    say(f"The index is in {settings.RS3GW_DATA_DIR} now, with every change that was answered.")
+    return True
+
+
+def _mark_unconfirmed(doubt: Doubt) -> None:
+    if doubt.is_copy:
+        actor = identity.load().actor
+        node_confirmation.mark_unconfirmed(Cause.COPIED, doubt.reason, shared_actor=actor)
+    else:
+        node_confirmation.mark_unconfirmed(Cause.RESTORED, doubt.reason)
+    data_location.record()
+
+
+def _open_node(evidence: Evidence, verdict: Verdict) -> None:
+    """Give the node its identity and clock, and note what it has missed while it was down."""
+    identity.ensure()
+    if evidence.database.contents is Contents.FORMER:
+        logger.warning("this node has run with another database since it last used this one")
+        writer_ids.renew_writer_id()
+    clock_shards.init_clock()
+    if verdict.doubt and evidence.is_new:
+        _mark_unconfirmed(verdict.doubt)
+    data_location.record()
+    if evidence.way.serves:
+        for warning in report.warnings(evidence):
+            logger.warning("%s", warning)
+        disk_probes.check_all()
+    # Only a process that does not serve yet can tell that the journal's state is from before.
+    with suppress(OperationalError):
+        index_copies.may_have_journal()
+    unseen_writes.record_start()
+    unknown_report.record_start()
+    if evidence.way.serves:
+        _hold_unconfirmed_node()
+        serving.prepare()
+
+
+def _hold_unconfirmed_node() -> None:
+    """Keep an unconfirmed node from passing for its original; its ports are not open yet."""
+    if node_confirmation.is_rehearsal():
+        logger.warning("this node is a rehearsal. %s", rehearsal_mark.EFFECT)
+        return
+    mark, row = node_confirmation.unconfirmed_mark(), member_table.own_row()
+    if mark is None:
+        return
+    # The members are asked again, and the node's row gets its new address in a moment.
+    address = mark.original_address or ("" if row is None else str(row.address))
+    node_confirmation.save(replace(mark, obstacle="", original_address=address), is_update=True)
+    opening.give_up_backups()
+    if _has_own_database():
+        # New notes would make an old database look as new as the journal on the disks.
+        opening.end()
+        confirming.renew_shared_writer_id()
+    logger.warning(
+        "this node is unconfirmed. %s %s %s",
+        mark.reason,
+        node_confirmation.EFFECT,
+        node_confirmation.why_not_confirmable() or node_confirmation.HOW_TO_CONFIRM,
+    )
+
+
+def _has_own_database() -> bool:
+    """Return whether the database was copied with the data directory, and so is not shared."""
+    name = str(connection.settings_dict["NAME"])
+    return connection.vendor == "sqlite" and name.startswith(f"{settings.RS3GW_DATA_DIR}/")

@@ -1,0 +1,1 @@
+"""The decisions of a start, as pure functions."""

@@ -1,0 +1,112 @@
+"""Decides whether a new node may be created in some folders. `rs3gw setup` asks this early too."""
+
+import shlex
+from collections.abc import Sequence
+
+from rs3gw.start.core.evidence import NEW_NODE_BYTES, Folder, Reach, Trace
+
+OUR_STORE = "rs3gw"
+MINIO = "MinIO"
+RECOVERY_GUIDE = "docs/guide/recover-from-disks.md"
+
+
+def why_not_here(
+    data_dir: Folder, drives: Sequence[Folder], *, is_member: bool, cluster_id: str = ""
+) -> str:
+    """Return why no new node is created in these folders, and what to do; "" if one may be.
+
+    Args:
+        is_member: Whether the node joins other members. It then gets its index from them, and so
+            may bring the disks and files of a former node along.
+        cluster_id: The cluster of the new node. Its members find a node that has their disks.
+    """
+    for folder in (data_dir, *drives):
+        if folder.reach is Reach.UNMOUNTED:
+            return why_unknown(folder)
+    if not is_member and (reason := _why_not_over_former_node(data_dir, drives, cluster_id)):
+        return reason
+    for folder in (data_dir, *drives):
+        if folder.trace and not (is_member and folder.trace.store == OUR_STORE):
+            return _describe_trace(folder, folder.trace)
+    return ""
+
+
+def why_unknown(folder: Folder) -> str:
+    """Return the refusal for a folder that could not be looked at."""
+    found = f"{folder.path} {folder.reach}" + (f" ({folder.problem})" if folder.problem else "")
+    path = shlex.quote(folder.path)
+    advice = {
+        Reach.UNMOUNTED: "Mount it, and start again:\n  sudo mount -a",
+        Reach.SILENT: f"Bring its drive back, and start again. This shows the drive:\n  df {path}",
+        Reach.UNREADABLE: (
+            "Correct its owner or bring its drive back, or leave it out of the command and the "
+            f"settings. This shows who may read it:\n  namei -l {path}"
+        ),
+    }
+    return f"{found}, so it is unknown whether a node has its data there. {advice[folder.reach]}"
+
+
+def why_no_room(data_dir: Folder) -> str:
+    """Return why a folder cannot be the data directory of a new node; "" if it can."""
+    if data_dir.reach is not Reach.PRESENT:
+        return ""
+    if not data_dir.is_writable:
+        problem = "cannot be written"
+    elif data_dir.free_bytes < NEW_NODE_BYTES:
+        problem = "is full"
+    else:
+        return ""
+    return (
+        f"{data_dir.path} {problem}, so no node can be created there. Correct that, or name "
+        "another folder:\n  RS3GW_DATA_DIR=/another/folder rs3gw serve"
+    )
+
+
+def _why_not_over_former_node(data_dir: Folder, drives: Sequence[Folder], cluster_id: str) -> str:
+    if with_backup := [one for one in drives if one.has_backup]:
+        paths = shlex.quote(",".join(one.path for one in drives))
+        return (
+            f"{with_backup[0].path} has the objects of a node, and a backup of its index. If that "
+            "node's data directory is only not mounted, mount it. If it is lost, bring the node "
+            f"back:\n  rs3gw setup --recover --disks {paths} --key-file FILE\n"
+            f"For a container, see {RECOVERY_GUIDE}. A new node needs empty disks."
+        )
+    for folder in (*drives, data_dir):
+        if folder.name is not None and not (cluster_id and folder.cluster_id == cluster_id):
+            return (
+                f"{folder.path} has the files of the node {folder.name or 'that used it before'}, "
+                f"but {data_dir.path} does not have that node's index. If the drive with the index "
+                "is only not mounted or not named, correct that. If it is lost, restore the "
+                "node's backup:\n  rs3gw backup restore FILE --key-file KEY\n"
+                "A new node needs empty disks."
+            )
+    return ""
+
+
+def _describe_trace(folder: Folder, trace: Trace) -> str:
+    found = f"{folder.path} has data of {trace.store}, such as {trace.file}."
+    elsewhere = f"RS3GW_DATA_DIR={shlex.quote(f'{folder.path}-rs3gw')} rs3gw serve"
+    if trace.store == OUR_STORE:
+        return (
+            f"{found} The node's identity.json is not in that folder, so this start cannot use the "
+            "data. If the node is in another folder, name that one in RS3GW_DATA_DIR. If files "
+            "were left out of a copy, copy them too. For a new node, use an empty folder:\n"
+            f"  {elsewhere}"
+        )
+    if trace.store != MINIO:
+        return (
+            f"{found} A new node would show none of it. Use an empty folder, and copy the objects "
+            f"by S3 (docs/reference/import-a-bucket.md):\n  {elsewhere}"
+        )
+    volume, is_whole, _ = trace.file.rpartition("/.minio.sys")
+    if is_whole:
+        return (
+            f"{found} A new node would show none of it. To take that volume over, name it:\n"
+            f"  rs3gw server {shlex.quote(volume)}\nFor a new node, use an empty folder."
+        )
+    return (
+        f"{found} MinIO's folder .minio.sys, which a takeover needs, is not there. Copy that "
+        "folder too. If it is lost, let MinIO make it again on the same folders, stop MinIO, and "
+        f"start again:\n  minio server {shlex.quote(folder.path)}\n"
+        "For a new node, use an empty folder."
+    )

@@ -1,0 +1,66 @@
+"""Says in words what a start has found, for `rs3gw check` and for the log of a start."""
+
+from collections.abc import Iterator
+
+from rs3gw.common.units import format_bytes
+from rs3gw.start.core.evidence import Contents, Database, Evidence, Folder, Reach
+from rs3gw.storage.core.generations import Age
+
+
+def facts(evidence: Evidence) -> list[tuple[str, str]]:
+    """Return the name of each store, and a sentence about its state."""
+    return [
+        ("data directory", _describe_folder(evidence.data_dir)),
+        ("database", _describe_database(evidence.database)),
+        *(("drive", _describe_folder(one)) for one in evidence.drives),
+        ("peers", f"The node {evidence.peers}."),
+    ]
+
+
+def warnings(evidence: Evidence) -> Iterator[str]:
+    """Yield what does not stop the start of an existing node, but may cost its data."""
+    settings = evidence.settings
+    if settings.unsafe_folder:
+        yield settings.unsafe_folder
+    if settings.other_volume:
+        yield (
+            f"MinIO's volume is at {settings.other_volume}, but this node keeps its data in "
+            f"{evidence.data_dir.path}. A container needs a volume there."
+        )
+
+
+def _describe_folder(folder: Folder) -> str:
+    if folder.reach is not Reach.PRESENT:
+        problem = f" ({folder.problem})" if folder.problem else ""
+        unknown = ", so its contents are unknown" if folder.is_unknown else ""
+        return f"{folder.path} {folder.reach}{problem}{unknown}."
+    return f"{folder.path} {'; '.join(_states_of(folder))}."
+
+
+def _states_of(folder: Folder) -> Iterator[str]:
+    if folder.node is not None:
+        yield f"has the node {folder.node}".rstrip()
+    elif folder.disk_of is not None:
+        yield f"is a disk of the node {folder.disk_of}".rstrip()
+    elif folder.trace:
+        yield f"has data of {folder.trace.store}, such as {folder.trace.file}"
+    elif folder.is_expected:
+        yield "lacks the disk that belongs there, which may not be mounted"
+    else:
+        yield "has no data of a store"
+    if folder.has_backup:
+        yield "has a backup of an index"
+    if folder.age in (Age.OLDER, Age.NEWER):
+        yield f"is {folder.age.name.lower()} than the database, and is read again"
+    yield f"has {format_bytes(folder.free_bytes)} free" if folder.is_writable else "is read-only"
+    if folder.holder:
+        yield f"is in use ({folder.holder})"
+
+
+def _describe_database(database: Database) -> str:
+    text = f"The database {database.contents}."
+    if database.contents in {Contents.OWN, Contents.FORMER, Contents.FOREIGN}:
+        text += f" Its tables are {database.tables}."
+    if database.newer_index:
+        text += f" The drives have a newer index, {database.newer_index}."
+    return text

@@ -1,0 +1,348 @@
+"""Decides what a start does, from the evidence alone.
+
+`decide` asks the rules in order, and the first rule with an answer gives the verdict.
+docs/reference/starts.md has the outcomes as a table.
+"""
+
+import shlex
+from dataclasses import dataclass
+from enum import StrEnum
+
+from rs3gw.start.core import new_nodes
+from rs3gw.start.core.evidence import Contents, Evidence, Folder, Peers, Reach, Tables, Way
+from rs3gw.start.core.new_nodes import RECOVERY_GUIDE
+from rs3gw.storage.core import generations
+from rs3gw.storage.core.generations import Age
+
+WAIT_SECONDS_MAX = 600.0
+# A person may have to approve a join.
+JOIN_SECONDS_MAX = 3600.0
+NOT_JOINED = (
+    "This node has a join token but has not joined yet. Its web process joins, and its log says "
+    "what it waits for:\n  rs3gw serve --init"
+)
+NO_TABLES = (
+    "The tables of this node are missing or from an older release. This creates them:\n"
+    "  rs3gw init-node"
+)
+NO_KEY = (
+    "RS3GW_SECRET_KEY is not set, and the data directory has no generated key. Set the key that "
+    "this node has used. For a new node, make one:\n"
+    "  export RS3GW_SECRET_KEY=$(openssl rand -hex 32)"
+)
+
+
+class Action(StrEnum):
+    """What a start does. The values are the words of `rs3gw check` and of the manual."""
+
+    CREATE = "create"
+    TAKE_OVER = "take over"
+    JOIN = "join"
+    UPGRADE = "upgrade"
+    GO_ON = "go on"
+    REJOIN = "rejoin"
+    UNCONFIRMED = "start unconfirmed"
+    RECOVER = "recover"
+    WAIT = "wait"
+    REFUSE = "refuse"
+
+
+@dataclass(frozen=True, slots=True)
+class Doubt:
+    """Why a node is to be marked as unconfirmed. A copy shares its writer id with the original."""
+
+    reason: str
+    is_copy: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    """What a start does.
+
+    Attributes:
+        reason: For people. That of a refusal names what was found, and a command.
+        doubt: Set if the node must be marked as unconfirmed before it does anything else.
+        wait_seconds: How long a start may wait before the reason becomes a refusal.
+    """
+
+    action: Action
+    reason: str
+    doubt: Doubt | None = None
+    wait_seconds: float = WAIT_SECONDS_MAX
+
+
+def decide(evidence: Evidence) -> Verdict:
+    """Return what a start does with these stores."""
+    rules = (
+        _only_tables_elsewhere,
+        _folders_in_use,
+        _unusable_data_directory,
+        _restore,
+        _worker_before_its_node,
+        _join_by_token,
+        _unusable_database,
+        _lost_index,
+        _new_node,
+        _mismatched_stores,
+    )
+    for rule in rules:
+        if verdict := rule(evidence):
+            return verdict
+    return _existing_node(evidence)
+
+
+def why_unmappable(path: str) -> str:
+    """Return the refusal for a data directory whose file system cannot map files into memory."""
+    return (
+        f"The file system of {path} cannot map files into memory, which the node's index needs. "
+        "mergerfs does that with the option cache.files=auto-full. Or keep the index on another "
+        "file system, and only the objects on this one:\n"
+        f"  RS3GW_DATA_DIR=/another/folder RS3GW_BODY_DIRS={shlex.quote(path)} rs3gw serve"
+    )
+
+
+def _refuse(reason: str) -> Verdict:
+    return Verdict(Action.REFUSE, reason)
+
+
+def _only_tables_elsewhere(evidence: Evidence) -> Verdict | None:
+    """Let `migrate` work on a named database alone: it may run far from the data directory."""
+    database = evidence.database
+    if evidence.way is not Way.MIGRATE or not database.is_named:
+        return None
+    if database.problem:
+        return _refuse(database.problem)
+    return Verdict(Action.UPGRADE, "The tables of the named database are brought up to date.")
+
+
+def _folders_in_use(evidence: Evidence) -> Verdict | None:
+    """Keep a second node off the folders of a running one; its worker and commands are no node."""
+    taken = next((one for one in evidence.own_folders if one.holder), None)
+    if taken is None or evidence.way is Way.COMMAND:
+        return None
+    if evidence.data_dir.holder and not evidence.way.serves and evidence.way is not Way.RESTORE:
+        return None
+    owner = f"the node {taken.name}" if taken.name else "another node"
+    reason = (
+        f"{taken.path} is in use by {owner} ({taken.holder}). Two nodes on the same folders would "
+        "lose writes. Stop that node, or give this one folders of its own."
+    )
+    is_service = evidence.way.serves or evidence.way is Way.WORK
+    return Verdict(Action.WAIT if is_service else Action.REFUSE, reason)
+
+
+def _unusable_data_directory(evidence: Evidence) -> Verdict | None:
+    data_dir = evidence.data_dir
+    if data_dir.is_unknown:
+        return _refuse(new_nodes.why_unknown(data_dir))
+    return None if data_dir.can_map else _refuse(why_unmappable(data_dir.path))
+
+
+def _restore(evidence: Evidence) -> Verdict | None:
+    """Leave the rest to a restore, which compares the stores with its backup."""
+    if evidence.way is Way.RESTORE:
+        return Verdict(Action.RECOVER, "No node runs on these folders, so a restore may begin.")
+    return _refuse(problem) if (problem := evidence.settings.name_problem) else None
+
+
+def _worker_before_its_node(evidence: Evidence) -> Verdict | None:
+    """Let a worker wait for the web process, which alone creates, joins, upgrades and recovers."""
+    if evidence.way is not Way.WORK:
+        return None
+    if evidence.peers is Peers.AWAITED:
+        return Verdict(Action.WAIT, NOT_JOINED, wait_seconds=JOIN_SECONDS_MAX)
+    database = evidence.database
+    is_prepared = (
+        not evidence.is_new
+        and database.contents not in {Contents.EMPTY, Contents.FORMER, Contents.UNKNOWN}
+        and database.tables is not Tables.OLDER
+    )
+    if is_prepared or database.tables is Tables.NEWER:
+        return None
+    reason = (
+        f"The web process has not prepared the node in {evidence.data_dir.path} and its tables. "
+        "Start it:\n  rs3gw serve --init"
+    )
+    return Verdict(Action.WAIT, database.problem or reason)
+
+
+def _join_by_token(evidence: Evidence) -> Verdict | None:
+    """Join before anything is stored, because the region's secret must seal what is stored."""
+    awaits_join = evidence.peers is Peers.AWAITED
+    if awaits_join and evidence.way is Way.INITIALISE:
+        return _refuse(NOT_JOINED)
+    if evidence.way is not Way.JOIN and not (awaits_join and evidence.way.serves):
+        return None
+    if evidence.is_new and (reason := _why_no_new_node(evidence, is_member=True)):
+        return _refuse(reason)
+    return Verdict(Action.JOIN, "The node asks a member of its region to let it in.")
+
+
+def _unusable_database(evidence: Evidence) -> Verdict | None:
+    database = evidence.database
+    if database.contents is not Contents.UNKNOWN and database.tables is not Tables.NEWER:
+        return None
+    if evidence.way is Way.COMMAND:
+        return Verdict(Action.GO_ON, "The command itself reports the database's problem.")
+    return _refuse(database.problem)
+
+
+def _lost_index(evidence: Evidence) -> Verdict | None:
+    """Keep a database that knows less than the drives from replacing the index on them."""
+    database, history = evidence.database, evidence.history
+    if history.stays_unconfirmed:
+        return None
+    # An unconfirmed node replaces nothing, and its confirmation warns of the newer index.
+    is_held = database.contents is Contents.OWN and bool(history.is_marked or history.copy_reason)
+    lacks_drives = database.contents is not Contents.OWN and database.expects_backups
+    is_behind = not is_held and bool(database.newer_index or lacks_drives)
+    if _recovers_unasked(evidence, is_behind=is_behind):
+        return Verdict(Action.RECOVER, "The index is lost or old, and the drives have a backup.")
+    if not is_behind:
+        return None
+    states = {Contents.OWN: "is older than the disks", Contents.FORMER: Contents.FOREIGN}
+    found = "It has kept a backup of its index on its disks: mount them."
+    if database.newer_index:
+        found = f"Its disks have its index {database.newer_index}."
+    return _refuse(
+        "This node does not start, because its database "
+        f"{states.get(database.contents, database.contents)}. {found} Nothing on the disks was "
+        "changed. If the right database is only not mounted or not named, correct that. Otherwise, "
+        f"bring the node back with:\n  {evidence.settings.recovery_command}\nSee {RECOVERY_GUIDE}."
+    )
+
+
+def _recovers_unasked(evidence: Evidence, *, is_behind: bool) -> bool:
+    has_backup = any(one.has_backup for one in evidence.drives)
+    if not (evidence.way is Way.SERVE_DRIVES and evidence.database.is_sqlite and has_backup):
+        return False
+    if evidence.is_new or evidence.history.was_interrupted:
+        return True
+    return is_behind and evidence.database.contents not in {Contents.FOREIGN, Contents.FORMER}
+
+
+def _new_node(evidence: Evidence) -> Verdict | None:
+    if not evidence.is_new:
+        return None
+    data_dir, database = evidence.data_dir, evidence.database
+    is_member = evidence.peers in {Peers.UNKNOWN, Peers.AWAITED}
+    if database.contents is not Contents.EMPTY:
+        return _refuse(
+            f"The database is not empty, but {data_dir.path} has no identity.json, which says "
+            "whose the database is. If the node's data directory is only not mounted or not named, "
+            "correct that. If it is lost, see docs/guide/disasters.md. A new node needs an empty "
+            "folder and database:\n  RS3GW_DATA_DIR=/another/folder rs3gw serve"
+        )
+    if reason := _why_no_new_node(evidence, is_member=is_member):
+        return _refuse(reason)
+    if not evidence.way.initialises and evidence.way is not Way.MIGRATE:
+        return _refuse(f"{data_dir.path} has no node. This creates one:\n  rs3gw init-node")
+    unknown = next((one for one in evidence.drives if one.is_unknown), None)
+    if unknown and not is_member and not evidence.settings.takes_over:
+        # That drive may have all that is left of a node.
+        may_return = unknown.reach is Reach.SILENT and evidence.way.serves
+        return Verdict(Action.WAIT if may_return else Action.REFUSE, new_nodes.why_unknown(unknown))
+    if evidence.settings.takes_over:
+        return Verdict(Action.TAKE_OVER, "A new node is created beside MinIO's files.")
+    return Verdict(Action.CREATE, "A new node is created.", _doubt(evidence))
+
+
+def _why_no_new_node(evidence: Evidence, *, is_member: bool) -> str:
+    settings, data_dir = evidence.settings, evidence.data_dir
+    if not settings.has_key and evidence.database.is_named:
+        return NO_KEY
+    reason = settings.unsafe_folder or new_nodes.why_not_here(
+        data_dir, evidence.drives, is_member=is_member, cluster_id=settings.cluster_id
+    )
+    if reason:
+        return reason
+    if settings.unread_file:
+        return (
+            f"{settings.unread_file} was not read, and may name the data of a node. No new node is "
+            f"created in {data_dir.path} without it. Move the file away, or name it:\n"
+            f"  RS3GW_ENV_FILE={shlex.quote(settings.unread_file)} rs3gw serve --init --worker"
+        )
+    if settings.other_volume and evidence.way.serves:
+        return (
+            f"MinIO's volume is at {settings.other_volume}, but a new node would keep its data in "
+            f"{data_dir.path}, which a container may lose. Name the volume, in a compose file as "
+            f"its `command:`\n  rs3gw server {shlex.quote(settings.other_volume)}\n"
+            "To leave that volume alone, unset MINIO_VOLUMES and MINIO_DATA_DIR, or unmount it."
+        )
+    if evidence.peers is Peers.UNDECIDED and evidence.way.initialises:
+        # A member that joined by token and lost its disk would become an empty lone node.
+        return (
+            "RS3GW_CLUSTER_ENABLED must be set, because the settings have addresses of a cluster "
+            "and the data directory is empty. Set true for a node of a region, or false for a new "
+            "standalone node. A node that joined by a token and lost its disk needs a new token:\n"
+            "  rs3gw join --token TOKEN"
+        )
+    return new_nodes.why_no_room(data_dir)
+
+
+def _mismatched_stores(evidence: Evidence) -> Verdict | None:
+    """Refuse an existing node whose key or database is not the one that it has used."""
+    path, contents = evidence.data_dir.path, evidence.database.contents
+    is_alone = evidence.peers is not Peers.UNKNOWN
+    if not evidence.settings.has_key and evidence.way is not Way.MIGRATE:
+        return _refuse(NO_KEY)
+    if contents is Contents.FOREIGN or (contents is Contents.FORMER and is_alone):
+        found = f"This database and the data directory {path} do not belong together."
+    elif contents is Contents.DAMAGED:
+        found = f"The database of the node in {path} is damaged."
+    elif contents is Contents.EMPTY and is_alone and _has_had_an_index(evidence):
+        found = f"The node in {path} has run before, but its database is empty."
+    else:
+        return None
+    return _refuse(
+        f"{found} If the right database is only not mounted or not named, correct that. If it is "
+        "lost, restore a backup or replace the node: see docs/guide/disasters.md. To give up its "
+        "objects and begin with a new node, move its folders away:\n"
+        f"  mv {shlex.quote(path)} {shlex.quote(f'{path}.old')}"
+    )
+
+
+def _has_had_an_index(evidence: Evidence) -> bool:
+    """Return False for a first start that was interrupted, and for a node that stays harmless."""
+    return evidence.history.has_run and not evidence.history.stays_unconfirmed
+
+
+def _existing_node(evidence: Evidence) -> Verdict:
+    database, doubt = evidence.database, _doubt(evidence)
+    if database.tables is Tables.OLDER and evidence.way is Way.SERVE:
+        return _refuse(NO_TABLES)
+    if database.tables is Tables.OLDER and database.contents is not Contents.EMPTY:
+        return Verdict(Action.UPGRADE, "The tables are migrated to this release.")
+    if database.contents is Contents.EMPTY and not _has_had_an_index(evidence):
+        return Verdict(Action.CREATE, "The node's first start is completed.", doubt)
+    if database.contents is not Contents.OWN:
+        reason = f"The database {database.contents}, so the node catches up from the other members."
+        return Verdict(Action.REJOIN, reason, doubt)
+    if doubt or evidence.history.is_marked or evidence.history.stays_unconfirmed:
+        reason = doubt.reason if doubt else "The node is unconfirmed, and stays so."
+        return Verdict(Action.UNCONFIRMED, reason, doubt)
+    return Verdict(Action.GO_ON, "The node goes on where it has stopped.")
+
+
+def _doubt(evidence: Evidence) -> Doubt | None:
+    """Return why this may be a second node beside its original, or one that has lost writes."""
+    history = evidence.history
+    if history.copy_reason:
+        return Doubt(history.copy_reason)
+    if history.is_marked:
+        return None
+    if history.stays_unconfirmed:
+        return Doubt("It was started with RS3GW_STAY_UNCONFIRMED.")
+    if history.was_restored:
+        return Doubt("It was restored from a backup.", is_copy=False)
+    if ahead := _drives_ahead_of_lone_node(evidence.drives):
+        return Doubt(generations.describe_newer_disks(ahead))
+    if history.original_at:
+        return Doubt(f"A node with the same name and data runs at {history.original_at}.")
+    return None
+
+
+def _drives_ahead_of_lone_node(drives: tuple[Folder, ...]) -> list[str]:
+    """Return the drives that are newer than the database, unless members have their changes."""
+    newer = [one for one in drives if one.age is Age.NEWER]
+    return [one.path for one in newer] if all(one.was_alone for one in newer) else []

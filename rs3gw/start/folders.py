@@ -1,0 +1,136 @@
+"""Reads what a data directory or a drive has, without changing it. It needs no settings."""
+
+import errno
+import json
+import mmap
+import os
+import re
+import shutil
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from rs3gw.backup import disk_layout
+from rs3gw.common import disk_check
+from rs3gw.common.environment import generated_key, minio_drives, silent_drives
+from rs3gw.start import ownership, store_traces
+from rs3gw.start.core.evidence import Folder, Reach
+from rs3gw.storage.core.disk_states import MARKER_NAME
+
+IDENTITY = "identity.json"
+FSTAB, MOUNTS = Path("/etc/fstab"), Path("/proc/self/mounts")
+
+
+def look_at_node(
+    data_dir: Path, drives: Sequence[Path], seconds_max: float | None = None
+) -> tuple[Folder, tuple[Folder, ...]]:
+    """Return what the data directory and each drive have. A drive that hangs is `SILENT`."""
+    look_at = partial(look, own_folders=[data_dir, *drives])
+    others = [one for one in drives if one != data_dir]
+    answers = [look_at(data_dir), *silent_drives.ask_each(others, look_at, seconds_max)]
+    found = {one.path: one for one in answers}
+    return answers[0], tuple(found.get(str(one)) or silent(one) for one in drives)
+
+
+def silent(path: Path) -> Folder:
+    """Return the evidence of a folder that has not answered."""
+    return Folder(path=str(path), reach=Reach.SILENT)
+
+
+def look(path: Path, own_folders: Collection[Path] = ()) -> Folder:
+    """Return what a folder has. This call hangs if the folder's drive does.
+
+    Args:
+        own_folders: The node's other folders, whose files are not taken for another store's.
+    """
+    try:
+        folder = _read(path)
+    except FileNotFoundError:
+        folder = Folder(path=str(path), reach=Reach.ABSENT)
+    except OSError as error:
+        return Folder(path=str(path), reach=Reach.UNREADABLE, problem=error.strerror or "")
+    if folder.name is not None:
+        return folder
+    if _lacks_mount(path):
+        return Folder(path=str(path), reach=Reach.UNMOUNTED)
+    with suppress(OSError):
+        return replace(folder, trace=store_traces.find(path, own_folders))
+    return folder
+
+
+def require_working(folder: Path) -> None:
+    """Raise `OSError` unless a disk of a node is mounted there, and can be written."""
+    (folder / MARKER_NAME).stat()
+    _require_writable(folder)
+
+
+def can_map(file: Path) -> bool:
+    """Return False if the file system of this file refuses to share its pages among processes."""
+    try:
+        with file.open("rb") as opened, mmap.mmap(opened.fileno(), 1, prot=mmap.PROT_READ):
+            return True
+    except (OSError, ValueError) as error:
+        return getattr(error, "errno", 0) != errno.ENODEV
+
+
+def _read(path: Path) -> Folder:
+    status, is_writable = path.stat(), False
+    identity, marker = _read_json(path / IDENTITY), _read_json(path / MARKER_NAME)
+    with suppress(OSError):
+        _require_writable(path)
+        is_writable = True
+    return Folder(
+        path=str(path),
+        node=None if identity is None else str(identity.get("node_id", "")),
+        index_made_at=0.0 if identity is None else (path / IDENTITY).stat().st_mtime,
+        disk_of=None if marker is None else str(marker.get("node_id", "")),
+        cluster_id=str((marker or {}).get("cluster_id", "")),
+        has_backup=bool(disk_layout.files_on(str(path), disk_layout.HEADS)),
+        has_key=os.access(path / generated_key.FILE_NAME, os.F_OK),
+        has_minio=os.access(path / minio_drives.SYSTEM_FOLDER, os.F_OK),
+        holder=ownership.holder_of(path),
+        is_writable=is_writable,
+        can_map=identity is None or can_map(path / IDENTITY),
+        free_bytes=shutil.disk_usage(path).free,
+        device=status.st_dev if os.path.ismount(path) else 0,
+    )
+
+
+def _require_writable(folder: Path) -> None:
+    disk_check.require_writable(folder)
+    disk_check.require_not_halted(folder / MARKER_NAME)
+
+
+def _read_json(file: Path) -> dict[str, Any] | None:
+    """Return the fields of a file: None if it is absent, and none if it is damaged."""
+    try:
+        stored = json.loads(file.read_bytes())
+    except FileNotFoundError:
+        return None
+    except ValueError:
+        return {}
+    return stored if isinstance(stored, dict) else {}
+
+
+def _lacks_mount(path: Path) -> bool:
+    """Return whether /etc/fstab puts this folder on a file system that is not mounted."""
+    real = Path(os.path.realpath(path))
+    wanted = [one for one in _mount_points(FSTAB) if real.is_relative_to(one)]
+    if not wanted or not (mounted := _mount_points(MOUNTS)):
+        return False
+    # In a chroot, the root is not listed as a mount.
+    return max(wanted, key=lambda one: len(one.parts)) not in {*mounted, Path("/")}
+
+
+def _mount_points(table: Path) -> list[Path]:
+    """Return the mount points in a table of the format of /etc/fstab; none if it is unreadable."""
+    try:
+        rows = [line.split() for line in table.read_text("utf-8", errors="replace").splitlines()]
+    except OSError:
+        return []
+    names = [row[1] for row in rows if len(row) > 1 and not row[0].startswith("#")]
+    # A space in a path is written as its octal code.
+    return [Path(re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), one)) for one in names]

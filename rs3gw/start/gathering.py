@@ -1,0 +1,223 @@
+"""Gathers the evidence of a start. It changes nothing."""
+
+import os
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+
+from django.conf import settings
+from django.db import DatabaseError, connection
+
+from cluster import conf as cluster_conf
+from cluster import last_members
+from cluster.core.readmission_votes import Occupant
+from cluster.services import member_table, readmission
+from rs3gw.backup import newer_index
+from rs3gw.backup.on_disks import recovered_node
+from rs3gw.backup_status import index_copies
+from rs3gw.common import data_location, identity, node_confirmation
+from rs3gw.common.environment import env, folder_node, join_grant, minio_drives, silent_drives
+from rs3gw.start import database_checks, folders, migrating
+from rs3gw.start.core.evidence import (
+    Contents,
+    Database,
+    Evidence,
+    Folder,
+    History,
+    Peers,
+    Settings,
+    Tables,
+    Way,
+)
+from rs3gw.storage.core.disk_states import DiskUse
+from rs3gw.storage.disks import disk_list, disk_stamps
+from rs3gw.storage.errors import DiskError
+
+CLUSTER_ADDRESSES = ("RS3GW_CLUSTER_SEED_NODES", "RS3GW_CLUSTER_ADVERTISE_ADDR")
+# Bitnami's image of MinIO has its volume there, and its compose files name no folder.
+BITNAMI_VOLUME = Path("/bitnami/minio/data")
+
+
+def gather(way: Way) -> Evidence:
+    """Return all the evidence, read in this process."""
+    return add_database(read_files(way))
+
+
+def read_files(way: Way) -> Evidence:
+    """Return the evidence that needs neither the database nor a thread."""
+    identity.load.cache_clear()
+    expected = _drive_paths()
+    data_dir, drives = folders.look_at_node(
+        settings.RS3GW_DATA_DIR, list(map(Path, expected)), drive_seconds_max()
+    )
+    evidence = Evidence(
+        way=way,
+        data_dir=data_dir,
+        drives=tuple(replace(one, is_expected=expected[one.path]) for one in drives),
+        database=Database(
+            contents=Contents.UNKNOWN,
+            is_named=env.is_set("RS3GW_DATABASE_URL"),
+            is_sqlite=connection.vendor == "sqlite",
+        ),
+    )
+    if data_dir.is_unknown:
+        return evidence
+    facts = _read_settings(evidence)
+    history = History() if facts.name_problem else _read_history()
+    return replace(evidence, peers=_read_peers(), history=history, settings=facts)
+
+
+def add_database(evidence: Evidence) -> Evidence:
+    """Return the evidence with the state of the database, and how it compares with the drives."""
+    is_needed = evidence.way not in {Way.RESTORE, Way.JOIN} and not evidence.data_dir.is_unknown
+    if not is_needed or evidence.settings.name_problem:
+        return evidence
+    try:
+        database_checks.check()
+        evidence = replace(evidence, database=_read_database(evidence))
+        is_current = evidence.database.tables is Tables.CURRENT
+        if is_current and evidence.database.contents is Contents.OWN:
+            # A node must start with a damaged page in its index.
+            with suppress(DatabaseError):
+                evidence = _add_stamps(_add_membership(evidence))
+    except database_checks.UnusableDatabase as error:
+        return replace(evidence, database=replace(evidence.database, problem=error.message))
+    except DatabaseError as error:
+        problem = database_checks.describe_failure(error)
+        return replace(evidence, database=replace(evidence.database, problem=problem))
+    return evidence
+
+
+def drive_seconds_max() -> float:
+    """Return how long a start waits for the answer of a drive."""
+    return float(max(settings.RS3GW_DISK_TIMEOUT_SECONDS, 2.0))
+
+
+def _drive_paths() -> dict[str, bool]:
+    """Return the paths of the node's drives, and for each whether a known disk belongs there."""
+    if settings.IS_REHEARSAL:
+        # Its backup may name the drives of the real node.
+        return {}
+    paths = dict.fromkeys(settings.RS3GW_BODY_DIRS, False)
+    # The node's first look at its disks reports a list that cannot be read.
+    with suppress(OSError, DiskError):
+        for disk in disk_list.all_disks():
+            if disk.path and (disk.path in paths or disk.use is not DiskUse.UNUSED):
+                paths[str(Path(disk.path))] = disk.use is not DiskUse.NEW
+    return paths
+
+
+def _read_settings(evidence: Evidence) -> Settings:
+    name_problem = ""
+    try:
+        if not evidence.is_new:
+            identity.load()
+    except identity.IdentityError as error:
+        name_problem = error.message
+    own = [one.path for one in (evidence.data_dir, *evidence.drives) if not one.is_unknown]
+    has_secret = cluster_conf.is_enabled() and settings.RS3GW_CLUSTER_SECRET
+    return Settings(
+        has_key=not settings.RS3GW_LACKS_KEY,
+        cluster_id=cluster_conf.cluster_id() if has_secret else "",
+        name_problem=name_problem,
+        takes_over=bool(settings.RS3GW_MINIO_DRIVES),
+        unsafe_folder=next(iter(minio_drives.why_any_is_unsafe(own)), ""),
+        unread_file=_unread_settings_file(),
+        other_volume="" if settings.RS3GW_MINIO_DRIVES else _other_volume_of_minio(own),
+        recovery_command=newer_index.recovery_command(),
+    )
+
+
+def _unread_settings_file() -> str:
+    """Return the file of settings in the current folder, unless the environment names a node."""
+    is_chosen = any(map(env.is_set, folder_node.CHOOSE_A_NODE))
+    is_there = not is_chosen and os.access(folder_node.SETTINGS, os.F_OK)
+    return str(Path(folder_node.SETTINGS).absolute()) if is_there else ""
+
+
+def _other_volume_of_minio(own_folders: list[str]) -> str:
+    """Return a folder where MinIO would keep its data with these variables, and this node not."""
+    of_image = [Path(os.environ.get("MINIO_DATA_DIR") or BITNAMI_VOLUME)]
+    named = map(Path, minio_drives.expand(os.environ.get("MINIO_VOLUMES", "").split()))
+    volumes = [*filter(os.path.isdir, of_image), *filter(minio_drives.may_be_of_minio, named)]
+    for volume in map(os.path.realpath, volumes):
+        if not any(Path(os.path.realpath(one)).is_relative_to(volume) for one in own_folders):
+            return volume
+    return ""
+
+
+def _read_peers() -> Peers:
+    if settings.RS3GW_JOIN_TOKEN and not settings.RS3GW_CLUSTER_SECRET:
+        return Peers.AWAITED
+    if not cluster_conf.is_enabled():
+        is_open = not env.is_set("RS3GW_CLUSTER_ENABLED") and any(
+            map(env.is_set, CLUSTER_ADDRESSES)
+        )
+        return Peers.UNDECIDED if is_open else Peers.NONE
+    seeds = set(settings.RS3GW_CLUSTER_SEED_NODES) - {settings.RS3GW_CLUSTER_ADVERTISE_ADDR}
+    has_others = seeds or last_members.addresses() or join_grant.exists(settings.RS3GW_DATA_DIR)
+    return Peers.UNKNOWN if has_others else Peers.NONE
+
+
+def _read_history() -> History:
+    return History(
+        has_run=data_location.is_recorded(),
+        copy_reason=data_location.why_copy(),
+        is_marked=node_confirmation.has_unconfirmed_mark(),
+        stays_unconfirmed=settings.RS3GW_STAY_UNCONFIRMED or settings.IS_REHEARSAL,
+        was_interrupted=recovered_node.was_interrupted(),
+    )
+
+
+def _read_database(evidence: Evidence) -> Database:
+    state = newer_index.database_state()
+    database = replace(evidence.database, contents=Contents[state.name], tables=Tables.OLDER)
+    if state is newer_index.Database.DAMAGED:
+        database = replace(database, tables=Tables.CURRENT)
+    elif connection.connection is not None:
+        try:
+            if not migrating.has_pending():
+                database = replace(database, tables=Tables.CURRENT)
+        except migrating.TablesNewer as error:
+            return replace(database, tables=Tables.NEWER, problem=error.message)
+    if not evidence.drives:
+        return database
+    paths = silent_drives.leave_out(one.path for one in evidence.drives)
+    return replace(
+        database,
+        newer_index=newer_index.describe_if_newer(state, paths),
+        expects_backups=bool(index_copies.load().copies),
+    )
+
+
+def _add_membership(evidence: Evidence) -> Evidence:
+    """Add what the node's own row in the table of members reveals."""
+    row, history = member_table.own_row(), evidence.history
+    if row is None:
+        return evidence
+    # A release before 1901a5e7 has restored it, and it has not run since.
+    was_restored = not history.has_run and row.actor not in {0, identity.load().actor}
+    # A cloned machine has files that look the same as before, but it has a new address.
+    has_moved = str(row.address) not in {"", settings.RS3GW_CLUSTER_ADVERTISE_ADDR}
+    is_in_doubt = history.is_marked or history.stays_unconfirmed or history.copy_reason
+    may_ask = evidence.way.serves and not evidence.data_dir.holder and not is_in_doubt
+    original_at = ""
+    if has_moved and may_ask and cluster_conf.initial_signing_key():
+        is_original = readmission.identify_node_at(str(row.address)) == Occupant.ORIGINAL
+        original_at = str(row.address) if is_original else ""
+    return replace(
+        evidence, history=replace(history, was_restored=was_restored, original_at=original_at)
+    )
+
+
+def _add_stamps(evidence: Evidence) -> Evidence:
+    """Add the age of each drive, unless a running node keeps stamping them."""
+    if not evidence.drives or evidence.data_dir.holder:
+        return evidence
+    stamps = disk_stamps.ages(leave_out=silent_drives.among(one.path for one in evidence.drives))
+
+    def with_age(drive: Folder) -> Folder:
+        age, was_alone = stamps.get(drive.path, (None, False))
+        return replace(drive, age=age, was_alone=was_alone)
+
+    return replace(evidence, drives=tuple(map(with_age, evidence.drives)))

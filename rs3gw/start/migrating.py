@@ -1,0 +1,62 @@
+"""Finds and runs the migrations that the database lacks."""
+
+from pathlib import Path
+
+from django.apps import apps
+from django.core.management import call_command
+from django.db import connection
+from django.db.migrations import Migration
+from django.db.migrations.executor import MigrationExecutor
+from django.db.migrations.recorder import MigrationRecorder
+
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.version import VERSION
+
+
+class TablesNewer(Rs3gwError):
+    code = "TablesNewer"
+    default_message = "A newer release of rs3gw has changed this database."
+
+
+def run() -> None:
+    """Create the tables, or run their pending migrations."""
+    call_command("migrate", verbosity=0, interactive=False)
+
+
+def has_pending() -> bool:
+    """Return whether tables are missing or of an older release; raise `TablesNewer` for newer."""
+    return not MigrationRecorder(connection).has_table() or bool(pending())
+
+
+def migration_names() -> set[tuple[str, str]]:
+    """Return the app and name of each migration of this release, without importing it."""
+    return {
+        (app.label, path.stem)
+        for app in apps.get_app_configs()
+        for path in Path(app.path, "migrations").glob("[!_~.]*.py")
+    }
+
+
+def pending() -> list[Migration]:
+    """Return the pending migrations in order.
+
+    Raises:
+        TablesNewer: This release is older than the tables.
+    """
+    if MigrationRecorder(connection).applied_migrations().keys() == migration_names():
+        return []
+    executor = MigrationExecutor(connection)
+    loader = executor.loader
+    known = loader.disk_migrations.keys() | loader.replacements.keys()
+    newer = [
+        f"{app}.{name}"
+        for app, name in sorted(loader.applied_migrations.keys() - known)
+        if app in loader.migrated_apps
+    ]
+    if newer:
+        raise TablesNewer(
+            f"A newer release of rs3gw has changed this database ({newer[0]}), and this one, "
+            f"{VERSION}, could damage it. Start the newer release again, or restore a backup that "
+            "this release made."
+        )
+    return [migration for migration, _ in executor.migration_plan(loader.graph.leaf_nodes())]

@@ -1,0 +1,44 @@
+"""Keeps the locks of a running node on exactly those disks that it uses.
+
+A lock keeps its file system busy. So a disk that has failed or was drained is freed, and can be
+unmounted. A disk that is added or returns is locked.
+"""
+
+from contextlib import suppress
+
+from django.conf import settings
+
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.start import ownership
+from rs3gw.storage.core.disk_states import DiskUse
+from rs3gw.storage.disks import disk_list
+
+
+class OwnedDisks:
+    """Remembers which disk was in use at each path, as the main process was last told."""
+
+    def __init__(self) -> None:
+        self._ids: dict[str, str] = {}
+
+    def follow_list(self) -> None:
+        """Pass the changes of the node's list of disks on to the main process."""
+        # The node reports a list that cannot be read, and the next call tries again.
+        with suppress(OSError, Rs3gwError):
+            now = _ids_in_use()
+            if now != self._ids:
+                before = now | self._ids
+                released = [
+                    path for path in before if not now.get(path) or before[path] != now[path]
+                ]
+                ownership.change(released=released, kept=[path for path in now if now[path]])
+                self._ids = now
+
+
+def _ids_in_use() -> dict[str, str]:
+    """Return the ID of the disk at each path; "" if that disk is not in use."""
+    return {
+        disk.path: disk.id if disk.is_working and disk.use is not DiskUse.DRAINED else ""
+        for disk in disk_list.all_disks()
+        # The data directory stays locked, whatever its disk's state.
+        if disk.path not in ("", str(settings.RS3GW_DATA_DIR))
+    }

@@ -1,0 +1,85 @@
+"""What a node that is going to serve does before and after it opens its ports."""
+
+import logging
+from collections.abc import Callable
+from functools import partial
+
+from django.conf import settings
+
+from cluster.services import joining
+from replication.bodies import copy_counts
+from replication.log.sending import lanes
+from replication.repair.protection import first_goal, protection_goal
+from rs3gw.backup_status import index_copies
+from rs3gw.common.crypto import keyring
+from rs3gw.common.errors import SettingError
+from rs3gw.start import database_checks, first_buckets
+from rs3gw.start.core.evidence import Way
+from rs3gw.storage.core import erasure_code
+from rs3gw.storage.disks import abandoned_files, location_fill, s3_bodies, unused_bodies
+from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
+
+logger = logging.getLogger(__name__)
+
+
+def prepare() -> None:
+    """Check what requests will need, and remove the files that a crash has left.
+
+    Raises:
+        SettingError: The keyring or the S3 endpoint for bodies cannot be used.
+        CodeBroken: The region may have pieces, and this machine cannot compute them.
+    """
+    database_checks.log_warnings()
+    keyring.check()
+    _check_body_endpoint()
+    if (goal := protection_goal.current()) and (not goal.copies_only or copy_counts.has_pieces()):
+        erasure_code.self_test()
+    abandoned_files.delete_at_start()
+    unused_bodies.create_lock_file()
+
+
+def begin(way: Way, say: Callable[[str], None]) -> None:
+    """Protect new drives, take over MinIO's, and begin to join the region; the ports are open."""
+    if way is Way.SERVE_DRIVES or settings.RS3GW_MINIO_DRIVES:
+        _prepare_drives(say)
+    joining.start()
+    lanes.ensure_lanes()
+    if not settings.RS3GW_CLUSTER_ENABLED:
+        first_buckets.create_missing()
+
+
+def _check_body_endpoint() -> None:
+    """Fail if the S3 endpoint rejects the settings; only warn if it is down."""
+    config = settings.RS3GW_BODY_ENDPOINT
+    if config is None:
+        return
+    try:
+        s3_bodies.endpoint()
+        location_fill.skip_empty_endpoint()
+    except BodyStoreRefused as error:
+        raise SettingError("RS3GW_BODY_STORE_URL", f"s3://{config.bucket}", error.reason) from None
+    except BodyStoreDown:
+        logger.warning("large objects can be neither read nor written until the endpoint answers")
+
+
+def _prepare_drives(say: Callable[[str], None]) -> None:
+    if settings.RS3GW_MINIO_DRIVES:
+        from rs3gw.minio import volume_import
+
+        volume_import.take_over(say, partial(_protect_new_node, say))
+    else:
+        _protect_new_node(say, None)
+    if index_copies.wanted_count() and index_copies.is_key_on_disks():
+        say(
+            "The node's key lies on its drives, so whoever has them can read all objects and "
+            "secrets. To keep it elsewhere, see docs/guide/recover-from-disks.md."
+        )
+
+
+def _protect_new_node(say: Callable[[str], None], disks: int | None) -> None:
+    """Give a node without buckets its protection, and its drives the index."""
+    if goal := first_goal.record_for_new_drives(disks):
+        from rs3gw.backup.on_disks import copy_upkeep
+
+        copy_upkeep.take_turn(index_copies.wanted_count())
+        say(f"protected: any {goal.disks} of the drives may fail")

@@ -1,0 +1,144 @@
+"""The one way to start a node. Each command only says which `Way` it wants."""
+
+import logging
+from collections.abc import Callable
+from functools import partial
+from typing import Protocol, TypeVar
+
+from django.conf import settings
+from django.db import DatabaseError, connections
+
+from rs3gw.common import clock, installation
+from rs3gw.common.environment import join_grant, silent_drives
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.start import actions, database_checks, gathering, ownership
+from rs3gw.start.actions import Say, Started
+from rs3gw.start.core.evidence import Evidence, Peers, Reach, Way
+from rs3gw.start.core.verdict import Action, Verdict, decide
+
+logger = logging.getLogger(__name__)
+POLL_SECONDS = 0.5
+Result = TypeVar("Result")
+
+
+class StartRefused(Rs3gwError):
+    """The verdict is a refusal, or a store has failed while the verdict was carried out."""
+
+    code = "StartRefused"
+
+
+class Runner(Protocol):
+    """Runs work that uses the database or threads, and returns its result."""
+
+    def __call__(self, work: Callable[[], Result], /) -> Result: ...
+
+
+def _run_here(work: Callable[[], Result]) -> Result:
+    return work()
+
+
+def start(way: Way, say: Say = logger.info, run: Runner = _run_here) -> Started:
+    """Gather the evidence, ask for the verdict, and carry it out.
+
+    After a wait, an upgrade or a failed recovery, the question is asked again. A start that serves
+    or restores goes on owning the node's folders.
+
+    Args:
+        say: Gets lines for the operator.
+        run: A process that forks later passes a function that runs the work in a child.
+
+    Raises:
+        Rs3gwError: The node does not start. The message says why, and what to do.
+    """
+    try:
+        return _start(way, say, run)
+    except Rs3gwError:
+        # Some of these are errors of the system too, and have better advice.
+        raise
+    except DatabaseError as error:
+        raise StartRefused(database_checks.describe_failure(error)) from error
+    except OSError as error:
+        raise StartRefused(
+            f"A file of the node cannot be used ({error}). Check the owner, the free space and the "
+            "drive of its folder. This shows the state of all its stores:\n  rs3gw check"
+        ) from error
+    finally:
+        if not way.serves and way is not Way.RESTORE:
+            ownership.release_all()
+
+
+def _start(way: Way, say: Say, run: Runner) -> Started:
+    while True:
+        evidence, verdict = _wait_for_verdict(way, say, run)
+        if not _take_folders(evidence):
+            clock.sleep(POLL_SECONDS)
+            continue
+        outcome = run(partial(actions.carry_out, evidence, verdict, say))
+        if isinstance(outcome, Started):
+            return outcome
+        if outcome is actions.Next.RESTART:
+            installation.restart_process()
+        if verdict.action is Action.RECOVER:
+            # The drives may lack changes, so a person must decide about a recovery.
+            way = Way.CREATE_AND_SERVE
+
+
+def _wait_for_verdict(way: Way, say: Say, run: Runner) -> tuple[Evidence, Verdict]:
+    """Return the first verdict that is not to wait; raise `StartRefused` for a refusal."""
+    began, waited_for, must_restart = clock.monotonic(), "", False
+    while True:
+        evidence = gathering.read_files(way)
+        # The database is left alone while its node runs: a second start waits whatever it has.
+        if not (way.serves and any(one.holder for one in evidence.own_folders)):
+            evidence = run(partial(_add_database, evidence, is_quiet=bool(waited_for)))
+        verdict = decide(evidence)
+        if verdict.action is not Action.WAIT or clock.monotonic() - began > verdict.wait_seconds:
+            break
+        if verdict.reason != waited_for:
+            waited_for = verdict.reason
+            say(f"Waiting, for {verdict.wait_seconds / 60:.0f} minutes at most. {waited_for}")
+        # Meanwhile another process may move the index to another drive, or make the secret key.
+        must_restart = way.serves or not evidence.settings.has_key
+        silent_drives.forget()
+        connections.close_all()
+        clock.sleep(POLL_SECONDS)
+        if evidence.peers is Peers.AWAITED and join_grant.exists(settings.RS3GW_DATA_DIR):
+            installation.restart_process()
+    if must_restart and verdict.action is not Action.WAIT:
+        installation.restart_process()
+    if verdict.action in {Action.WAIT, Action.REFUSE}:
+        raise StartRefused(verdict.reason)
+    return evidence, verdict
+
+
+def _add_database(evidence: Evidence, *, is_quiet: bool) -> Evidence:
+    # The pool would log every failed attempt of a long wait.
+    pool_logger = logging.getLogger("psycopg.pool")
+    pool_logger.disabled = is_quiet
+    try:
+        return gathering.add_database(evidence)
+    finally:
+        pool_logger.disabled = False
+
+
+def _take_folders(evidence: Evidence) -> bool:
+    """Own the node's folders if this start needs that; return False if another was quicker."""
+    way, data_dir = evidence.way, evidence.data_dir
+    if not (way.serves or way in {Way.INITIALISE, Way.RESTORE}) or data_dir.holder:
+        return True
+    is_restore = way is Way.RESTORE
+    if not is_restore:
+        actions.make_data_directory()
+    # Nothing is written into the empty mount point of a known disk, or before a restore.
+    drives = [
+        one.path
+        for one in evidence.own_folders[1:]
+        if one.reach is Reach.PRESENT
+        and (one.disk_of is not None or not (one.is_expected or is_restore))
+    ]
+    return ownership.take(
+        "" if is_restore and evidence.is_new else data_dir.path,
+        drives,
+        f"serving at {settings.RS3GW_BIND_ADDR}" if way.serves else f"running `rs3gw {way}`",
+        gathering.drive_seconds_max(),
+    )

@@ -1,0 +1,85 @@
+"""Looks for the data of a store in a folder that has no node, so that none is created over it."""
+
+import os
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from itertools import islice
+from pathlib import Path
+
+from rs3gw.start.core.evidence import Trace
+from rs3gw.start.core.new_nodes import MINIO, OUR_STORE
+
+# The names by which each store is known, wherever they are below the folder.
+_STORE_BY_NAME = {
+    ".minio.sys": MINIO,
+    "xl.meta": MINIO,
+    "xl.json": MINIO,
+    ".rustfs.sys": "RustFS",
+    "garage-marker": "Garage",
+    "cluster_layout": "Garage",
+    "vol_dir.uuid": "SeaweedFS",
+    "ceph_fsid": "Ceph",
+}
+# Files of the folder itself, or of a folder in it, that only a node makes.
+_OUR_PATTERNS = (
+    *(f"{top}{kind}/??/{'?' * 64}*" for top in ("", "disk-*/") for kind in ("blobs", "pieces")),
+    "*/location.anchor",
+)
+# File systems and network storage make these. Their snapshots and bins hold no live store.
+_SYSTEM_NAMES = frozenset({"lost+found", "System Volume Information"})
+_SYSTEM_PREFIXES = (".", "@", "#", "$")
+# The first object of a bucket is found long before these limits, which only end the search among
+# unrelated files.
+TOP_FOLDERS_MAX = 100
+FOLDERS_BELOW_EACH_MAX = 50
+NAMES_IN_FOLDER_MAX = 1000
+
+
+def find(folder: Path, own_folders: Collection[Path]) -> Trace | None:
+    """Return a sign that a store has data in this folder; None if it has only unrelated files.
+
+    Args:
+        own_folders: The node's other folders. They may lie in this one, and are not searched.
+    """
+    names, tops = _list(folder)
+    if trace := _trace_among(folder, names):
+        return trace
+    for pattern in _OUR_PATTERNS:
+        for file in folder.glob(pattern):
+            top = folder / file.relative_to(folder).parts[0]
+            if top in tops and top not in own_folders:
+                return Trace(store=OUR_STORE, file=str(file))
+    for top in [one for one in tops if one not in own_folders][:TOP_FOLDERS_MAX]:
+        for below, names in islice(_walk(top), FOLDERS_BELOW_EACH_MAX):
+            if trace := _trace_among(below, names):
+                return trace
+    return None
+
+
+def _walk(top: Path) -> Iterator[tuple[Path, list[str]]]:
+    """Yield each folder with its names, depth first, because objects are at the deepest level."""
+    waiting = [top]
+    while waiting:
+        folder = waiting.pop()
+        names, below = _list(folder)
+        yield folder, names
+        waiting += below
+
+
+def _list(folder: Path) -> tuple[list[str], list[Path]]:
+    """Return the first names in a folder, and those of its folders that may hold a store."""
+    with suppress(OSError), os.scandir(folder) as found:
+        entries = list(islice(found, NAMES_IN_FOLDER_MAX))
+        folders = [one.name for one in entries if one.is_dir(follow_symlinks=False)]
+        searched = [folder / name for name in sorted(folders) if not _is_of_system(name)]
+        return [one.name for one in entries], searched
+    return [], []
+
+
+def _is_of_system(name: str) -> bool:
+    return name in _SYSTEM_NAMES or name.startswith(_SYSTEM_PREFIXES)
+
+
+def _trace_among(folder: Path, names: Collection[str]) -> Trace | None:
+    name = next((one for one in _STORE_BY_NAME if one in names), None)
+    return Trace(store=_STORE_BY_NAME[name], file=str(folder / name)) if name else None

@@ -1,0 +1,17 @@
+"""Starts the node of a test in the test's own process."""
+
+from rs3gw.start import ownership, starting
+from rs3gw.start.core.evidence import Way
+
+
+def start(way=Way.SERVE):
+    """Start the node without opening ports, and free its folders for the next start."""
+    try:
+        return starting.start(way)
+    finally:
+        ownership.release_all()
+
+
+def initialise():
+    """Do what `rs3gw init-node` does."""
+    return start(Way.INITIALISE)
