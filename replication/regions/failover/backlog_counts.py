@@ -2,18 +2,20 @@
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Any
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Count, Exists, F, Min, QuerySet, Sum
+from django.db.models import Count, Exists, F, Min, Q, QuerySet, Sum
 
 from cluster import selectors as cluster
+from replication.core import failure_causes
+from replication.core.failure_causes import Cause
 from replication.log import bucket_owners
 from replication.log.status import rule_backlog, selectors
-from replication.log.status.rule_backlog import RuleBacklog
+from replication.log.status.rule_backlog import SHARED_SETTINGS, RuleBacklog
 from replication.models import (
     Delivery,
     DeliveryState,
@@ -24,10 +26,12 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.failover.core import BucketReport
-from rs3gw.common import clock, database
+from rs3gw.common import clock, database, identity
 from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.storage import clock_shards, rows
 
+# Such a change is tried again, but it does not arrive until a person acts.
+LASTING_CAUSES = (Cause.SEALED, Cause.NEEDS_UPGRADE)
 _ARRIVED_AFTER = (
     "SELECT bucket, COUNT(*) FROM replication_replicationeventrecord "
     "WHERE shard = %s AND position > %s AND origin_region = %s GROUP BY bucket"
@@ -36,7 +40,13 @@ _ARRIVED_AFTER = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BacklogCounts:
-    """The counts of one node; all but `in_log`, which is by rule, are by bucket name."""
+    """The counts of one node; all but `in_log`, which is by rule, are by bucket name.
+
+    The users, keys and settings that the regions share count as `SHARED_SETTINGS` in all of them.
+
+    Attributes:
+        settings_problem: Why some of those cannot be sent, and what to do; "" if all can.
+    """
 
     region: str
     is_running: bool
@@ -45,6 +55,7 @@ class BacklogCounts:
     states: set[tuple[str, str]]
     rates: Mapping[str, int]
     arriving: Counter[str]
+    settings_problem: str
 
     def report(self, bucket: str, rule_names: Iterable[str]) -> BucketReport:
         waiting = sum(
@@ -66,6 +77,16 @@ class BacklogCounts:
         fact = f"{self.region} refuses changes of {bucket}"
         return report.blocked(fact, "retry or skip them under Events.")
 
+    def with_settings(self, report: BucketReport) -> BucketReport:
+        """Add the shared settings to a report: without its keys, no client can use a bucket."""
+        settings_report = self.report(SHARED_SETTINGS, [SHARED_SETTINGS])
+        return replace(
+            report,
+            waiting_settings=settings_report.waiting,
+            arriving=report.arriving + settings_report.arriving,
+            missing=report.missing or self.settings_problem,
+        )
+
 
 def wait_for_open_writes() -> None:
     """Return when the transactions that began before a write hold have ended."""
@@ -86,6 +107,27 @@ def count_backlog(region: str) -> BacklogCounts:
         states=states,
         rates=_count_last_minute(),
         arriving=arriving,
+        settings_problem=_describe_failed_settings(region) if states else "",
+    )
+
+
+def _describe_failed_settings(region: str) -> str:
+    """Describe the changes of shared settings that will not arrive by themselves; "" for none."""
+    failed = Delivery.objects.filter(
+        Q(state=DeliveryState.PARKED) | Q(state=DeliveryState.RETRY, cause__in=LASTING_CAUSES),
+        lane__destination_kind=DestinationKind.REGION,
+        lane__destination=region,
+        event__bucket=SHARED_SETTINGS,
+    )
+    first = failed.order_by("pk").values_list("event__key", "cause", "reason").first()
+    if first is None:
+        return ""
+    name, cause, message = first
+    why = message if cause == Cause.SEALED else failure_causes.explain(cause, message, it=region)
+    return (
+        f"Changes of users, keys or settings cannot be sent to {region}, such as {name}: "
+        f"{why.rstrip('.')}. Under Events on {identity.load().node_id}, retry them once that is "
+        "corrected, or skip the parked ones."
     )
 
 

@@ -109,6 +109,8 @@ class BucketReport:
         is_deleted: Whether the bucket that was copied no longer exists.
         is_held: Whether every node holds its writes.
         waiting: Changes that the other region has not confirmed.
+        waiting_settings: The same for the users, keys and settings that the regions share. They
+            belong to no bucket, so each report has the same number.
         arriving: Changes of the other region that some running nodes here still lack.
         is_copying: Whether a job still copies older objects, which `waiting` does not count.
         unfit: Why the bucket cannot fail over at all.
@@ -130,6 +132,7 @@ class BucketReport:
     waiting: Count = 0
     waiting_bytes: Count = 0
     waiting_seconds: Amount = 0.0
+    waiting_settings: Count = 0
     changes_per_minute: Count = 0
     arriving: Count = 0
     is_copying: bool = False
@@ -192,10 +195,12 @@ def sum_reports(base: BucketReport, parts: Sequence[BucketReport]) -> BucketRepo
         waiting=sum(part.waiting for part in parts),
         waiting_bytes=sum(part.waiting_bytes for part in parts),
         waiting_seconds=max((part.waiting_seconds for part in parts), default=0.0),
+        waiting_settings=sum(part.waiting_settings for part in parts),
         changes_per_minute=sum(part.changes_per_minute for part in parts),
         arriving=sum(part.arriving for part in parts),
         blocker=blocked.blocker,
         blocker_fact=blocked.blocker_fact,
+        missing=max(one.missing for one in (base, *parts)),
     )
 
 
@@ -278,14 +283,16 @@ def _next_phase(
     if decision.phase is Phase.COMPARING:
         is_ready = all(r.is_compared(decision) and not (r.is_copying or r.blocker) for r in reports)
         return Phase.HOLDING if is_ready else None
-    is_ready = decision.phase is Phase.HOLDING and not any(r.undelivered for r in reports)
-    return Phase.DRAINED if is_ready else None
+    is_sent = not any(r.undelivered or r.waiting_settings for r in reports)
+    return Phase.DRAINED if decision.phase is Phase.HOLDING and is_sent else None
 
 
 def _cancel_reason(decision: Decision, reports: Sequence[BucketReport], now_ms: int) -> str:
     if decision.phase is not Phase.COMPARING:
         is_late = now_ms > decision.held_ms + 1000 * decision.hold_seconds
         reason = f"Not all changes arrived within {decision.hold_seconds} s without writes."
+        if any(report.waiting_settings for report in reports):
+            reason += " Changes of users, keys or settings still wait: see Events for the reason."
         return reason if is_late else ""
     for report in (r for r in reports if r.compared_for == decision.at_ms):
         if report.compared == "cancelled":

@@ -31,6 +31,7 @@ from replication.models import (
 from replication.regions.agreed import mirror_terms, receipts, standby_rules
 from replication.regions.copying.coverage import is_relocating_copies
 from replication.regions.copying.unsendable_gaps import BODIES
+from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.failover import (
     backlog_counts,
     bucket_inventory,
@@ -57,7 +58,12 @@ from rs3gw.storage.models import Bucket
 def _are_at_rest(reports: Iterable[BucketReport]) -> bool:
     """Return whether reports stay the same until the next commit."""
     return not any(
-        one.waiting or one.arriving or one.changes_per_minute or one.is_copying for one in reports
+        one.waiting
+        or one.waiting_settings
+        or one.arriving
+        or one.changes_per_minute
+        or one.is_copying
+        for one in reports
     )
 
 
@@ -100,6 +106,8 @@ def _count_node_reports(region: str) -> list[BucketReport]:
             report = report.blocked(fact, "resume it.")
         elif bucket in inventory.refused:
             report = report.blocked(f"{bucket} is not copied", inventory.refused[bucket])
+        if not bucket.startswith(DRILL_PREFIX):
+            report = counts.with_settings(report)
         reports.append(
             replace(
                 report,

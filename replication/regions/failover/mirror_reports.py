@@ -55,7 +55,7 @@ def node_reports(
         total = replace(total, unfit=total.blocker)
     elif is_sending:
         total = _with_sending_blocker(total, mirror, inventory, counts)
-    return [total, *details[:NAMES_MAX]]
+    return [counts.with_settings(total), *details[:NAMES_MAX]]
 
 
 def _import_notes(inventory: Inventory) -> Iterator[str]:

@@ -203,7 +203,7 @@ def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -
     loss = f"This node has no report from {region}, so it cannot tell what would be lost."
     if last.heard_at:
         units = [whole, *rows] if whole else rows
-        loss = _describe_loss(region, units, None if is_reachable else age_seconds)
+        loss = _describe_loss(region, units, shown, None if is_reachable else age_seconds)
     loss = " ".join([loss, *_uncounted_losses(rows, () if is_reachable else shown)])
     absent, absent_count = _remote_only_buckets(summary, ours, inventory, is_reachable=is_reachable)
     if absent_count:
@@ -529,13 +529,20 @@ def _exclusion_reason(
 
 
 def _describe_loss(
-    region: str, rows: Sequence[FailoverBucket], report_age_seconds: float | None
+    region: str,
+    rows: Sequence[FailoverBucket],
+    reports: Sequence[BucketReport],
+    report_age_seconds: float | None,
 ) -> str:
     changes = sum(row.missing_changes for row in rows)
     size = format_bytes(sum(row.missing_bytes for row in rows))
     missing = f"{changes:,} change{'' if changes == 1 else 's'} ({size})"
+    if settings_count := max((one.waiting_settings for one in reports), default=0):
+        noun = "change" if settings_count == 1 else "changes"
+        of_settings = f"{settings_count:,} {noun} of users, keys or settings"
+        missing = f"{missing} and {of_settings}" if changes else of_settings
     if report_age_seconds is None:
-        backlog = missing if changes else "nothing"
+        backlog = missing if changes or settings_count else "nothing"
         return (
             f"{region} has {backlog} left to send. A planned fail-over loses no write that a rule "
             "copies."
