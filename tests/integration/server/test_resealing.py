@@ -1,7 +1,8 @@
-"""Rotating RS3GW_SECRET_KEY loses nothing, and makes the old key unnecessary."""
+"""A new RS3GW_SECRET_KEY or a first cluster secret loses nothing, on this node or on another."""
 
 import ast
 import importlib
+import json
 import re
 import secrets
 from io import StringIO
@@ -17,6 +18,9 @@ from django.core.management import call_command
 from django.db import connection
 from django.test import override_settings
 
+from replication import tasks
+from replication.log import handed_keys
+from replication.log.receiving import copy_on_join
 from replication.models import PairingInvite, ReplicationEventRecord, ReplicationRegion
 from replication.models.register import Register
 from replication.regions.agreed import pairing_keys, region_rows
@@ -30,9 +34,10 @@ from rs3gw.alerts import services as alerts
 from rs3gw.alerts.models import AlertChannel
 from rs3gw.audit import services as audit
 from rs3gw.audit.models import AuditChain
-from rs3gw.common import clock, identity
-from rs3gw.common.crypto import secretbox
+from rs3gw.common import cache, clock, identity
+from rs3gw.common.crypto import keyring, secretbox
 from rs3gw.common.environment import join_grant
+from rs3gw.common.errors import SealError
 from rs3gw.notifications import targets
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.models import AccessKey
@@ -152,6 +157,88 @@ def test_key_from_before_the_cluster_secret_can_be_changed(alone):
     assert access_keys.decrypt_secret(AccessKey.objects.get(pk=key.pk)) == secret
 
 
+def become_a_neighbour(settings):
+    """Take another secret key, and replace the registers with what a joining node is sent."""
+    snapshot = json.loads(json.dumps(copy_on_join.control_snapshot()))
+    Register.objects.all().delete()
+    settings.SECRET_KEY, settings.SECRET_KEY_FALLBACKS = secrets.token_hex(32), []
+    cache.invalidate()
+    copy_on_join.merge_control_snapshot(snapshot)
+
+
+def use_shared_secrets(s3):
+    assert s3.get_object(Bucket="photos", Key="k")["Body"].read() == b"secret"
+    part = {"Bucket": "photos", "Key": "parts", "UploadId": s3.upload_id, "PartNumber": 1}
+    assert s3.upload_part(**part, Body=b"a")["ETag"]
+    assert pairing_keys.load_keys("west").next == "n" * 40
+    assert region_rows.credentials_of(ReplicationRegion.objects.get(name="aws"))[1] == "its secret"
+    assert alert_registers.webhook_secrets(AlertChannel.objects.get())["url"].endswith("T0KEN")
+    sealed = targets.get("hook").sealed_secret
+    assert secretbox.unseal(sealed, purpose="notification-target") == b"h" * 16
+
+
+def test_neighbour_opens_what_a_lone_node_has_sealed_and_no_row_is_rewritten(s3, alone):
+    before = sealed_texts()
+    alone.RS3GW_CLUSTER_SECRET = secrets.token_hex(32)
+
+    tasks.hand_over_keys()
+    written = stamps()
+    tasks.hand_over_keys()
+
+    assert stamps() == written
+    assert sealed_texts() > before
+    become_a_neighbour(alone)
+    use_shared_secrets(s3)
+
+
+def test_handed_keys_open_nothing_that_belongs_to_the_node_alone(alone):
+    sealed = secretbox.seal(b"its own", purpose="audit-log")
+    alone.RS3GW_CLUSTER_SECRET = secrets.token_hex(32)
+    tasks.hand_over_keys()
+
+    become_a_neighbour(alone)
+
+    with pytest.raises(SealError):
+        secretbox.unseal_from_cluster(sealed, purpose="audit-log")
+
+
+def test_reseal_of_a_grown_node_keeps_the_shared_secrets_readable(s3, alone):
+    alone.RS3GW_CLUSTER_SECRET = secrets.token_hex(32)
+    in_a_backup = keyring.wrap_with(
+        secretbox.derive_key(alone.SECRET_KEY, "keyring"), "cluster", b"k"
+    )
+    change_key(alone)
+
+    assert reseal()[1] == 0
+
+    alone.SECRET_KEY_FALLBACKS = []
+    use_all_secrets(s3)
+    become_a_neighbour(alone)
+    use_shared_secrets(s3)
+    assert keyring.unwrap("cluster", in_a_backup) == b"k"
+
+
+def test_handed_keys_are_passed_on_under_another_cluster_secret(s3, alone):
+    alone.RS3GW_CLUSTER_SECRET = former = secrets.token_hex(32)
+    tasks.hand_over_keys()
+    become_a_neighbour(alone)
+    alone.RS3GW_CLUSTER_SECRET, alone.SECRET_KEY_FALLBACKS = secrets.token_hex(32), [former]
+
+    tasks.hand_over_keys()
+
+    become_a_neighbour(alone)
+    use_shared_secrets(s3)
+
+
+def test_keys_are_handed_over_only_when_no_member_runs_an_older_release(alone, monkeypatch):
+    alone.RS3GW_CLUSTER_SECRET = secrets.token_hex(32)
+    monkeypatch.setattr(tasks.cluster_selectors, "nodes_below", lambda _: ["old"])
+
+    tasks.hand_over_keys()
+
+    assert not handed_keys.KEYS.exists()
+
+
 def test_previous_secret_key_decrypts_until_reseal_finishes(s3, alone):
     before, written = sealed_texts(), stamps()
     assert len(before) == 18
@@ -234,6 +321,12 @@ def test_reseal_command_covers_every_encrypted_value():
 
     assert len(found) > 10
     assert [call for call in found if call[1] not in known[call[0]] | ELSEWHERE] == []
+
+
+def test_handed_keys_cover_every_shared_secret():
+    shared = {*secret_key_change.SHARED_SECRETS.values(), keyring.PURPOSE}
+
+    assert set(secretbox.SHARED_PURPOSES) == shared
 
 
 def test_reseal_command_covers_every_encrypted_field():
