@@ -51,7 +51,12 @@ def why_unreachable() -> str:
             "RS3GW_CLUSTER_ADVERTISE_ADDR to the address at which others reach it, and restart."
         )
     problem = found.loopback_problem() or found.port_problem()
-    if not problem or _is_forwarded(found.advertised):
+    if not problem:
+        return ""
+    # A name such as Debian's host name leads back to this node's own port, and not to a proxy.
+    if any(address.port == found.advertised.port for address in found.added):
+        return f"{problem} {found.advice()}"
+    if _is_forwarded(found.advertised):
         return ""
     return f"{problem} Nothing answers at {found.advertised}. {found.advice()}"
 

@@ -151,6 +151,13 @@ def test_no_token_is_made_for_a_port_that_nobody_reaches(settings, make_token, c
         make_token()
 
 
+def test_own_port_on_loopback_is_not_taken_for_a_proxy(settings, make_token):
+    with socket.create_server(("127.0.1.1", 0)) as own_port:
+        settings.RS3GW_CLUSTER_ADVERTISE_ADDR = f"debian:{own_port.getsockname()[1]}"
+        with pytest.raises(Rs3gwError, match=r"resolves to 127\.0\.1\.1"):
+            make_token()
+
+
 def test_tokens_are_made_for_this_machine_and_behind_a_tunnel(settings, make_token):
     settings.RS3GW_HAS_BIND_ADDR, settings.RS3GW_CLUSTER_ADVERTISE_ADDR = True, "127.0.0.1:9001"
     assert make_token()
