@@ -47,6 +47,7 @@ class Lot:
 
 def installation_of(seed):
     lot = Lot(f"installation {seed}", None)
+    way = Lot(f"way {seed}", None).one(*["setup"] * 6, "cluster", "cluster", *LONE_WAYS)
     count = lot.one(*[1] * 7, 2, 2, 2, 3, 3, 3, 3, 4, 5)
     disks = (0, 2, 3, 4, 4, 5, 6) if count == 1 else lot.one((0,), (1,), (2,), (2,), (0, 1, 2, 3))
     link = lot.one(*["none"] * (2 + count), "mirror", "mirror", "rules")
@@ -57,10 +58,10 @@ def installation_of(seed):
         link=link,
         mode=lot.one("async", "async", "quorum", "quorum", "sync"),
         protection=lot.one(0, 1, 2, 2),
-        database=lot.one("inside", "apart"),
+        database=lot.one("inside", "inside" if way == "drives" else "apart"),
         features=",".join(name for name in sorted(OPTIONS) if lot.one(True, False)),
         release=lot.one(*["this"] * 5, "last"),
-        way=(way := lot.one(*["setup"] * 5, "cluster", "cluster", *LONE_WAYS)),
+        way=way,
         joins="token" if way == "setup" else lot.one("secret", "secret", "token"),
         chance=seed,
     )

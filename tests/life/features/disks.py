@@ -53,12 +53,12 @@ def damage(path, how):
 
 def _bay(life, node, number):
     bay = only_if(node.disks)[(number - 1) % len(node.disks)]
-    only_if(node.serves and node.site not in life.procedures)
+    only_if(node.serves and node.site not in life.procedures and bay is not node.index_drive)
     only_if(bay not in life.accidents and bay not in life.procedures)
     return bay
 
 
-def _row(node, bay):
+def row_of(node, bay):
     rows = only_if(node.answers and node.get("disks/"))["results"]
     rows = [one for one in rows if one["path"] == str(bay.path) and one["use"] != "replaced"]
     return rows[0] if rows else None
@@ -91,12 +91,17 @@ def disk_returns_old(life, node, number):
 @step
 def disk_dies(life, node, number):
     bay = _bay(life, node, number)
-    dead = only_if(_row(node, bay))
+    dead = only_if(row_of(node, bay))
     life.lose_store(node.site, is_node=False)
+    replace_dead_disk(life, node, bay, dead)
+
+
+def replace_dead_disk(life, node, bay, dead):
+    """Mount a new drive, and tell the node; `dead` is the row of the former one."""
     bay.replace_drive()
 
     def replace():
-        row = _row(node, bay)
+        row = row_of(node, bay)
         return (row and row["id"] != dead["id"]) or node.post(f"disks/{dead['id']}/replace/")
 
     life.procedures[bay] = replace
@@ -120,17 +125,17 @@ def rot(life, node, number, how):
 def add_disk(life, node, size_mib):
     only_if(node.serves)
     bay = node.add_bay(Drive(size_mib))
-    life.begin_procedure(bay, lambda: _row(node, bay) or node.post("disks/", path=str(bay.path)))
+    life.begin_procedure(bay, lambda: row_of(node, bay) or node.post("disks/", path=str(bay.path)))
 
 
 @step
 def drain_disk(life, node, number):
     bay = _bay(life, node, number)
     life.end_promise(node.site)
-    only_if(not node.post(f"disks/{only_if(_row(node, bay))['id']}/drain/").is_refusal)
+    only_if(not node.post(f"disks/{only_if(row_of(node, bay))['id']}/drain/").is_refusal)
 
     def pull_when_drained():
-        row = _row(node, bay)
+        row = row_of(node, bay)
         if row and row["use"] != "drained":
             return row["use"] == "in_use"
         bay.unmount()

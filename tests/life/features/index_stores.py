@@ -18,7 +18,7 @@ def is_lone_and_protected(installation):
 def store_is(life, node, store, mishap):
     """The node starts with it, and later gets its own store back."""
     bay = getattr(node, store)
-    only_if(node.serves and node not in life.procedures)
+    only_if(node.serves and node not in life.procedures and not node.index_drive)
     only_if(not {node.system, node.database} & life.accidents.keys())
     # With another node's settings, it would be that node.
     others = [(one, one.database) for one in life.nodes if one is not node and one.serves]
@@ -47,7 +47,7 @@ def store_is(life, node, store, mishap):
 
 @early_step
 def snapshot_store(life, node, store):
-    only_if(life.is_calm and members.is_steady(life, node.site))
+    only_if(life.is_calm and members.is_steady(life, node.site) and not node.index_drive)
     bay = getattr(node, store)
     with node.held_still():
         bay.snapshot = bay.drive.snapshot()
@@ -156,7 +156,8 @@ def lose_power_and_database(life, node, syncs, then):
 
 def _empty_database(life, node):
     if node.database is node.system:
-        for path in node.system.path.glob("*/rs3gw.sqlite3*"):
+        folder = node.index_drive.path if node.index_drive else node.system.path / "data"
+        for path in folder.glob("rs3gw.sqlite3*"):
             path.unlink()
     else:
         node.database.replace_drive()
@@ -165,8 +166,21 @@ def _empty_database(life, node):
 
 
 @early_step
+def lose_index_drive(life, node):
+    """A node on drives alone finds a new drive in place of that of its index, and recovers."""
+    only_if(node.index_drive and not node.site.nodes[1:])
+    _prepare_loss(life, node)
+    bay = node.index_drive
+    dead = only_if(disks.row_of(node, bay))
+    life.lose_store(node.site, is_node=False)
+    node.power_off()
+    disks.replace_dead_disk(life, node, bay, dead)
+    assert node.start() or life.accidents, f"start: {node} needs a person: {node.output}"
+
+
+@early_step
 def recover_on_new_machine(life, node):
-    only_if(not node.site.nodes[1:])
+    only_if(not node.site.nodes[1:] and not node.index_drive)
     _lose_index(life, node)
     node.lose_system()
     node.site.cluster_secret = ""
@@ -218,6 +232,11 @@ def a_database_is_lost(lot):
 def power_fails_between_commit_and_journal(lot):
     loss = f"lose_power_and_database east-1 {lot.number(9)} {lot.one('at_once', 'restarted')}"
     return [loss, "wait 3", "go_on"]
+
+
+@episode(lambda one: one.way == "drives" and len(one.nodes()) == 1, weight=10)
+def the_drive_of_the_index_dies(lot):
+    return ["lose_index_drive east-1", lot.pause(), "go_on"]
 
 
 @episode(is_lone_and_protected, weight=3)

@@ -157,7 +157,7 @@ def cancel_leave(life, node):
 
 @step
 def replace_system_disk(life, node):
-    only_if(node.site.nodes[1:] and is_steady(life, node.site))
+    only_if(node.site.nodes[1:] and is_steady(life, node.site) and not node.index_drive)
     life.lose_store(node.site, is_node=True)
     stop_caring_for(life, node)
     node.lose_system()
@@ -169,6 +169,7 @@ def lose_most_system_disks(life, site):
     """All nodes but one lose their data directories, and keep their disks for objects."""
     only_if(life.is_calm and not life.procedures and site.nodes[2:])
     only_if(all(node.disks and not room.body_files(node.system) for node in site.nodes))
+    only_if(not any(node.index_drive for node in site.nodes[1:]))
     life.lose_store(site, is_node=True)
     life.model.doubt(since=life.model.period)
     for node in site.nodes[1:]:

@@ -42,7 +42,8 @@ def test_claim(life, site):
         time.sleep(NEWS_SECONDS)
     guide = (node := life.rng.choice(site.nodes)).get("protection")["guide"]
     only_if(guide["disks_may_fail"] is not None and not guide["unreadable_objects"])
-    working = [bay for bay in bays if bay not in life.accidents]
+    spared = {*life.accidents, *(node.index_drive for node in site.nodes)}
+    working = [bay for bay in bays if bay not in spared]
     taken = _most_needed(life, working, guide["disks_may_fail"])
     # The other site must not help.
     outages.cut_off(life, site)

@@ -87,7 +87,9 @@ def await_quiet(life):
     """Without clients, nothing is written to the disks for objects."""
 
     def files():
-        drives = [bay.drive for node in life.nodes for bay in node.disks]
+        drives = [
+            bay.drive for node in life.nodes for bay in node.disks if bay is not node.index_drive
+        ]
         return {(path, status.st_mtime_ns) for one in drives for path, status in one.statuses()}
 
     def changes():

@@ -10,7 +10,7 @@ from tests.life.world.http_calls import CLUSTER_PORT, PORT
 
 WAYS = {}
 # The nodes that these ways make have no cluster mode.
-LONE_WAYS = ("serve", "init-node", "migrate", "server")
+LONE_WAYS = ("serve", "init-node", "migrate", "server", "drives")
 PASSWORD = "the first password of this site"
 FIRST_LOGIN = {"RS3GW_INIT_ADMIN_USER": "admin", "RS3GW_INIT_ADMIN_PASSWORD": PASSWORD}
 
@@ -38,6 +38,20 @@ def by_serve(life, node):
 @way("server")
 def by_minios_command(life, node):
     give_variables(life, node)
+    return _start_like_minio(node)
+
+
+@way("drives")
+def by_minios_command_on_drives(life, node):
+    """Give `server` all disks and no other volume; with too few, or another database, a folder."""
+    give_variables(life, node)
+    if node.disks[1:] and node.database is node.system:
+        del node.variables["RS3GW_BODY_DIRS"]
+        node.variables["RS3GW_DATA_DIR"] = f"{node.home}/disk-{{1...{len(node.disks)}}}"
+    return _start_like_minio(node)
+
+
+def _start_like_minio(node):
     node.variables |= {"MINIO_ROOT_USER": "minio-root", "MINIO_ROOT_PASSWORD": PASSWORD}
     address = node.variables.pop("RS3GW_BIND_ADDR")
     node.service = ["server", node.variables["RS3GW_DATA_DIR"], "--address", address]
@@ -54,8 +68,10 @@ def by_init_node(life, node):
 
 @way("migrate")
 def by_djangos_commands(life, node):
-    give_variables(life, node, has_key=True)
-    (node.system.path / "data").mkdir()
+    # The last release needs a key and a data directory for `migrate`.
+    give_variables(life, node, has_key=node.has_last_release)
+    if node.has_last_release:
+        (node.system.path / "data").mkdir()
     assert node.command("migrate"), f"start: {node.output}"
     words = "createsuperuser", "--noinput", "--username=admin", "--email="
     assert node.command(*words, DJANGO_SUPERUSER_PASSWORD=PASSWORD), f"start: {node.output}"
@@ -75,8 +91,13 @@ def _password_after_first_start(node):
     if "RS3GW_SECRET_KEY" in node.variables:
         assert node.start(**FIRST_LOGIN), f"start: {node.output}"
         return PASSWORD
-    assert node.start() and node.command("reset-login", "admin"), f"start: {node.output}"
-    return re.search(r"with the password\s+(\S+)", node.output)[1]
+    assert node.start(), f"start: {node.output}"
+    if node.has_last_release:
+        # Its simulated start prints no password.
+        node.command("reset-login", "admin")
+    printed = re.search(r"(?:user admin|with the) password\s+(\S+)", node.output)
+    assert printed, f"shut out: {node} prints no password: {node.output}"
+    return printed[1]
 
 
 def _new_secret(life):
@@ -127,7 +148,8 @@ def joins_by_secret(life, site):
 
 
 def give_variables_of_a_member(life, node):
-    give_variables(life, node)
+    # In the last release, a member that generates its key also generates a login of its own.
+    give_variables(life, node, has_key=node.has_last_release)
     node.variables |= _cluster_variables(life, node) | {"RS3GW_CLUSTER_NODE_ID": node.node_id}
     name_seeds(node, [one for one in node.site.nodes if one.serves])
 

@@ -150,7 +150,7 @@ def _start(command, options):
     from rs3gw.server.management.commands import serve
     from rs3gw.start import serving, starting
 
-    way = serve.way_of(options | {"init": True})
+    way = serve.way_of(options)
     command.show_credentials(starting.start(way, command.say))
     return partial(serving.begin, way, command.say)
 

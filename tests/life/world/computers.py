@@ -62,6 +62,15 @@ class Computer:
         self.variables, self.service = {}, SERVICE
 
     @property
+    def index_drive(self):
+        """The disk that has the data directory, if `server` was given several; otherwise None."""
+        if "..." not in self.variables.get("RS3GW_DATA_DIR", ""):
+            return None
+        # A recovery that has yet to take place leaves a node without any.
+        with_index = (bay for bay in self.disks if (bay.drive.root / "identity.json").exists())
+        return next(with_index, self.disks[0])
+
+    @property
     def has_settings(self):
         return bool(self.variables) or (self.system.path / "rs3gw.env").exists()
 
