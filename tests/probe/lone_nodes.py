@@ -47,10 +47,10 @@ class GrowingSites:
         second.start(SERVE)
         return second
 
-    def start_by_token(self, name, token, flags=""):
+    def start_by_setup(self, name, words):
         machine = self.add_machine(name, self.first if name.startswith("east") else None)
         address = f"--address 127.0.0.1:{machine.port}"
-        machine.start(f"rs3gw setup {token} {flags} {address} --systemd")
+        machine.start(f"rs3gw setup {words} {address} && exec {SERVE}")
         machine.wait_until_ready()
         return machine
 

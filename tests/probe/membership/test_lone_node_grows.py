@@ -1,5 +1,6 @@
-"""A node that began without a cluster secret gets TLS, a neighbour and a standby."""
+"""A node that began without a cluster secret gets TLS, a neighbour, a standby and a restore."""
 
+import secrets
 import shlex
 
 from tests.probe.cluster import wait_until
@@ -34,17 +35,19 @@ def test_neighbour_and_standby_can_use_what_the_lone_node_has_encrypted(tmp_path
     with lone_node() as sites:
         first, key = sites.first, sites.first.printed_key
         write_encrypted_objects(first)
+        for name in ("scheduled", "by-hand"):
+            (tmp_path / name).mkdir()
         upload = {"Bucket": BUCKET, "Key": "parts"}
         begun = first.s3(key).create_multipart_upload(**upload, ServerSideEncryption="AES256")
         upload["UploadId"] = begun["UploadId"]
         part = first.s3(key).upload_part(**upload, PartNumber=1, Body=b"begun alone")
         run_python(first, ADD_PERSON)
         first.api("PUT", "/api/notification-targets/hook", {"endpoint": NOBODY})
-        first.shell(f"rs3gw backup schedule {tmp_path}")
+        first.shell(f"rs3gw backup schedule {tmp_path}/scheduled")
 
         sites.turn_cluster_on(RS3GW_CLUSTER_TLS="auto")
         token = token_in(first.shell("rs3gw join-token create --approved"))
-        second = sites.start_by_token("east-2", token)
+        second = sites.start_by_setup("east-2", token)
 
         assert second.api("GET", "/api/notification-targets/hook")["name"] == "hook"
         assert TOTP_SECRET in run_python(second, SHOW_SECOND_FACTORS)
@@ -60,5 +63,13 @@ def test_neighbour_and_standby_can_use_what_the_lone_node_has_encrypted(tmp_path
 
         # The neighbour invites, so it is the one that sends the keys.
         token = token_in(second.shell("rs3gw mirror invite"))
-        west = sites.start_by_token("west-1", token, "--region eu-west-1")
+        west = sites.start_by_setup("west-1", f"{token} --region eu-west-1")
         wait_for_encrypted_objects(west, key)
+
+        # The neighbour's backup does not contain the first node's secret key.
+        backup = f"{tmp_path}/by-hand --key-file {tmp_path}/key"
+        (tmp_path / "key").touch(0o600)
+        (tmp_path / "key").write_text(secrets.token_hex(32))
+        second.shell(f"rs3gw backup create {backup} --with-bodies")
+        spare = sites.start_by_setup("east-3", f"--restore {backup} --rehearsal --dir .")
+        wait_for_encrypted_objects(spare, key)

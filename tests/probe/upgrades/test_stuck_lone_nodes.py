@@ -45,7 +45,7 @@ def test_standby_that_took_over_without_the_key_gets_it_after_the_upgrade(tmp_pa
         write_encrypted_objects(east)
         sites.turn_cluster_on(RS3GW_CLUSTER_TLS="auto")
         token = token_in(east.shell("rs3gw mirror invite"))
-        west = sites.start_by_token("west-1", token, "--region eu-west-1")
+        west = sites.start_by_setup("west-1", f"{token} --region eu-west-1")
         wait_until(lambda: "sealed" in str(east.api("GET", "/api/failures")), SECONDS, "a failure")
         west.shell("rs3gw failover promote eu-west-1 --yes")
         with pytest.raises(ClientError, match="InvalidAccessKeyId"):
