@@ -252,3 +252,11 @@ def test_repair_keeps_the_lost_changes_of_both_sites(mirrored):
         assert (bob["is_enabled"], bob["display_name"]) == (False, "Robert")
         keys = site.api("GET", "access-keys/")["results"]
         assert key_of("bob") not in [one["access_key_id"] for one in keys]
+
+
+def test_only_the_main_region_has_a_standby_that_sends_it_nothing(mirrored):
+    us, eu = mirrored
+    with us.entered():
+        assert mirror_terms.is_own_standby(EU) and not mirror_terms.is_own_standby("third")
+    with eu.entered():
+        assert not mirror_terms.is_own_standby(US)
