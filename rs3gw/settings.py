@@ -367,7 +367,7 @@ RS3GW_GOSSIP_INTERVAL_SECONDS = envduration("RS3GW_GOSSIP_INTERVAL", 1, minimum=
 #: Whether a removed node joins again by itself when it starts. Otherwise it refuses writes until
 #: you run `rs3gw join`, and `RS3GW_CLUSTER_TLS=auto` [shuts it out](security.md#a-removed-node).
 RS3GW_REJOIN_REMOVED = envbool("RS3GW_REJOIN_REMOVED", default=False)
-#: Starts the node [unconfirmed](backup.md#copied-data-directories), and refuses to confirm it. Set
+#: Starts the node [unconfirmed](starts.md#copied-data-directories), and refuses to confirm it. Set
 #: it for a copy that rs3gw cannot detect, such as a snapshot.
 RS3GW_STAY_UNCONFIRMED = envbool("RS3GW_STAY_UNCONFIRMED", default=False)
 

@@ -27,6 +27,7 @@ GUARDED = {
         "rs3gw/backup",
         "rs3gw/kms",
         "rs3gw/setup",
+        "rs3gw/start",
         "replication/bodies/backup_bodies.py",
         "docs/guide/backups.md",
     ],

@@ -71,11 +71,11 @@ PAGE: Mapping[str, Mapping[str, str]] = {
     },
     "Maintain": {
         "config": "Keep the region's configuration in a file",
-        "check": "Check the settings, or what an upgrade would do",
+        "check": "Check the settings, and what a start or an upgrade would do",
         "systemd": "Show or install the node's services",
         "worker": "Run the background work in a process of its own",
         "init-node": "Create a new node's tables, first login and first key",
-        "migrate": "Only create or upgrade the tables",
+        "migrate": "Only create or upgrade the tables, and make a new secret key",
         "cluster-secret": "Replace the secret that the nodes share",
         "cluster-ca": "Issue the nodes' certificates from your own authority",
         "reseal": "Encrypt stored secrets with a new secret key",

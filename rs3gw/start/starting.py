@@ -96,7 +96,9 @@ def _wait_for_verdict(way: Way, say: Say, run: Runner) -> tuple[Evidence, Verdic
             break
         if verdict.reason != waited_for:
             waited_for = verdict.reason
-            say(f"Waiting, for {verdict.wait_seconds / 60:.0f} minutes at most. {waited_for}")
+            say(
+                f"The start waits, for {verdict.wait_seconds / 60:.0f} minutes at most. {waited_for}"
+            )
         # Meanwhile another process may move the index to another drive, or make the secret key.
         must_restart = way.serves or not evidence.settings.has_key
         silent_drives.forget()

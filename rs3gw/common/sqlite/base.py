@@ -15,7 +15,9 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Iterator
 from functools import cache, cached_property, partial
 from itertools import islice
+from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 from weakref import WeakSet, ref
 
 from django.db import Error, OperationalError
@@ -55,6 +57,17 @@ def _checkpoint_pages(path: str) -> int:
     A checkpoint stops all writers for two syncs, and a small object adds a dozen pages.
     """
     return max(1000, min(8000, shutil.disk_usage(path).total // 2**20))
+
+
+def _untouched(name: str) -> str:
+    """Return the URI that opens a database without writing to it or to its log.
+
+    Even a connection that only reads would create a missing log, and move an old one into the file.
+    """
+    if not Path(name).exists():
+        return name
+    has_log = Path(f"{name}-wal").exists()
+    return f"file:{quote(name)}?{'mode=ro' if has_log else 'immutable=1'}"
 
 
 class _Connection(sqlite3.Connection):
@@ -300,7 +313,10 @@ class DatabaseWrapper(base.DatabaseWrapper):
         # Fields convert what they read. Looking for the type of each column, for each statement
         # again, would take a third of what a small query takes.
         options.setdefault("detect_types", 0)
-        return super().get_connection_params()
+        parameters: dict[str, Any] = super().get_connection_params()
+        if READ_ONLY in options["init_command"]:
+            parameters["database"] = _untouched(str(parameters["database"]))
+        return parameters
 
     def create_cursor(self, name: str | None = None) -> LockingCursor:
         """Return a cursor that knows this connection's lock."""

@@ -75,6 +75,7 @@ def decide(evidence: Evidence) -> Verdict:
     """Return what a start does with these stores."""
     rules = (
         _only_tables_elsewhere,
+        _wrong_name,
         _folders_in_use,
         _unusable_data_directory,
         _restore,
@@ -115,6 +116,11 @@ def _only_tables_elsewhere(evidence: Evidence) -> Verdict | None:
     return Verdict(Action.UPGRADE, "The tables of the named database are brought up to date.")
 
 
+def _wrong_name(evidence: Evidence) -> Verdict | None:
+    problem = evidence.settings.name_problem
+    return _refuse(problem) if problem and evidence.way is not Way.RESTORE else None
+
+
 def _folders_in_use(evidence: Evidence) -> Verdict | None:
     """Keep a second node off the folders of a running one; its worker and commands are no node."""
     taken = next((one for one in evidence.own_folders if one.holder), None)
@@ -142,7 +148,7 @@ def _restore(evidence: Evidence) -> Verdict | None:
     """Leave the rest to a restore, which compares the stores with its backup."""
     if evidence.way is Way.RESTORE:
         return Verdict(Action.RECOVER, "No node runs on these folders, so a restore may begin.")
-    return _refuse(problem) if (problem := evidence.settings.name_problem) else None
+    return None
 
 
 def _worker_before_its_node(evidence: Evidence) -> Verdict | None:
@@ -160,8 +166,8 @@ def _worker_before_its_node(evidence: Evidence) -> Verdict | None:
     if is_prepared or database.tables is Tables.NEWER:
         return None
     reason = (
-        f"The web process has not prepared the node in {evidence.data_dir.path} and its tables. "
-        "Start it:\n  rs3gw serve --init"
+        "This worker is waiting for the web process to prepare the node in "
+        f"{evidence.data_dir.path}. If no web process runs, start one:\n  rs3gw serve --init"
     )
     return Verdict(Action.WAIT, database.problem or reason)
 
@@ -314,7 +320,7 @@ def _existing_node(evidence: Evidence) -> Verdict:
     if database.tables is Tables.OLDER and database.contents is not Contents.EMPTY:
         return Verdict(Action.UPGRADE, "The tables are migrated to this release.")
     if database.contents is Contents.EMPTY and not _has_had_an_index(evidence):
-        return Verdict(Action.CREATE, "The node's first start is completed.", doubt)
+        return Verdict(Action.CREATE, "The node has a name already, and gets its tables.", doubt)
     if database.contents is not Contents.OWN:
         reason = f"The database {database.contents}, so the node catches up from the other members."
         return Verdict(Action.REJOIN, reason, doubt)

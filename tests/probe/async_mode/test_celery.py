@@ -4,6 +4,7 @@ import os
 import signal
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -25,7 +26,7 @@ def test_celery_worker_and_beat_can_replace_builtin_worker(region):
     inherited = without_settings()
     env = inherited | first["env"]
     words = [["worker", "-n", "a@%h"], ["worker", "-n", "b@%h"], ["beat"]]
-    commands = [[sys.executable, "-m", "celery", "-A", "rs3gw", *more] for more in words]
+    commands = [[Path(sys.executable).with_name("celery"), "-A", "rs3gw", *more] for more in words]
     processes = [subprocess.Popen(command, cwd=ROOT, env=env) for command in commands]
     try:
         region.s3(first).create_bucket(Bucket="photos")
