@@ -1,6 +1,6 @@
 """Starts the node of a test in the test's own process."""
 
-from rs3gw.start import ownership, starting
+from rs3gw.start import folder_locks, starting
 from rs3gw.start.core.evidence import Way
 
 
@@ -9,7 +9,7 @@ def start(way=Way.SERVE):
     try:
         return starting.start(way)
     finally:
-        ownership.release_all()
+        folder_locks.release_all()
 
 
 def initialise():

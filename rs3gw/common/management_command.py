@@ -49,6 +49,8 @@ class NodeCommand(BaseCommand):
         *("--version", "--verbosity", "--settings", "--pythonpath"),
         *("--traceback", "--no-color", "--force-color", "--skip-checks"),
     }
+    # False if another command or a test calls this one.
+    is_from_command_line = False
 
     def create_parser(self, prog_name: str, subcommand: str, **kwargs: Any) -> CommandParser:
         if prog_name == "manage.py":
@@ -58,6 +60,7 @@ class NodeCommand(BaseCommand):
         return super().create_parser(prog_name, subcommand, **kwargs)
 
     def run_from_argv(self, argv: list[str]) -> None:
+        self.is_from_command_line = True
         if terminal.is_terminal():
             # argparse takes the width of its help from there, in the parsers of steps too.
             os.environ["COLUMNS"] = str(terminal.width())

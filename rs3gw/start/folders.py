@@ -16,7 +16,7 @@ from typing import Any
 from rs3gw.backup import disk_layout
 from rs3gw.common import disk_check
 from rs3gw.common.environment import generated_key, minio_drives, silent_drives
-from rs3gw.start import ownership, store_traces
+from rs3gw.start import folder_locks, store_traces
 from rs3gw.start.core.evidence import Folder, Reach
 from rs3gw.storage.core.disk_states import MARKER_NAME
 
@@ -91,7 +91,7 @@ def _read(path: Path) -> Folder:
         has_backup=bool(disk_layout.files_on(str(path), disk_layout.HEADS)),
         has_key=os.access(path / generated_key.FILE_NAME, os.F_OK),
         has_minio=os.access(path / minio_drives.SYSTEM_FOLDER, os.F_OK),
-        holder=ownership.holder_of(path),
+        holder=folder_locks.holder_of(path),
         is_writable=is_writable,
         can_map=identity is None or can_map(path / IDENTITY),
         free_bytes=shutil.disk_usage(path).free,

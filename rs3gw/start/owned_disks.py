@@ -9,7 +9,7 @@ from contextlib import suppress
 from django.conf import settings
 
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.start import ownership
+from rs3gw.start import folder_locks
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import disk_list
 
@@ -30,7 +30,7 @@ class OwnedDisks:
                 released = [
                     path for path in before if not now.get(path) or before[path] != now[path]
                 ]
-                ownership.change(released=released, kept=[path for path in now if now[path]])
+                folder_locks.change(released=released, kept=[path for path in now if now[path]])
                 self._ids = now
 
 

@@ -11,8 +11,8 @@ from django.db import DatabaseError, connections
 from rs3gw.common import clock, installation
 from rs3gw.common.environment import join_grant, silent_drives
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.start import actions, database_checks, gathering, ownership
-from rs3gw.start.actions import Say, Started
+from rs3gw.start import carrying_out, database_checks, folder_locks, gathering
+from rs3gw.start.carrying_out import Say, Started
 from rs3gw.start.core.evidence import Evidence, Peers, Reach, Way
 from rs3gw.start.core.verdict import Action, Verdict, decide
 
@@ -64,7 +64,7 @@ def start(way: Way, say: Say = logger.info, run: Runner = _run_here) -> Started:
         ) from error
     finally:
         if not way.serves and way is not Way.RESTORE:
-            ownership.release_all()
+            folder_locks.release_all()
 
 
 def _start(way: Way, say: Say, run: Runner) -> Started:
@@ -73,10 +73,10 @@ def _start(way: Way, say: Say, run: Runner) -> Started:
         if not _take_folders(evidence):
             clock.sleep(POLL_SECONDS)
             continue
-        outcome = run(partial(actions.carry_out, evidence, verdict, say))
+        outcome = run(partial(carrying_out.carry_out, evidence, verdict, say))
         if isinstance(outcome, Started):
             return outcome
-        if outcome is actions.Next.RESTART:
+        if outcome is carrying_out.Next.RESTART:
             installation.restart_process()
         if verdict.action is Action.RECOVER:
             # The drives may lack changes, so a person must decide about a recovery.
@@ -96,9 +96,8 @@ def _wait_for_verdict(way: Way, say: Say, run: Runner) -> tuple[Evidence, Verdic
             break
         if verdict.reason != waited_for:
             waited_for = verdict.reason
-            say(
-                f"The start waits, for {verdict.wait_seconds / 60:.0f} minutes at most. {waited_for}"
-            )
+            minutes = verdict.wait_seconds / 60
+            say(f"The start waits, for {minutes:.0f} minutes at most. {waited_for}")
         # Meanwhile another process may move the index to another drive, or make the secret key.
         must_restart = way.serves or not evidence.settings.has_key
         silent_drives.forget()
@@ -130,7 +129,7 @@ def _take_folders(evidence: Evidence) -> bool:
         return True
     is_restore = way is Way.RESTORE
     if not is_restore:
-        actions.make_data_directory()
+        carrying_out.make_data_directory()
     # Nothing is written into the empty mount point of a known disk, or before a restore.
     drives = [
         one.path
@@ -138,7 +137,7 @@ def _take_folders(evidence: Evidence) -> bool:
         if one.reach is Reach.PRESENT
         and (one.disk_of is not None or not (one.is_expected or is_restore))
     ]
-    return ownership.take(
+    return folder_locks.take(
         "" if is_restore and evidence.is_new else data_dir.path,
         drives,
         f"serving at {settings.RS3GW_BIND_ADDR}" if way.serves else f"running `rs3gw {way}`",

@@ -27,6 +27,7 @@ NOT_RESET = {
         postgresql_session._configured process_metrics._wakeup_fds quorum_writes.pusher
         disk_downloads._null_device spans.exporter change_notes._rounds promise_requests.renewer
         status_socket._own_socket worker_wakeup.notifier abandoned_files._own_token
+        folder_locks._locks_of_node
     """,
     "work in progress, which removes its own entry": """
         delivery._running lanes._in_use large_transfers._sending link_breakers._probing

@@ -57,7 +57,7 @@ def folder_on(path: str) -> str:
         return hidden
     folders = known or {str(settings.RS3GW_DATA_DIR)}
     was_taken_over = any(Path(one).name == minio_drives.OWN_FOLDER for one in folders)
-    is_drive = os.path.ismount(plain) or minio_drives.have_a_store([Path(plain)])
+    is_drive = os.path.ismount(plain) or minio_drives.may_be_of_minio(Path(plain))
     return hidden if was_taken_over and is_drive else path
 
 

@@ -148,11 +148,11 @@ def run_command(words, environment, folder):
 def _start(command, options):
     """Start the node as `serve` does, and return what it calls once its ports are open."""
     from rs3gw.server.management.commands import serve
-    from rs3gw.start import serving, starting
+    from rs3gw.start import serving_steps, starting
 
     way = serve.way_of(options)
     command.show_credentials(starting.start(way, command.say))
-    return partial(serving.begin, way, command.say)
+    return partial(serving_steps.begin, way, command.say)
 
 
 def _start_last_release():

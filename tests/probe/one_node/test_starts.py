@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from rs3gw.start import ownership
+from rs3gw.start import folder_locks
 from tests.probe.cluster import ROOT, free_base_port
 from tests.server_process import START_SECONDS, ServerProcess, without_settings
 from tests.servers import wait_until
@@ -57,7 +57,7 @@ def test_second_start_waits_for_the_owner_of_its_drives(server, tmp_path):
     on_drives = {"RS3GW_DATA_DIR": f"{tmp_path}/d{{1...3}}"}
     first = server(*drives)
     first.wait_for_answer(first.ready)
-    wait_until(lambda: all(map(ownership.holder_of, drives)), seconds=30, what="all are locked")
+    wait_until(lambda: all(map(folder_locks.holder_of, drives)), seconds=30, what="all are locked")
 
     # Without the drive of the index, this one could only recover a second node.
     partial, second = server(tmp_path / "unmounted", *drives[1:]), server(*drives)
@@ -73,7 +73,7 @@ def test_second_start_waits_for_the_owner_of_its_drives(server, tmp_path):
 
     status, text = run("disks", "drain", drives[2], **on_drives)
     assert status == 0, text
-    wait_until(lambda: not ownership.holder_of(drives[2]), seconds=90, what="the drive is freed")
+    wait_until(lambda: not folder_locks.holder_of(drives[2]), seconds=90, what="the drive is freed")
 
     first.kill()
     second.wait_for_answer(second.ready)

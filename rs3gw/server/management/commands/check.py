@@ -35,16 +35,17 @@ class Command(ReportCommand, DjangosCheck):
         if options["upgrade"]:
             self._show_upgrade()
             return
-        # Django's summary is no JSON; its findings go to standard error.
-        summary = OutputWrapper(io.StringIO()) if self.is_json else self.stdout
-        DjangosCheck(summary, self.stderr, no_color=options["no_color"]).handle(
-            *app_labels, **options
-        )
+        stdout = self.stdout
+        if self.is_json:
+            # Django's summary is no JSON. Its findings go to standard error.
+            self.stdout = OutputWrapper(io.StringIO())
+        super().handle(*app_labels, **options)
+        self.stdout = stdout
         if settings.RS3GW_TLS_CERT:
             Certificate(settings.RS3GW_TLS_CERT, settings.RS3GW_TLS_KEY)
         # Test runners call Django's checks too, before there is a database.
         is_whole = not (app_labels or options["tags"] or options["list_tags"])
-        if is_whole and self._called_from_command_line:
+        if is_whole and self.is_from_command_line:
             self._show_start()
 
     def _show_start(self) -> None:

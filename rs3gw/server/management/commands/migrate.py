@@ -28,7 +28,7 @@ class Command(NodeCommand, migrate.Command):
     def execute(self, *args: Any, **options: Any) -> Any:
         # Before Django's system checks, which use the database too. A start and a restore call
         # this command themselves, and have their verdict already.
-        if self._called_from_command_line and not (options["plan"] or options["check_unapplied"]):
+        if self.is_from_command_line and not (options["plan"] or options["check_unapplied"]):
             starting.start(Way.MIGRATE)
         else:
             database_checks.check()

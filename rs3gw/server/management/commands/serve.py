@@ -33,8 +33,8 @@ from rs3gw.server import (
 from rs3gw.server.http import HttpServer
 from rs3gw.server.supervisor import Child, Supervisor
 from rs3gw.server.tls import Certificate
-from rs3gw.start import first_buckets, serving, starting
-from rs3gw.start.actions import Started
+from rs3gw.start import first_buckets, serving_steps, starting
+from rs3gw.start.carrying_out import Started
 from rs3gw.start.core.evidence import Way
 from rs3gw.start.core.verdict import Action
 
@@ -103,7 +103,7 @@ class Command(NodeCommand):
     def _begin(self, way: Way) -> None:
         for problem in secret_key_change.check(["default"]):
             logger.warning("%s %s", problem.msg, problem.hint)
-        serving.begin(way, self.say)
+        serving_steps.begin(way, self.say)
 
     def show_credentials(self, started: Started) -> None:
         """Print the login and the access key that the start has created."""

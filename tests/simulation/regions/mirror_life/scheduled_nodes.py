@@ -21,7 +21,7 @@ from rs3gw.common.background_tasks import declarations
 from rs3gw.common.background_tasks.next_run import AGAIN
 from rs3gw.common.commit_detection import QUIET_SECONDS, Marks
 from rs3gw.people import services as people
-from rs3gw.start import serving
+from rs3gw.start import serving_steps
 from rs3gw.start.core.evidence import Way
 from rs3gw.storage import clock_shards
 from tests import starts
@@ -78,7 +78,7 @@ class Node(Site):
             identity.ensure()
             clock_shards.init_clock()
             starts.start()
-            serving.begin(Way.SERVE, print)
+            serving_steps.begin(Way.SERVE, print)
 
     def create_admin(self):
         with self.entered():

@@ -20,7 +20,7 @@ from rs3gw.backup_status import index_copies
 from rs3gw.common import data_location, identity, node_confirmation
 from rs3gw.common.environment import generated_key, minio_variables, rehearsal_mark
 from rs3gw.common.node_confirmation import Cause
-from rs3gw.start import first_key, first_login, folders, migrating, serving
+from rs3gw.start import first_key, first_login, folders, migrating, serving_steps
 from rs3gw.start.core import report
 from rs3gw.start.core.evidence import Contents, Evidence, Tables, Way
 from rs3gw.start.core.verdict import Action, Doubt, Verdict, why_unmappable
@@ -160,7 +160,7 @@ def _open_node(evidence: Evidence, verdict: Verdict) -> None:
     unknown_report.record_start()
     if evidence.way.serves:
         _hold_unconfirmed_node()
-        serving.prepare()
+        serving_steps.prepare()
 
 
 def _hold_unconfirmed_node() -> None:
