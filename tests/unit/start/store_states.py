@@ -30,7 +30,7 @@ DATABASES = {
     "away": _UNUSABLE,
     "in use": {"contents": Contents.FOREIGN},
     "damaged": {"contents": Contents.DAMAGED},
-    "of an older release": {"tables": Tables.OLDER},
+    "from before an upgrade": {"tables": Tables.OLDER},
     "of a newer release": {"tables": Tables.NEWER, "problem": "Go forward again:\n  rs3gw check"},
 }
 _OF_ANY_FOLDER = {
