@@ -185,6 +185,8 @@ def _change(files: NodeFiles, choices: Choices, name: str, data_dir: Path) -> Ou
             f"{name} has data of its own, and only an empty node can join with a token. Nothing "
             "was changed. Use an empty folder, or another machine."
         )
+    if not join_grant.exists(data_dir):
+        changes |= wanted_settings.missing_cluster_secret(files, present, changes)
     if env_file.parse(with_values(files.text(), changes)) == present:
         return Outcome.UNCHANGED
     try:

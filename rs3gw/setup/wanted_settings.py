@@ -3,6 +3,7 @@
 import socket
 from collections.abc import Mapping
 
+from rs3gw.common.typed_values import TRUE_WORDS
 from rs3gw.setup import host_network
 from rs3gw.setup.core.choices import (
     DEFAULT_PORT,
@@ -18,6 +19,7 @@ from rs3gw.setup.node_files import NodeFiles
 
 NAME = "RS3GW_CLUSTER_NODE_ID"
 ADVERTISED = "RS3GW_CLUSTER_ADVERTISE_ADDR"
+_SOURCES_OF_CLUSTER_SECRET = ("RS3GW_CLUSTER_SECRET", "RS3GW_CLUSTER_SECRET_FILE")
 
 
 def for_new_node(files: NodeFiles, choices: Choices, present: Mapping[str, str]) -> dict[str, str]:
@@ -51,6 +53,23 @@ def for_existing_node(choices: Choices, present: Mapping[str, str], name: str) -
             )
     addresses = _addresses(choices.address, present) if choices.address else {}
     return {**addresses, **_disks(choices, present), **choices.settings}
+
+
+def missing_cluster_secret(
+    files: NodeFiles, present: Mapping[str, str], changes: Mapping[str, str]
+) -> dict[str, str]:
+    """Return the setting of a new cluster secret, if the changes turn on a cluster without one.
+
+    A standalone node that was restored or recovered has no such secret, and would not start.
+    """
+    was_on, is_on = (
+        values.get("RS3GW_CLUSTER_ENABLED", "").lower() in TRUE_WORDS
+        for values in (present, changes)
+    )
+    has_secret = any(map({**present, **changes}.get, _SOURCES_OF_CLUSTER_SECRET))
+    if was_on or not is_on or has_secret:
+        return {}
+    return {"RS3GW_CLUSTER_SECRET_FILE": str(files.secret("cluster_secret"))}
 
 
 def s3_port(values: Mapping[str, str]) -> int:

@@ -15,7 +15,7 @@ from tests.life.feature_kit import (
     option,
     step,
 )
-from tests.life.features import busy_clients, disks, members, outages, second_site
+from tests.life.features import busy_clients, disks, members, outages, second_site, ways_in
 from tests.life.living import Site
 from tests.life.model import Place
 from tests.life.world.computers import Computer
@@ -255,6 +255,8 @@ def restore_site(life):
 
     def confirm():
         only_if(node.start() and (node.serves or node.post("confirmation")) and members.serve(node))
+        if strangers:
+            ways_in.enter_cluster_mode(life, site)
         return all(second_site.take_over_and_invite(life, one, site) for one in strangers)
 
     life.begin_procedure(site, confirm)

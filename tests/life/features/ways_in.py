@@ -6,6 +6,7 @@ compose file, so they outlast that drive.
 
 import re
 
+from tests.life.feature_kit import only_if
 from tests.life.world.http_calls import CLUSTER_PORT, PORT
 
 WAYS = {}
@@ -128,16 +129,26 @@ def _cluster_variables(life, node):
 
 
 def lacks_cluster_mode(node):
-    return bool(node.variables) and "RS3GW_CLUSTER_ENABLED" not in node.variables
+    """Return whether a node is lone. `setup` keeps a node so that it restores or recovers."""
+    if node.variables:
+        return "RS3GW_CLUSTER_ENABLED" not in node.variables
+    settings = node.system.drive.root / "rs3gw.env"
+    return settings.exists() and "RS3GW_CLUSTER_ENABLED=false" in settings.read_text()
 
 
 def enter_cluster_mode(life, site):
-    """Restart the site's lone node with the variables of a cluster, unless it has them."""
+    """Restart the site's lone node in cluster mode, unless it has that already."""
     for node in filter(lacks_cluster_mode, site.nodes):
         life.disturb()
         node.stop()
-        site.cluster_secret = _new_secret(life)
-        node.variables |= _cluster_variables(life, node)
+        if node.variables:
+            site.cluster_secret = _new_secret(life)
+            node.variables |= _cluster_variables(life, node)
+        else:
+            words = "--set=RS3GW_CLUSTER_ENABLED=true", "--write-mode", life.installation.mode
+            is_changed = node.command("setup", *words)
+            assert is_changed or life.accidents, f"refused: {node}: {node.output}"
+            only_if(is_changed)
         assert node.start() or life.accidents, f"start: {node}: {node.output}"
         life.wait_until(lambda: node.health("ready"))  # noqa: B023
 

@@ -144,6 +144,13 @@ class Computer:
         if not self.has_settings:
             return False
         self.hardware.boots += 1
+        if self._run_service(variables):
+            return True
+        # A service without `--init` leaves the tables to this command, also after an upgrade.
+        is_told = "--init" not in self.service and "rs3gw init-node" in self.output
+        return is_told and self.command("init-node") and self._run_service(variables)
+
+    def _run_service(self, variables):
         self.process = self.launch(self.service, variables)
         deadline = time.monotonic() + START_SECONDS
         while self.is_running and not self.health("live"):
