@@ -47,8 +47,11 @@ class Inventory:
     Attributes:
         mirrored: The buckets of the mirror with that region, by name.
         mirror_rules: The bucket of each enabled rule that copies one of them there, by rule name.
+            A deleted bucket's rule is among them, because it still sends the last changes.
         outside: The names of the other buckets that have a rule to that region.
         copying: Mirrored buckets that still wait for their rule, or for the copy of their objects.
+        paused: The bucket of each of `mirror_rules` that is paused, by rule name.
+        deleted_rules: The names of those of `mirror_rules` whose bucket was deleted.
         absent: Buckets that the other region neither has sent nor gets.
         not_needed: More such buckets, which are marked "needs no copy".
         refused: Why that region refuses a bucket, or the mirror cannot copy it, by name.
@@ -61,7 +64,8 @@ class Inventory:
     mirror_rules: Mapping[str, str]
     outside: Collection[str]
     copying: Sequence[str]
-    paused: Sequence[str]
+    paused: Mapping[str, str]
+    deleted_rules: Collection[str]
     absent: Sequence[str]
     not_needed: Sequence[str]
     refused: Mapping[str, str]
@@ -135,6 +139,15 @@ def _read_inventory(region: str, served: Sequence[Bucket]) -> Inventory:
     named = {rule.bucket for rule in rules}
     # The rule of a deleted bucket stays with the mirror that covers its name.
     deleted = {name for name in named - buckets.keys() if mirror and mirror.covers(name)}
+    of_mirrored = [rule for rule in enabled if rule.bucket in mirrored]
+    current = {rule.name for rule in enabled}
+    of_deleted = [
+        rule
+        for rule in rules
+        if rule.is_enabled and rule.is_mirror and rule.name not in current
+        if mirror and mirror.covers(rule.bucket)
+    ]
+    sending = [*of_mirrored, *of_deleted]
     absent = [
         name
         for name, one in buckets.items()
@@ -146,10 +159,11 @@ def _read_inventory(region: str, served: Sequence[Bucket]) -> Inventory:
         mirror=mirror,
         count=len(buckets),
         mirrored=mirrored,
-        mirror_rules={rule.name: rule.bucket for rule in enabled if rule.bucket in mirrored},
+        mirror_rules={rule.name: rule.bucket for rule in sending},
         outside=named - mirrored.keys() - deleted,
         copying=sorted((copying & mirrored.keys()) - refused.keys()),
-        paused=sorted(r.bucket for r in enabled if r.is_paused and r.bucket in mirrored),
+        paused={rule.name: rule.bucket for rule in sending if rule.is_paused},
+        deleted_rules={rule.name for rule in of_deleted},
         absent=[name for name in absent if name not in not_needed],
         not_needed=[name for name in absent if name in not_needed],
         refused=refused,

@@ -72,10 +72,11 @@ def _active_bucket_reports(inventory: Inventory, counts: BacklogCounts) -> list[
     for name in counts.in_log:
         rules[inventory.mirror_rules.get(name, "")].append(name)
     names = {*rules, *counts.rates, *counts.arriving, *(name for name, _ in counts.states)}
+    covered = {*inventory.mirrored, *inventory.mirror_rules.values()}
     reports = [
         replace(counts.report(name, rules[name]), is_mirrored=True)
         for name in names
-        if name in inventory.mirrored and name not in inventory.refused
+        if name in covered and name not in inventory.refused
     ]
     return sorted(reports, key=lambda one: (not one.blocker, -one.waiting, one.bucket))
 
@@ -100,8 +101,13 @@ def _with_sending_blocker(
 ) -> BucketReport:
     if not counts.is_running:
         return total.blocked(f"Replication to {mirror.region} is paused or stopped", "resume it.")
-    if inventory.paused:
-        fact = f"Replication of {inventory.paused[0]} to {mirror.region} is paused"
+    paused = [
+        bucket
+        for rule, bucket in inventory.paused.items()
+        if rule not in inventory.deleted_rules or rule in counts.in_log
+    ]
+    if paused:
+        fact = f"Replication of {min(paused)} to {mirror.region} is paused"
         return total.blocked(fact, "resume it.")
     if importing := [name for name in selectors.importing_buckets() if name in inventory.mirrored]:
         local = settings.RS3GW_REGION
