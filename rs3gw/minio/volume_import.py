@@ -11,7 +11,7 @@ from dataclasses import replace
 import msgspec
 from django.conf import settings
 
-from replication.models import CopyJob, JobState, TakenState
+from replication.models import CopyJob, JobState, TakenState, TakenVersion
 from replication.regions.importing import import_jobs
 from replication.regions.importing.core.import_plan import Options, Phase
 from replication.regions.importing.drives import (
@@ -117,14 +117,18 @@ def _update_old_catalog(say: Say, *, was_served: bool) -> None:
 def _list_again_in_cluster(say: Say, before: minio_catalog.State | None) -> None:
     """List the drives after one has returned or the catalog was lost, and let the check fetch.
 
-    An import cannot run in a cluster, because the other nodes cannot read the drives.
+    An import cannot run in a cluster, because the other nodes cannot read the drives. The records
+    outlast the catalog, so a bucket stays checked if they settle all of its listed versions.
     """
-    recheck.check_again()
     try:
         survey = volume_survey.look(say)
     except Rs3gwError as error:
         say(f"MinIO's drives cannot be listed now. {error.message}")
         return
+    # Until the state is saved, each start comes here again, so a kill cannot skip the check.
+    names = [job.bucket for job in takeover_status.jobs()]
+    if unsettled := list(filter(taken_versions.has_unsettled_listed, names)):
+        recheck.check_again(unsettled)
     no_report = msgspec.json.encode(Report(is_dry_run=False)).decode()
     _save_state(survey, (before and before.report) or no_report)
 
@@ -183,6 +187,7 @@ def _import(survey: Survey, say: Say, *, is_first: bool) -> None:
 def _save_state(survey: Survey, report: str) -> None:
     state = replace(survey.state, buckets=sorted(survey.contents.buckets), report=report)
     state.total_keys, state.total_bytes = minio_catalog.totals()
+    state.are_files_removed = state.are_files_removed or _has_removal_left_nothing(state)
     scans = {
         job.bucket: Options.from_json(job.options).scanned_ms for job in takeover_status.jobs()
     }
@@ -192,6 +197,13 @@ def _save_state(survey: Survey, report: str) -> None:
         if scanned_ms != state.scanned_ms and minio_catalog.has_versions_after(name, scanned_ms)
     ]
     minio_catalog.save_state(state)
+
+
+def _has_removal_left_nothing(state: minio_catalog.State) -> bool:
+    """Return whether an earlier removal has deleted all versions, which a new catalog forgets."""
+    if state.total_keys or minio_catalog.with_remark(minio_catalog.LEFTOVER).count:
+        return False
+    return TakenVersion.objects.filter(is_removed=True).exists()
 
 
 def last_report() -> Report | None:

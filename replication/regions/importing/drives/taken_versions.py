@@ -75,6 +75,19 @@ def forget_unlisted(bucket: str) -> None:
             commit.run(TakenVersion.objects.filter(pk=pk).delete)
 
 
+def has_unsettled_listed(bucket: str) -> bool:
+    """Return whether the catalog lists a version in a bucket that has no settled record."""
+    first = ""
+    while listed := minio_catalog.keys_from(bucket, first, selectors.KEYS_PER_BATCH):
+        keys = [versions[0].key for versions in listed]
+        records = of_keys(bucket, keys)
+        found = (record_of(records, one) for versions in listed for one in versions)
+        if any(record is None or record.state not in SETTLED_STATES for record in found):
+            return True
+        first = f"{keys[-1]}\0"
+    return False
+
+
 def in_state(state: TakenState) -> QuerySet[TakenVersion]:
     """Return the records in a state, except unsettled records that no longer apply.
 

@@ -187,7 +187,9 @@ def _after_minio_has_run() -> Takeover:
 
 
 def _while_checking(*, has_files: bool) -> Takeover:
-    why = "Release 0.5.0 could store wrong bytes and miss objects."
+    why = "The check looks for objects that are wrong or missing here."
+    if not all(job.options.get("verifies_all") for job in _jobs()):
+        why = "Release 0.5.0 could store wrong bytes and miss objects."
     if has_files:
         why += " Such objects are fetched again from MinIO's files, so keep those."
     else:
