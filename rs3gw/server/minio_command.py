@@ -182,7 +182,11 @@ def _set_first_buckets(folder: Path) -> None:
     names = [name for item in items for name in item.partition(":")[0].split()]
     if _is_new(folder):
         # MinIO takes folders for buckets, so many compose files begin with `mkdir /data/photos`.
-        names += sorted({path.name for path in folder.glob("[!.]*")} - {"lost+found"})
+        found = sorted({path.name for path in folder.glob("[!.@#$]*")} - {"lost+found"})
+        names += found
+        for name in found:
+            if any((folder / name).glob("*")):
+                _say(f"The files in {folder / name} are not objects. Upload them with a client.")
     problems = {name: check_new_bucket_name(name) for name in names}
     for name in filter(problems.get, problems):
         _say(

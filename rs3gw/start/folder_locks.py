@@ -110,11 +110,12 @@ def holder_of(folder: Path) -> str:
     """Describe the other process that owns a folder; return "" if none does, or none can."""
     try:
         with (folder / FILE_NAME).open("rb") as file:
-            is_free = _try_lock(file.fileno(), fcntl.LOCK_SH)
-            return "" if is_free else _other_holder(folder)
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return _other_holder(folder)
     except FileNotFoundError:
         with suppress(OSError), (folder / ANCHOR_NAME).open("rb") as file:
-            return "" if _try_lock(file.fileno(), fcntl.LOCK_EX) else "a running process"
+            return "" if _try_lock(file.fileno()) else "a running process"
     except OSError:
         pass
     return ""
@@ -157,7 +158,7 @@ def _lock(folder: Path, sender: socket.socket) -> Outcome:
         except OSError:
             return Outcome.NO_FILE
         try:
-            if not _try_lock(file, fcntl.LOCK_EX):
+            if not _try_lock(file):
                 # One folder may have two paths.
                 return Outcome.IN_USE if _other_holder(folder) else Outcome.LOCKED
             socket.send_fds(sender, [b"lock"], [file])
@@ -173,12 +174,12 @@ def _lock(folder: Path, sender: socket.socket) -> Outcome:
     return Outcome.LOCKED
 
 
-def _try_lock(file: int, kind: int) -> bool:
+def _try_lock(file: int) -> bool:
     """Return whether the lock was free; raise `OSError` if the file system has no locks."""
     for attempt in range(TRIES):
         clock.sleep(PAUSE_SECONDS if attempt else 0)
         with suppress(BlockingIOError):
-            fcntl.flock(file, kind | fcntl.LOCK_NB)
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             return True
     return False
 

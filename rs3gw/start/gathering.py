@@ -16,7 +16,15 @@ from rs3gw.backup import newer_index
 from rs3gw.backup.on_disks import recovered_node
 from rs3gw.backup_status import index_copies
 from rs3gw.common import data_location, identity, node_confirmation
-from rs3gw.common.environment import env, folder_node, join_grant, minio_drives, silent_drives
+from rs3gw.common.environment import (
+    env,
+    folder_node,
+    join_grant,
+    minio_drives,
+    silent_drives,
+    systemd_node,
+)
+from rs3gw.common.installation import IS_INSTALLED
 from rs3gw.start import database_checks, folders, migrating
 from rs3gw.start.core.evidence import (
     Contents,
@@ -129,10 +137,14 @@ def _read_settings(evidence: Evidence) -> Settings:
 
 
 def _unread_settings_file() -> str:
-    """Return the file of settings in the current folder, unless the environment names a node."""
-    is_chosen = any(map(env.is_set, folder_node.CHOOSE_A_NODE))
-    is_there = not is_chosen and os.access(folder_node.SETTINGS, os.F_OK)
-    return str(Path(folder_node.SETTINGS).absolute()) if is_there else ""
+    """Return the settings of this folder or machine, unless the environment names a node."""
+    if any(map(env.is_set, folder_node.CHOOSE_A_NODE)):
+        return ""
+    files = [
+        Path(folder_node.SETTINGS).absolute(),
+        *([systemd_node.SETTINGS] if IS_INSTALLED else []),
+    ]
+    return next((str(file) for file in files if os.access(file, os.F_OK)), "")
 
 
 def _other_volume_of_minio(own_folders: list[str]) -> str:

@@ -14,6 +14,7 @@ _STORE_BY_NAME = {
     ".minio.sys": MINIO,
     "xl.meta": MINIO,
     "xl.json": MINIO,
+    ".rs3gw": OUR_STORE,
     ".rustfs.sys": "RustFS",
     "garage-marker": "Garage",
     "cluster_layout": "Garage",

@@ -191,7 +191,7 @@ class Settings:
         name_problem: Why the node's identity cannot be used with these settings.
         takes_over: Whether the node is to take over the drives of a MinIO.
         unsafe_folder: Says which folder MinIO would show as a bucket, and could erase.
-        unread_file: A file of settings in the current folder that was not read.
+        unread_file: The settings of this folder or of the service, if they were not read.
         other_volume: A folder that MinIO's variables or image use, and this node would not.
         recovery_command: The command that recovers this node from its drives.
     """

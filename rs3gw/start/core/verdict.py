@@ -265,7 +265,8 @@ def _why_no_new_node(evidence: Evidence, *, is_member: bool) -> str:
     if settings.unread_file:
         return (
             f"{settings.unread_file} was not read, and may name the data of a node. No new node is "
-            f"created in {data_dir.path} without it. Move the file away, or name it:\n"
+            f"created in {data_dir.path} without it. For a new node, set RS3GW_DATA_DIR. For the "
+            "node of that file, name it:\n"
             f"  RS3GW_ENV_FILE={shlex.quote(settings.unread_file)} rs3gw serve --init --worker"
         )
     if settings.other_volume and evidence.way.serves:

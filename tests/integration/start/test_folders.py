@@ -23,6 +23,7 @@ def make(folder, *names):
         ("photos/2024/may/cat.jpg/xl.meta", "MinIO"),
         ("data/.minio.sys/format.json", "MinIO"),
         (".rustfs.sys/format.json", "RustFS"),
+        (".rs3gw/rs3gw-disk.json", "rs3gw"),
         ("garage-marker", "Garage"),
         (f"blobs/ab/{HASH}", "rs3gw"),
         (f"disk-0a1b2c3d/pieces/ab/{HASH}.2", "rs3gw"),

@@ -1,9 +1,11 @@
 """`rs3gw migrate`: Django's command, with a shortcut for an empty SQLite database."""
 
+from pathlib import Path
 from typing import Any
 
 from django.apps import apps
 from django.core.checks import Tags
+from django.core.management.base import CommandError
 from django.core.management.commands import migrate
 from django.core.management.sql import emit_post_migrate_signal
 from django.db import connection
@@ -28,10 +30,14 @@ class Command(NodeCommand, migrate.Command):
     def execute(self, *args: Any, **options: Any) -> Any:
         # Before Django's system checks, which use the database too. A start and a restore call
         # this command themselves, and have their verdict already.
-        if self.is_from_command_line and not (options["plan"] or options["check_unapplied"]):
+        only_looks = options["plan"] or options["check_unapplied"]
+        if self.is_from_command_line and not only_looks:
             starting.start(Way.MIGRATE)
         else:
             database_checks.check()
+        file = Path(connection.settings_dict["NAME"])
+        if only_looks and connection.vendor == "sqlite" and not file.exists():
+            raise CommandError(f"There is no database {file} yet. `rs3gw migrate` creates it.")
         return super().execute(*args, **options)
 
     def handle(self, *args: Any, **options: Any) -> None:

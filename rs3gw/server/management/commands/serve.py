@@ -16,7 +16,7 @@ from django.core.management.base import CommandError, CommandParser
 from django.db import connection, connections
 
 from cluster import certificates
-from rs3gw.common import data_location, installation
+from rs3gw.common import data_location, identity, installation
 from rs3gw.common.environment import minio_variables, rehearsal_mark, silent_drives
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.management_command import NodeCommand
@@ -175,11 +175,10 @@ def _check_environment() -> None:
     """
     first_buckets.check()
     drives = settings.RS3GW_MINIO_DRIVES
-    if drives:
+    # For a new node, that file may say that MinIO's volume is in another folder.
+    if drives or (minio_variables.CONFIG_FILE in os.environ and not identity.path().exists()):
         minio_variables.resolve()
-        silent_drives.find(
-            [one for one in drives if not settings.RS3GW_DATA_DIR.is_relative_to(one)]
-        )
+    silent_drives.find([one for one in drives if not settings.RS3GW_DATA_DIR.is_relative_to(one)])
 
 
 def _certificate() -> Certificate | None:
