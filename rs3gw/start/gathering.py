@@ -194,7 +194,7 @@ def _read_database(evidence: Evidence) -> Database:
             return replace(database, tables=Tables.NEWER, problem=error.message)
     if not evidence.drives:
         return database
-    paths = silent_drives.leave_out(one.path for one in evidence.drives)
+    paths = silent_drives.leave_out(one.path for one in evidence.compared_drives)
     return replace(
         database,
         newer_index=newer_index.describe_if_newer(state, paths),

@@ -14,7 +14,7 @@ from rs3gw.backup.newer_index import Database
 from rs3gw.backup.on_disks import recovered_node
 from rs3gw.backup.on_disks.disk_recovery import READABLE_STATES, MayBeBehind, Recovery
 from rs3gw.backup.region import first_node
-from rs3gw.common import clock
+from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.private_file import sync_directory
 from rs3gw.storage.core.disk_states import Disk, DiskUse
@@ -38,12 +38,7 @@ def recover(
         )
     if database in {Database.FOREIGN, Database.FORMER}:
         first_node.require_unused_database()
-    probes = {path: disk_probes.probe_path(path) for path in newer_index.own_paths()}
-    present = {
-        probe.marker.disk_id: path
-        for path, probe in probes.items()
-        if probe.marker and probe.state in READABLE_STATES
-    }
+    present = _present_disks()
     if not present:
         raise BackupError("No disk of this node was found. Mount them, and set RS3GW_BODY_DIRS.")
     keys = [key] if key else [BackupKey(one, False) for one in secretbox.node_secrets()]
@@ -57,6 +52,26 @@ def recover(
     return recovery.restore(
         is_replacing=True, allows_damage=allows_damage, must_be_whole=must_be_whole
     )
+
+
+def _present_disks() -> dict[str, str]:
+    """Return the paths of this node's readable disks, by their IDs.
+
+    The mount point of a disk that is not mounted may show the files of another node. That one is
+    left out, unless no disk has the name that the data directory has.
+    """
+    probes = {path: disk_probes.probe_path(path) for path in newer_index.own_paths()}
+    markers = {
+        path: probe.marker
+        for path, probe in probes.items()
+        if probe.marker and probe.state in READABLE_STATES
+    }
+    at_home = markers.get(str(settings.RS3GW_DATA_DIR))
+    name = at_home.node_id if at_home else None
+    if identity.path().exists():
+        name = identity.load().node_id
+    own = {path: marker for path, marker in markers.items() if marker.node_id == name}
+    return {marker.disk_id: path for path, marker in (own or markers).items()}
 
 
 def _list_disks(paths: Mapping[str, str], present: Mapping[str, str]) -> None:

@@ -229,3 +229,11 @@ class Evidence:
         own_names = (None, "", self.data_dir.node)
         drives = (one for one in self.drives if self.is_new or one.disk_of in own_names)
         return (self.data_dir, *drives)
+
+    @property
+    def compared_drives(self) -> tuple[Folder, ...]:
+        """The drives whose backups count: this node's, or all if none is marked as this node's."""
+        name = self.data_dir.name
+        if name is None or all(one.disk_of != name for one in self.drives):
+            return self.drives
+        return tuple(one for one in self.drives if one.disk_of in (None, name))

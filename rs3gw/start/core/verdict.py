@@ -21,10 +21,6 @@ NOT_JOINED = (
     "This node has a join token but has not joined yet. Its web process joins, and its log says "
     "what it waits for:\n  rs3gw serve --init"
 )
-NO_TABLES = (
-    "The tables of this node are missing or from an older release. This creates them:\n"
-    "  rs3gw init-node"
-)
 NO_KEY = (
     "RS3GW_SECRET_KEY is not set, and the data directory has no generated key. Set the key that "
     "this node has used. For a new node, make one:\n"
@@ -316,8 +312,6 @@ def _has_had_an_index(evidence: Evidence) -> bool:
 
 def _existing_node(evidence: Evidence) -> Verdict:
     database, doubt = evidence.database, _doubt(evidence)
-    if database.tables is Tables.OLDER and evidence.way is Way.SERVE:
-        return _refuse(NO_TABLES)
     if database.tables is Tables.OLDER and database.contents is not Contents.EMPTY:
         return Verdict(Action.UPGRADE, "The tables are migrated to this release.")
     if database.contents is Contents.EMPTY and not _has_had_an_index(evidence):

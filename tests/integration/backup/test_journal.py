@@ -25,9 +25,11 @@ from rs3gw.s3.accounts import access_keys, users
 from rs3gw.start.core.evidence import Way
 from rs3gw.start.starting import StartRefused
 from rs3gw.storage import selectors
+from rs3gw.storage.core.disk_states import Marker
 from rs3gw.storage.disks import disk_probes, unknown_files
 from rs3gw.storage.models import JournalNote, ObjectVersion
 from tests import starts
+from tests.integration.backup import schedules
 from tests.integration.backup.index_disks import FILE, back_up, conditions, files, recover
 from tests.integration.backup.schedules import SMALL, collect, delete, flip, put_some
 from tests.integration.storage.disks.disk_helpers import entry, read_all
@@ -272,3 +274,17 @@ def test_unprotected_node_notes_nothing(disks):
     before = JournalNote.objects.count()
     answer(small=SMALL)
     assert JournalNote.objects.count() == before and not journal_on(*disks)
+
+
+def test_recovery_ignores_another_nodes_files_on_the_mount_point_of_a_disk(disks):
+    back_up()
+    position = notes.last_position()
+    objects = answer(small=SMALL)
+    notes.set_positions(position)
+    shutil.rmtree(disks[1]), disks[1].mkdir()
+    disk_probes.store_marker(str(disks[1]), Marker("stray", "0badd15c"))
+
+    schedules.command(disks[0], "restore", "--from-disks")
+
+    assert read_all(objects) == objects
+    assert [path.name for path in disks[1].iterdir()] == [disk_probes.MARKER_NAME]

@@ -58,6 +58,9 @@ def broken_laws(stores, evidence, verdict):
     is_ordinary = is_whole and not is_taken and stores["peers"] != "in use"
     if is_ordinary and way not in {Way.JOIN, Way.RESTORE} and action is not Action.GO_ON:
         yield "a node starts without a person, whatever has happened to its drives"
+    is_upgrade = stores["database"] == "from before an upgrade" and stores["data_dir"] in WORKING
+    if is_upgrade and way.serves and not is_taken and action is not Action.UPGRADE:
+        yield "every start that serves upgrades the tables"
     may_write = action in {Action.GO_ON, Action.CREATE, Action.REJOIN} and way.serves
     if may_write and evidence.database.newer_index:
         yield "no database replaces a newer index on the drives"
@@ -122,6 +125,13 @@ def test_first_node_of_a_region_may_begin_on_that_regions_disks():
     for cluster_id, action in (("ours", Action.CREATE), ("other", Action.REFUSE)):
         evidence = replace(NEW, drives=(disk,), settings=Settings(cluster_id=cluster_id))
         assert decide(evidence).action is action
+
+
+def test_backups_on_another_nodes_disk_count_only_if_no_disk_is_ours():
+    ours, theirs = Folder(path="/a", disk_of="a"), Folder(path="/b", disk_of="b")
+    evidence = Evidence(way=Way.SERVE, data_dir=Folder(path="/index", node="a"))
+    assert replace(evidence, drives=(ours, theirs)).compared_drives == (ours,)
+    assert replace(evidence, drives=(theirs,)).compared_drives == (theirs,)
 
 
 def test_takeover_begins_without_a_silent_drive():
