@@ -124,9 +124,12 @@ def _read_settings(evidence: Evidence) -> Settings:
         name_problem = error.message
     own = [one.path for one in (evidence.data_dir, *evidence.drives) if not one.is_unknown]
     has_secret = cluster_conf.is_enabled() and settings.RS3GW_CLUSTER_SECRET
+    # A node that has joined by token keeps the secret, sealed with its secret key.
+    has_grant = join_grant.exists(settings.RS3GW_DATA_DIR)
     return Settings(
         has_key=not settings.RS3GW_LACKS_KEY,
         cluster_id=cluster_conf.cluster_id() if has_secret else "",
+        lacks_cluster_secret=cluster_conf.is_enabled() and not (has_secret or has_grant),
         name_problem=name_problem,
         takes_over=bool(settings.RS3GW_MINIO_DRIVES),
         unsafe_folder=next(iter(minio_drives.why_any_is_unsafe(own)), ""),

@@ -188,6 +188,7 @@ class Settings:
     Attributes:
         has_key: Whether the secret key is set, or stored in the data directory.
         cluster_id: The cluster that the secret and the region name; "" without a cluster.
+        lacks_cluster_secret: Whether the cluster is turned on without a secret.
         name_problem: Why the node's identity cannot be used with these settings.
         takes_over: Whether the node is to take over the drives of a MinIO.
         unsafe_folder: Says which folder MinIO would show as a bucket, and could erase.
@@ -198,6 +199,7 @@ class Settings:
 
     has_key: bool = True
     cluster_id: str = ""
+    lacks_cluster_secret: bool = False
     name_problem: str = ""
     takes_over: bool = False
     unsafe_folder: str = ""

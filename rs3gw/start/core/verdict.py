@@ -26,6 +26,10 @@ NO_KEY = (
     "this node has used. For a new node, make one:\n"
     "  export RS3GW_SECRET_KEY=$(openssl rand -hex 32)"
 )
+NO_CLUSTER_SECRET = (
+    "RS3GW_CLUSTER_ENABLED is true, but RS3GW_CLUSTER_SECRET is not set. Give the region's secret. "
+    'For a new region, this makes one:\n  echo "RS3GW_CLUSTER_SECRET=$(openssl rand -hex 32)"'
+)
 
 
 class Action(StrEnum):
@@ -77,6 +81,7 @@ def decide(evidence: Evidence) -> Verdict:
         _restore,
         _worker_before_its_node,
         _join_by_token,
+        _missing_cluster_secret,
         _unusable_database,
         _lost_index,
         _new_node,
@@ -178,6 +183,12 @@ def _join_by_token(evidence: Evidence) -> Verdict | None:
     if evidence.is_new and (reason := _why_no_new_node(evidence, is_member=True)):
         return _refuse(reason)
     return Verdict(Action.JOIN, "The node asks a member of its region to let it in.")
+
+
+def _missing_cluster_secret(evidence: Evidence) -> Verdict | None:
+    """Tell `rs3gw check` what the settings of a real start refuse by themselves."""
+    is_missing = evidence.settings.lacks_cluster_secret and evidence.way.serves
+    return _refuse(NO_CLUSTER_SECRET) if is_missing else None
 
 
 def _unusable_database(evidence: Evidence) -> Verdict | None:

@@ -32,14 +32,14 @@ def given(tmp_path):
 
 
 def _settings(data_dir, **more):
-    """Return what a new process reads, or the last line of why it does not start."""
+    """Return what a new process reads, or why it does not start."""
     env = {name: text for name, text in os.environ.items() if not name.startswith("RS3GW_")}
     env |= {"RS3GW_DATA_DIR": str(data_dir), "RS3GW_SECRET_KEY": KEY}
     words = [sys.executable, "-c", SHOW]
     done = subprocess.run(
         words, env=env | more, cwd=ROOT, capture_output=True, text=True, timeout=60, check=False
     )
-    return (done.stdout or done.stderr).strip().splitlines()[-1]
+    return (done.stdout or done.stderr).rpartition("SettingError: ")[2].strip()
 
 
 def test_grant_file_is_owner_only_and_decrypts_with_same_key(tmp_path, given):

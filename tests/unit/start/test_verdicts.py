@@ -99,10 +99,11 @@ def test_running_owner_of_a_foreign_disk_does_not_stop_a_node():
     ("settings", "command"),
     [
         (Settings(other_volume="/bitnami/minio/data"), "rs3gw server /bitnami/minio/data"),
+        (Settings(lacks_cluster_secret=True), "openssl rand"),
         (Settings(unread_file="/srv/rs3gw.env"), "RS3GW_ENV_FILE=/srv/rs3gw.env rs3gw serve"),
     ],
 )
-def test_no_node_is_created_while_the_data_may_be_elsewhere(settings, command):
+def test_no_node_is_created_while_the_settings_overlook_something(settings, command):
     verdict = decide(replace(NEW, settings=settings))
     assert verdict.action is Action.REFUSE and command in verdict.reason
 
