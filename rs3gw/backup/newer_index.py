@@ -159,7 +159,10 @@ def database_state() -> Database:
         return Database.DAMAGED
     if actor is None:
         return Database.EMPTY
-    own = identity.load() if identity.path().exists() else None, identity.load_proposed()
+    # In this order, because another process may be adopting the proposed identity right now.
+    proposed = identity.load_proposed()
+    identity.load.cache_clear()
+    own = identity.load() if identity.path().exists() else None, proposed
     if any(one and one.actor == actor for one in own):
         return Database.OWN
     return Database.FORMER if actor in identity.former_actors() else Database.FOREIGN

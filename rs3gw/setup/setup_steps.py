@@ -79,8 +79,8 @@ def _require_place_for_new_node(
         )
     if not has_backup:
         _refuse_second_region(files, choices, data_dir)
-    is_member = bool(choices.join_token)
-    if reason := new_nodes.why_not_here(found, drives, is_member=is_member):
+    is_member, takes_over = bool(choices.join_token), minio_takeover.is_takeover(choices)
+    if reason := new_nodes.why_not_here(found, drives, is_member=is_member, takes_over=takes_over):
         raise SetupError(reason)
 
 

@@ -1,6 +1,7 @@
 """Finds the folders of `rs3gw server /data{1...4}`, before the settings are read."""
 
 import os
+import shlex
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -50,10 +51,10 @@ def use(drives: Sequence[Path], failed: str = "") -> Layout:
         _say(f"{silent_drives.describe(silent)} The others are used.")
     if layout.tie:
         sys.exit(
-            f"rs3gw: {' and '.join(layout.tie)} have the files of different stores, and neither "
-            "has more drives. One may be the mount point of a drive that is not mounted. Mount it, "
-            f"or leave it out of the command. This shows what is mounted:\n  df {layout.tie[0]} "
-            f"{layout.tie[1]}"
+            f"rs3gw: {' and '.join(layout.tie)} have the files of different stores, and the start "
+            "cannot tell which is meant. One may be the mount point of a drive that is not "
+            "mounted. Mount it, or leave it out of the command. This shows what is mounted:\n"
+            f"  df {shlex.join(layout.tie)}"
         )
     if layout.is_beside_minio:
         os.environ[minio_drives.SETTING] = ",".join(map(os.path.abspath, drives))

@@ -95,7 +95,7 @@ def _read(path: Path) -> Folder:
         is_writable=is_writable,
         can_map=identity is None or can_map(path / IDENTITY),
         free_bytes=shutil.disk_usage(path).free,
-        device=status.st_dev if os.path.ismount(path) else 0,
+        device=0 if status.st_dev == Path("/").stat().st_dev else status.st_dev,
     )
 
 

@@ -9,6 +9,7 @@ from django.conf import settings
 from cluster.services import joining
 from replication.bodies import copy_counts
 from replication.log.sending import lanes
+from replication.repair.healing import majority_writes
 from replication.repair.protection import first_goal, protection_goal
 from rs3gw.backup_status import index_copies
 from rs3gw.common.crypto import keyring
@@ -42,6 +43,7 @@ def begin(way: Way, say: Callable[[str], None]) -> None:
     """Protect new drives, take over MinIO's, and begin to join the region; the ports are open."""
     if way is Way.SERVE_DRIVES or settings.RS3GW_MINIO_DRIVES:
         _prepare_drives(say)
+    majority_writes.begin_anew()
     joining.start()
     lanes.ensure_lanes()
     if not settings.RS3GW_CLUSTER_ENABLED:

@@ -18,6 +18,8 @@ from rs3gw.start.core.verdict import Action, Verdict, decide
 
 logger = logging.getLogger(__name__)
 POLL_SECONDS = 0.5
+# An upgrade, a failed recovery and each lost race for the locks make a start ask again.
+QUESTIONS_MAX = 20
 Result = TypeVar("Result")
 
 
@@ -68,7 +70,9 @@ def start(way: Way, say: Say = logger.info, run: Runner = _run_here) -> Started:
 
 
 def _start(way: Way, say: Say, run: Runner) -> Started:
-    while True:
+    for _ in range(QUESTIONS_MAX):
+        # A full or read-only folder cannot say whose its lock is, not even to the holder.
+        folder_locks.release_all()
         evidence, verdict = _wait_for_verdict(way, say, run)
         if not _take_folders(evidence):
             clock.sleep(POLL_SECONDS)
@@ -81,6 +85,10 @@ def _start(way: Way, say: Say, run: Runner) -> Started:
         if verdict.action is Action.RECOVER:
             # The drives may lack changes, so a person must decide about a recovery.
             way = Way.CREATE_AND_SERVE
+    raise StartRefused(
+        "The folders of this node cannot all be locked. Another process may keep starting on them, "
+        "or two of their paths may lead to one folder. This shows them:\n  rs3gw check"
+    )
 
 
 def _wait_for_verdict(way: Way, say: Say, run: Runner) -> tuple[Evidence, Verdict]:

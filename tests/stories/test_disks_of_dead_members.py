@@ -231,3 +231,24 @@ def test_unknown_file_stays_if_a_quorum_proves_nothing(region_with_disks, doubt)
     region.wait_for(lambda: unknown_hashes(new) == {trace.name})
     pass_grace_periods(region)
     assert unknown_hashes(new) == {trace.name} and trace.exists()
+
+
+@pytest.mark.parametrize("absent", ["its node", "the witnesses"])
+def test_file_stays_if_nobody_saw_how_it_was_written(region_with_disks, absent):
+    """Its node may have been given an asynchronous mode meanwhile, and have lost that too."""
+    region = coded(region_with_disks(2, 2, 2))
+    *witnesses, old = region.nodes
+    switch_to_quorum(region)
+    kill(region, *([old] if absent == "its node" else witnesses))
+    region.wait(2)
+    unseen = leave_file(old, b"u")
+    if absent == "the witnesses":
+        region.stop(old)
+        for node in witnesses:
+            region.start(node)
+        region.wait_for(lambda: on(region.up[0], cluster.health).failed_nodes == 1)
+
+    new = start_with_new_index(region, old)
+    region.wait_for(lambda: unknown_hashes(new) == {unseen.name})
+    pass_grace_periods(region)
+    assert unknown_hashes(new) == {unseen.name} and unseen.exists()

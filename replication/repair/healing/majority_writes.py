@@ -5,6 +5,9 @@ wait for a majority. Every majority has one of those witnesses if too few member
 one. A file from that time which no index refers to is then from a write that was never
 acknowledged, or from an object that is gone.
 
+A member that is cut off can get another write mode that nobody else sees. So a witness does not
+vouch for a time in which any member was absent, or for the time before its own start.
+
 The record is a file with the writer id, so it does not count for a restored or copied index.
 """
 
@@ -12,7 +15,10 @@ import json
 import math
 from collections.abc import Collection
 from contextlib import suppress
+from dataclasses import asdict, dataclass, replace
+from functools import partial
 from pathlib import Path
+from typing import Any
 
 from django.conf import settings
 
@@ -27,7 +33,7 @@ from replication.bodies import body_requests
 from replication.log import registers
 from replication.log.writes import bucket_consistency
 from replication.models import RegionKind, ReplicationRegion
-from rs3gw.common import clock, hlc, identity, unchanged_files
+from rs3gw.common import clock, hlc, identity, json_codec, unchanged_files
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.private_file import write_durably
 from rs3gw.common.releases import Level
@@ -39,13 +45,42 @@ FILE_NAME = "majority-writes.json"
 MARGIN_MS = 60_000
 # Whether a paired region is a standby of this one, and so sends no objects.
 is_own_standby: Slot[[str], bool] = Slot()
-#: Answers `since_ms`: since when this member has had its index, and all writes of its region have
-#: waited for a majority. It is null if they do not.
+# With more, a witness vouches only for the time after the oldest ones.
+GAPS_MAX = 50
+
+
+@dataclass(frozen=True, slots=True)
+class Gap:
+    """A time in which some member was absent. `until_ms` is None while that lasts."""
+
+    since_ms: int
+    until_ms: int | None = None
+
+    def covers(self, at_ms: int) -> bool:
+        return self.since_ms <= at_ms and (self.until_ms is None or at_ms <= self.until_ms)
+
+
+@dataclass(frozen=True, slots=True)
+class Testimony:
+    """The time in which all writes have waited for a majority; `since_ms` is None without one."""
+
+    since_ms: int | None = None
+    gaps: tuple[Gap, ...] = ()
+
+    def covers(self, at_ms: int) -> bool:
+        """Return whether a write at this time would have waited for a majority."""
+        is_after = self.since_ms is not None and at_ms > self.since_ms
+        return is_after and not any(gap.covers(at_ms) for gap in self.gaps)
+
+
+#: Answers `since_ms`: since when this member has run with its index, and all writes of its region
+#: have waited for a majority. It is null if they do not. `gaps` has the times in which a member was
+#: absent.
 MAJORITY_WRITES = Endpoint(
     "GET",
     "/_cluster/majority-writes",
     request=EMPTY,
-    answer=json_of(dict[str, int | None]),
+    answer=json_of(dict[str, Any]),
     timeout_seconds=10.0,
 )
 
@@ -57,38 +92,56 @@ def observe() -> None:
         return
     record = _load()
     if not _do_all_wait():
-        since_ms = None
-    elif record and record["since_ms"] is not None:
-        return
+        wanted = Testimony()
+    elif record and record.since_ms is not None:
+        wanted = _with_present_absence(record)
     elif cluster.self_info().has_all_writes:
-        since_ms = clock.now_ms() + (MARGIN_MS if record else 0)
+        wanted = _with_present_absence(Testimony(clock.now_ms() + (MARGIN_MS if record else 0)))
     else:
         return
-    if (wanted := {"actor": identity.load().actor, "since_ms": since_ms}) != record:
+    if wanted != record:
         _store(wanted)
 
 
-def proven_since_ms() -> float | None:
-    """Return the time after which no acknowledged write is lost; infinite if there is none.
+def begin_anew() -> None:
+    """End this member's testimony at its start, because it has seen nothing while it was down."""
+    if (record := _load()) and record.since_ms is not None:
+        _store(Testimony())
 
-    Returns:
-        None if a member has not answered.
-    """
+
+def _with_present_absence(record: Testimony) -> Testimony:
+    """Open a gap if a member has become absent, or close it if all are back."""
+    gaps, is_anybody_absent = record.gaps, bool(cluster.absent_peers())
+    is_open = bool(gaps) and gaps[-1].until_ms is None
+    if is_open and not is_anybody_absent:
+        return replace(record, gaps=(*gaps[:-1], replace(gaps[-1], until_ms=clock.now_ms())))
+    if is_open or not is_anybody_absent:
+        return record
+    if len(gaps) >= GAPS_MAX:
+        record = Testimony(max(record.since_ms or 0, gaps[0].until_ms or 0), gaps[1:])
+    return replace(record, gaps=(*record.gaps, Gap(clock.now_ms())))
+
+
+def ask_witnesses() -> Testimony | None:
+    """Return the time in which no acknowledged write is lost; None if a member has not answered."""
     if cluster.nodes_below(Level.V0_6_0):
-        return math.inf
-    replies = call_many(body_requests.reachable_peers(), MAJORITY_WRITES, None)
+        return Testimony()
+    endpoint = MAJORITY_WRITES.parsed_by(partial(json_codec.decode, Testimony))
+    replies = call_many(body_requests.reachable_peers(), endpoint, None)
     if replies.errors:
         return None
     snapshot = cluster.snapshot()
     members = {node.node_id for node in snapshot.registered}
-    times_ms = [
-        answer.get("since_ms") for name, answer in replies.answers.items() if name in members
-    ]
-    witnessed_ms = [one for one in (*times_ms, _own_since_ms()) if one is not None]
+    answers = [_own_testimony(), *(one for name, one in replies.answers.items() if name in members)]
+    witnessed_ms = [one.since_ms for one in answers if one.since_ms is not None]
     counted = sum(node.is_counted for node in snapshot.members)
+    since_ms = witnessed_since_ms(witnessed_ms, max(counted, len(members)))
+    if since_ms == math.inf:
+        return Testimony()
     # A member that was removed may have been the only other one with a write.
     removed_ms = max((one.at_ms + MARGIN_MS for one in snapshot.removals), default=0)
-    return max(removed_ms, witnessed_since_ms(witnessed_ms, max(counted, len(members))))
+    gaps = tuple(gap for one in answers for gap in one.gaps)
+    return Testimony(max(removed_ms, int(since_ms)), gaps)
 
 
 def witnessed_since_ms(times_ms: Collection[int], member_count: int) -> float:
@@ -98,17 +151,18 @@ def witnessed_since_ms(times_ms: Collection[int], member_count: int) -> float:
 
 
 @serve(MAJORITY_WRITES)
-def handle_majority_query(_: Caller, __: None) -> dict[str, int | None]:
-    return {"since_ms": _own_since_ms()}
+def handle_majority_query(_: Caller, __: None) -> dict[str, Any]:
+    return asdict(_own_testimony())
 
 
-def _own_since_ms() -> int | None:
-    since_ms = _load().get("since_ms")
-    if since_ms is None or not cluster.has_vote() or not _do_all_wait():
-        return None
+def _own_testimony() -> Testimony:
+    record = _load()
+    if record is None or record.since_ms is None or not cluster.has_vote() or not _do_all_wait():
+        return Testimony()
     # A bucket may have had another mode for a moment between two observations.
     changes = registers.BUCKET_SETTINGS.current(name=bucket_consistency.SETTING)
-    return max([since_ms, *(hlc.physical_ms(one.hlc) + MARGIN_MS for one in changes)])
+    changed_ms = (hlc.physical_ms(one.hlc) + MARGIN_MS for one in changes)
+    return replace(record, since_ms=max([record.since_ms, *changed_ms]))
 
 
 def _do_all_wait() -> bool:
@@ -133,18 +187,19 @@ def _has_exceptions() -> bool:
     )
 
 
-def _load() -> dict[str, int | None]:
-    """Return the record; an empty one if there is none of this index."""
+def _load() -> Testimony | None:
+    """Return the record; None if there is none of this index."""
     with suppress(OSError, ValueError, TypeError, KeyError):
         record = json.loads(unchanged_files.read_bytes(_path()))
-        if record["actor"] == identity.load().actor:
-            return {"actor": record["actor"], "since_ms": record["since_ms"]}
-    return {}
+        if record.pop("actor") == identity.load().actor:
+            return json_codec.decode(Testimony, record)
+    return None
 
 
-def _store(record: dict[str, int | None]) -> None:
+def _store(record: Testimony) -> None:
+    text = json.dumps({"actor": identity.load().actor, **asdict(record)})
     try:
-        write_durably(_path(), json.dumps(record), mode=0o644)
+        write_durably(_path(), text, mode=0o644)
     except OSError:
         # On a full disk, no record is better than an outdated one.
         _path().unlink(missing_ok=True)

@@ -67,8 +67,8 @@ def _review(page: Sequence[UnknownFile], taken_ms: Mapping[str, int]) -> bool:
     hashes = sorted({pieces.hash_of(row.name) for row in page})
     peers = body_requests.reachable_peers()
     replies = call_many(peers, DELETED_BODIES, hashes)
-    proven_ms = majority_writes.proven_since_ms()
-    if replies.errors or proven_ms is None:
+    proven = majority_writes.ask_witnesses()
+    if replies.errors or proven is None:
         return False
     answers = [deleted_bodies.times_of(hashes), *replies.answers.values()]
     disks = body_locations.disks_of([row.name for row in page])
@@ -84,7 +84,7 @@ def _review(page: Sequence[UnknownFile], taken_ms: Mapping[str, int]) -> bool:
             explained.append(row.name)
         elif IN_USE in times_ms:
             is_final = False
-        elif came_with_disk and (was_deleted or written_ms > proven_ms):
+        elif came_with_disk and (was_deleted or proven.covers(written_ms)):
             explained.append(row.name)
     unknown_files.forget(explained)
     return is_final

@@ -89,6 +89,9 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
         if (one not in voters and one.top.name is not None)
         or (winners and folder_of(one).name not in own_names)
     ]
+    if not tie and all(folder_of(one).name is None for one in voters):
+        # No new node replaces one on mounted drives, however many of MinIO's drives are added.
+        tie = next(((one.top.path, voters[0].top.path) for one in strangers if one.top.device), ())
     usable = [one for one in drives if one not in strangers and not one.top.is_unknown] or drives
     index = _choose_index([folder_of(one) for one in usable], failed, may_recover=may_recover)
     # A drive without MinIO's files may be the empty place of one that is not mounted.

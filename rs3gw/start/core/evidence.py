@@ -72,7 +72,7 @@ class Folder:
         trace: For a folder with neither identity nor marker: the data of a store, if any.
         holder: Describes the running process that owns it; "" if there is none.
         can_map: Whether its file system can map files into memory, which SQLite needs.
-        device: The number of its file system if it is a mount point, and 0 otherwise.
+        device: The number of its file system; 0 for that of the system's root.
         is_expected: Whether the node's list of disks says that a disk belongs here.
         age: How its stamp compares with the database; None if that is not known.
         was_alone: Whether the node that stamped it had no other member.

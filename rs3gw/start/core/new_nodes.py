@@ -11,16 +11,22 @@ RECOVERY_GUIDE = "docs/guide/recover-from-disks.md"
 
 
 def why_not_here(
-    data_dir: Folder, drives: Sequence[Folder], *, is_member: bool, cluster_id: str = ""
+    data_dir: Folder,
+    drives: Sequence[Folder],
+    *,
+    is_member: bool,
+    takes_over: bool,
+    cluster_id: str = "",
 ) -> str:
     """Return why no new node is created in these folders, and what to do; "" if one may be.
 
     Args:
         is_member: Whether the node joins other members. It then gets its index from them, and so
             may bring the disks and files of a former node along.
+        takes_over: Whether the drives are those of MinIO. A takeover reads around a missing one.
         cluster_id: The cluster of the new node. Its members find a node that has their disks.
     """
-    for folder in (data_dir, *drives):
+    for folder in (data_dir,) if takes_over else (data_dir, *drives):
         if folder.reach is Reach.UNMOUNTED:
             return why_unknown(folder)
     if not is_member and (reason := _why_not_over_former_node(data_dir, drives, cluster_id)):

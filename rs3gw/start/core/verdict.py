@@ -26,7 +26,7 @@ NO_KEY = (
     "this node has used. For a new node, make one:\n"
     "  export RS3GW_SECRET_KEY=$(openssl rand -hex 32)"
 )
-NO_CLUSTER_SECRET = (
+CLUSTER_INCOMPLETE = (
     "RS3GW_CLUSTER_ENABLED is true, but RS3GW_CLUSTER_SECRET is not set. Give the region's secret. "
     'For a new region, this makes one:\n  echo "RS3GW_CLUSTER_SECRET=$(openssl rand -hex 32)"'
 )
@@ -188,7 +188,7 @@ def _join_by_token(evidence: Evidence) -> Verdict | None:
 def _missing_cluster_secret(evidence: Evidence) -> Verdict | None:
     """Tell `rs3gw check` what the settings of a real start refuse by themselves."""
     is_missing = evidence.settings.lacks_cluster_secret and evidence.way.serves
-    return _refuse(NO_CLUSTER_SECRET) if is_missing else None
+    return _refuse(CLUSTER_INCOMPLETE) if is_missing else None
 
 
 def _unusable_database(evidence: Evidence) -> Verdict | None:
@@ -235,9 +235,10 @@ def _recovers_unasked(evidence: Evidence, *, is_behind: bool) -> bool:
 
 
 def _new_node(evidence: Evidence) -> Verdict | None:
-    if not evidence.is_new:
-        return None
     data_dir, database = evidence.data_dir, evidence.database
+    # A restore that was killed at its very end has only proposed the identity of its database.
+    if not evidence.is_new or database.contents is Contents.OWN:
+        return None
     is_member = evidence.peers in {Peers.UNKNOWN, Peers.AWAITED}
     if database.contents is not Contents.EMPTY:
         return _refuse(
@@ -265,7 +266,11 @@ def _why_no_new_node(evidence: Evidence, *, is_member: bool) -> str:
     if not settings.has_key and evidence.database.is_named:
         return NO_KEY
     reason = settings.unsafe_folder or new_nodes.why_not_here(
-        data_dir, evidence.drives, is_member=is_member, cluster_id=settings.cluster_id
+        data_dir,
+        evidence.drives,
+        is_member=is_member,
+        takes_over=settings.takes_over,
+        cluster_id=settings.cluster_id,
     )
     if reason:
         return reason
@@ -324,6 +329,11 @@ def _has_had_an_index(evidence: Evidence) -> bool:
 def _existing_node(evidence: Evidence) -> Verdict:
     database, doubt = evidence.database, _doubt(evidence)
     if database.tables is Tables.OLDER and database.contents is not Contents.EMPTY:
+        if doubt and database.is_named and evidence.way is Way.SERVE:
+            return _refuse(
+                f"This node may be a copy that shares the database of its original. {doubt.reason} "
+                "If the database is its own, upgrade the tables with:\n  rs3gw migrate"
+            )
         return Verdict(Action.UPGRADE, "The tables are migrated to this release.")
     if database.contents is Contents.EMPTY and not _has_had_an_index(evidence):
         return Verdict(Action.CREATE, "The node has a name already, and gets its tables.", doubt)

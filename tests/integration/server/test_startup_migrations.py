@@ -8,8 +8,9 @@ from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 
 from rs3gw.common import clock
-from rs3gw.start import migrating
+from rs3gw.start import folder_locks, migrating
 from rs3gw.start.core.evidence import Way
+from rs3gw.start.core.verdict import Action
 from rs3gw.start.starting import StartRefused
 from tests import starts
 
@@ -40,3 +41,14 @@ def test_older_release_refuses_newer_schema(db, way):
 
 def test_names_of_migrations_are_those_that_django_finds():
     assert migrating.migration_names() == MigrationLoader(None).disk_migrations.keys()
+
+
+def test_upgrade_does_not_wait_for_its_own_lock_on_a_full_drive(db, settings, monkeypatch):
+    starts.initialise()
+    pending, lock = [True, False], settings.RS3GW_DATA_DIR / folder_locks.FILE_NAME
+    monkeypatch.setattr(migrating, "has_pending", lambda: pending.pop(0))
+    # A full drive has the lock's file, but not the name of its holder.
+    monkeypatch.setattr(migrating, "run", lambda: lock.write_text(""))
+    monkeypatch.setattr(clock, "sleep", lambda seconds: seconds and pytest.fail("it waits"))
+
+    assert starts.start().action is Action.GO_ON

@@ -52,6 +52,13 @@ def test_two_nodes_with_equal_drives_are_a_tie():
     assert choose(drives, may_recover=True).tie == ("/d1", "/d2")
 
 
+def test_more_drives_of_minio_do_not_replace_a_node_on_mounted_drives():
+    of_minio = [beside_minio(number, None) for number in (2, 3)]
+    assert choose([drive(1, top=index("real")), *of_minio], may_recover=True).tie == ("/d1", "/d2")
+    stray = drive(1, top=index("stray"), is_mounted=False)
+    assert not choose([stray, *of_minio], may_recover=True).tie
+
+
 def test_disks_of_a_dead_member_do_not_outvote_the_node_that_gets_them():
     moved = [drive(number, top=disk("dead", cluster_id="ours")) for number in (2, 3)]
     layout = choose([drive(1, top=index("alive")), *moved], may_recover=True)

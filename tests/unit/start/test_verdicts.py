@@ -135,12 +135,28 @@ def test_backups_on_another_nodes_disk_count_only_if_no_disk_is_ours():
     assert replace(evidence, drives=(theirs,)).compared_drives == (theirs,)
 
 
-def test_takeover_begins_without_a_silent_drive():
-    silent = Folder(path="/drive/.rs3gw", reach=Reach.SILENT)
-    evidence = replace(NEW, drives=(silent,), settings=Settings(takes_over=True))
+@pytest.mark.parametrize("reach", [Reach.SILENT, Reach.UNMOUNTED, Reach.UNREADABLE])
+def test_takeover_begins_without_a_drive_that_is_away(reach):
+    away = Folder(path="/drive/.rs3gw", reach=reach)
+    evidence = replace(NEW, drives=(away,), settings=Settings(takes_over=True))
     assert decide(evidence).action is Action.TAKE_OVER
 
 
 def test_interrupted_first_start_is_completed():
     evidence = replace(NEW, data_dir=Folder(path="/index", node="a"))
     assert decide(evidence).action is Action.CREATE
+
+
+def test_restore_that_has_only_proposed_its_identity_is_completed():
+    evidence = replace(NEW, database=Database(), history=History(has_run=False, is_marked=True))
+    assert decide(evidence).action is Action.UNCONFIRMED
+
+
+def test_plain_serve_on_a_copy_does_not_migrate_a_database_that_may_be_shared():
+    evidence = Evidence(
+        way=Way.SERVE,
+        data_dir=Folder(path="/copy", node="a"),
+        database=Database(tables=Tables.OLDER, is_named=True),
+        history=History(copy_reason="It is a copy."),
+    )
+    assert decide(evidence).action is Action.REFUSE

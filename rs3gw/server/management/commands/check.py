@@ -15,7 +15,7 @@ from rs3gw.server.tls import Certificate
 from rs3gw.start import gathering
 from rs3gw.start.core import report
 from rs3gw.start.core.evidence import Contents, Way
-from rs3gw.start.core.verdict import NO_CLUSTER_SECRET, NO_KEY, Action, decide
+from rs3gw.start.core.verdict import CLUSTER_INCOMPLETE, NO_KEY, Action, decide
 
 
 class Command(ReportCommand, DjangosCheck):
@@ -60,7 +60,7 @@ class Command(ReportCommand, DjangosCheck):
         lacks_database = (
             evidence.database.contents is Contents.UNKNOWN and evidence.database.problem
         )
-        lacks_key = not evidence.settings.has_key and verdict.reason in {NO_KEY, NO_CLUSTER_SECRET}
+        lacks_key = not evidence.settings.has_key and verdict.reason in {NO_KEY, CLUSTER_INCOMPLETE}
         if verdict.action is Action.REFUSE and not (lacks_database or lacks_key):
             raise SystemExit(1)
 
