@@ -120,7 +120,7 @@ def confirm(*, author: str, is_forced: bool = False) -> None:
             "delete each other's copies."
         )
     # A node that has not started since its restore has not noted that yet.
-    unknown_report.record_start()
+    unknown_report.plan_search()
     opening.give_up_backups()
     renew_shared_writer_id()
     if not _returns_to_running_region():

@@ -451,7 +451,7 @@ def restore_from(reader: Reader, *, is_replacing: bool) -> Summary:
     """
     summary, garbage = replace_database(reader, is_replacing=is_replacing)
     newer_index.note_restore(summary.manifest["created_at"] if has_index(summary.manifest) else "")
-    unknown_report.record_start()
+    unknown_report.plan_search()
     location_fill.finish()
     body_inventory.forget_garbage(garbage)
     return summary

@@ -55,11 +55,11 @@ class UnknownFiles:
         return f"{self.files:,} {noun} ({format_bytes(self.size_bytes)})"
 
 
-def record_start() -> None:
+def plan_search() -> None:
     """Note what the index may have missed, before the node changes anything."""
     # Members share the storage classes, and have seen what was moved while this one was down.
     is_covered = cluster.has_other_members() and node_confirmation.is_confirmed()
-    location_fill.record_start(
+    location_fill.plan_after_gap(
         () if is_covered else StorageClass.objects.values_list("uid", flat=True)
     )
 

@@ -156,8 +156,8 @@ def _open_node(evidence: Evidence, verdict: Verdict) -> None:
     # Only a process that does not serve yet can tell that the journal's state is from before.
     with suppress(OperationalError):
         index_copies.may_have_journal()
-    unseen_writes.record_start()
-    unknown_report.record_start()
+    unseen_writes.record_gap()
+    unknown_report.plan_search()
     if evidence.way.serves:
         _hold_unconfirmed_node()
         serving_steps.prepare()

@@ -31,8 +31,8 @@ class _Gap(NamedTuple):
     before_hlc: int
 
 
-def record_start() -> None:
-    """Call this before the node changes anything."""
+def record_gap() -> None:
+    """Record the gap from the newest change to this start, before anything is changed."""
     now_hlc = hlc.pack(clock.now_ms())
     newest = set(ClockShard.objects.filter(hlc__lt=now_hlc).values_list("actor", "hlc"))
     try:

@@ -39,7 +39,7 @@ def go_on(state: State, link: JournalLink) -> None:
     index_copies.save(state)
     opening.resume_at_next_use()
     node_confirmation.save(None)
-    unknown_report.record_start()
+    unknown_report.plan_search()
     database.wait_for_sync()
 
 
@@ -52,7 +52,7 @@ def await_confirmation(state: State, doubt: str, last_position: int) -> None:
     reason = f"It was recovered from its disks, and may lack its last changes. {doubt}"
     node_confirmation.mark_unconfirmed(reason=reason)
     _forget_joining_nodes()
-    unknown_report.record_start()
+    unknown_report.plan_search()
 
 
 def _forget_joining_nodes() -> None:

@@ -82,7 +82,7 @@ def class_place(uid: str) -> str:
     return f"{CLASS_PREFIX}{uid}"
 
 
-def record_start(class_uids: Iterable[str] = ()) -> dict[str, Sequence[str]]:
+def open_period(class_uids: Iterable[str] = ()) -> dict[str, Sequence[str]]:
     """Note what the index may have missed, and return the directories of each such place."""
     mark = node_confirmation.unconfirmed_mark()
     token = mark.token if mark and mark.cause == Cause.RESTORED else ""

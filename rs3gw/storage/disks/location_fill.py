@@ -68,12 +68,12 @@ def _all_fills() -> list[_Fill]:
     return [_Fill(*row) for row in database.fetch_all(_FILLS, ())]
 
 
-def record_start(class_uids: Iterable[str] = ()) -> None:
+def plan_after_gap(class_uids: Iterable[str] = ()) -> None:
     """Note what the index and the table may have missed, before the node changes anything."""
     with body_locations.if_possible():
         disk_stamps.compare()
     earlier = _unplanned_ids()
-    changed = blind_periods.record_start(class_uids) | dict.fromkeys(earlier, PREFIXES)
+    changed = blind_periods.open_period(class_uids) | dict.fromkeys(earlier, PREFIXES)
     # A node must start with a damaged page in its index.
     with body_locations.if_possible():
         if _is_data_directory_older():

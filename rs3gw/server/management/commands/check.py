@@ -25,6 +25,8 @@ class Command(ReportCommand, DjangosCheck):
         "start would be refused, or the node should not be upgraded now. Nothing is changed."
     )
     changes_nothing = True
+    # `handle` runs all checks, so their warnings would be printed twice.
+    requires_system_checks: list[str] = []
 
     def add_arguments(self, parser: CommandParser) -> None:
         DjangosCheck.add_arguments(self, parser)

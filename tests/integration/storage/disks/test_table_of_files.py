@@ -60,11 +60,11 @@ def start_after_upgrade():
     BodyLocation.objects.filter(disk="data").delete()
     DiskTotal.objects.all().delete()
     LocationFill.objects.all().delete()
-    location_fill.record_start()
+    location_fill.plan_after_gap()
 
 
 def test_new_node_is_whole_at_once_and_counts_each_body_once(any_layout):
-    location_fill.record_start()
+    location_fill.plan_after_gap()
     assert body_locations.is_whole()
     put("again", put_many(3)["k0"])
     disk_totals.merge_writers()
@@ -147,7 +147,7 @@ def test_fill_goes_on_where_a_stop_has_left_it(node, compared, monkeypatch):
         location_fill.take_turn()
     assert not body_locations.is_whole()
     process_state.reset()
-    location_fill.record_start()
+    location_fill.plan_after_gap()
     location_fill.finish()
     assert counted() == 12
     assert len(compared) <= len(set(compared)) + 1
@@ -169,18 +169,18 @@ def test_missing_disk_is_counted_at_once_and_compared_when_it_is_back(mounts):
 
 
 def test_start_notices_a_data_directory_that_is_older_than_the_database(node):
-    location_fill.record_start()
+    location_fill.plan_after_gap()
     put_many(3)
     newest = blobs.file_path(entry("k2").sha256)
     newest.unlink()
     os.utime(newest.parent, (0, 0))
-    location_fill.record_start()
+    location_fill.plan_after_gap()
     location_fill.finish()
     assert counted() == 2
 
 
 def test_start_after_a_crash_compares_only_the_directory_of_the_last_write(any_layout, compared):
-    location_fill.record_start()
+    location_fill.plan_after_gap()
     put_many(5)
     for _ in range(5):
         # The database keeps times in milliseconds, and a fast disk fits several writes into one.
@@ -190,7 +190,7 @@ def test_start_after_a_crash_compares_only_the_directory_of_the_last_write(any_l
     # File systems round times down.
     clock.sleep(0.02)
     (interrupted := blobs.stage([os.urandom(SIZE_BYTES)])).install(records_later=True)
-    location_fill.record_start()
+    location_fill.plan_after_gap()
     location_fill.finish()
     assert interrupted.sha256_hex[:2] in compared
     # The last repair may fall into the millisecond of its row.

@@ -194,7 +194,7 @@ def test_new_index_keeps_the_bodies_at_the_endpoint_until_they_are_released(at_e
     put()
     ObjectVersion.objects.all().delete()
     ClockShard.objects.update(hlc=0)
-    unknown_report.record_start()
+    unknown_report.plan_search()
     assert names_after_sweeps() == [SHA256]
     assert unknown_report.report().size_bytes == len(DATA)
     unknown_files.release_all()

@@ -184,7 +184,7 @@ def test_damaged_unknown_file_stays_in_quarantine_until_it_is_released(region, p
     corrupt_file(sha256, flip)
     ObjectVersion.objects.all().delete()
     ClockShard.objects.update(hlc=0)
-    blind_periods.record_start()
+    blind_periods.open_period()
     location_fill.finish()
     run_scrub()
     run_scrub()
