@@ -60,7 +60,8 @@ def installation_of(seed):
         protection=lot.one(0, 1, 2, 2),
         database=lot.one("inside", "inside" if way == "drives" else "apart"),
         features=",".join(name for name in sorted(OPTIONS) if lot.one(True, False)),
-        release=lot.one(*["this"] * 5, "last"),
+        # These drives are too small to have both the index and the room that an upgrade asks for.
+        release=lot.one(*["this"] * 5, "this" if way == "drives" else "last"),
         way=way,
         joins="token" if way == "setup" else lot.one("secret", "secret", "token"),
         chance=seed,

@@ -17,7 +17,7 @@ from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core import journal_format
 from rs3gw.backup.disk_layout import files_on
 from rs3gw.backup.journal import notes, opening, segments
-from rs3gw.backup.on_disks import due_copies
+from rs3gw.backup.on_disks import due_copies, own_recovery
 from rs3gw.backup.on_disks.disk_recovery import Recovery
 from rs3gw.backup_status import index_copies
 from rs3gw.common import clock, database, node_confirmation
@@ -276,7 +276,9 @@ def test_unprotected_node_notes_nothing(disks):
     assert JournalNote.objects.count() == before and not journal_on(*disks)
 
 
-def test_recovery_ignores_another_nodes_files_on_the_mount_point_of_a_disk(disks):
+def test_recovery_ignores_another_nodes_files_on_the_mount_point_of_a_disk(disks, monkeypatch):
+    # Later tests need the file of this database.
+    monkeypatch.setattr(own_recovery, "_move_database_aside", lambda: None)
     back_up()
     position = notes.last_position()
     objects = answer(small=SMALL)

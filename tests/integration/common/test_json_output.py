@@ -61,7 +61,9 @@ def test_every_reporting_command_supports_json():
 
 
 @pytest.mark.parametrize("asked", ASKED)
-def test_json_output_contains_only_json(node, asked):
+def test_json_output_contains_only_json(node, settings, asked):
+    # A pairing token needs an open cluster port.
+    settings.RS3GW_CLUSTER_ENABLED = asked == "region_pair"
     out = StringIO()
     call_rs3gw(*asked.split(), "--json", stdout=out)
 

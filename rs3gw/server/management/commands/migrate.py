@@ -36,7 +36,7 @@ class Command(NodeCommand, migrate.Command):
         else:
             database_checks.check()
         file = Path(connection.settings_dict["NAME"])
-        if only_looks and connection.vendor == "sqlite" and not file.exists():
+        if only_looks and connection.vendor == "sqlite" and not file.parent.exists():
             raise CommandError(f"There is no database {file} yet. `rs3gw migrate` creates it.")
         return super().execute(*args, **options)
 
