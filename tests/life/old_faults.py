@@ -17,7 +17,7 @@ from rs3gw.backup_status.journal_state import Phase
 from rs3gw.common import clock
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.kms import version_checks
-from rs3gw.start import ownership, starting
+from rs3gw.start import folder_locks, starting
 from rs3gw.start.core.evidence import Contents
 from rs3gw.start.core.verdict import decide
 from rs3gw.storage.core.disk_states import Disk
@@ -65,7 +65,7 @@ def empty_database_erases_the_index():
 
 @breaks("two owners")
 def second_start_shares_the_drives():
-    ownership.holder_of, ownership.take = lambda _: "", lambda *_: True
+    folder_locks.holder_of, folder_locks.take = lambda _: "", lambda *_: True
 
 
 @breaks("lost")
