@@ -15,6 +15,7 @@ ACCOUNTS = ("alice", "bob")
 # In the index, in whole files, and in pieces.
 SIZES = {"empty": 0, "tiny": 900, "small": 40_000, "large": 600_000, "huge": 1_300_000}
 TRIES = 4
+USUAL_HEARTBEAT_SECONDS = 5
 TAGS = "<Tagging><TagSet><Tag><Key>step</Key><Value>{}</Value></Tag></TagSet></Tagging>"
 BYPASS = {"x-amz-bypass-governance-retention": "true"}
 
@@ -70,7 +71,8 @@ def ask(life, node, method, place, query=(), **more):
         if reply or reply.is_refusal or not is_promised(life, node):
             reply.was_retried = attempt > 0
             return reply
-        time.sleep(2**attempt)
+        # After a leave, writes wait for the next heartbeat, which the simulation sends less often.
+        time.sleep(2**attempt * max(1, life.world.tick_seconds / USUAL_HEARTBEAT_SECONDS))
     raise AssertionError(f"unavailable: {node} answers {method} {place} with {reply}")
 
 
