@@ -4,6 +4,7 @@ import logging
 import math
 import uuid
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Generic, TypeVar
@@ -14,7 +15,7 @@ from replication.bodies.errors import TransferInterrupted
 from replication.core.job_state import DesiredState, JobSpec
 from replication.jobs.job_registers import publish_job, publish_progress
 from replication.log import job_owners
-from replication.log.errors import ControlError
+from replication.log.errors import ControlError, WriteRefused
 from replication.models import CopyJob, Job, JobState
 from replication.models.jobs import RUNNABLE_STATES
 from rs3gw.common import clock, database, identity, stopping
@@ -127,7 +128,9 @@ class Turn(Generic[J]):
         # A job that was paused meanwhile keeps the position that it has reached.
         is_ours = self._should_run or rows.update(**fields)
         if isinstance(self.job, CopyJob) and is_ours:
-            publish_progress(self.job, is_done=self._should_run and self._result is not None)
+            # A node that has left its region writes nothing. Another one takes the job over.
+            with suppress(WriteRefused):
+                publish_progress(self.job, is_done=self._should_run and self._result is not None)
         if has_copied:
             database.wait_for_sync()
         self.job.refresh_from_db()

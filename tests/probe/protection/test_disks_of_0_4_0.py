@@ -12,7 +12,7 @@ from tests.probe.backups.object_kinds import all_versions, fill
 from tests.probe.cluster import MANAGE, wait_until
 from tests.probe.machines import SERVE, Machine
 from tests.probe.objects import different_keys, put_many
-from tests.probe.released_code import FORMAT_6, code_of
+from tests.probe.released_code import FORMAT_6, FORMAT_7, code_of
 
 pytestmark = pytest.mark.timeout(900)
 SECONDS, CODED_BYTES = 180, 700_000
@@ -25,8 +25,10 @@ def cleanup(disks):
 
 
 @pytest.fixture
-def old_machine(cleanup, tmp_path):
-    machine = Machine("east-1", manage=code_of(FORMAT_6, tmp_path / "code"))
+def old_machine(request, cleanup, tmp_path):
+    machine = Machine(
+        "east-1", manage=code_of(getattr(request, "param", FORMAT_6), tmp_path / "code")
+    )
     cleanup.callback(machine.remove)
     return machine
 
@@ -92,6 +94,8 @@ def test_lone_node_is_upgraded_or_recovered_from_two_of_its_disks(old_machine, d
     )
 
 
+# A running node works only beside the last release.
+@pytest.mark.parametrize("old_machine", [FORMAT_7], indirect=True, ids=["last"])
 def test_both_releases_code_and_read_bodies_together(old_machine, disks, cleanup):
     first, bodies = old_machine, {}
     first.start_region(f"--disks {disks.new(1)} --write-mode quorum")
