@@ -57,7 +57,11 @@ class Command(ReportCommand, DjangosCheck):
         facts = [*report.facts(evidence), *(("warning", one) for one in report.warnings(evidence))]
         lines = [f"{name}: {text}" for name, text in facts]
         shown = {"evidence": lines, "verdict": verdict.action, "reason": verdict.reason}
-        self.show(shown, ["", *lines, "", f"verdict: {verdict.action}. {verdict.reason}"])
+        is_running = bool(evidence.data_dir.holder)
+        note = (
+            ["The node is running, so this is what a second start would do."] if is_running else []
+        )
+        self.show(shown, ["", *lines, "", *note, f"verdict: {verdict.action}. {verdict.reason}"])
         # Scripts check settings where there is neither the secret key nor the database.
         lacks_database = (
             evidence.database.contents is Contents.UNKNOWN and evidence.database.problem
