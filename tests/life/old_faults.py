@@ -126,3 +126,4 @@ def restored_site_brings_a_deleted_bucket_back():
 @breaks("unfinished")
 def first_node_forgets_its_region():
     last_members.addresses = list
+    _start_despite(Contents.EMPTY)

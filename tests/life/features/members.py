@@ -229,7 +229,20 @@ def replace_cluster_secret(life, site):
 
 
 @advice("node_failed")
-def take_the_new_cluster_secret(life, node):
+def look_after_failed_nodes(life, node):
+    remove_strangers(life, node)
+    take_the_new_cluster_secret(node)
+
+
+def remove_strangers(life, node):
+    """Remove a node that a start without the data directory has made, under a new random name."""
+    known = {one.node_id for one in (*life.nodes, *life.state(Lost))}
+    for member in node.get("cluster/nodes").get("nodes", ()):
+        if member["state"] == "failed" and member["node_id"] not in known:
+            node.post(f"cluster/nodes/{member['node_id']}/leave")
+
+
+def take_the_new_cluster_secret(node):
     only_if("cluster secret that was replaced" in str(node.get("overview").get("findings")))
     for member in node.site.serving:
         if member is not node:
