@@ -181,11 +181,19 @@ def _purge_quarantine() -> None:
     """Delete damaged bodies that were set aside long ago and repaired, or that no object needs."""
     cutoff = clock.from_ms(clock.now_ms() - QUARANTINE_RETENTION_SECONDS * 1000)
     for row in DamagedBody.objects.filter(found_at__lt=cutoff):
-        # An object may have come to need it since, or the index may not know its object.
-        is_last_copy = unused_bodies.must_stay(row.sha256) and not _has_replacement(row.sha256)
-        if row.repaired_at is not None or not (row.is_needed or is_last_copy):
+        if row.repaired_at is not None or not (row.is_needed or _is_last_copy(row.sha256)):
             body_upkeep.delete_from_quarantine(Path(row.path).name)
             row.delete()
+    # A restore or a recovery brings no record of these files back.
+    recorded = {Path(path).name for path in DamagedBody.objects.values_list("path", flat=True)}
+    for name, sha256 in body_upkeep.quarantined_before(clock.to_ms(cutoff)):
+        if name not in recorded and not _is_last_copy(sha256):
+            body_upkeep.delete_from_quarantine(name)
+
+
+def _is_last_copy(sha256: str) -> bool:
+    """Return whether an object needs this body, or an unknown one may, and no other file has it."""
+    return unused_bodies.must_stay(sha256) and not _has_replacement(sha256)
 
 
 def _has_replacement(sha256: str) -> bool:

@@ -2,7 +2,7 @@
 
 import hashlib
 import os
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -191,6 +191,17 @@ def quarantine_file(sha256: str, *, inode: int, now_ms: int) -> Path | None:
         folder.report_write_error(error)
         return None
     return path
+
+
+def quarantined_before(cutoff_ms: int) -> Iterator[tuple[str, str]]:
+    """Yield the name of each file that was set aside before a time, and the hash of its body."""
+    for folder in working_folders():
+        # The disk's probe reports a failure.
+        with suppress(OSError):
+            for name in folder.list_names(folder.quarantine.name):
+                former, _, moved_ms = name.rpartition(".")
+                if moved_ms.isdecimal() and int(moved_ms) < cutoff_ms:
+                    yield name, pieces.hash_of(former)
 
 
 def delete_from_quarantine(name: str) -> None:

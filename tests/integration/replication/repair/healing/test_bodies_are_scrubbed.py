@@ -194,6 +194,19 @@ def test_damaged_unknown_file_stays_in_quarantine_until_it_is_released(region, p
     assert not list(body_upkeep.quarantine_directory().glob(f"{sha256}*"))
 
 
+def test_quarantined_file_without_a_record_goes_once_no_object_needs_it(region, put, monkeypatch):
+    sha256, _, _ = put("a")
+    corrupt_file(sha256, flip)
+    run_scrub()
+    DamagedBody.objects.all().delete()
+    monkeypatch.setattr(scrub, "QUARANTINE_RETENTION_SECONDS", -60)
+    run_scrub()
+    assert list(body_upkeep.quarantine_directory().glob(f"{sha256}*"))
+    ObjectVersion.objects.all().delete()
+    run_scrub()
+    assert not list(body_upkeep.quarantine_directory().glob(f"{sha256}*"))
+
+
 @pytest.fixture
 def on_read(monkeypatch):
     """Call a function with the name of each file that the scrub reads."""
