@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Generic, TypeVar
 
+from django.core.exceptions import ObjectDoesNotExist
 from django.db.models import Q
 
 from replication.bodies.errors import TransferInterrupted
@@ -133,7 +134,9 @@ class Turn(Generic[J]):
                 publish_progress(self.job, is_done=self._should_run and self._result is not None)
         if has_copied:
             database.wait_for_sync()
-        self.job.refresh_from_db()
+        # The job may have been deleted during its turn.
+        with suppress(ObjectDoesNotExist):
+            self.job.refresh_from_db()
 
     def _progress(self) -> dict[str, Any]:
         now = clock.monotonic()
