@@ -1,23 +1,21 @@
 """A node's tables: made by one of its processes, awaited by the other."""
 
-import itertools
+from dataclasses import replace
 
 import pytest
 from django.db import connection
 from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 
-from rs3gw.common import clock
-from rs3gw.start import folder_locks, migrating
+from rs3gw.start import folder_locks, migrating, starting
 from rs3gw.start.core.evidence import Way
-from rs3gw.start.core.verdict import Action
+from rs3gw.start.core.verdict import Action, decide
 from rs3gw.start.starting import StartRefused
 from tests import starts
 
 
 def test_waiting_for_migrations_times_out_with_advice(db, monkeypatch):
-    hours = itertools.count(step=3600)
-    monkeypatch.setattr(clock, "monotonic", lambda: next(hours))
+    monkeypatch.setattr(starting, "decide", lambda found: replace(decide(found), wait_seconds=-1))
 
     with pytest.raises(StartRefused, match="serve --init"):
         starts.start(Way.WORK)
@@ -49,6 +47,5 @@ def test_upgrade_does_not_wait_for_its_own_lock_on_a_full_drive(db, settings, mo
     monkeypatch.setattr(migrating, "has_pending", lambda: pending.pop(0))
     # A full drive has the lock's file, but not the name of its holder.
     monkeypatch.setattr(migrating, "run", lambda: lock.write_text(""))
-    monkeypatch.setattr(clock, "sleep", lambda seconds: seconds and pytest.fail("it waits"))
 
-    assert starts.start().action is Action.GO_ON
+    assert starting.start(Way.SERVE, say=pytest.fail).action is Action.GO_ON

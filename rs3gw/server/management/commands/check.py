@@ -25,13 +25,15 @@ class Command(ReportCommand, DjangosCheck):
         "start would be refused, or the node should not be upgraded now. Nothing is changed."
     )
     changes_nothing = True
-    # `handle` runs all checks, so their warnings would be printed twice.
-    requires_system_checks: list[str] = []
 
     def add_arguments(self, parser: CommandParser) -> None:
         DjangosCheck.add_arguments(self, parser)
         parser.add_argument("--upgrade", action="store_true", help="what an upgrade would do")
         add_json_option(parser)
+
+    def execute(self, *args: Any, **options: Any) -> Any:
+        # `handle` runs all checks, so their warnings would be printed twice.
+        return super().execute(*args, **options | {"skip_checks": True})
 
     def handle(self, *app_labels: Any, **options: Any) -> None:
         if options["upgrade"]:
