@@ -24,8 +24,10 @@ from replication.models import AppliedActor, MemberFrontier, ReplicationEventRec
 from replication.repair import log_and_tombstone_cleanup, writer_ids
 from rs3gw.common import clock, identity
 from rs3gw.common.identity import IdentityError
+from rs3gw.start.starting import StartRefused
 from rs3gw.storage import clock_shards
 from rs3gw.storage.models import ClockShard
+from tests import starts
 from tests.answers import own_response
 
 
@@ -70,18 +72,19 @@ def test_renewals_at_once_leave_one_id_in_file_and_database(node):
     assert ClockShard.objects.get().actor == identity.load().actor in actors
 
 
-def test_only_a_member_adopts_a_database_and_only_its_former_one(node):
+def test_only_a_member_adopts_a_database_and_only_its_former_one(node, settings):
     second = writer_ids.renew_writer_id()
     ClockShard.objects.update(actor=node.actor)
-    writer_ids.adopt_former_database()
+    with pytest.raises(StartRefused, match="do not belong together"):
+        starts.start()
     assert ClockShard.objects.get().actor == node.actor
+    settings.RS3GW_CLUSTER_ENABLED = True
     last_members.remember(["127.0.0.1:9"])
-    writer_ids.adopt_former_database()
+    starts.start()
     assert ClockShard.objects.get().actor == identity.load().actor not in (node.actor, second)
     ClockShard.objects.update(actor=512)
-    writer_ids.adopt_former_database()
-    with pytest.raises(IdentityError):
-        clock_shards.init_clock()
+    with pytest.raises(StartRefused, match="do not belong together"):
+        starts.start()
 
 
 def test_data_loss_is_detected_when_peer_has_more_of_this_nodes_writes(node):
