@@ -53,7 +53,7 @@ def _is_read_only(folder: Path) -> bool:
 
 
 def _advice(folder: Path, user: int) -> str:
-    """Say how a user gets a folder. No advice changes the owner of files that may be MinIO's."""
+    """Return advice on how to make a folder writable without changing MinIO's files."""
     if _is_read_only(folder):
         return "The folder is read-only: mount a volume there that can be written."
     volume = _volume_of(folder)

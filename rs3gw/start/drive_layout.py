@@ -35,7 +35,7 @@ def survey(drives: Sequence[Path], failed: str = "") -> Layout:
 
 
 def use(drives: Sequence[Path], failed: str = "") -> Layout:
-    """Set the variables of the node on these drives, and return its layout.
+    """Choose the data directory and the disks on these drives, and set their RS3GW_ variables.
 
     If all that is left of a store may be on a drive that hangs, this waits for that drive.
     """

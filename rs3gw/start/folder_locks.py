@@ -4,8 +4,8 @@ The kernel frees the locks when the node's main process ends, however it ends. T
 holds its lock, so that a second start can name the owner.
 
 A process that has a file open on a drive that hangs may be unable to end or to restart, and would
-then keep the locks of the healthy drives too. So the main process opens none of these files. A
-short-lived child locks each one, and sends the open file into a socket of the main process. The
+then keep the locks of the healthy drives too. So the main process keeps none of these files open.
+Each locked file is sent into a socket of the main process, for a drive by a short-lived child. The
 file stays unread in that socket, and locked, until the socket is closed.
 """
 

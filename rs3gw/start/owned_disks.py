@@ -21,7 +21,7 @@ class OwnedDisks:
         self._ids: dict[str, str] = {}
 
     def follow_list(self) -> None:
-        """Pass the changes of the node's list of disks on to the main process."""
+        """Have the main process lock the disks that came into use, and unlock those that left."""
         # The node reports a list that cannot be read, and the next call tries again.
         with suppress(OSError, Rs3gwError):
             now = _ids_in_use()

@@ -24,7 +24,7 @@ logger = logging.getLogger(__name__)
 
 
 def prepare() -> None:
-    """Check what requests will need, and remove the files that a crash has left.
+    """Check the keyring, the S3 body store and erasure coding; delete files left by a crash.
 
     Raises:
         SettingError: The keyring or the S3 endpoint for bodies cannot be used.

@@ -67,7 +67,7 @@ class Layout:
 
 
 def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> Layout:
-    """Return the layout of a node on these drives.
+    """Decide which node these drives belong to, and which folder is its data directory.
 
     Args:
         may_recover: Whether the index may move to another drive that has a backup of it.

@@ -108,7 +108,7 @@ def _refuse(reason: str) -> Verdict:
 
 
 def _only_tables_elsewhere(evidence: Evidence) -> Verdict | None:
-    """Let `migrate` work on a named database alone: it may run far from the data directory."""
+    """Let `migrate` upgrade the database of RS3GW_DATABASE_URL without checking the folders."""
     database = evidence.database
     if evidence.way is not Way.MIGRATE or not database.is_named:
         return None

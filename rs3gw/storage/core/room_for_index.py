@@ -22,7 +22,7 @@ def spare_bytes(free_bytes: int, kept_bytes: int, index_bytes: int) -> int:
 
 
 def next_kept_bytes(kept_bytes: int, index_bytes: int, usable_bytes: float) -> int:
-    """Return the room that a drive keeps from now on, if it has kept `kept_bytes` so far.
+    """Return how many bytes a drive reserves for a recovery of the index from now on.
 
     A drive that could not hold the index even if it were empty keeps no room.
     """
