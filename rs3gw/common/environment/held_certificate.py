@@ -5,6 +5,7 @@ outlast `exec` and are gone with the node's processes. So no key is written to a
 original keeps its owner and its mode.
 """
 
+import ctypes
 import os
 from collections.abc import Mapping
 from contextlib import suppress
@@ -41,9 +42,20 @@ def hold(contents: Mapping[str, bytes]) -> None:
     if all(os.access(named_file(setting), os.R_OK) for setting in contents):
         return
     for setting, data in contents.items():
-        with open(os.memfd_create(setting, flags=0), "wb", closefd=False) as file:
+        with open(_create_anonymous_file(setting), "wb", closefd=False) as file:
             os.fchmod(file.fileno(), 0o400)
             file.write(data)
+
+
+def _create_anonymous_file(name: str) -> int:
+    """Create a file in memory, and return a descriptor that stays open across `exec`.
+
+    The C library is called directly, because the Python of conda-forge lacks `os.memfd_create`.
+    """
+    descriptor: int = ctypes.CDLL(None, use_errno=True).memfd_create(name.encode(), 0)
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return descriptor
 
 
 def path_of(setting: str) -> str:

@@ -81,6 +81,7 @@ SCOPES_WITHOUT_BUCKETS = {
     "encryption_key:",
     "encryption_secret:",
     "followed-instance:",
+    "handed_keys:",
     "instance-standing:",
     "invitation:",
     "mail_server:",
