@@ -226,13 +226,14 @@ def _add_membership(evidence: Evidence) -> Evidence:
 
 
 def _add_stamps(evidence: Evidence) -> Evidence:
-    """Add the age of each drive, unless a running node keeps stamping them."""
-    if not evidence.drives or evidence.data_dir.holder:
+    """Add the age of each folder, unless a running node keeps stamping them."""
+    if evidence.data_dir.holder:
         return evidence
+    data_dir = replace(evidence.data_dir, age=disk_stamps.age_of_data_directory())
     stamps = disk_stamps.ages(leave_out=silent_drives.among(one.path for one in evidence.drives))
 
     def with_age(drive: Folder) -> Folder:
         age, was_alone = stamps.get(drive.path, (None, False))
         return replace(drive, age=age, was_alone=was_alone)
 
-    return replace(evidence, drives=tuple(map(with_age, evidence.drives)))
+    return replace(evidence, data_dir=data_dir, drives=tuple(map(with_age, evidence.drives)))

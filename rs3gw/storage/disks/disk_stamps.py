@@ -1,12 +1,14 @@
-"""Stamps the disks that have changed, and compares their stamps with the index.
+"""Stamps the folders of bodies that have changed, and compares their stamps with the index.
 
-`generations` has the rule. A disk that differs is read again. If it is newer, its unknown files
-stay, and a node that has no member to learn from becomes unconfirmed, and so deletes nothing.
+`generations` has the rule. A folder that differs is read again. If a disk is newer, its unknown
+files stay, and a node that has no member to learn from becomes unconfirmed, and so deletes nothing.
+The data directory is stamped once it has had a body. It keeps its own record of the times that the
+index has missed (`blind_periods`), so a newer one needs nothing but to be read again.
 """
 
 import json
 import logging
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, replace
 from functools import partial
@@ -24,7 +26,7 @@ from rs3gw.storage import commit
 from rs3gw.storage.core.disk_states import Disk
 from rs3gw.storage.core.generations import Age, Expected, Stamp, describe_newer_disks
 from rs3gw.storage.disks import blind_periods, body_locations, disk_list, disk_totals
-from rs3gw.storage.disks.body_folders import Wait, disk_folder
+from rs3gw.storage.disks.body_folders import Folder, Wait, data_folder, disk_folder
 from rs3gw.storage.errors import DiskError
 from rs3gw.storage.models import DiskStamp
 
@@ -61,18 +63,19 @@ def read_file(root: Path) -> Stamp:
         return Stamp()
 
 
+def _read(folder: Folder) -> Stamp:
+    stamp = read_file(Path(folder.root))
+    folder.require_mounted()
+    return stamp
+
+
 def _read_all(disks: Iterable[Disk], wait: Wait) -> dict[Disk, Stamp]:
-    """Leave out the disks that are gone or do not answer."""
-
-    def read(disk: Disk) -> Stamp:
-        stamp = read_file(Path(disk_folder(disk).root))
-        disk_folder(disk).require_mounted()
-        return stamp
-
+    """Return the stamp of each disk, except those that are gone or do not answer."""
     found = {}
     for disk in disks:
+        folder = disk_folder(disk)
         with suppress(OSError):
-            found[disk] = disk_folder(disk).run(partial(read, disk), wait=wait)
+            found[disk] = folder.run(partial(_read, folder), wait=wait)
     return found
 
 
@@ -116,11 +119,11 @@ def _react(stamps: Mapping[Disk, Stamp]) -> None:
     for disk, age in ages.items():
         if age is Age.SAME:
             continue
-        logger.warning("%s is %s than the index, and is read again", disk.path, age.name.lower())
+        _log_difference(disk.path, age)
         if age is Age.NEWER:
             blind_periods.record_used_disk(disk.id)
         disk_list.update_disk(disk.id, is_indexed=False, returned_ms=clock.now_ms())
-        _accept(disk, stamps[disk])
+        _accept(disk.id, stamps[disk])
 
 
 def _wait_for_confirmation(newer: Sequence[Disk]) -> None:
@@ -135,13 +138,38 @@ def accept(disk: Disk) -> None:
     """Record that a person has given this node a disk that another index may have stamped."""
     with _locked():
         for stamp in _read_all([disk], Wait.FULLY).values():
-            _accept(disk, stamp)
+            _accept(disk.id, stamp)
 
 
-def _accept(disk: Disk, stamp: Stamp) -> None:
-    known = expectations()[disk.id]
+def _accept(folder_id: str, stamp: Stamp) -> None:
+    known = expectations()[folder_id]
     noticed = max(known.noticed, stamp.generation)
-    _store({disk.id: Expected(stamp.generation, known.issued, noticed)})
+    _store({folder_id: Expected(stamp.generation, known.issued, noticed)})
+
+
+def age_of_data_directory() -> Age:
+    """Return how the stamp of the data directory compares with the index."""
+    folder = data_folder()
+    return _cached_expectations()[folder.id].age_of(_read(folder).generation)
+
+
+def compare_data_directory(read_again: Callable[[], None]) -> None:
+    """Call `read_again` if the data directory differs from the index, and then accept its stamp."""
+    if age_of_data_directory() is Age.SAME:
+        return
+    folder = data_folder()
+    # Another process may have stamped the folder just now.
+    with _locked():
+        stamp = _read(folder)
+        age = expectations()[folder.id].age_of(stamp.generation)
+        if age is not Age.SAME:
+            _log_difference(folder.root, age)
+            read_again()
+            _accept(folder.id, stamp)
+
+
+def _log_difference(path: str, age: Age) -> None:
+    logger.warning("%s is %s than the index, and is read again", path, age.name.lower())
 
 
 def note_restore(*, restored: int, found: int) -> None:
@@ -157,15 +185,32 @@ def note_restore(*, restored: int, found: int) -> None:
 
 def renew_changed(disks: Iterable[Disk]) -> None:
     """Stamp those of the disks whose files have changed. The others can go on sleeping."""
-    due = [disk for disk in disks if disk.is_working and _is_due(disk)]
+    due = [disk for disk in disks if disk.is_working and _is_due(disk.id)]
     if due:
-        _stamp(due, 0, Wait.BRIEFLY)
+        _stamp_disks(due, 0, Wait.BRIEFLY)
 
 
-def _is_due(disk: Disk) -> bool:
-    known = _cached_expectations()[disk.id]
-    is_recent = 0 <= clock.now() - known.issued < PAUSE_SECONDS
-    return not is_recent and known.contents != _contents_of(disk.id)
+def renew_data_directory() -> bool:
+    """Stamp the data directory if its bodies have changed; return whether a stamp is still owed."""
+    folder = data_folder()
+    if not _has_had_bodies(folder.id) or not node_confirmation.is_confirmed():
+        return False
+    if _is_due(folder.id):
+        with _locked():
+            _stamp([folder], 0, Wait.FULLY)
+    return _has_changed(folder.id)
+
+
+_has_had_bodies = cached_while_quiet(disk_totals.has_rows)
+
+
+def _is_due(folder_id: str) -> bool:
+    is_recent = 0 <= clock.now() - _cached_expectations()[folder_id].issued < PAUSE_SECONDS
+    return not is_recent and _has_changed(folder_id)
+
+
+def _has_changed(folder_id: str) -> bool:
+    return _cached_expectations()[folder_id].contents != _contents_of(folder_id)
 
 
 @cached_while_quiet
@@ -179,32 +224,38 @@ def renew(disk: Disk, *, above: int) -> int:
     Raises:
         DiskError: The disk is newer than the index, or cannot be written.
     """
-    if not (generation := _stamp([disk], above, Wait.FULLY)):
+    if not (generation := _stamp_disks([disk], above, Wait.FULLY)):
         raise DiskError(f"{disk.path} cannot be written. `rs3gw disks` shows its state.")
     return generation
 
 
-def _stamp(disks: Sequence[Disk], above: int, wait: Wait) -> int:
-    """Return the new generation; 0 if no disk has got it."""
+def _stamp_disks(disks: Sequence[Disk], above: int, wait: Wait) -> int:
+    """Compare these disks with the index, and stamp them; return the generation, or 0 for none."""
     with _locked():
         stamps = _read_all(disks, wait)
         _react(stamps)
         if not node_confirmation.is_confirmed():
             return 0
-        expected = expectations()
-        last = max([above, *(one.highest for one in expected.values())])
-        new = max(last + 1, int(clock.now()))
-        contents = {disk.id: _contents_of(disk.id) for disk in stamps}
-        _store({disk.id: replace(expected[disk.id], issued=new) for disk in stamps})
-        stamp = Stamp(new, is_alone=not has_other_members())
-        done = [disk.id for disk in stamps if _write(disk, stamp, wait)]
-        _store({disk_id: Expected(new, new, contents=contents[disk_id]) for disk_id in done})
+        return _stamp(list(map(disk_folder, stamps)), above, wait)
+
+
+def _stamp(folders: Sequence[Folder], above: int, wait: Wait) -> int:
+    """Give these folders a new generation, and return it; 0 if no folder has got it.
+
+    The caller holds the lock, and has compared the present stamps with the index.
+    """
+    expected = expectations()
+    last = max([above, *(one.highest for one in expected.values())])
+    new = max(last + 1, int(clock.now()))
+    contents = {folder.id: _contents_of(folder.id) for folder in folders}
+    _store({folder.id: replace(expected[folder.id], issued=new) for folder in folders})
+    stamp = Stamp(new, is_alone=not has_other_members())
+    done = [folder.id for folder in folders if _write(folder, stamp, wait)]
+    _store({one: Expected(new, new, contents=contents[one]) for one in done})
     return new if done else 0
 
 
-def _write(disk: Disk, stamp: Stamp, wait: Wait) -> bool:
-    folder = disk_folder(disk)
-
+def _write(folder: Folder, stamp: Stamp, wait: Wait) -> bool:
     def write() -> None:
         folder.require_mounted()
         write_durably(Path(folder.root, FILE_NAME), json.dumps(asdict(stamp)))

@@ -8,7 +8,6 @@ always as old as the table.
 
 import logging
 import math
-import os
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -21,7 +20,6 @@ from rs3gw.common import clock, database, stopping
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.named_locks import NamedLock
 from rs3gw.storage import commit
-from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.core.disk_states import Disk
 from rs3gw.storage.disks import (
     blind_periods,
@@ -32,7 +30,7 @@ from rs3gw.storage.disks import (
     disk_totals,
     s3_bodies,
 )
-from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, PREFIXES, Wait, data_folder
+from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, PREFIXES, Wait
 from rs3gw.storage.disks.body_locations import ENDPOINT_ID
 from rs3gw.storage.errors import BodyStoreDown
 from rs3gw.storage.models import LocationFill
@@ -44,11 +42,6 @@ TURN_SECONDS = 25.0
 SAVE_SECONDS = 2.0
 # After so much work on a disk, it is left to clients for as long.
 WORK_SECONDS = 1.0
-NEWEST_ROWS = 200
-_NEWEST = [
-    f"SELECT sha256 FROM {table} ORDER BY id DESC LIMIT %s"  # noqa: S608
-    for table in ("storage_objectversion", "storage_partreference")
-]
 _FILLS = (
     "SELECT disk, prefixes, digits, blind_until, returned_ms FROM storage_locationfill "
     "ORDER BY disk"
@@ -74,10 +67,6 @@ def plan_after_gap(class_uids: Iterable[str] = ()) -> None:
         disk_stamps.compare()
     earlier = _unplanned_ids()
     changed = blind_periods.open_period(class_uids) | dict.fromkeys(earlier, PREFIXES)
-    # A node must start with a damaged page in its index.
-    with body_locations.if_possible():
-        if _is_data_directory_older():
-            changed[DATA_DIRECTORY_ID] = PREFIXES
     disk_totals.has_noted_start.set()
     # A node must start on a full disk. The fill then plans by the blind periods.
     with body_locations.if_possible():
@@ -86,18 +75,12 @@ def plan_after_gap(class_uids: Iterable[str] = ()) -> None:
             _plan(FIRST_FILL, ())
         for disk_id in changed.keys() & _all_ids():
             _plan(disk_id, changed[disk_id])
+        _compare_data_directory()
 
 
-def _is_data_directory_older() -> bool:
-    """Return whether it lacks a file of the newest objects. Unlike a disk, it has no stamp."""
-    newest = [row[0] for sql in _NEWEST for row in database.fetch_all(sql, (NEWEST_ROWS,))]
-    folder = data_folder()
-    return any(
-        not os.access(folder.file_path(name), os.F_OK)
-        for files in body_locations.file_names(list(filter(is_hash, newest))).values()
-        for name, disk_id in files.items()
-        if disk_id == DATA_DIRECTORY_ID
-    )
+def _compare_data_directory() -> None:
+    """Plan to read all of the data directory if it is older or newer than the index."""
+    disk_stamps.compare_data_directory(partial(_plan, DATA_DIRECTORY_ID, PREFIXES))
 
 
 def _all_ids() -> list[str]:
@@ -154,10 +137,15 @@ def skip_empty_endpoint() -> None:
 
 
 def take_turn() -> bool:
-    """Work on each disk for a while, beside the clients; return whether there was work."""
+    """Work on each disk for a while, beside the clients; return whether work may be left."""
     compared = disk_stamps.compare()
     disk_stamps.renew_changed(compared)
-    return _fill_all(_ids_with(compared), TURN_SECONDS)
+    is_stamp_owed = False
+    # On a full disk, the next commit that succeeds brings another turn.
+    with body_locations.if_possible():
+        _compare_data_directory()
+        is_stamp_owed = disk_stamps.renew_data_directory()
+    return _fill_all(_ids_with(compared), TURN_SECONDS) or is_stamp_owed
 
 
 def _ids_with(disks: Iterable[Disk]) -> list[str]:

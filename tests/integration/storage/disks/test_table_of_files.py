@@ -7,12 +7,14 @@ import pytest
 from replication.log.writes import object_writes
 from rs3gw.common import clock, process_state, stopping
 from rs3gw.storage import commit, selectors
+from rs3gw.storage.core.generations import Age
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import (
     blobs,
     body_locations,
     collector_lock,
     disk_comparison,
+    disk_stamps,
     disk_totals,
     location_fill,
     unused_bodies,
@@ -168,15 +170,56 @@ def test_missing_disk_is_counted_at_once_and_compared_when_it_is_back(mounts):
     assert body_locations.is_whole()
 
 
-def test_start_notices_a_data_directory_that_is_older_than_the_database(node):
+@pytest.fixture
+def older_data_directory(node, settings, monkeypatch):
+    """The index has three files, and the data directory is a copy from before the third."""
+    monkeypatch.setattr(disk_stamps, "PAUSE_SECONDS", 0)
+    stamp = settings.RS3GW_DATA_DIR / disk_stamps.FILE_NAME
     location_fill.plan_after_gap()
-    put_many(3)
-    newest = blobs.file_path(entry("k2").sha256)
-    newest.unlink()
-    os.utime(newest.parent, (0, 0))
+    put_many(2)
+    location_fill.take_turn()
+    earlier = stamp.read_bytes()
+    put("third", os.urandom(SIZE_BYTES))
+    location_fill.take_turn()
+    stamp.unlink()
+    stamp.write_bytes(earlier)
+    third = blobs.file_path(entry("third").sha256)
+    third.unlink()
+    os.utime(third.parent, (0, 0))
+
+
+@pytest.mark.parametrize("later_objects", [0, 250])
+def test_start_notices_a_data_directory_that_is_older_than_the_database(
+    older_data_directory, later_objects
+):
+    for number in range(later_objects):
+        put(f"small-{number}", b"These bytes lie in the database.")
     location_fill.plan_after_gap()
+    assert not body_locations.is_whole()
     location_fill.finish()
     assert counted() == 2
+
+
+def test_older_data_directory_is_read_again_if_the_start_could_not_plan_that(older_data_directory):
+    while location_fill.take_turn():
+        pass
+    assert counted() == 2
+    assert disk_stamps.age_of_data_directory() is Age.SAME
+
+
+def test_data_directory_is_stamped_after_its_last_change_and_then_left_alone(node, monkeypatch):
+    location_fill.plan_after_gap()
+    put_many(1)
+    assert not location_fill.take_turn()
+    put("soon after the stamp", os.urandom(SIZE_BYTES))
+    assert location_fill.take_turn()
+    before = disk_stamps.expectations()["data"]
+    monkeypatch.setattr(disk_stamps, "PAUSE_SECONDS", 0)
+    assert not location_fill.take_turn()
+    after = disk_stamps.expectations()["data"]
+    assert after.written > before.written
+    assert not location_fill.take_turn()
+    assert disk_stamps.expectations()["data"] == after
 
 
 def test_start_after_a_crash_compares_only_the_directory_of_the_last_write(any_layout, compared):
