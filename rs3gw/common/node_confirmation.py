@@ -30,6 +30,7 @@ logger = logging.getLogger(__name__)
 FILE_NAME = rehearsal_mark.UNCONFIRMED_FILE_NAME
 FRESH_SECONDS = 1.0
 RESTORED = "It was restored from a backup."
+INTERRUPTED = "Its recovery from the disks was interrupted."
 HOW_TO_CONFIRM = "If it replaces the original, confirm it in the admin or with `rs3gw confirm`."
 EFFECT = "It serves reads, but does not replicate, expire or move objects, or send notifications."
 NOTHING_SENT = f"This node was restored or copied, and sends nothing. {HOW_TO_CONFIRM}"
@@ -99,6 +100,12 @@ def is_confirmed() -> bool:
 
 def has_unconfirmed_mark() -> bool:
     return _path().exists() or _path().with_name(rehearsal_mark.FILE_NAME).exists()
+
+
+def was_recovery_interrupted() -> bool:
+    """Return whether the node is unconfirmed because a recovery from its disks has not ended."""
+    mark = unconfirmed_mark()
+    return mark is not None and mark.reason == INTERRUPTED
 
 
 def is_rehearsal() -> bool:

@@ -13,7 +13,6 @@ from cluster import last_members
 from cluster.core.readmission_votes import Occupant
 from cluster.services import member_table, readmission
 from rs3gw.backup import newer_index
-from rs3gw.backup.on_disks import recovered_node
 from rs3gw.backup_status import index_copies
 from rs3gw.common import data_location, identity, node_confirmation
 from rs3gw.common.environment import (
@@ -180,7 +179,7 @@ def _read_history() -> History:
         copy_reason=data_location.why_copy(),
         is_marked=node_confirmation.has_unconfirmed_mark(),
         stays_unconfirmed=settings.RS3GW_STAY_UNCONFIRMED or settings.IS_REHEARSAL,
-        was_interrupted=recovered_node.was_interrupted(),
+        was_interrupted=node_confirmation.was_recovery_interrupted(),
     )
 
 

@@ -24,6 +24,7 @@ from rs3gw.backup.region import first_node
 from rs3gw.backup.region.stored_backup import RegionBackup
 from rs3gw.backup_status import index_copies
 from rs3gw.backup_status.index_copies import Copy, State
+from rs3gw.common import node_confirmation
 from rs3gw.common.environment import silent_drives
 from rs3gw.storage.core.disk_states import WORKING_STATES, DiskState
 from rs3gw.storage.disks import disk_probes, disk_stamps
@@ -133,7 +134,7 @@ class Recovery:
                 recovered_node.continue_journal(source.continuation.end)
             return totals
 
-        reason = recovered_node.INTERRUPTED
+        reason = node_confirmation.INTERRUPTED
         summary, _ = services.replace_database(
             read, is_replacing=is_replacing, reason=reason, saves_room=True
         )

@@ -11,10 +11,9 @@ from rs3gw.backup import newer_index, services
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.newer_index import Database
-from rs3gw.backup.on_disks import recovered_node
 from rs3gw.backup.on_disks.disk_recovery import READABLE_STATES, MayBeBehind, Recovery
 from rs3gw.backup.region import first_node
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.private_file import sync_directory
 from rs3gw.storage.core.disk_states import Disk, DiskUse
@@ -31,7 +30,7 @@ def recover(
     """Replace the database by the newer index on the disks; raises `BackupError` without one."""
     services.require_stopped()
     database, newer = newer_index.database_state(), newer_index.find()
-    if database is Database.OWN and not newer and not recovered_node.was_interrupted():
+    if database is Database.OWN and not newer and not node_confirmation.was_recovery_interrupted():
         raise BackupError(
             "The disks have no newer index than the database, so nothing was changed. Start the "
             "node. If its database is damaged, move it away or empty it, and run this again."

@@ -12,13 +12,6 @@ from rs3gw.common import database, node_confirmation
 from rs3gw.storage.disks import blind_periods, disk_list
 from rs3gw.storage.models import DiskStamp
 
-INTERRUPTED = "Its recovery from the disks was interrupted."
-
-
-def was_interrupted() -> bool:
-    mark = node_confirmation.unconfirmed_mark()
-    return mark is not None and mark.reason == INTERRUPTED
-
 
 def continue_journal(end: int) -> None:
     """Call it in the transaction of the restore. The former database is then known to be older."""

@@ -74,16 +74,16 @@ class Command(NodeCommand):
             certificates.validate_certificates()
             server = web_process.open_ports(certificate)
             data_location.take_in_use_lock()
-            _run_in_child(partial(self._begin, way))
+            # Set-up jobs give a new node only seconds, so it saves memory from its next start on.
+            is_new = started.action in {Action.CREATE, Action.TAKE_OVER}
+            is_preloaded = settings.RS3GW_CLUSTER_ENABLED or not is_new or options["reload"]
+            preload = partial(preloading.preload, has_worker=has_worker) if is_preloaded else None
+            _run_in_child(partial(self._begin, way), meanwhile=preload)
         except KeyboardInterrupt:
             sys.exit(128 + signal.SIGINT)
         except (Rs3gwError, OSError) as error:
             raise CommandError(str(error)) from error
         children = _children(server, certificate, options, has_worker=has_worker)
-        # Set-up jobs give a new node a few seconds, so it saves memory only from its next start on.
-        is_new = started.action in {Action.CREATE, Action.TAKE_OVER}
-        if settings.RS3GW_CLUSTER_ENABLED or not is_new or options["reload"]:
-            preloading.preload(has_worker=has_worker)
         code_snapshot.install()
         main = Supervisor(children, on_hangup=partial(web_process.reload_certificates, certificate))
         if settings.IS_REHEARSAL:
@@ -187,14 +187,21 @@ def _certificate() -> Certificate | None:
     return Certificate(settings.RS3GW_TLS_CERT, settings.RS3GW_TLS_KEY)
 
 
-def _run_in_child(work: Callable[[], Result]) -> Result:
+def _run_in_child(
+    work: Callable[[], Result], *, meanwhile: Callable[[], None] | None = None
+) -> Result:
     """Do work that uses the database or threads, which the supervisor must not have.
 
     If it fails, the child reports the error as this command would, and both end.
+
+    Args:
+        meanwhile: What this process does before it waits for the child.
     """
     ours, theirs = Pipe(duplex=False)
     if pid := supervisor.fork():
         theirs.close()
+        if meanwhile:
+            meanwhile()
         # A child with a thread that hangs on a drive never ends, so it sends its result.
         try:
             with ours:
