@@ -9,6 +9,7 @@ import math
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
+from http import HTTPStatus
 from itertools import chain
 from typing import Any
 
@@ -231,25 +232,33 @@ def peer_group(
 def reachable_client(destination: Destination) -> cluster_transport.PeerClient:
     """Return a client for the first address that answers; a single address is not pinged.
 
+    A node that refuses the signature does not speak for its region: it may not have heard of a
+    new pairing yet, or its clock may be wrong. So the other nodes are tried too.
+
     Raises:
-        PeerError: None answers; the error is that of the last one tried.
+        PeerError: No node accepts the call. The error is the first refusal of the signature, or
+            else that of the last node tried.
     """
     clients = list(peer_clients(destination))
     if len(clients) == 1:
         return clients[0]
     failure: cluster_transport.PeerError | None = None
+    signature_refusal: cluster_transport.PeerRefused | None = None
     for client in clients:
         try:
             call(client, PING, None)
         except (cluster_transport.PeerUnreachable, BrokenAnswer) as error:
             failure = error
         except cluster_transport.PeerRefused as error:
-            if error.peer_code not in (NodeLeaves.code, NodeUnconfirmed.code):
+            if error.status == HTTPStatus.UNAUTHORIZED:
+                signature_refusal = signature_refusal or error
+            elif error.peer_code not in (NodeLeaves.code, NodeUnconfirmed.code):
                 raise
             failure = error
         else:
             return client
-    raise failure or cluster_transport.PeerUnreachable("The destination has no address.")
+    no_address = cluster_transport.PeerUnreachable("The destination has no address.")
+    raise signature_refusal or failure or no_address
 
 
 def pack_batch(  # noqa: PLR0913  (optional parts of a batch)

@@ -1,4 +1,4 @@
-"""A region turns to another member when the one that it sends to leaves."""
+"""A region turns to another member when the one that it sends to leaves or refuses it."""
 
 import json
 
@@ -16,6 +16,8 @@ from tests.integration.cluster.peer_caller import PeerCaller
 
 KEY, PING, EVENTS = "p" * 43, "/_cluster/ping", "/_cluster/events"
 BATCH = encode_batch(Batch(sender_node="far-1", sender_region="eu-west-1", cluster_id="c"))
+FIRST, SECOND = "127.0.0.2:9", "127.0.0.3:9"
+DESTINATION = event_transport.Destination(name="eu-west-1", addresses=(FIRST, SECOND))
 
 
 @pytest.fixture
@@ -45,17 +47,40 @@ def test_batch_that_outlasts_the_leave_is_not_confirmed(send, monkeypatch):
     assert send("POST", EVENTS, BATCH).status_code == 503
 
 
-@pytest.mark.parametrize("code", ["NodeLeaves", "NodeUnconfirmed"])
-def test_sender_skips_a_node_that_takes_nothing(region, monkeypatch, code):
-    first, second = addresses = "127.0.0.2:9", "127.0.0.3:9"
-
+def refusing(status, code):
     def refuse(_):
-        raise transport.PeerRefused(
-            first, 503, json.dumps({"code": code, "message": "No."}).encode()
-        )
+        body = json.dumps({"code": code, "message": "No."}).encode()
+        raise transport.PeerRefused(FIRST, status, body)
 
-    peers_answer(monkeypatch, PING, refuse, address=first)
-    peers_answer(monkeypatch, PING, lambda _: {"node_id": "far-2"}, address=second)
-    destination = event_transport.Destination(name="eu-west-1", addresses=addresses)
+    return refuse
 
-    assert event_transport.reachable_client(destination).address == second
+
+@pytest.mark.parametrize(
+    ("status", "code"), [(503, "NodeLeaves"), (503, "NodeUnconfirmed"), (401, "NotAPeer")]
+)
+def test_sender_skips_a_node_that_takes_nothing(region, monkeypatch, status, code):
+    peers_answer(monkeypatch, PING, refusing(status, code), address=FIRST)
+    peers_answer(monkeypatch, PING, lambda _: {"node_id": "far-2"}, address=SECOND)
+
+    assert event_transport.reachable_client(DESTINATION).address == SECOND
+
+
+def test_refused_signature_is_reported_although_a_later_node_is_down(region, monkeypatch):
+    def be_down(_):
+        raise transport.PeerUnreachable("The node does not answer.")
+
+    peers_answer(monkeypatch, PING, refusing(401, "NotAPeer"), address=FIRST)
+    peers_answer(monkeypatch, PING, be_down, address=SECOND)
+
+    with pytest.raises(transport.PeerRefused) as refusal:
+        event_transport.reachable_client(DESTINATION)
+    assert refusal.value.peer_code == "NotAPeer"
+
+
+def test_node_that_has_not_heard_of_a_pairing_refuses_the_signature(region, settings):
+    settings.ROOT_URLCONF = "rs3gw.peer_urls"
+    caller, request = PeerCaller("far-1", KEY), ("GET", PING, b"")
+
+    answer = caller.send(*request, caller.headers(*request, scope="pair:eu-west-1"))
+
+    assert (answer.status_code, answer.json()["code"]) == (401, "NotAPeer")
