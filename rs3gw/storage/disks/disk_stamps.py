@@ -148,16 +148,20 @@ def _accept(folder_id: str, stamp: Stamp) -> None:
 
 
 def age_of_data_directory() -> Age:
-    """Return how the stamp of the data directory compares with the index."""
+    """Return how the stamp of the data directory compares with the index.
+
+    This reads past the cache, whose own connection would change the database's files when it
+    closes. `rs3gw check` must change nothing.
+    """
     folder = data_folder()
-    return _cached_expectations()[folder.id].age_of(_read(folder).generation)
+    return expectations()[folder.id].age_of(_read(folder).generation)
 
 
 def compare_data_directory(read_again: Callable[[], None]) -> None:
     """Call `read_again` if the data directory differs from the index, and then accept its stamp."""
-    if age_of_data_directory() is Age.SAME:
-        return
     folder = data_folder()
+    if _cached_expectations()[folder.id].age_of(_read(folder).generation) is Age.SAME:
+        return
     # Another process may have stamped the folder just now.
     with _locked():
         stamp = _read(folder)
