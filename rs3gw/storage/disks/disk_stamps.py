@@ -148,28 +148,34 @@ def _accept(folder_id: str, stamp: Stamp) -> None:
 
 
 def age_of_data_directory() -> Age:
-    """Return how the stamp of the data directory compares with the index.
+    """Return whether the data directory is older than the database, newer, or of the same time.
 
-    This reads past the cache, whose own connection would change the database's files when it
-    closes. `rs3gw check` must change nothing.
+    The database is read without the cache. The cache's own connection would change the database's
+    files when it closes, and `rs3gw check` must change nothing.
     """
-    folder = data_folder()
-    return expectations()[folder.id].age_of(_read(folder).generation)
+    return _age_of(data_folder(), expectations())
+
+
+def _age_of(folder: Folder, expected: Expectations) -> Age:
+    return expected[folder.id].age_of(_read(folder).generation)
 
 
 def compare_data_directory(read_again: Callable[[], None]) -> None:
-    """Call `read_again` if the data directory differs from the index, and then accept its stamp."""
+    """Notice that the data directory or the database was replaced by a copy from another time.
+
+    Args:
+        read_again: Is called in that case, and must schedule a scan of the directory's files. The
+            database adopts the directory's stamp only afterwards, so a crash cannot lose the scan.
+    """
     folder = data_folder()
-    if _cached_expectations()[folder.id].age_of(_read(folder).generation) is Age.SAME:
+    if _age_of(folder, _cached_expectations()) is Age.SAME:
         return
     # Another process may have stamped the folder just now.
     with _locked():
-        stamp = _read(folder)
-        age = expectations()[folder.id].age_of(stamp.generation)
-        if age is not Age.SAME:
+        if (age := age_of_data_directory()) is not Age.SAME:
             _log_difference(folder.root, age)
             read_again()
-            _accept(folder.id, stamp)
+            _accept(folder.id, _read(folder))
 
 
 def _log_difference(path: str, age: Age) -> None:
@@ -195,7 +201,11 @@ def renew_changed(disks: Iterable[Disk]) -> None:
 
 
 def renew_data_directory() -> bool:
-    """Stamp the data directory if its bodies have changed; return whether a stamp is still owed."""
+    """Write a new stamp into the data directory if it has gained or lost files of objects.
+
+    A stamp is written at most once in `PAUSE_SECONDS`. Return True if a change still waits for its
+    stamp, so that the caller calls again soon.
+    """
     folder = data_folder()
     if not _has_had_bodies(folder.id) or not node_confirmation.is_confirmed():
         return False
@@ -218,8 +228,8 @@ def _has_changed(folder_id: str) -> bool:
 
 
 @cached_while_quiet
-def _contents_of(disk_id: str) -> str:
-    return f"{disk_totals.change_mark(disk_id)} {has_other_members()}"
+def _contents_of(folder_id: str) -> str:
+    return f"{disk_totals.change_mark(folder_id)} {has_other_members()}"
 
 
 def renew(disk: Disk, *, above: int) -> int:
@@ -234,7 +244,10 @@ def renew(disk: Disk, *, above: int) -> int:
 
 
 def _stamp_disks(disks: Sequence[Disk], above: int, wait: Wait) -> int:
-    """Compare these disks with the index, and stamp them; return the generation, or 0 for none."""
+    """Check the present stamps of these disks, and then write new ones unless that is unsafe.
+
+    Return the new generation number; 0 if the node is unconfirmed, or no disk could be written.
+    """
     with _locked():
         stamps = _read_all(disks, wait)
         _react(stamps)
@@ -244,7 +257,9 @@ def _stamp_disks(disks: Sequence[Disk], above: int, wait: Wait) -> int:
 
 
 def _stamp(folders: Sequence[Folder], above: int, wait: Wait) -> int:
-    """Give these folders a new generation, and return it; 0 if no folder has got it.
+    """Write a stamp with the next generation number into these folders, and into the database.
+
+    Return that number, or 0 if no folder could be written.
 
     The caller holds the lock, and has compared the present stamps with the index.
     """

@@ -79,7 +79,7 @@ def plan_after_gap(class_uids: Iterable[str] = ()) -> None:
 
 
 def _compare_data_directory() -> None:
-    """Plan to read all of the data directory if it is older or newer than the index."""
+    """Schedule a scan of all files in the data directory if its stamp differs from the index."""
     disk_stamps.compare_data_directory(partial(_plan, DATA_DIRECTORY_ID, PREFIXES))
 
 
