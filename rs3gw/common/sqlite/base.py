@@ -17,7 +17,6 @@ from functools import cache, cached_property, partial
 from itertools import islice
 from pathlib import Path
 from typing import Any
-from urllib.parse import quote
 from weakref import WeakSet, ref
 
 from django.db import Error, OperationalError
@@ -67,7 +66,7 @@ def _untouched(name: str) -> str:
     if not Path(name).exists():
         return name
     has_log = Path(f"{name}-wal").exists()
-    return f"file:{quote(name)}?{'mode=ro' if has_log else 'immutable=1'}"
+    return f"{Path(name).absolute().as_uri()}?{'mode=ro' if has_log else 'immutable=1'}"
 
 
 class _Connection(sqlite3.Connection):

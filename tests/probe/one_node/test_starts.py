@@ -117,3 +117,18 @@ def test_check_changes_nothing_and_a_lost_database_is_not_taken_for_empty(tmp_pa
     assert verdict(data) == (1, "refuse")
     status, text = run("serve", RS3GW_DATA_DIR=data)
     assert status == 1 and "has run before, but its database is empty" in text
+
+
+def test_check_reads_a_database_that_is_named_by_an_absolute_path(tmp_path):
+    variables = {
+        "RS3GW_DATA_DIR": tmp_path / "data",
+        "RS3GW_DATABASE_URL": f"sqlite:///{tmp_path}/index.sqlite3",
+        "RS3GW_SECRET_KEY": "a-key-for-this-test-only-0123456789abcdef",
+    }
+    assert run("init-node", **variables)[0] == 0
+    before = contents(tmp_path)
+
+    status, text = run("check", "--json", **variables)
+
+    assert (status, json.loads(text)["verdict"]) == (0, "go on")
+    assert contents(tmp_path) == before
