@@ -86,6 +86,7 @@ def _bucket_page_url(bucket: Bucket, page: str) -> str:
 
 @admin.register(Bucket)
 class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
+    list_title = "Buckets in detail"
     form = BucketForm
     action_form = BackpressureForm
     actions = ["set_backpressure"]

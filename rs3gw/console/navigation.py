@@ -1,4 +1,4 @@
-"""The menu of the admin, the tabs of its sections, and the page "All pages"."""
+"""The menu of the admin, the tabs of its sections, and the pages that list other pages."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -7,9 +7,18 @@ from django.http import HttpRequest, HttpResponse
 
 from cluster.services import join_tokens
 from replication.log.status import failures
+from replication.regions.standby import held_changes
 from rs3gw.alerts import selectors as alerts
 from rs3gw.common.web.pages import page, respond
-from rs3gw.console.page_catalog import ALL_PAGES, CHAPTERS, all_pages, url_of
+from rs3gw.console.page_catalog import (
+    ALL_PAGES,
+    CHAPTERS,
+    DIAGNOSIS,
+    DIAGNOSIS_CHAPTERS,
+    Page,
+    all_pages,
+    url_of,
+)
 
 COUNT_MAX = 99
 # Pages that show a count of pending decisions, by model name.
@@ -19,7 +28,7 @@ DECISIONS = {
     "quarantinedversion": "admin:replication_quarantinedversion_changelist",
 }
 # These have a tab only while something waits there, or while they are open.
-RARE_TABS = (DECISIONS["deletehold"], DECISIONS["quarantinedversion"])
+RARE_TABS = (DECISIONS["deletehold"], "admin:held-changes", DECISIONS["quarantinedversion"])
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +63,7 @@ class Section:
     subpages: tuple[str, ...] = ()
 
 
-# At most ten. A new page becomes a tab of one of them, or is found under "All pages".
+# At most ten. A new page becomes a tab of one of them, or is listed under "Diagnosis".
 SECTIONS = (
     Section("Overview", "overview", ("admin:index",), ("admin:pause",)),
     Section(
@@ -66,12 +75,7 @@ SECTIONS = (
             "admin:notifications",
             "admin:replication_storageclass_changelist",
         ),
-        (
-            "admin:minio",
-            "admin:storage_bucket_changelist",
-            "admin:storage_objectversion_changelist",
-            "admin:storage_multipartupload_changelist",
-        ),
+        ("admin:minio", "admin:storage_bucket_add"),
     ),
     Section(
         "Access",
@@ -99,30 +103,36 @@ SECTIONS = (
             "admin:mirrors",
             "admin:replication_bucketreplicationconfig_changelist",
             "admin:replication_replicationregion_changelist",
+            "admin:replication_peerlink_changelist",
+            "admin:replication_bandwidthlimit_changelist",
             "admin:failover",
             "admin:events",
-            *DECISIONS.values(),
-            "admin:trace",
+            DECISIONS["conflictrecord"],
+            "admin:replication_replicationgrant_changelist",
+            *RARE_TABS,
         ),
-        ("admin:held-changes",),
+        ("admin:instances", "admin:refusals", "admin:choose-delete-undo"),
     ),
     Section(
         "Nodes",
         "node",
-        ("admin:nodes", "admin:protection", "admin:work", "admin:tasks", "admin:settings"),
         (
-            "admin:outage",
-            "admin:cluster_node_changelist",
-            "admin:cluster_nodetransition_changelist",
-            "admin:cluster_peerview_changelist",
+            "admin:nodes",
+            "admin:protection",
+            "admin:work",
             "admin:cluster_jointoken_changelist",
-            "admin:cluster_removednode_changelist",
+            "admin:settings",
         ),
     ),
-    Section("Disks", "disk", ("admin:disks",)),
-    Section("Backups", "history", ("admin:backups",)),
+    Section("Disks", "disk", ("admin:disks",), ("admin:unknown_files",)),
+    Section("Backups", "history", ("admin:backups",), ("admin:confirmation", "admin:rehearsal")),
     Section("Alerts", "alert", ("admin:alerts",)),
-    Section(ALL_PAGES.label, "menu", (ALL_PAGES.name,)),
+    Section(
+        DIAGNOSIS.label,
+        "trace",
+        (DIAGNOSIS.name,),
+        tuple(each.name for pages in DIAGNOSIS_CHAPTERS.values() for each in pages),
+    ),
 )
 MEMBER_SECTIONS = (
     ("Buckets", "admin:buckets", "bucket"),
@@ -140,6 +150,7 @@ def pending_decision_counts() -> dict[str, int]:
     return {
         "admin:alerts": alerts.firing_count(),
         "admin:nodes": join_tokens.waiting_count(),
+        "admin:held-changes": len(held_changes.awaiting_approval()),
         **{page: undecided.get(model, 0) for model, page in DECISIONS.items()},
     }
 
@@ -157,7 +168,7 @@ def staff_menu(path: str, waiting: Mapping[str, int], has_perm: Callable[[str], 
         Link(
             section.label,
             url_of(names[0]),
-            section is by_page[current],
+            section is by_page.get(current),
             _badge_text(sum(waiting.get(name, 0) for name in names)),
             section.icon,
         )
@@ -165,7 +176,7 @@ def staff_menu(path: str, waiting: Mapping[str, int], has_perm: Callable[[str], 
     ]
     tabs = [
         Link(_PAGES[name].label, url_of(name), name == current, _badge_text(waiting.get(name, 0)))
-        for name in offered[by_page[current]]
+        for name in (offered[by_page[current]] if current else ())
         if name not in RARE_TABS or name == current or waiting.get(name)
     ]
     return Menu(entries, tabs if len(tabs) > 1 else ())
@@ -186,20 +197,31 @@ def _badge_text(waiting: int) -> str:
 
 
 def _closest_page(path: str, names: Iterable[str]) -> str:
-    """Return the page with the longest URL that the path begins with, or else "All pages"."""
+    """Return the page with the longest URL that the path begins with, or "" if there is none."""
     index = url_of("admin:index")
     above = [
         name
         for name in names
         if (url := url_of(name)) and (path == url if url == index else path.startswith(url))
     ]
-    return max(above, key=lambda name: len(url_of(name)), default=ALL_PAGES.name)
+    return max(above, key=lambda name: len(url_of(name)), default="")
 
 
 @page("inner/", "inner")
 def all_pages_page(request: HttpRequest) -> HttpResponse:
-    chapters = {
-        title: [each for each in pages if each.is_offered(request.user.has_perm)]
-        for title, pages in CHAPTERS.items()
+    return _list_of_pages(request, ALL_PAGES.label, CHAPTERS | DIAGNOSIS_CHAPTERS)
+
+
+@page("diagnosis/", "diagnosis")
+def diagnosis_page(request: HttpRequest) -> HttpResponse:
+    return _list_of_pages(request, DIAGNOSIS.label, DIAGNOSIS_CHAPTERS)
+
+
+def _list_of_pages(
+    request: HttpRequest, title: str, chapters: Mapping[str, Sequence[Page]]
+) -> HttpResponse:
+    offered = {
+        heading: [each for each in pages if each.is_offered(request.user.has_perm)]
+        for heading, pages in chapters.items()
     }
-    return respond(request, "console/inner.html", {"title": ALL_PAGES.label, "chapters": chapters})
+    return respond(request, "console/inner.html", {"title": title, "chapters": offered})

@@ -1,4 +1,4 @@
-"""Every page and action of the admin, for the menu, the list "All pages" and the search.
+"""Every page and action of the admin, for the menu, "Diagnosis", "All pages" and the search.
 
 A page that opens without arguments needs a line here; a test checks that.
 """
@@ -69,23 +69,6 @@ CHAPTERS = {
             "Targets that receive the events of buckets.",
             keywords="webhooks sns sqs lambda nats amqp rabbitmq redis destinations",
         ),
-        Page(
-            "Index of all versions",
-            "admin:storage_objectversion_changelist",
-            "Every version that this node knows.",
-            keywords="objects delete markers",
-        ),
-        Page(
-            "Multipart uploads",
-            "admin:storage_multipartupload_changelist",
-            "Uploads that are not finished.",
-            keywords="incomplete parts",
-        ),
-        Page(
-            "Buckets in detail",
-            "admin:storage_bucket_changelist",
-            "Deleted and hidden buckets too.",
-        ),
     ),
     "Access": (
         Page(
@@ -106,12 +89,6 @@ CHAPTERS = {
             "admin:access-sessions",
             "Temporary credentials.",
             keywords="sts assume role",
-        ),
-        Page(
-            "Why was this denied?",
-            "admin:access-check",
-            "Find the statement that decides a request.",
-            keywords="accessdenied access 403 forbidden policy simulator explain",
         ),
         Page(
             "Teams and users",
@@ -181,7 +158,7 @@ CHAPTERS = {
             "Events",
             "admin:events",
             "Changes that do not arrive, and why.",
-            keywords="failed errors parked retry backlog queue",
+            keywords="failures failed errors parked retry backlog queue",
         ),
         Page(
             "Conflicts",
@@ -189,10 +166,10 @@ CHAPTERS = {
             "Concurrent writes that wait for a decision.",
         ),
         Page(
-            "Trace an object",
-            "admin:trace",
-            "Where a key is, and why it is missing elsewhere.",
-            keywords="replication status find",
+            "Links",
+            "admin:replication_peerlink_changelist",
+            "Round trip and time left of each link, or why nothing is sent. Force it on or off.",
+            keywords="circuit breakers latency backlog",
         ),
         Page(
             "Bandwidth",
@@ -236,12 +213,6 @@ CHAPTERS = {
             "admin:nodes",
             "Add, drain and remove nodes.",
             keywords="servers cluster pools decommission maintenance",
-        ),
-        Page(
-            "Placement",
-            "admin:placement",
-            "The share of the objects that each node keeps.",
-            keywords="map weight rebalance",
         ),
         Page(
             "Disks",
@@ -300,34 +271,11 @@ CHAPTERS = {
             keywords="backups restore update maintenance drive",
         ),
         Page(
-            "Outage simulator",
-            "admin:outage",
-            "What happens if a node or link fails.",
-            keywords="quorum failure",
-        ),
-        Page(
             "Join tokens",
             "admin:cluster_jointoken_changelist",
             "Invitations for new nodes.",
             keywords="approve",
         ),
-        Page(
-            "Nodes in detail",
-            "admin:cluster_node_changelist",
-            "Versions, addresses and the cluster secret.",
-        ),
-        Page(
-            "Connections between nodes",
-            "admin:cluster_peerview_changelist",
-            "Which node reaches which.",
-            keywords="network heartbeats",
-        ),
-        Page(
-            "State history",
-            "admin:cluster_nodetransition_changelist",
-            "Every start, join and failure of a node.",
-        ),
-        Page("Removed nodes", "admin:cluster_removednode_changelist", "Nodes that may not return."),
     ),
     "Operation": (
         Page(
@@ -343,11 +291,34 @@ CHAPTERS = {
             keywords="configuration environment variables tls certificate kms oidc prometheus",
         ),
         Page(
-            "Background tasks",
-            "admin:tasks",
-            "When routine work last ran.",
-            keywords="worker celery scanner cron",
-            permission="cluster.view_node",
+            "API",
+            "api-docs",
+            "The REST API, to read and try.",
+            keywords="swagger openapi documentation",
+        ),
+    ),
+}
+
+# The pages that explain a problem. Daily work needs none of them.
+DIAGNOSIS_CHAPTERS = {
+    "Questions": (
+        Page(
+            "Trace an object",
+            "admin:trace",
+            "Where a key is, and why it is missing elsewhere.",
+            keywords="replication status find",
+        ),
+        Page(
+            "Why was this denied?",
+            "admin:access-check",
+            "Find the statement that decides a request.",
+            keywords="accessdenied access 403 forbidden policy simulator explain",
+        ),
+        Page(
+            "Outage simulator",
+            "admin:outage",
+            "What happens if a node or link fails.",
+            keywords="quorum failure",
         ),
         Page(
             "Changes of settings",
@@ -355,24 +326,12 @@ CHAPTERS = {
             "Earlier values of rules, regions and teams.",
             keywords="change history revisions",
         ),
-        Page(
-            "API",
-            "api-docs",
-            "The REST API, to read and try.",
-            keywords="swagger openapi documentation",
-        ),
     ),
-    "Inner workings": (
+    "Inside replication": (
         Page(
             "Lanes",
             "admin:replication_lane_changelist",
             "One lane for each destination, with its progress. You can pause and resume them.",
-        ),
-        Page(
-            "Links",
-            "admin:replication_peerlink_changelist",
-            "Round trip and time left of each link, or why nothing is sent. Force it on or off.",
-            keywords="circuit breakers latency backlog",
         ),
         Page(
             "Event log",
@@ -396,6 +355,37 @@ CHAPTERS = {
             keywords="anti-entropy",
         ),
         Page(
+            "Registers",
+            "admin:replication_register_changelist",
+            "Settings, rules, regions and teams, as all nodes share them.",
+        ),
+    ),
+    "Inside nodes": (
+        Page(
+            "Background tasks",
+            "admin:tasks",
+            "When routine work last ran.",
+            keywords="worker celery scanner cron",
+            permission="cluster.view_node",
+        ),
+        Page(
+            "Nodes in detail",
+            "admin:cluster_node_changelist",
+            "Versions, addresses and the cluster secret.",
+        ),
+        Page(
+            "Connections between nodes",
+            "admin:cluster_peerview_changelist",
+            "Which node reaches which.",
+            keywords="network heartbeats",
+        ),
+        Page(
+            "State history",
+            "admin:cluster_nodetransition_changelist",
+            "Every start, join and failure of a node.",
+        ),
+        Page("Removed nodes", "admin:cluster_removednode_changelist", "Nodes that may not return."),
+        Page(
             "Evictions",
             "admin:replication_eviction_changelist",
             "Nodes that were down for so long that changes are no longer kept for them.",
@@ -405,13 +395,33 @@ CHAPTERS = {
             "admin:cluster_leaverun_changelist",
             "Every attempt of this node to leave the cluster.",
         ),
+    ),
+    "Inside storage": (
         Page(
-            "Registers",
-            "admin:replication_register_changelist",
-            "Settings, rules, regions and teams, as all nodes share them.",
+            "Buckets in detail",
+            "admin:storage_bucket_changelist",
+            "Deleted and hidden buckets too.",
         ),
         Page(
-            "Healing",
+            "Index of all versions",
+            "admin:storage_objectversion_changelist",
+            "Every version that this node knows.",
+            keywords="objects delete markers",
+        ),
+        Page(
+            "Multipart uploads",
+            "admin:storage_multipartupload_changelist",
+            "Uploads that are not finished.",
+            keywords="incomplete parts",
+        ),
+        Page(
+            "Placement",
+            "admin:placement",
+            "The share of the objects that each node keeps.",
+            keywords="map weight rebalance",
+        ),
+        Page(
+            "Healing jobs",
             "admin:replication_healingjob_changelist",
             "Jobs that find missing copies, rebuild lost ones and check stored data for damage.",
             keywords="scrub bitrot repair",
@@ -430,7 +440,8 @@ CHAPTERS = {
     ),
 }
 
-ALL_PAGES = Page("All pages", "admin:inner", keywords="more menu inner workings")
+DIAGNOSIS = Page("Diagnosis", "admin:diagnosis", keywords="troubleshoot debug inner workings")
+ALL_PAGES = Page("All pages", "admin:inner", keywords="more menu")
 
 ACTIONS = (
     Page("New bucket", "admin:storage_bucket_add", keywords="mb", permission="storage.add_bucket"),
@@ -588,7 +599,7 @@ ACTIONS = (
 
 
 def all_pages() -> Iterator[Page]:
-    return chain(*CHAPTERS.values(), [ALL_PAGES])
+    return chain(*CHAPTERS.values(), *DIAGNOSIS_CHAPTERS.values(), [DIAGNOSIS, ALL_PAGES])
 
 
 def url_of(name: str) -> str:

@@ -99,7 +99,7 @@ def _row(target: status.TargetStatus, last_error: str) -> tuple[status.TargetSta
 def targets_page(request: HttpRequest) -> HttpResponse:
     errors = dict(NotificationTarget.objects.values_list("name", "error"))
     rows = [_row(one, errors.get(one.name, "")) for one in status.all_target_statuses()]
-    context = {"title": "Bucket notifications", "rows": rows}
+    context = {"title": "Notifications", "rows": rows}
     return respond(request, "notifications/targets.html", context, live=["targets"])
 
 

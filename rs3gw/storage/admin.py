@@ -75,6 +75,7 @@ class WindowChangeList(ChangeList):
 
 @admin.register(ObjectVersion)
 class ObjectVersionAdmin(KeyPrefixSearch):
+    list_title = "Index of all versions"
     change_list_template = "storage/object_list.html"
     # The window bounds the count, and each of its rows must be on some page.
     paginator = Paginator  # type: ignore[assignment]

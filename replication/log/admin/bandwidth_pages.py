@@ -50,6 +50,7 @@ class LimitForm(forms.ModelForm):  # type: ignore[type-arg]
 
 @admin.register(BandwidthLimit)
 class BandwidthLimitAdmin(ServiceModelAdmin):
+    list_title = "Bandwidth"
     form = LimitForm
     list_display = ["title", "now", "rate", "hours", "lifted", "changed_by"]
     list_filter = [titled_filter("scope", "Applies to")]

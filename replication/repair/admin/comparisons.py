@@ -11,7 +11,7 @@ from rs3gw.common.web.admin import badge, truncated_cell
 
 @admin.register(Comparison)
 class ComparisonAdmin(JobAdmin):
-    list_title = "Comparisons with other nodes"
+    list_title = "Comparisons"
     list_display = [
         "created_at",
         "peer",

@@ -34,6 +34,7 @@ class EvictionAdmin(ReadOnlyModelAdmin):
 
 @admin.register(QuarantinedVersion)
 class QuarantinedVersionAdmin(ReadOnlyModelAdmin):
+    list_title = "Quarantine"
     list_display = ["bucket", "short_key", "status", "size", "reason", "created_at", "decided_by"]
     list_display_links = ["short_key"]
     list_filter = ["outcome"]

@@ -31,7 +31,7 @@ PAGES = [
     "/admin/disks/lost-objects/",
     "/admin/pause/",
     "/admin/alerts/mail/",
-    "/admin/inner/",
+    "/admin/diagnosis/",
     "/admin/alerts/",
     "/admin/alerts/rule/",
     "/admin/alerts/channel/",

@@ -160,7 +160,7 @@ def test_rule_change_appears_in_audit_log_and_can_be_reverted(me, world):
 
 
 def test_bandwidth_is_limited_during_office_hours(me, world):
-    me.open("All pages", "Bandwidth", "(Add|New) .*limit")
+    me.open("Replication", "Bandwidth", "(Add|New) .*limit")
     me.fill({"Limits at certain hours": "Sat 1.500 MB/s"})
     me.sees("Write 1500 or 1.5")
     me.fill({"Limits at certain hours": "Sat 1,5 MB/s"})

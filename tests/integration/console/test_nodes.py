@@ -206,10 +206,10 @@ def test_menu_has_at_most_ten_entries_and_opens_only_permitted_pages():
 
 
 def test_menu_and_tabs_show_counts_of_pending_decisions(console):
-    assert "Held deletes" not in console.get("/admin/trace/").text
+    assert "Held deletes" not in console.get("/admin/events/").text
     DeleteHold.objects.create(name="photos", bucket="photos", state="held", held=140)
     AlertStanding.objects.create(rule="disk-full", since=1.0)
-    response = console.get("/admin/trace/")
+    response = console.get("/admin/events/")
     menu = response.context["menu"]
     counts = {one.label: one.waiting for one in (*menu.entries, *menu.tabs) if one.waiting}
     assert counts == {"Alerts": "1", "Replication": "99+", "Held deletes": "99+"}
@@ -247,7 +247,7 @@ def test_empty_list_shows_explanation(console):
     url = reverse("admin:replication_comparison_changelist")
     page = console.get(url).content.decode()
     assert HINTS["replication.comparison"] in page
-    assert f'<a href="{reverse("admin:inner")}">All pages</a>' in page
+    assert f'<a href="{reverse("admin:diagnosis")}">Diagnosis</a>' in page
     assert "Nothing matches" in console.get(url, {"state__exact": "done"}).content.decode()
 
 

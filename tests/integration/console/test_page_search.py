@@ -32,8 +32,8 @@ def test_search_finds_every_page_by_its_label(console, region):
 
 
 def test_every_page_is_two_clicks_from_the_overview(console):
-    menu = console.get("/admin/").text.partition('<nav class="sections"')[2].partition("</nav>")[0]
-    first = re.findall(r'href="(/[^"#]*)"', menu)
+    frame = console.get("/admin/").text.partition('<nav class="sections"')[2]
+    first = re.findall(r'href="(/[^"#]*)"', frame)
     second = console.get(page_catalog.ALL_PAGES.url).text
 
     assert first[:2] == ["/admin/", "/admin/buckets/"]
