@@ -2,10 +2,12 @@
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeState
+from cluster.reports import Section
 from cluster.services import joining
 from replication.log.sending import lanes, link_breakers
 from replication.log.sending.lane_routes import PUSH_HEAD_START_SECONDS
 from replication.log.status import selectors
+from replication.log.status.member_progress import Frontiers
 from replication.regions.sync_status import version_status
 from replication.repair import eviction, read_repair, writer_ids
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -27,17 +29,17 @@ def on_state_changed(node_id: str, new: str) -> None:
 
 
 @cached_while_quiet
-def frontiers_for_gossip() -> dict[str, int]:
+def _own_frontiers() -> Frontiers:
     return {str(actor): seq for actor, seq in selectors.frontiers().items()}
 
 
 @cached_while_quiet
-def urgent_frontiers() -> dict[str, int]:
-    """Return the frontiers while a member is behind: they tell it to ask others for keys."""
-    return frontiers_for_gossip() if lanes.is_any_member_behind(PUSH_HEAD_START_SECONDS) else {}
+def _is_any_member_behind() -> bool:
+    """Return whether the frontiers are urgent: they tell such a member to ask others for keys."""
+    return lanes.is_any_member_behind(PUSH_HEAD_START_SECONDS)
 
 
-def save_frontiers_from_gossip(node_id: str, section: object) -> None:
+def _receive_frontiers(node_id: str, section: Frontiers) -> None:
     """Move the lanes to a member up to what it reports to have applied.
 
     If it has applied more of this node's changes than this node has, an old copy of this node's
@@ -46,9 +48,9 @@ def save_frontiers_from_gossip(node_id: str, section: object) -> None:
     link_breakers.on_member_message(node_id)
     node = cluster_selectors.member(node_id)
     # If this disk's writer is missing, the report is about an earlier disk.
-    if not isinstance(section, dict) or node is None or str(node.actor) not in section:
+    if node is None or str(node.actor) not in section:
         return
-    frontiers = {int(actor): int(seq) for actor, seq in section.items()}
+    frontiers = {int(actor): seq for actor, seq in section.items()}
     read_repair.record_frontiers(node_id, frontiers)
     _apply_frontiers(node_id, tuple(frontiers.items()))
 
@@ -59,3 +61,12 @@ def _apply_frontiers(node_id: str, items: tuple[tuple[int, int], ...]) -> None:
     if writer_ids.has_lost_own_changes(frontiers):
         joining.rejoin_as_new()
     lanes.confirm_frontiers(node_id, frontiers)
+
+
+FRONTIERS_SECTION = Section(
+    "frontiers",
+    Frontiers,
+    for_members=_own_frontiers,
+    on_arrival=_receive_frontiers,
+    is_urgent=_is_any_member_behind,
+)

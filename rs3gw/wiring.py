@@ -6,6 +6,7 @@ callbacks; `tests/project/test_wiring.py` checks that.
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache, partial
+from typing import Any
 
 from django.db.models.signals import post_save
 from prometheus_client.core import Metric
@@ -14,6 +15,7 @@ from cluster import conf, transport
 from cluster.core.node import NodeInfo
 from cluster.peer import auth, instance_door, join_requests, plain_requests, relaying
 from cluster.peer.serving import PAIR_PREFIX
+from cluster.reports import Section
 from cluster.selectors import has_other_members
 from cluster.services import (
     disk_space,
@@ -177,7 +179,7 @@ from rs3gw.usage import member_figures, team_usage
 
 def connect() -> None:
     _connect_membership()
-    _connect_gossip()
+    _define_report()
     _connect_peer_secrets()
     _connect_instances()
     _connect_log()
@@ -248,39 +250,25 @@ def _describe_removal(node_id: str) -> dict[str, str]:
     return node_removal.describe_removal(node_id)
 
 
-def _connect_gossip() -> None:
-    sections: dict[str, tuple[hooks.Produce, hooks.Consume]] = {
-        removal.SECTION: hooks.stored_section(removal.gossip_section, removal.merge_gossip_section),
-        reachability.SECTION: (reachability.gossip_section, reachability.merge_gossip_section),
-        disk_space.SECTION: (disk_space.gossip_section, disk_space.merge_gossip_section),
-        disk_space.ROOM_SECTION: (disk_space.own_room_bytes, disk_space.merge_room_section),
-        table_reports.SECTION: (table_reports.gossip_section, table_reports.save_from_gossip),
-        repair_progress.SECTION: (repair_progress.gossip_section, repair_progress.save_from_gossip),
-        disk_reports.SECTION: (disk_reports.gossip_section, disk_reports.save_from_gossip),
-        join_tokens.SECTION: hooks.stored_section(
-            join_tokens.gossip_section, join_tokens.merge_gossip_section
-        ),
-        secret_rotation.SECTION: (
-            secret_rotation.gossip_section,
-            secret_rotation.merge_gossip_section,
-        ),
-        "frontiers": (
-            member_changes.frontiers_for_gossip,
-            member_changes.save_frontiers_from_gossip,
-        ),
-        "regions": hooks.stored_section(
-            version_status.gossip_section, version_status.save_from_gossip
-        ),
-        member_findings.SECTION: (member_findings.gossip_section, member_findings.save_from_gossip),
-        "links": (link_reports.gossip_report, link_reports.save_from_gossip),
-        "stability": hooks.stored_section(eviction.gossip_section, eviction.merge_gossip_section),
-        last_use.SECTION: hooks.stored_section(last_use.gossip_section, last_use.save_from_gossip),
-    }
-    hooks.gossip_sections.update(sections)
-    # Clients see "regions" as the replication status of their objects; the others are conditions.
-    urgent = [sections[name][0] for name in ("regions", "links", member_findings.SECTION)]
-    urgent.append(member_changes.urgent_frontiers)
-    hooks.urgent_progress.connect(lambda: [produce() for produce in urgent])
+def _define_report() -> None:
+    for_members: list[Section[Any]] = [
+        removal.SECTION,
+        reachability.SECTION,
+        disk_space.SECTION,
+        disk_space.ROOM_SECTION,
+        table_reports.SECTION,
+        repair_progress.SECTION,
+        disk_reports.SECTION,
+        join_tokens.SECTION,
+        secret_rotation.SECTION,
+        member_changes.FRONTIERS_SECTION,
+        version_status.SECTION,
+        member_findings.SECTION,
+        link_reports.SECTION,
+        eviction.SECTION,
+        last_use.SECTION,
+    ]
+    hooks.declared_sections.connect(lambda: for_members)
 
 
 def _review_old_data(source: NodeInfo) -> None:

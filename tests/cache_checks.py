@@ -23,7 +23,6 @@ from rs3gw.common.commit_detection import CachedByMarks
 PAUSES_SECONDS = (0.001, 0.01, 0.1, 0.4)
 # These write, like all that return nothing. To run them again would change what a test sees.
 ACTIONS = (
-    "cluster.services.hooks.<lambda>",
     "replication.tasks._disk_round",
     "rs3gw.s3.tasks.<lambda>",
 )

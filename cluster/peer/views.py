@@ -7,7 +7,7 @@ from django.conf import settings
 from django.http import HttpResponse, JsonResponse
 from django.views.decorators.http import require_GET
 
-from cluster import conf, selectors
+from cluster import conf, reports, selectors
 from cluster.core.gossip import GossipMessage, GossipReply, build_reply
 from cluster.core.membership import INCARNATION_MAX, MalformedMessage, MemberRecord, parse_int_field
 from cluster.core.node import Lifecycle
@@ -75,10 +75,7 @@ def receive_gossip(caller: Caller, message: GossipMessage) -> GossipReply:
     # A new member sends its sections again.
     sections = {} if selectors.is_stranger(sender, caller.actor) else message.sections
     # Do this first, so that this node does not refute a true report of its own removal.
-    for name, value in sections.items():
-        if name in hooks.gossip_sections:
-            _, consume = hooks.gossip_sections[name]
-            consume(sender, value)
+    reports.receive_all(hooks.member_sections(), sender, sections)
     if message.records:
         former_members.merge_records(sender, message.records)
     snapshot = selectors.read_fresh_snapshot() if message.records else selectors.snapshot()

@@ -7,6 +7,7 @@ from cluster import selectors
 from cluster.core.gossip import GossipMessage
 from cluster.core.membership import MemberRecord
 from cluster.core.node import NodeInfo
+from cluster.reports import Section
 from cluster.rpc import Endpoint, call_many
 from cluster.rpc.membership_endpoints import GOSSIP
 from cluster.services import removal
@@ -15,6 +16,7 @@ from cluster.transport import PeerClient
 TIMEOUT_SECONDS = 1.0
 Request = TypeVar("Request")
 Answer = TypeVar("Answer")
+Value = TypeVar("Value")
 
 
 def broadcast_record(node_id: str = "") -> None:
@@ -22,14 +24,13 @@ def broadcast_record(node_id: str = "") -> None:
     snapshot = selectors.read_fresh_snapshot()
     record = snapshot.table.get(node_id or snapshot.own.node_id)
     assert record is not None
-    _gossip_to_all(
-        (record,), {removal.SECTION: removal.gossip_section()} if len(snapshot.removals) else {}
-    )
+    removals = {removal.SECTION.wire_name: snapshot.removals.to_json()}
+    _gossip_to_all((record,), removals if len(snapshot.removals) else {})
 
 
-def send_gossip_section(section: str, value: object) -> None:
+def send_gossip_section(section: Section[Value], value: Value) -> None:
     """Send a section of the gossip now. Peers that are down get it in a later round."""
-    _gossip_to_all((), {section: value})
+    _gossip_to_all((), {section.wire_name: section.codec.encode(value)})
 
 
 def _gossip_to_all(records: tuple[MemberRecord, ...], sections: Mapping[str, object]) -> None:

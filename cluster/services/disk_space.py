@@ -3,22 +3,23 @@
 A node that stores objects at an S3 endpoint reports none. Small changes are not stored.
 """
 
-import logging
 import shutil
+from typing import Annotated
 
+import msgspec
 from django.conf import settings
 
 from cluster import selectors
 from cluster.models import Node
+from cluster.reports import Section
 from cluster.services import broadcast
 from rs3gw.common import identity
 from rs3gw.common.free_space import STORED_CHANGE_FRACTION_MIN
 from rs3gw.common.slots import Slot
 
-logger = logging.getLogger(__name__)
-SECTION = "disk"
-ROOM_SECTION = "room"
-BYTES_MAX = 2**62
+ByteCount = Annotated[int, msgspec.Meta(ge=0, le=2**62)]
+# Free and total bytes; None for a node without a data disk.
+Space = tuple[ByteCount, ByteCount] | None
 # The room of a nearly full node is stored when it has changed by this part of it,
 ROOM_CHANGE_FRACTION_MIN = 0.05
 # and by more than the commit that stores it can use up.
@@ -51,51 +52,42 @@ def fullest_fraction() -> float:
     return max(used_fraction(*measure()), used_fraction(*measure_data_directory()))
 
 
-def gossip_section() -> list[int] | None:
-    section = None if settings.RS3GW_BODY_STORE == "s3" else list(measure())
-    merge_gossip_section(identity.load().node_id, section)
-    return section
+def _own_space() -> Space:
+    return None if settings.RS3GW_BODY_STORE == "s3" else measure()
 
 
-def merge_gossip_section(node_id: str, section: object) -> None:
-    """Store the free and total bytes of a node; None means that it has no data disk."""
+def _store_space(node_id: str, space: Space) -> None:
     row = selectors.snapshot().rows.get(node_id)
     if row is None:
         return
-    match section:
-        case None:
-            free, total = None, None
-            has_changed = row.disk_total_bytes is not None
-        case [free, total] if type(free) is type(total) is int and 0 <= free <= total <= BYTES_MAX:
-            # On file systems that share a pool, the total changes with every write too.
-            change = max(
-                abs(free - (row.disk_free_bytes or 0)), abs(total - (row.disk_total_bytes or 0))
-            )
-            has_changed = (
-                row.disk_total_bytes is None or change > STORED_CHANGE_FRACTION_MIN * total
-            )
-        case _:
-            logger.warning("%s sent malformed disk space", node_id)
-            return
+    free, total = space or (None, None)
+    if free is None or total is None:
+        has_changed = row.disk_total_bytes is not None
+    else:
+        # On file systems that share a pool, the total changes with every write too.
+        change = max(
+            abs(free - (row.disk_free_bytes or 0)), abs(total - (row.disk_total_bytes or 0))
+        )
+        is_large = row.disk_total_bytes is None or change > STORED_CHANGE_FRACTION_MIN * total
+        has_changed = is_large and free <= total
     if has_changed:
         Node.objects.filter(pk=row.pk).update(disk_free_bytes=free, disk_total_bytes=total)
 
 
 def store_own_space() -> None:
     """Store this node's figures; all peers hear at once that it is full, or has room again."""
-    gossip_section()
-    node_id, room_bytes = identity.load().node_id, own_room_bytes()
+    node_id = identity.load().node_id
+    _store_space(node_id, _own_space())
+    room_bytes = own_room_bytes()
     row = selectors.snapshot().rows.get(node_id)
     if row is not None and (row.room_bytes == 0) != (room_bytes == 0):
         broadcast.send_gossip_section(ROOM_SECTION, room_bytes)
-    merge_room_section(node_id, room_bytes)
+    _store_room(node_id, room_bytes)
 
 
-def merge_room_section(node_id: str, room_bytes: object) -> None:
+def _store_room(node_id: str, room_bytes: int) -> None:
     row = selectors.snapshot().rows.get(node_id)
-    if type(room_bytes) is not int or not 0 <= room_bytes <= BYTES_MAX:
-        logger.warning("%s sent a malformed report of its room", node_id)
-    elif row is not None and _has_room_changed(row, room_bytes):
+    if row is not None and _has_room_changed(row, room_bytes):
         Node.objects.filter(pk=row.pk).update(room_bytes=room_bytes)
         selectors.invalidate_cache()
 
@@ -108,3 +100,7 @@ def _has_room_changed(row: Node, room_bytes: int) -> bool:
         ROOM_CHANGE_FRACTION_MIN * room_bytes,
     )
     return abs(room_bytes - row.room_bytes) > max(ROOM_CHANGE_BYTES_MIN, step_bytes)
+
+
+SECTION = Section("disk", Space, for_members=_own_space, on_arrival=_store_space)
+ROOM_SECTION = Section("room", ByteCount, for_members=own_room_bytes, on_arrival=_store_room)

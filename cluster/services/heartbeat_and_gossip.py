@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from django.conf import settings
 from django.db import transaction
 
-from cluster import conf, last_members, selectors
+from cluster import conf, last_members, reports, selectors
 from cluster.core.gossip import GossipReply, build_follow_up, build_request, choose_peers
 from cluster.core.node import NOT_ACTIVE_YET, Lifecycle, NodeInfo
 from cluster.core.voting_sets import Electorate, is_change_acknowledged
@@ -183,7 +183,8 @@ def _gossip_if_needed(
 ) -> None:
     """Gossip with the peers that may lack news, or that have missed a heartbeat."""
     disk_space.store_own_space()
-    marks, urgent = commit_detection.quiet_marks(), hooks.urgent_progress()
+    marks = commit_detection.quiet_marks()
+    urgent = reports.produce_all(one for one in hooks.member_sections() if one.is_urgent())
     progress_seconds = PROGRESS_TICKS * conf.cluster_config().gossip_interval.total_seconds()
     overdue = {peer.address for peer in snapshot.peers if memory.is_overdue(peer.node_id, now)}
 
@@ -205,7 +206,7 @@ def _gossip_with(
     memory: WorkerMemory, addresses: Iterable[str], now: float
 ) -> Mapping[str, GossipReply]:
     snapshot = selectors.snapshot()
-    sections = {name: produce() for name, (produce, _) in hooks.gossip_sections.items()}
+    sections = reports.produce_all(hooks.member_sections())
     texts = {name: json.dumps(value, sort_keys=True) for name, value in sections.items()}
     due = {address: _due_sections(memory, address, texts, now) for address in addresses}
     messages = []

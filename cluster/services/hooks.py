@@ -1,13 +1,13 @@
 """Calls from the cluster to the packages that hold data. `rs3gw.wiring` connects them."""
 
-import json
 from collections.abc import Callable, Sequence
+from typing import Any
 
 from cluster.core.node import NodeInfo
 from cluster.core.removed_nodes import Removal
 from cluster.core.voting_sets import Electorate
+from cluster.reports import Section
 from cluster.services.leave_progress import LeaveProgress
-from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.slots import Slot
 
 Produce = Callable[[], object]
@@ -45,8 +45,8 @@ node_state_changed: Slot[[str, str], None] = Slot()
 # Called when a removed node turns out to be running.
 meet_removed_node: Slot[[Removal], None] = Slot()
 
-# Returns the progress that peers must hear of at the next tick when it changes.
-urgent_progress: Slot[[], object] = Slot()
+# Returns the sections of the report that gossip carries.
+declared_sections: Slot[[], Sequence[Section[Any]]] = Slot()
 
 # Programs may add to the following two, as `cluster/README.md` shows.
 
@@ -58,9 +58,10 @@ on_leaving: list[Callable[[LeaveProgress], object]] = []
 gossip_sections: dict[str, tuple[Produce, Consume]] = {}
 
 
-def stored_section(produce: Produce, consume: Consume) -> tuple[Produce, Consume]:
-    """Return a section that only reads and writes the database, so an idle node can skip that."""
-    consume_text = cached_while_quiet(lambda sender, text: consume(sender, json.loads(text)))
-    return cached_while_quiet(produce), lambda sender, value: consume_text(
-        sender, json.dumps(value)
-    )
+def member_sections() -> list[Section[Any]]:
+    """Return the declared sections of gossip, and those that programs have added."""
+    added: list[Section[Any]] = [
+        Section(name, Any, for_members=produce, on_arrival=consume)
+        for name, (produce, consume) in gossip_sections.items()
+    ]
+    return [*declared_sections(), *added]

@@ -5,7 +5,7 @@ Each change is sent to all members at once; gossip repeats it for those that wer
 
 import logging
 import secrets
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import timedelta
 
 from django.conf import settings
@@ -13,7 +13,6 @@ from django.db import transaction
 from django.utils.text import Truncator
 
 from cluster import cluster_port, selectors
-from cluster.core.membership import MalformedMessage
 from cluster.core.token_states import (
     LIFETIME_MS_MAX,
     TOKENS_MAX,
@@ -26,6 +25,7 @@ from cluster.core.token_states import (
 )
 from cluster.models import JoinToken as Row
 from cluster.models import JoinVote
+from cluster.reports import Codec, Section
 from cluster.services.broadcast import send_gossip_section
 from cluster.services.errors import ClusterConflict, require_enabled
 from rs3gw.common import clock, identity, node_confirmation
@@ -34,7 +34,6 @@ from rs3gw.common.prepared_query import prepared
 from rs3gw.people import current_login
 
 logger = logging.getLogger(__name__)
-SECTION = "tokens"
 PURPOSE = "join-token"
 SECRET_BYTES = 32
 LIFETIME_SECONDS_MIN = 60.0
@@ -218,22 +217,24 @@ def _merge(received: JoinToken) -> None:
 _newest = prepared(Row.objects.order_by("-expires_at", "token_id")[:TOKENS_MAX])
 
 
-def gossip_section() -> list[dict[str, object]]:
+def _gossiped_tokens() -> Sequence[JoinToken]:
     """Return tokens for gossip; those that expired more than a day ago are left out."""
     since = clock.utcnow() - GOSSIPED_AFTER_EXPIRY
-    return [token_from_row(row).to_json() for row in _newest() if row.expires_at > since]
+    return [token_from_row(row) for row in _newest() if row.expires_at > since]
 
 
-def merge_gossip_section(sender: str, section: object) -> None:
-    try:
-        merge_tokens(tokens_from_json(section))
-    except MalformedMessage as error:
-        logger.warning("%s sent malformed join tokens: %s", sender, error)
+SECTION: Section[Sequence[JoinToken]] = Section(
+    "tokens",
+    Codec(tokens_from_json, lambda tokens: [token.to_json() for token in tokens]),
+    for_members=_gossiped_tokens,
+    on_arrival=lambda _sender, tokens: merge_tokens(tokens),
+    uses_only_database=True,
+)
 
 
 def broadcast(token: JoinToken) -> None:
     """Send a token to all other members now."""
-    send_gossip_section(SECTION, [token.to_json()])
+    send_gossip_section(SECTION, [token])
 
 
 def delete_expired() -> None:

@@ -4,9 +4,11 @@ A view is stored when it changes, and sent by gossip. In a large region only pro
 Round trips stay in memory.
 """
 
-import logging
 from collections.abc import Mapping, Sequence
+from itertools import islice
+from typing import Annotated
 
+import msgspec
 from django.db import transaction
 from django.db.models import QuerySet
 
@@ -14,15 +16,20 @@ from cluster import selectors
 from cluster.core.membership import TEXT_CHARS_MAX
 from cluster.core.node import Liveness, NodeInfo
 from cluster.models import Node, PeerView
+from cluster.reports import Section
 from rs3gw.common import clock, identity
 from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.json_codec import Count
 from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 
-logger = logging.getLogger(__name__)
-SECTION = "views"
 VIEWS_SENT_MAX = 50
 UNREACHABLE_AFTER_SECONDS = 45.0
 RTT_MS_MAX = 1e6
+# By peer: its liveness, whether the observer reaches it, the round trip, and since when in ms.
+Views = dict[
+    Annotated[str, msgspec.Meta(min_length=1, max_length=TEXT_CHARS_MAX)],
+    tuple[Liveness, bool, Annotated[float, msgspec.Meta(ge=0, le=RTT_MS_MAX)], Count],
+]
 _own_view = cached_while_quiet(
     prepared(
         PeerView.objects.filter(observer__in=Node.objects.filter(is_self=True).values("node_id"))
@@ -81,24 +88,32 @@ def _remember_round_trip(old: PeerView, new: PeerView) -> None:
     selectors.ROUND_TRIPS.remember(old, told_at=new.told_at, rtt_ms=new.rtt_ms)
 
 
-def gossip_section() -> dict[str, list[object]]:
+def _views_to_send() -> Views:
     rows = [selectors.ROUND_TRIPS.current(row, asks_others=False) for row in _own_view()]
     if len(rows) > VIEWS_SENT_MAX:
         rows = [row for row in rows if not row.reaches or row.liveness != Liveness.ALIVE]
     return {
-        row.node_id: [row.liveness, row.reaches, row.rtt_ms, int(row.since.timestamp() * 1000)]
+        row.node_id: (Liveness(row.liveness), row.reaches, row.rtt_ms, clock.to_ms(row.since))
         for row in rows[:VIEWS_SENT_MAX]
     }
 
 
-def merge_gossip_section(observer: str, section: object) -> None:
-    if selectors.member(observer) is None:
-        return  # It has left: its last message would bring its view back.
-    try:
-        views = _parse_views(observer, section)
-    except (ValueError, TypeError, LookupError, OverflowError):
-        logger.warning("%s sent a malformed view of the other nodes", observer)
+def _store_views(observer: str, sent: Views) -> None:
+    # The last message of a node that has left would bring its view back.
+    if selectors.member(observer) is None or observer == identity.load().node_id:
         return
+    views = [
+        PeerView(
+            observer=observer,
+            node_id=node_id[:63],
+            liveness=liveness.value,
+            reaches=reaches,
+            rtt_ms=rtt_ms,
+            since=clock.from_ms(since_ms),
+            told_at=clock.utcnow(),
+        )
+        for node_id, (liveness, reaches, rtt_ms, since_ms) in islice(sent.items(), VIEWS_SENT_MAX)
+    ]
     stored = _stored_views(observer)
     has_same_nodes = stored.keys() == {view.node_id for view in views}
     if has_same_nodes and not any(_has_changed(stored[view.node_id], view) for view in views):
@@ -121,26 +136,7 @@ def _views_of(observer: str) -> QuerySet[PeerView]:
     return PeerView.objects.filter(observer=observer)
 
 
-def _parse_views(observer: str, section: object) -> list[PeerView]:
-    if not isinstance(section, dict) or observer == identity.load().node_id:
-        raise ValueError
-    now = clock.utcnow()
-    views = []
-    for node_id, (liveness, reaches, rtt_ms, since_ms) in list(section.items())[:VIEWS_SENT_MAX]:
-        if not 0 < len(node_id) <= TEXT_CHARS_MAX or not 0 <= float(rtt_ms) <= RTT_MS_MAX:
-            raise ValueError
-        views.append(
-            PeerView(
-                observer=observer,
-                node_id=node_id[:63],
-                liveness=Liveness(liveness).value,
-                reaches=reaches is True,
-                rtt_ms=float(rtt_ms),
-                since=clock.from_ms(int(since_ms)),
-                told_at=now,
-            )
-        )
-    return views
+SECTION = Section("views", Views, for_members=_views_to_send, on_arrival=_store_views)
 
 
 def one_way_links(rows: Sequence[PeerView]) -> list[tuple[str, str]]:

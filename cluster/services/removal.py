@@ -23,11 +23,11 @@ from cluster.core.removed_nodes import (
     removals_from_json,
 )
 from cluster.models import Node, RemovedNode
+from cluster.reports import Codec, Section
 from cluster.services import member_table
 from rs3gw.common import clock, identity
 
 logger = logging.getLogger(__name__)
-SECTION = "removals"
 
 
 def remove(row: Node, *, removed_by: str, is_forced: bool = False) -> bool:
@@ -65,17 +65,6 @@ def remove_original() -> None:
         labels.pop(LABEL_REFUSES_WRITES, None)
         Node.objects.filter(is_self=True).update(actor=identity.load().actor, metadata=labels)
         _store(removal)
-
-
-def gossip_section() -> list[dict[str, object]]:
-    return selectors.snapshot().removals.to_json()
-
-
-def merge_gossip_section(sender: str, section: object) -> None:
-    try:
-        merge_removals(removals_from_json(section))
-    except MalformedMessage as error:
-        logger.warning("%s sent malformed removals: %s", sender, error)
 
 
 def merge_removals(received: Removals) -> None:
@@ -127,3 +116,12 @@ def handle_removed_response(body: bytes) -> None:
     # A delayed response may name the writer id from before this node joined again.
     if removal.node_id == identity.load().node_id:
         merge_removals(Removals([removal]))
+
+
+SECTION: Section[Removals] = Section(
+    "removals",
+    Codec(removals_from_json, Removals.to_json),
+    for_members=lambda: selectors.snapshot().removals,
+    on_arrival=lambda _sender, removals: merge_removals(removals),
+    uses_only_database=True,
+)

@@ -8,7 +8,7 @@ the gossip tick applies that.
 import json
 import logging
 import secrets
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass
 
 from cluster import conf, selectors, signing_keys
@@ -17,6 +17,7 @@ from cluster.core.membership import MalformedMessage
 from cluster.core.node import LABEL_SECRETS, Lifecycle, NodeInfo
 from cluster.core.signing_secrets import ClusterSecret, SecretUsage
 from cluster.models import ClusterSecret as Row
+from cluster.reports import Codec, Section
 from cluster.services import member_table
 from cluster.services.broadcast import broadcast_record, send_gossip_section
 from cluster.services.errors import ClusterConflict, require_enabled
@@ -25,7 +26,6 @@ from rs3gw.common.crypto import secretbox
 from rs3gw.common.logs import audit_trail
 
 logger = logging.getLogger(__name__)
-SECTION = "secrets"
 SECRET_BYTES = 32
 
 
@@ -68,8 +68,14 @@ def rotate(*, author: str) -> ClusterSecret:
             "it waits for. Remove a member that does not come back."
         )
     secret = create_secret(author=author)
-    send_gossip_section(SECTION, export())
+    broadcast_secrets()
     return secret
+
+
+def broadcast_secrets() -> None:
+    """Send the accepted secrets to all members now."""
+    selectors.read_fresh_snapshot()
+    send_gossip_section(SECTION, _accepted_secrets())
 
 
 def create_secret(*, author: str) -> ClusterSecret:
@@ -176,30 +182,32 @@ def _encrypt_secret(text: str, *, made_by: str = "", made_at_ms: int = 0) -> Clu
     )
 
 
-def gossip_section() -> list[dict[str, object]]:
-    """Return accepted secrets for gossip."""
+def _accepted_secrets() -> Sequence[ClusterSecret]:
     if not conf.keys.label:
         return []
     now_ms = clock.now_ms()
     accepted = [each for each in signing_keys.stored_secrets() if each.is_accepted(now_ms)]
-    return [each.to_json() for each in accepted[-signing_secrets.SECRETS_MAX :]]
+    return accepted[-signing_secrets.SECRETS_MAX :]
 
 
-def merge_gossip_section(sender: str, section: object) -> None:
-    try:
-        received = signing_secrets.secrets_from_json(section)
-    except MalformedMessage as error:
-        logger.warning("%s sent malformed secrets: %s", sender, error)
-        return
+def _merge_if_new(_sender: str, received: Sequence[ClusterSecret]) -> None:
     names = {each.name for each in received}
     if names and Row.objects.filter(name__in=names).count() < len(names):
         merge_secrets(received)
 
 
+SECTION: Section[Sequence[ClusterSecret]] = Section(
+    "secrets",
+    Codec(signing_secrets.secrets_from_json, lambda known: [each.to_json() for each in known]),
+    for_members=_accepted_secrets,
+    on_arrival=_merge_if_new,
+)
+
+
 def export() -> list[dict[str, object]]:
     """Return the accepted secrets for a node that was down during a rotation."""
     selectors.read_fresh_snapshot()
-    return gossip_section()
+    return [each.to_json() for each in _accepted_secrets()]
 
 
 def import_secrets(text: str) -> Progress:

@@ -14,7 +14,6 @@ from cluster.core.signing_secrets import ClusterSecret
 from cluster.core.token_states import TokenState
 from cluster.models import JoinToken
 from cluster.services import join_tokens, secret_rotation
-from cluster.services.broadcast import send_gossip_section
 from cluster.services.errors import ClusterConflict
 from rs3gw.common import clock
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -48,7 +47,7 @@ def announce(node_id: str, *, left_at_ms: int | None = None) -> None:
     for row in tokens:
         with contextlib.suppress(ClusterConflict):
             join_tokens.revoke(row.token_id, author=AUTHOR + node_id)
-    send_gossip_section(secret_rotation.SECTION, secret_rotation.export())
+    secret_rotation.broadcast_secrets()
 
 
 def leave_labels() -> dict[str, str]:

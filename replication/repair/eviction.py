@@ -16,6 +16,7 @@ from django.db.models import Max
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
+from cluster.reports import Section
 from cluster.services import joining
 from cluster.services.errors import ClusterConflict
 from cluster.services.member_table import REMOVED_WHILE_DOWN
@@ -48,6 +49,18 @@ _first_skips = prepared(SkippedEvent.objects.order_by("pk")[:SKIPS_SENT_MAX])
 _ended = prepared(Eviction.objects.exclude(ended_at=None).values_list("node_id", "incarnation"))
 HISTORY_MAX = 1000
 REASON_CHARS_MAX = 255
+# By node: the incarnation under which it was evicted, and why.
+Evictions = dict[str, tuple[int, str]]
+# By node, or "" for all: the writer, first and last number of changes that are never sent.
+SkippedRanges = dict[str, list[tuple[int, int, int]]]
+
+
+class Stability(member_progress.ReportedProgress, total=False):
+    """`rejoined` is the incarnation under which the sender last came back from an eviction."""
+
+    evicted: Evictions
+    rejoined: int
+    skipped: SkippedRanges
 
 
 def evict(node: NodeInfo, *, reason: str, decided_by: str, incarnation: int | None = None) -> bool:
@@ -129,52 +142,54 @@ def end_obsolete_evictions() -> None:
             end_eviction(row, "came back with a new disk")
 
 
-def gossip_section() -> dict[str, object]:
-    """Return this node's gossip section."""
+def _own_stability() -> Stability:
     own = cluster_selectors.self_info()
     # Read the membership first: a node that is a member has taken over what it copied.
     own_progress = member_progress.own_progress()
-    evicted = {
-        row.node_id: [row.incarnation, row.reason] for row in member_progress.open_evictions()
-    }
-    section: dict[str, object] = {
-        "actor": own.actor,
-        "incarnation": own.incarnation if own.is_member else 0,
-        "frontiers": {str(actor): seq for actor, seq in own_progress.frontiers.items()},
-        "settled": {str(actor): seq for actor, seq in own_progress.settled.items()},
-    }
-    optional = {
-        "evicted": evicted,
-        "rejoined": _rejoined_incarnation(own.node_id),
-        "skipped": _skipped_ranges(),
-    }
-    return section | {name: value for name, value in optional.items() if value}
+    section = Stability(
+        actor=own.actor,
+        incarnation=own.incarnation if own.is_member else 0,
+        frontiers={str(actor): seq for actor, seq in own_progress.frontiers.items()},
+        settled={str(actor): seq for actor, seq in own_progress.settled.items()},
+    )
+    if evictions := member_progress.open_evictions():
+        section["evicted"] = {row.node_id: (row.incarnation, row.reason) for row in evictions}
+    if rejoined := _rejoined_incarnation(own.node_id):
+        section["rejoined"] = rejoined
+    if skipped := _skipped_ranges():
+        section["skipped"] = skipped
+    return section
 
 
 def _rejoined_incarnation(own_id: str) -> int:
     return max((number for node_id, number in _ended() if node_id == own_id), default=0)
 
 
-def _skipped_ranges() -> dict[str, list[list[int]]]:
-    skips: dict[str, list[list[int]]] = {}
+def _skipped_ranges() -> SkippedRanges:
+    skips: SkippedRanges = {}
     for row in _first_skips():
-        skips.setdefault(row.destination, []).append([row.actor, row.low, row.high])
+        skips.setdefault(row.destination, []).append((row.actor, row.low, row.high))
     return skips
 
 
-def merge_gossip_section(node_id: str, section: object) -> None:
-    """Store a member's gossip section; ignore it if it is malformed."""
+def _apply_stability(node_id: str, section: Stability) -> None:
     node = cluster_selectors.member(node_id)
-    if node is None or node.is_self or not isinstance(section, dict):
+    if node is None or node.is_self:
         return
-    try:
-        _end_evictions_on_rejoin(node, int(section.get("rejoined", 0)))
-        _apply_evictions(node, dict(section.get("evicted", {})))
-        _apply_skipped_ranges(node, dict(section.get("skipped", {})))
-        if node.node_id not in member_progress.evicted_ids():
-            member_progress.save_reported_progress(node, section)
-    except (ValueError, TypeError, LookupError, AttributeError):
-        logger.warning("%s sent malformed frontiers", node_id)
+    _end_evictions_on_rejoin(node, section.get("rejoined", 0))
+    _apply_evictions(node, section.get("evicted", {}))
+    _apply_skipped_ranges(node, section.get("skipped", {}))
+    if node.node_id not in member_progress.evicted_ids():
+        member_progress.save_reported_progress(node, section)
+
+
+SECTION = Section(
+    "stability",
+    Stability,
+    for_members=_own_stability,
+    on_arrival=_apply_stability,
+    uses_only_database=True,
+)
 
 
 def _end_evictions_on_rejoin(node: NodeInfo, incarnation: int) -> None:
@@ -185,20 +200,19 @@ def _end_evictions_on_rejoin(node: NodeInfo, incarnation: int) -> None:
             end_eviction(row, "joined again")
 
 
-def _apply_evictions(sender: NodeInfo, evicted: dict[str, list[object]]) -> None:
+def _apply_evictions(sender: NodeInfo, evicted: Evictions) -> None:
     if not sender.is_member:
         return
-    for node_id, (number, reason) in evicted.items():
-        incarnation = int(str(number))
+    for node_id, (incarnation, reason) in evicted.items():
         if node_id == identity.load().node_id:
-            _apply_own_eviction(incarnation, str(reason), sender)
+            _apply_own_eviction(incarnation, reason, sender)
             continue
         node = cluster_selectors.member(node_id)
         was_back = Eviction.objects.filter(
             node_id=node_id, incarnation__gte=incarnation, ended_at__isnull=False
         ).exists()
         if node is not None and not was_back:
-            evict(node, reason=str(reason), decided_by=sender.node_id, incarnation=incarnation)
+            evict(node, reason=reason, decided_by=sender.node_id, incarnation=incarnation)
 
 
 def _apply_own_eviction(incarnation: int, reason: str, sender: NodeInfo) -> None:
@@ -246,14 +260,14 @@ def _record_own_eviction(own: NodeInfo, reason: str, sender: NodeInfo) -> None:
     Eviction.objects.get_or_create(node_id=own.node_id, ended_at=None, defaults=notice)
 
 
-def _apply_skipped_ranges(sender: NodeInfo, skipped: dict[str, list[list[int]]]) -> None:
+def _apply_skipped_ranges(sender: NodeInfo, skipped: SkippedRanges) -> None:
     """Close the gaps that a member reports it will never fill, for its own writers only."""
     own_id = identity.load().node_id
     ranges = [
-        (int(actor), int(low), int(high))
+        (actor, low, high)
         for destination in ("", own_id)
         for actor, low, high in skipped.get(destination, [])
-        if int(actor) & ~member_progress.SHARD_MASK == sender.actor
+        if actor & ~member_progress.SHARD_MASK == sender.actor
     ]
     known = selectors.frontiers() if ranges else {}
     missing = [one for one in ranges if known.get(one[0], 0) < one[2]]

@@ -5,6 +5,7 @@ It runs all the time, so it reads the database only if the answer can have chang
 
 from collections.abc import Iterator, Sequence
 
+from replication.log.status import link_reports
 from replication.regions.sync_status import region_watch
 from replication.regions.sync_status.core.region_contact import Contact
 from replication.repair.protection import protection_status
@@ -25,7 +26,9 @@ MEMBERS_ASKED_MAX = 3
 def current() -> list[Finding]:
     """Return this node's findings, and what only other members find about the region."""
     node, contacts = identity.load().node_id, tuple(region_watch.contacts().items())
-    found = [*_stored(contacts), *machine_findings(), *_task_findings(), *_stopped_workers()]
+    # Contacts and reported links change without a commit, so they are the key of the cache.
+    links = repr([report.links for report in link_reports.recent_reports()])
+    found = [*_stored(contacts, links), *machine_findings(), *_task_findings(), *_stopped_workers()]
     found += protection_findings(protection_status.current())
     found = [one.found_by(node) for one in found]
     member_findings.announce(found)
@@ -45,7 +48,7 @@ def _task_findings() -> Iterator[Finding]:
         yield from task_findings(tasks, reports_stopped=True)
 
 
-def _read_stored(contacts: tuple[tuple[str, Contact], ...]) -> list[Finding]:
+def _read_stored(contacts: tuple[tuple[str, Contact], ...], _links: str) -> list[Finding]:
     facts = assessment.read_facts([], region_watch.WatchReport(dict(contacts)))
     # To be sure of these two takes a request, which the overview and `_stopped_workers` make.
     unsure = (declared.NO_REMOTE_COPY, declared.WORKER_DOWN)

@@ -4,7 +4,6 @@ Gossip carries the worker's last findings, and they stay in memory. A member is 
 fallen silent, or has reported something that this node does not see and that may have ended.
 """
 
-import logging
 import math
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
@@ -14,8 +13,9 @@ from typing import Literal, TypedDict
 from cluster import selectors as cluster
 from cluster.core.node import NodeInfo, NodeState
 from cluster.peer.serving import Caller, serve
+from cluster.reports import Section, always
 from cluster.rpc import EMPTY, Endpoint, call_many, json_of
-from rs3gw.common import clock, identity, json_codec, live_columns
+from rs3gw.common import identity, live_columns
 from rs3gw.common.json_codec import Amount, Text
 from rs3gw.common.slots import Slot
 from rs3gw.common.web.buttons import Button
@@ -23,15 +23,13 @@ from rs3gw.conditions.core import finding_lists
 from rs3gw.conditions.core.condition import Condition, Finding
 from rs3gw.conditions.core.declared import CONDITIONS, WORKER_DOWN
 
-logger = logging.getLogger(__name__)
-SECTION = "findings"
 FINDINGS_MAX = 20
 SUBJECTS_MAX = 20
 TEXT_CHARS_MAX = 600
 MEMBERS_ASKED_MAX = 8
 # Gossip repeats an unchanged report every 10 seconds.
 SILENT_AFTER_SECONDS = 30.0
-REPORT_KEPT_SECONDS = 180.0
+_ANNOUNCED = "findings"
 own_findings: Slot[[], Iterable[Finding]] = Slot()
 
 
@@ -76,35 +74,25 @@ def _report_of(findings: Iterable[Finding]) -> Report:
 
 def announce(findings: Iterable[Finding]) -> None:
     """Let gossip send these findings from now on."""
-    live_columns.keep_value(SECTION, _report_of(findings))
+    live_columns.keep_value(_ANNOUNCED, _report_of(findings))
 
 
-def gossip_section() -> Report:
-    return live_columns.find_value(SECTION, asks_others=False) or []
+def _announced() -> Report:
+    return live_columns.find_value(_ANNOUNCED, asks_others=False) or []
 
 
-def save_from_gossip(node_id: str, section: object) -> None:
-    try:
-        report = json_codec.decode(Report, section)[:FINDINGS_MAX]
-    except ValueError as error:
-        logger.warning("the findings of %s cannot be read: %s", node_id, error)
-    else:
-        live_columns.keep_value(f"{SECTION} {node_id}", [clock.monotonic(), report])
+SECTION = Section("findings", Report, for_members=_announced, is_kept=True, is_urgent=always)
 
 
-def _last_reports() -> list[tuple[NodeInfo, float, Report]]:
+def _last_reports() -> list[tuple[NodeInfo, float, Report | None]]:
     """Return each member that is up, the age of its last report in seconds, and that report."""
-    found: list[tuple[NodeInfo, float, Report]] = []
-    for node in cluster.members():
-        if not node.is_self and node.state != NodeState.FAILED:
-            kept: tuple[float, Report] | None = live_columns.find_value(f"{SECTION} {node.node_id}")
-            at, report = kept or (-math.inf, [])
-            found.append((node, clock.monotonic() - at, report))
-    return found
+    up = [node for node in cluster.members() if not node.is_self and node.state != NodeState.FAILED]
+    received = ((node, SECTION.received(node.node_id)) for node in up)
+    return [(node, last.age_seconds, last.value) for node, last in received]
 
 
 def reporting_nodes() -> list[str]:
-    return [node.node_id for node, age, _ in _last_reports() if age <= REPORT_KEPT_SECONDS]
+    return [node.node_id for node, _, report in _last_reports() if report is not None]
 
 
 def silent_nodes() -> list[str]:
@@ -119,7 +107,7 @@ def news(known: Sequence[Finding], *, is_of_region: bool = False) -> list[Findin
     # A worker that is down does not withdraw its last report.
     stopped = {name for one in known if one.condition is WORKER_DOWN for name in one.subjects}
     heard = [one for one in _last_reports() if one[1] < math.inf and one[0].node_id not in stopped]
-    recent = [(node, report if age <= REPORT_KEPT_SECONDS else []) for node, age, report in heard]
+    recent = [(node, (report or [])[:FINDINGS_MAX]) for node, _, report in heard]
     # A node whose database takes no writes cannot gossip, but it still answers.
     silent = [node for node, age, _ in heard if age > SILENT_AFTER_SECONDS and not is_of_region]
 

@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from cluster.services import hooks
 from replication.jobs.turns import kinds
 from replication.log import registers
 from replication.models import CopyKind, JobKind
@@ -53,6 +54,18 @@ def test_slots_are_connected_only_in_the_wiring_file():
 
 def test_tables_of_callbacks_are_filled_only_in_the_wiring_file():
     assert modules_with(FILLS_A_TABLE) == [WIRING]
+
+
+def test_every_section_of_the_report_is_wired_under_a_name_of_its_own():
+    declared = [
+        getattr(importlib.import_module(module), name)
+        for module, text in SOURCES.items()
+        if "from cluster.reports import" in text
+        for name in re.findall(r"^(\w+)(?:: .*)? = Section\(", text, re.MULTILINE)
+    ]
+    for_members = hooks.declared_sections()
+    assert set(declared) == set(for_members)
+    assert len({one.wire_name for one in for_members}) == len(for_members)
 
 
 def test_callbacks_are_declared_as_slots():

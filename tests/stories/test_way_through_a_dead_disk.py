@@ -94,10 +94,10 @@ def test_other_node_names_the_drive_and_counts_down(coded):
         assert f"On {second.name}: `rs3gw disks replace {dead}`" in text
 
     with second.entered():
-        [problem] = disk_reports.gossip_section()
+        [problem] = disk_reports.SECTION.produce()
     as_released = {name: problem[name] for name in disk_reports.DiskProblem.__required_keys__}
     with first.entered():
-        disk_reports.save_from_gossip(second.name, [as_released])
+        disk_reports.SECTION.receive(second.name, [as_released])
     region.stop(second)
     assert guide(first)["steps"][0]["command"] == f"rs3gw disks replace {dead}"
     assert boxes(first)[2:] == [("", True), (str(dead), False)]

@@ -3,7 +3,6 @@
 Gossip only announces the newest report, so an idle region exchanges nothing.
 """
 
-import logging
 from collections.abc import Collection
 from dataclasses import dataclass
 from typing import TypedDict
@@ -11,19 +10,17 @@ from typing import TypedDict
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
 from cluster.peer.serving import Caller, serve
+from cluster.reports import Section
 from cluster.rpc import Endpoint, call, json_of
 from replication.bodies.census import member_tables
 from replication.bodies.census.member_tables import TableStatus
 from replication.bodies.core import holdings
 from replication.bodies.core.holdings import Report
 from replication.models import BodyReport, MemberTable
-from rs3gw.common import clock, database, identity, json_codec
+from rs3gw.common import clock, database, identity
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.storage.disks import body_locations
 
-logger = logging.getLogger(__name__)
-
-SECTION = "body-table"
 PAGE_ROWS = 4000
 _LAST = "f" * 64
 _PAGE = (
@@ -171,7 +168,7 @@ def read_next(table: MemberTable, node: NodeInfo | None) -> Reading:
     return Reading(table, sizes, status, older=answer["page"].keys() - believed.keys())
 
 
-def gossip_section() -> TableStatus:
+def _status_now() -> TableStatus:
     # Both can change without a commit.
     return _own_status(member_tables.failed_disks(), body_locations.is_whole())
 
@@ -186,12 +183,9 @@ def _announced() -> dict[str, object]:
     return {table.node_id: table.announced for table in member_tables.all_tables()}
 
 
-def save_from_gossip(node_id: str, section: object) -> None:
-    if section is None or _announced().get(node_id, section) == section:
-        return
-    try:
-        status = json_codec.decode(TableStatus, section)
-    except ValueError:
-        logger.warning("%s sent a malformed status of its table of bodies", node_id)
-        return
-    MemberTable.objects.filter(node_id=node_id).update(announced=status)
+def _store_status(node_id: str, status: TableStatus) -> None:
+    if _announced().get(node_id, status) != status:
+        MemberTable.objects.filter(node_id=node_id).update(announced=status)
+
+
+SECTION = Section("body-table", TableStatus, for_members=_status_now, on_arrival=_store_status)

@@ -5,7 +5,6 @@ region have arrived. They are rows, because the process that receives them is no
 that shows them.
 """
 
-import logging
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -13,6 +12,8 @@ from itertools import groupby
 
 from django.conf import settings
 
+from cluster import selectors as cluster_selectors
+from cluster.reports import Codec, Section, always
 from replication.log.core.link_report_format import (
     PROBLEM_CHARS_MAX,
     LinkStatus,
@@ -28,7 +29,6 @@ from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.prepared_query import prepared
 
-logger = logging.getLogger(__name__)
 OWN_FRESH_SECONDS = 10.0
 EVENTS_READ_MAX = 10_000
 # A changed report is saved after this time. An unchanged one is only renewed, in memory.
@@ -122,17 +122,25 @@ def _reported_link(kind: str, destination: str, lanes: list[LaneStatus]) -> Repo
     )
 
 
-def gossip_report() -> list[list[object]]:
-    """Return this node's report for gossip."""
-    return [reported.to_json() for reported in local_links()]
+SECTION: Section[list[ReportedLink]] = Section(
+    "links",
+    Codec(links_from_json, lambda links: [link.to_json() for link in links]),
+    for_members=local_links,
+    is_kept=True,
+    is_urgent=always,
+)
 
 
-def save_from_gossip(node_id: str, section: object) -> None:
-    """Save the report that a member sent by gossip."""
-    try:
-        save(DestinationKind.MEMBER, node_id, links_from_json(section))
-    except ValueError as error:
-        logger.warning("the report of %s about its links cannot be read: %s", node_id, error)
+def member_reports() -> list[LinkReport]:
+    """Return the reports of the other members, as far as they are known."""
+    received = {node.node_id: SECTION.received(node.node_id) for node in cluster_selectors.peers()}
+    return [
+        LinkReport(
+            kind=DestinationKind.MEMBER, name=name, links=last.value, age_seconds=last.age_seconds
+        )
+        for name, last in received.items()
+        if last.value is not None
+    ]
 
 
 def save(
@@ -165,7 +173,7 @@ def delete_reports(*, before: datetime) -> None:
 def recent_reports() -> list[LinkReport]:
     since = clock.utcnow() - REPORT_TTL
     rows = [row for row in _LIVE.all_current(_stored_reports()) if row.told_at > since]
-    return [
+    return member_reports() + [
         LinkReport(
             kind=row.kind,
             name=row.name,
@@ -174,12 +182,13 @@ def recent_reports() -> list[LinkReport]:
             age_seconds=max(0.0, clock.now() - row.told_at.timestamp()),
         )
         for row in rows
+        if row.kind == DestinationKind.REGION
     ]
 
 
 def has_parked_changes_for(region: str) -> bool:
     """Return whether this node or a member has changes that a region has refused."""
-    reported = [one.links for one in recent_reports() if one.kind == DestinationKind.MEMBER]
+    reported = [one.links for one in member_reports()]
     return any(
         link.parked and (link.kind, link.destination) == (DestinationKind.REGION, region)
         for links in (local_links(), *reported)

@@ -26,7 +26,7 @@ from replication.core.link_figures import (
 )
 from replication.log.status import failures, lane_counters, link_reports, rpo_targets, selectors
 from replication.log.status.rpo_targets import MissedTarget
-from replication.models import DestinationKind, Lane, LinkSample, NodeSample, Span
+from replication.models import Lane, LinkSample, NodeSample, Span
 from rs3gw.common import clock, commit_detection, process_state
 from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.prepared_query import prepared
@@ -61,7 +61,9 @@ def write_samples(now: datetime | None = None) -> bool:
     if last_at is not None and at <= last_at and (at == last_at or _is_stored(at)):
         return False
     follows = last if last_at == at - _MINUTE else None
-    if follows is not None and mark in _quiet_marks:
+    # The reports of members change without a commit.
+    are_members_quiet = all(one == LinkStats() for one in _member_link_stats())
+    if follows is not None and mark in _quiet_marks and are_members_quiet:
         _LIVE.remember(follows, quiet_until=at)
         for link, (_, total_bytes) in _last_totals.items():
             _last_totals[link] = (clock.monotonic(), total_bytes)
@@ -182,8 +184,7 @@ def _member_link_stats() -> list[LinkStats]:
             rate_bytes_per_second=link.rate_bytes_per_second,
             parked=link.parked,
         )
-        for report in link_reports.recent_reports()
-        if report.kind == DestinationKind.MEMBER
+        for report in link_reports.member_reports()
         for link in report.links
     ]
 

@@ -8,7 +8,9 @@ decides.
 import threading
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Annotated, TypedDict
 
+import msgspec
 from django.db.models import OuterRef, QuerySet, Subquery
 
 from cluster import selectors as cluster_selectors
@@ -35,6 +37,18 @@ from rs3gw.storage.models import ClockShard
 
 SHARD_MASK = 0xFF
 STORE_INTERVAL_SECONDS = 2.0
+# A number of a change for each writer. JSON has the writer's id as a text.
+Frontiers = dict[Annotated[str, msgspec.Meta(pattern=r"\A[0-9]{1,19}\Z")], int]
+
+
+class ReportedProgress(TypedDict, total=False):
+    """How far a member has applied each writer. `incarnation` is 0 while it is not a member."""
+
+    actor: int
+    incarnation: int
+    frontiers: Frontiers
+    settled: Frontiers
+
 
 # Each statement reads a writer's number and its first event in the log at the same moment.
 _FIRST_IN_LOG = Subquery(
@@ -132,31 +146,19 @@ def _reports_of_disk(node_id: str, actor: int) -> QuerySet[MemberFrontier]:
     return MemberFrontier.objects.filter(node_id=node_id, actor=actor)
 
 
-def _parse_frontiers(value: object) -> dict[int, int]:
-    """Return a JSON object of whole numbers; raise `ValueError` for anything else."""
-    if not isinstance(value, dict):
-        raise ValueError("not an object")
-    return {int(actor): int(seq) for actor, seq in value.items()}
+def _parse_frontiers(value: Frontiers) -> dict[int, int]:
+    return {int(actor): seq for actor, seq in value.items()}
 
 
-def save_reported_progress(node: NodeInfo, section: Mapping[str, object]) -> bool:
+def save_reported_progress(node: NodeInfo, section: ReportedProgress) -> bool:
     """Save the progress that a member sent; return whether it was saved.
 
     That is done only if something changed, and at most every `STORE_INTERVAL_SECONDS`.
-
-    Args:
-        section: The gossip message, with `actor`, `incarnation`, `frontiers` and `settled`.
-
-    Raises:
-        ValueError: The message has another form.
     """
-    incarnation = int(str(section.get("incarnation", 0)))
+    incarnation = section.get("incarnation", 0)
     if not node.is_member or not incarnation or section.get("actor") != node.actor:
         return False
-    frontiers, settled = (
-        _parse_frontiers(section.get("frontiers")),
-        _parse_frontiers(section.get("settled")),
-    )
+    frontiers, settled = map(_parse_frontiers, (section["frontiers"], section["settled"]))
     report = (node.actor, incarnation, frontiers, settled)
     with _lock:
         saved_at, saved = _saved.get(node.node_id, (float("-inf"), None))

@@ -141,11 +141,7 @@ def overview() -> Topology:
 def links_response(asking: str) -> LinkList:
     """Return the links that a paired region may see: to regions that it shares buckets with."""
     visible = _regions_visible_to(asking)
-    members = [
-        report.links
-        for report in link_reports.recent_reports()
-        if report.kind == DestinationKind.MEMBER
-    ]
+    members = [report.links for report in link_reports.member_reports()]
     nodes = cluster_selectors.members()
     up = sum(node.state != NodeState.FAILED for node in nodes)
     links = aggregate_region_links([link_reports.local_links(), *members], visible)

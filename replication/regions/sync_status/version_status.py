@@ -4,7 +4,6 @@ Each node reports the progress of its lanes by gossip. The others store it per d
 node may be gone later. Every read of an object needs it, so responses use data up to a second old.
 """
 
-import logging
 import math
 import threading
 from collections.abc import Mapping
@@ -14,6 +13,7 @@ from django.conf import settings
 from django.db.models import Exists, OuterRef, Q, QuerySet
 
 from cluster import selectors as cluster_selectors
+from cluster.reports import Codec, Section, always
 from replication.core.events import EventKind
 from replication.core.failure_causes import PER_BUCKET_CAUSES, Cause
 from replication.core.rules import Rule, sort_by_priority
@@ -52,7 +52,6 @@ from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import Stamp
 
-logger = logging.getLogger(__name__)
 FRESH_SECONDS = 1.0
 OWN_FRESH_SECONDS = 0.5
 STORE_INTERVAL_SECONDS = 5.0
@@ -350,25 +349,15 @@ _newest_version = shared_state.shared_integers()
 _reports = process_state.resettable(_Reports())
 
 
-def gossip_section() -> dict[str, object]:
-    """Return the progress of this node's lanes to other regions."""
-    return dict(report_to_json(read_local_progress()))
-
-
 def store_own_progress() -> None:
     """Store this node's progress before it takes a new writer id."""
     _reports.note(identity.load().actor, read_local_progress())
 
 
-def save_from_gossip(node_id: str, section: object) -> None:
+def _store_member_progress(node_id: str, received: Report) -> None:
     """Store a member's progress report, ignoring writers that are not its own."""
     node = cluster_selectors.member(node_id)
     if node is None or not node.actor:
-        return
-    try:
-        received = report_from_json(section)
-    except (ValueError, TypeError, AttributeError) as error:
-        logger.warning("%s sent an unreadable report of its lanes to regions: %s", node_id, error)
         return
     report = {
         region: {a: progress for a, progress in writers.items() if a & ~SHARD_MASK == node.actor}
@@ -379,3 +368,14 @@ def save_from_gossip(node_id: str, section: object) -> None:
     for region in (name for name in reached if not name.startswith(PAUSED)):
         # A member has reached the region, so probe it now instead of after the backoff.
         link_breakers.on_region_message(region)
+
+
+# It is urgent because clients see it as the replication status of their objects.
+SECTION: Section[Report] = Section(
+    "regions",
+    Codec(report_from_json, report_to_json),
+    for_members=read_local_progress,
+    on_arrival=_store_member_progress,
+    is_urgent=always,
+    uses_only_database=True,
+)

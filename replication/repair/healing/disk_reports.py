@@ -1,22 +1,21 @@
 """Describes this node's disks for people, and tells the other nodes by gossip what is wrong."""
 
-import logging
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
 
 from django.conf import settings
 
 from cluster import selectors as cluster
 from cluster.models import Node
+from cluster.reports import Section
 from cluster.services import disk_space
 from replication.models import HealingJob, JobKind, JobState
 from replication.repair.core import drive_words
 from replication.repair.core.copy_time import estimate_seconds_left
 from replication.repair.core.disk_advice import BEING_READ, DiskProblem
 from replication.repair.healing import disk_moves, lost_objects
-from rs3gw.common import identity, json_codec
+from rs3gw.common import identity
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.conditions.core import declared
 from rs3gw.storage.core.disk_states import (
@@ -31,8 +30,6 @@ from rs3gw.storage.core.disk_states import (
 from rs3gw.storage.disks import body_locations, disk_list
 from rs3gw.storage.disks.shared_space import space_at
 
-logger = logging.getLogger(__name__)
-SECTION = "disk-problems"
 # A disk with more bodies gets an estimate of its objects: counting them would take long.
 EXACT_COUNT_MAX = 2000
 PROBLEMS_MAX = 64
@@ -75,9 +72,6 @@ class DiskReport:
     drive_warning: str
     is_assumed_separate: bool
     is_being_read: bool
-
-
-_parse_problems = partial(json_codec.decode, list[DiskProblem])
 
 
 def local_reports() -> list[DiskReport]:
@@ -279,18 +273,13 @@ def _has_many_bodies(disk_id: str) -> bool:
     return len(body_locations.bodies_on(disk_id, limit=EXACT_COUNT_MAX)) >= EXACT_COUNT_MAX
 
 
-def gossip_section() -> list[DiskProblem]:
-    return local_problems()
-
-
-def save_from_gossip(node_id: str, section: object) -> None:
+def _store_problems(node_id: str, problems: list[DiskProblem]) -> None:
     row = cluster.snapshot().rows.get(node_id)
-    if row is None or (row.disk_problems or []) == (section or []):
-        return
-    try:
-        problems = _parse_problems(section or [])[:PROBLEMS_MAX]
-    except ValueError:
-        logger.warning("%s sent a malformed report about its disks", node_id)
-        return
-    Node.objects.filter(pk=row.pk).update(disk_problems=problems)
-    cluster.invalidate_cache()
+    if row is not None and (row.disk_problems or []) != problems[:PROBLEMS_MAX]:
+        Node.objects.filter(pk=row.pk).update(disk_problems=problems[:PROBLEMS_MAX])
+        cluster.invalidate_cache()
+
+
+SECTION = Section(
+    "disk-problems", list[DiskProblem], for_members=local_problems, on_arrival=_store_problems
+)

@@ -179,7 +179,7 @@ def _own_obstacles() -> Iterator[str]:
     if (index := goal_status.index_backup()) and index.problem:
         yield f"its index is not on enough disks. {index.problem}"
     is_paused = _map_jobs().filter(state=JobState.PAUSED).exists()
-    if is_paused or repair_progress.gossip_section()["is_paused"]:
+    if is_paused or repair_progress.recent_progress()["is_paused"]:
         yield "its job is paused or cancelled. Resume it, or start another with `rs3gw rebalance`."
     failed = HealingItem.objects.filter(kind__in=_CHANGING_KINDS, attempts__gte=FAILED_ATTEMPTS_MIN)
     for item in failed.order_by()[:1]:

@@ -1,19 +1,17 @@
 """Members tell each other by gossip how their repairs go. That stays in memory."""
 
-import logging
 from typing import TypedDict
 
 from django.db.models import Exists, OuterRef
 
+from cluster.reports import Section
 from replication.bodies import body_queue, body_requests
 from replication.models import HealingItem, HealingJob, ItemKind, JobState
-from rs3gw.common import identity, json_codec, live_columns
+from rs3gw.common import identity
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.json_codec import Amount, Text
 
-logger = logging.getLogger(__name__)
-SECTION = "repairs"
 FRESH_SECONDS = 3.0
 PROBLEM_CHARS_MAX = 200
 
@@ -44,19 +42,13 @@ def _read_progress() -> Progress:
 
 # A job can come to a standstill without a commit.
 _own_progress = cached_while_quiet(_read_progress, is_lasting=lambda p: not p["bytes_per_second"])
-gossip_section = Expiring(_own_progress, FRESH_SECONDS).get
-
-
-def save_from_gossip(node_id: str, section: object) -> None:
-    try:
-        live_columns.keep_value(f"{SECTION} {node_id}", json_codec.decode(Progress, section))
-    except ValueError as error:
-        logger.warning("the progress of repairs on %s cannot be read: %s", node_id, error)
+recent_progress = Expiring(_own_progress, FRESH_SECONDS).get
+SECTION = Section("repairs", Progress, for_members=recent_progress, is_kept=True)
 
 
 def by_member() -> dict[str, Progress]:
     found = {identity.load().node_id: _own_progress()}
     for node in body_requests.reachable_peers():
-        if told := live_columns.find_value(f"{SECTION} {node.node_id}"):
+        if told := SECTION.received(node.node_id).value:
             found[node.node_id] = told
     return found

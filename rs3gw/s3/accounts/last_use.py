@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from django.db import DatabaseError
 from django.db.models import Q
 
+from cluster.reports import Section
 from rs3gw.common import clock, process_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.prepared_query import prepared
@@ -17,7 +18,6 @@ from rs3gw.s3.models import AccessKey
 from rs3gw.storage import commit
 
 logger = logging.getLogger(__name__)
-SECTION = "keys"
 RESOLUTION_SECONDS = 300.0
 GOSSIP_WINDOW = timedelta(hours=1)
 GOSSIP_KEYS_MAX = 500
@@ -53,24 +53,30 @@ def _advance_last_used(access_key_id: str, moment: datetime) -> None:
     key.filter(is_older).update(last_used_at=moment)
 
 
-def gossip_section() -> dict[str, int]:
+def _recent_uses() -> dict[str, int]:
     """Return the keys that were used within the last hour, with the time in ms since 1970."""
     since = clock.utcnow() - GOSSIP_WINDOW
     return {key_id: clock.to_ms(at) for key_id, at in _last_used() if at and at > since}
 
 
-def save_from_gossip(node_id: str, section: object) -> None:
+def _merge_uses(_sender: str, section: dict[str, int]) -> None:
     """Merge the last-use times that another node reports."""
-    if not isinstance(section, dict):
-        logger.warning("%s sent unreadable data about the use of access keys", node_id)
-        return
     reported = {
         key_id: clock.from_ms(moment_ms)
         for key_id, moment_ms in list(section.items())[:GOSSIP_KEYS_MAX]
         # Ignore times from a clock that is ahead.
-        if isinstance(moment_ms, int) and 0 < moment_ms <= clock.now_ms()
+        if 0 < moment_ms <= clock.now_ms()
     }
     known = AccessKey.objects.filter(access_key_id__in=reported)
     for key_id, last_used_at in known.values_list("access_key_id", "last_used_at"):
         if last_used_at is None or last_used_at < reported[key_id]:
             _advance_last_used(key_id, reported[key_id])
+
+
+SECTION = Section(
+    "keys",
+    dict[str, int],
+    for_members=_recent_uses,
+    on_arrival=_merge_uses,
+    uses_only_database=True,
+)

@@ -40,6 +40,7 @@ def hooks(monkeypatch):
         "is_old_copy": lambda peers: False,
         "renew_writer_id": lambda: None,
         "may_shrink": lambda electorate: True,
+        "declared_sections": list,
     }
     for name, hook in without_data.items():
         monkeypatch.setattr(service_hooks, name, hook)

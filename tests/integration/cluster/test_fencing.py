@@ -45,7 +45,7 @@ def removed(seeded, ticker, hooks):
     """A region from which node-2 was removed while it was away; return it and node-3."""
     two, three = seeded("node-2", "node-3")
     Node.objects.filter(node_id="node-2").update(actor=512)
-    hooks.gossip_sections[removal.SECTION] = (removal.gossip_section, removal.merge_gossip_section)
+    hooks.declared_sections = lambda: [removal.SECTION]
     two.is_down = True
     ticker.run(20)
     three.received.clear()
@@ -64,7 +64,7 @@ def test_removal_increments_epoch_and_notifies_peers(removed):
         "ann on node-1",
     )
     assert selectors.snapshot().removals.epoch == 1
-    told = [data["sections"][removal.SECTION] for name, data in three.received if name == "gossip"]
+    told = [data["sections"]["removals"] for name, data in three.received if name == "gossip"]
     assert [entry["node_id"] for entry in told[0]] == ["node-2"]
     assert NodeTransition.objects.first().reason == "removed by ann on node-1, epoch 1"
 
@@ -117,7 +117,7 @@ def test_node_leaves_when_notified_of_its_removal(seeded, ticker, state_of):
 def test_node_leaves_when_gossip_reports_its_removal(seeded):
     seeded("node-2")
 
-    removal.merge_gossip_section("node-2", [_removal().to_json()])
+    removal.SECTION.receive("node-2", [_removal().to_json()])
 
     assert member_table.own_row().state == Lifecycle.LEFT
 

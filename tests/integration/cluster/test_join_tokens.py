@@ -72,7 +72,7 @@ def test_token_secret_is_neither_stored_nor_gossiped(seeded, make):
     token = make()
     secret = token.rpartition(".")[2]
 
-    told = repr(list(JoinToken.objects.values())) + repr(join_tokens.gossip_section())
+    told = repr(list(JoinToken.objects.values())) + repr(join_tokens.SECTION.produce())
 
     assert secret not in told
     assert join_tokens.derive_token_key(secret) not in told
@@ -262,16 +262,16 @@ def test_join_request_to_non_member_returns_503(seeded, make):
 def test_tokens_replicate_by_gossip(seeded, make):
     seeded("node-2")
     new = Newcomer(make())
-    told = join_tokens.gossip_section()
+    told = join_tokens.SECTION.produce()
     new.ask()
 
-    join_tokens.merge_gossip_section("node-2", told)
+    join_tokens.SECTION.receive("node-2", told)
     assert _state(new) == TokenState.WAITING
 
     JoinToken.objects.all().delete()
-    join_tokens.merge_gossip_section("node-2", told)
+    join_tokens.SECTION.receive("node-2", told)
     assert _state(new) == TokenState.OPEN
-    join_tokens.merge_gossip_section("node-2", [{"token_id": "no"}])
+    join_tokens.SECTION.receive("node-2", [{"token_id": "no"}])
     assert JoinToken.objects.count() == 1
 
 

@@ -10,6 +10,7 @@ from cluster.core.membership import Membership, records_from_json
 from cluster.core.node import Lifecycle, NodeState
 from cluster.models import Node
 from cluster.peer import auth
+from cluster.reports import Section
 from cluster.request_signing import WINDOW_SECONDS, body_sha256
 from cluster.services import joining, leaving, member_table
 from rs3gw.common import clock
@@ -232,6 +233,18 @@ def test_gossip_sections_reach_registered_handlers(caller, active, hooks):
     caller.post("gossip", {"incarnation": 1, "sections": {"frontiers": {"1": 2}, "later": 1}})
 
     assert taken == [("node-2", {"1": 2})]
+
+
+def test_broken_and_newer_sections_do_not_stop_gossip(caller, active, hooks):
+    faulty = Section("faulty", int, for_members=int, on_arrival=lambda _, value: 1 / value)
+    odd, good = (Section(name, int, for_members=int, is_kept=True) for name in ("odd", "good"))
+    hooks.declared_sections = lambda: [faulty, odd, good]
+    sections = {"faulty": 0, "odd": "text", "good.2": [], "good": 7}
+
+    answer = caller.post("gossip", {"incarnation": 1, "sections": sections})
+
+    assert answer.status_code == 200
+    assert (odd.received("node-2").value, good.received("node-2").value) == (None, 7)
 
 
 def test_departed_node_refuses_joins(caller, active):

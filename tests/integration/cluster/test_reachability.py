@@ -78,7 +78,7 @@ def test_reachability_matrix_combines_local_and_peer_views(seeded, ticker, admin
         "node-2": True,
         "node-3": False,
     }
-    reachability.merge_gossip_section("node-3", {"node-1": ["alive", True, 1.5, 1_700_000_000_000]})
+    reachability.SECTION.receive("node-3", {"node-1": ["alive", True, 1.5, 1_700_000_000_000]})
     found = admin_client.get("/api/cluster/matrix").json()
     assert found["nodes"] == ["node-1", "node-2", "node-3"]
     assert len(found["views"]) == 3
@@ -89,7 +89,7 @@ def test_peer_reachability_row_is_rewritten_only_when_changed(seeded):
     seeded("node-2")
 
     def stored_and_shown_after(*view):
-        reachability.merge_gossip_section("node-2", {"node-1": [*view, 1_700_000_000_000]})
+        reachability.SECTION.receive("node-2", {"node-1": [*view, 1_700_000_000_000]})
         [shown] = [row for row in reachability.reachability_matrix()[1] if row.observer == "node-2"]
         return PeerView.objects.get(observer="node-2").rtt_ms, shown.rtt_ms
 
@@ -102,12 +102,12 @@ def test_peer_views_of_departed_node_are_deleted(seeded, ticker):
     two, _ = seeded("node-2", "node-3")
     ticker.run(10)
     seen = {"node-2": ["alive", True, 1.5, 1_700_000_000_000]}
-    reachability.merge_gossip_section("node-3", seen)
-    reachability.merge_gossip_section("node-2", {"node-3": ["alive", True, 1.5, 1_700_000_000_000]})
+    reachability.SECTION.receive("node-3", seen)
+    reachability.SECTION.receive("node-2", {"node-3": ["alive", True, 1.5, 1_700_000_000_000]})
     left = record("node-2", two.own.incarnation + 1, status=Status.LEFT)
     deliver(views.receive_leave, "node-2", {"record": left.to_json()})
     ticker.run(10)
-    reachability.merge_gossip_section("node-2", {"node-3": ["alive", True, 1.5, 1_700_000_000_000]})
+    reachability.SECTION.receive("node-2", {"node-3": ["alive", True, 1.5, 1_700_000_000_000]})
 
     assert {(row.observer, row.node_id) for row in PeerView.objects.all()} == {("node-1", "node-3")}
 
@@ -124,13 +124,13 @@ def test_peer_views_of_departed_node_are_deleted(seeded, ticker):
 )
 def test_malformed_peer_view_is_ignored(seeded, section):
     seeded("node-2")
-    reachability.merge_gossip_section("node-2", section)
+    reachability.SECTION.receive("node-2", section)
     assert not PeerView.objects.filter(observer="node-2").exists()
 
 
 def test_gossip_cannot_overwrite_local_peer_view(seeded):
     seeded("node-2")
-    reachability.merge_gossip_section("node-1", {"node-2": ["failed", False, 0, 1]})
+    reachability.SECTION.receive("node-1", {"node-2": ["failed", False, 0, 1]})
     assert not PeerView.objects.filter(observer="node-1", liveness="failed").exists()
 
 

@@ -36,7 +36,7 @@ def member(node, monkeypatch):
             return PeerResponse(status=200, headers=None, body=json.dumps(answered).encode())
 
         monkeypatch.setattr(PeerClient, "request", request)
-        member_findings.save_from_gossip("node-2", gossiped)
+        member_findings.SECTION.receive("node-2", gossiped)
 
     return report
 
@@ -58,7 +58,7 @@ def test_region_that_only_a_member_has_lost_is_shown_everywhere(member, api, con
     assert (sync["is_in_sync"], sync["conditions"]) == (False, ["region_lost"])
     tasks.watch()
     assert [alert.rule.name for alert in selectors.firing_alerts()] == ["Rs3gwRegionLost"]
-    assert member_findings.gossip_section() == [], "two nodes would keep it alive for ever"
+    assert member_findings.SECTION.produce() == [], "two nodes would keep it alive for ever"
     live_columns.write_all()
 
 
@@ -93,7 +93,7 @@ def test_malformed_report_is_ignored(member, api, section):
 def test_expiring_certificate_is_announced_to_members(node, monkeypatch):
     monkeypatch.setattr(certificates, "expiry_warning", lambda: "It ends in 5 days.")
     tasks.watch()
-    [sent] = member_findings.gossip_section()
+    [sent] = member_findings.SECTION.produce()
     assert (sent["id"], sent["detail"]) == ("certificate_ends", "It ends in 5 days.")
 
 

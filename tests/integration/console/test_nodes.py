@@ -72,8 +72,8 @@ def test_page_and_status_say_what_the_region_and_its_buckets_can_lose(bucket, me
 
 
 def test_nodes_page_shows_free_space_data_share_and_failure_impact(members, console):
-    disk_space.merge_gossip_section("node-2", [5 * GIB, 100 * GIB])
-    disk_space.merge_gossip_section("node-2", [-1, "much"])
+    disk_space.SECTION.receive("node-2", [5 * GIB, 100 * GIB])
+    disk_space.SECTION.receive("node-2", [-1, "much"])
     cluster.invalidate_cache()
     page = console.get(reverse("admin:nodes")).content.decode()
     assert "5.0 GiB free" in page
@@ -88,11 +88,11 @@ def test_nodes_page_shows_free_space_data_share_and_failure_impact(members, cons
 
 
 def test_disk_space_is_not_reported_with_s3_body_store(members, console, settings):
-    disk_space.merge_gossip_section("node-2", [5 * GIB, 100 * GIB])
+    disk_space.SECTION.receive("node-2", [5 * GIB, 100 * GIB])
     cluster.invalidate_cache()
     settings.RS3GW_BODY_STORE = "s3"
-    assert disk_space.gossip_section() is None
-    disk_space.merge_gossip_section("node-2", None)
+    assert disk_space.SECTION.produce() is None
+    disk_space.SECTION.receive("node-2", None)
     cluster.invalidate_cache()
     told = {n["node_id"]: n for n in console.get("/api/cluster/nodes").json()["nodes"]}
     assert [told[name]["disk_free_bytes"] for name in ("node-1", "node-2")] == [None, None]

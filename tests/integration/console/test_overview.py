@@ -262,8 +262,8 @@ def test_overview_shows_links_of_other_nodes_and_regions(console, region, settin
         )
     process_state.reset()
     late = ReportedLink(kind="region", destination="eu-west-1", waiting=7, lag_seconds=60)
-    link_reports.save_from_gossip("node-2", [late.to_json()])
-    link_reports.save_from_gossip("node-2", "nonsense")
+    link_reports.SECTION.receive("node-2", [late.to_json()])
+    link_reports.SECTION.receive("node-2", "nonsense")
     parts = live(console)
     assert "eu-west-1 is 60 s behind: 7 changes waiting" in parts["verdict"]
     assert 'href="https://node-2.example/admin/">Open node-2' in parts["verdict"]

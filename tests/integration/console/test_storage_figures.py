@@ -137,7 +137,7 @@ def test_capacity_forecast_text_reflects_daily_growth(node, growth_by_day, text)
 def set_free_space(monkeypatch, free_bytes, total_bytes):
     monkeypatch.setattr(disk_space, "measure", lambda: (free_bytes, total_bytes))
     monkeypatch.setattr(disk_space, "measure_data_directory", disk_space.measure)
-    disk_space.gossip_section()
+    disk_space.store_own_space()
     cluster.invalidate_cache()
 
 

@@ -138,7 +138,7 @@ def test_status_of_another_members_write_comes_from_gossip(region, photos):
     assert status(entry) is PENDING
     rule_since_ms = version_status.read_local_progress()["eu-west-1"].popitem()[1].rules_at_ms
     word = {"eu-west-1": {MEMBER: Progress(5, rules_at_ms=rule_since_ms)}}
-    version_status.save_from_gossip("node-2", report_to_json(word))
+    version_status.SECTION.receive("node-2", report_to_json(word))
     assert ToldArrival.objects.get().disk == MEMBER
     assert status(entry) is COMPLETED, "also after a restart"
     older = {"eu-west-1": {MEMBER: Progress(5, rules_at_ms=rule_since_ms - 1)}}
@@ -150,9 +150,9 @@ def test_delivery_progress_gossip_about_other_nodes_writes_is_ignored(region, ph
     region.add("node-2", MEMBER)
     add_rule("eu-west-1")
     other = 9 << 8
-    version_status.save_from_gossip("node-2", report_to_json({"eu-west-1": {other: Progress(99)}}))
-    version_status.save_from_gossip("node-2", {"eu-west-1": "all of it"})
-    version_status.save_from_gossip("a-stranger", {})
+    version_status.SECTION.receive("node-2", report_to_json({"eu-west-1": {other: Progress(99)}}))
+    version_status.SECTION.receive("node-2", {"eu-west-1": "all of it"})
+    version_status.SECTION.receive("a-stranger", {})
     assert all(not row.regions["eu-west-1"] for row in ToldArrival.objects.all())
 
 
@@ -163,7 +163,7 @@ def test_another_members_delivery_to_region_triggers_breaker_probe(region, photo
         link_breakers.record_outcome(link, Outcome.UNREACHABLE, "the WAN is cut")
 
     def asked_after(through):
-        version_status.save_from_gossip(
+        version_status.SECTION.receive(
             "node-2", report_to_json({"eu-west-1": {MEMBER: Progress(through)}})
         )
         return link_breakers.get(link).permission(clock.now())

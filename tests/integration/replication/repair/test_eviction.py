@@ -158,15 +158,15 @@ def test_only_evicted_or_departed_members_are_reported_as_removed(three):
 
 
 def test_eviction_is_gossiped_and_ends_on_rejoin(three):
-    eviction.merge_gossip_section("node-2", gossip_section(evicted={"node-3": [5, "away"]}))
+    eviction.SECTION.receive("node-2", gossip_section(evicted={"node-3": [5, "away"]}))
     assert open_ids() == {"node-3"}
-    assert eviction.gossip_section()["evicted"] == {"node-3": [5, "away"]}
-    eviction.merge_gossip_section("node-3", gossip_section(actor=THIRD, rejoined=4))
+    assert eviction.SECTION.produce()["evicted"] == {"node-3": [5, "away"]}
+    eviction.SECTION.receive("node-3", gossip_section(actor=THIRD, rejoined=4))
     assert open_ids() == {"node-3"}
-    eviction.merge_gossip_section("node-3", gossip_section(actor=THIRD, rejoined=6))
+    eviction.SECTION.receive("node-3", gossip_section(actor=THIRD, rejoined=6))
     assert open_ids() == set()
     assert Lane.objects.filter(destination="node-3").exists()
-    eviction.merge_gossip_section("node-2", gossip_section(evicted={"node-3": [5, "away"]}))
+    eviction.SECTION.receive("node-2", gossip_section(evicted={"node-3": [5, "away"]}))
     assert open_ids() == set()
 
 
@@ -191,7 +191,7 @@ def test_eviction_ends_when_node_gets_new_disk_or_leaves(three):
     ],
 )
 def test_malformed_eviction_gossip_is_ignored(three, section):
-    eviction.merge_gossip_section("node-2", section)
+    eviction.SECTION.receive("node-2", section)
     assert not MemberFrontier.objects.exists()
     assert not Eviction.objects.exists()
 
@@ -200,20 +200,20 @@ def test_frontier_reports_are_rate_limited(three, monkeypatch):
     now = [1000.0]
     monkeypatch.setattr(clock, "monotonic", lambda: now[0])
     member_progress.forget_member("node-2")
-    eviction.merge_gossip_section("node-2", gossip_section())
+    eviction.SECTION.receive("node-2", gossip_section())
     first = MemberFrontier.objects.get(node_id="node-2")
     now[0] += 1
-    eviction.merge_gossip_section("node-2", gossip_section(settled={str(PEER): 1}))
+    eviction.SECTION.receive("node-2", gossip_section(settled={str(PEER): 1}))
     assert MemberFrontier.objects.get(pk=first.pk).settled == {}
     now[0] += 2
-    eviction.merge_gossip_section("node-2", gossip_section(settled={str(PEER): 1}))
+    eviction.SECTION.receive("node-2", gossip_section(settled={str(PEER): 1}))
     assert MemberFrontier.objects.get(pk=first.pk).settled == {str(PEER): 1}
-    eviction.merge_gossip_section("node-2", gossip_section(actor=THIRD))
+    eviction.SECTION.receive("node-2", gossip_section(actor=THIRD))
     assert MemberFrontier.objects.count() == 1
 
 
 def test_gossiped_skips_close_sequence_gaps_only_for_the_addressed_node(three):
-    eviction.merge_gossip_section(
+    eviction.SECTION.receive(
         "node-2", gossip_section(skipped={three.own.node_id: [[PEER, 1, 3]], "": [[THIRD, 1, 3]]})
     )
     assert member_progress.own_progress().frontiers[PEER] == 3
@@ -244,7 +244,7 @@ def test_region_over_outbox_limit_is_marked_for_resync(three, bucket, settings):
 
 
 def receive_own_eviction(three):
-    eviction.merge_gossip_section(
+    eviction.SECTION.receive(
         "node-2", gossip_section(evicted={three.own.node_id: [3, "away for a week"]})
     )
     cluster_selectors.invalidate_cache()
@@ -268,7 +268,7 @@ def test_node_notified_of_its_eviction_rejoins_once(three):
     Eviction.objects.update(ended_at=clock.utcnow())
     Node.objects.filter(is_self=True).update(state="active", is_member=True)
     cluster_selectors.invalidate_cache()
-    assert eviction.gossip_section()["rejoined"] == 3
+    assert eviction.SECTION.produce()["rejoined"] == 3
     receive_own_eviction(three)
     assert not member_progress.is_rejoining()
 

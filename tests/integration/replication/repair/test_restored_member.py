@@ -86,7 +86,7 @@ def test_empty_node_does_not_review_what_it_has_copied(region, bucket, members):
 
 
 def test_evicted_node_keeps_what_it_got_from_a_further_member(region, bucket, members):
-    eviction.merge_gossip_section("node-3", {"evicted": {region.own.node_id: [3, "is behind"]}})
+    eviction.SECTION.receive("node-3", {"evicted": {region.own.node_id: [3, "is behind"]}})
     members.known["node-3"] = {"k": HELD}
 
     assert join(lambda: region.arrive(bucket, "k", THIRD, 1)) == []

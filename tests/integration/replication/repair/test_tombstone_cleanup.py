@@ -306,7 +306,9 @@ def test_skipped_event_is_gossiped_until_member_closes_gap(region, bucket):
         lane=lane, event=event, state=DeliveryState.PARKED, created_at=clock.utcnow()
     )
     operator_actions.skip_parked([delivery], reason="olga: broken")
-    assert eviction.gossip_section()["skipped"] == {"node-2": [[event.actor, event.seq, event.seq]]}
+    assert eviction.SECTION.produce()["skipped"] == {
+        "node-2": [[event.actor, event.seq, event.seq]]
+    }
     region.say("node-2")
     trim()
-    assert "skipped" not in eviction.gossip_section()
+    assert "skipped" not in eviction.SECTION.produce()

@@ -67,13 +67,14 @@ def test_last_use_of_key_is_shared_with_every_node(node):
     key, _ = access_keys.create_access_key()
     process_state.reset()
     last_use.record_use(key.access_key_id)
-    told = last_use.gossip_section()
+    told = last_use.SECTION.produce()
     assert list(told) == [key.access_key_id]
     AccessKey.objects.update(last_used_at=None)
     future = clock.now_ms() + 3_600_000
-    last_use.save_from_gossip("node-2", {**told, "unknown": 5, "odd": "text"})
-    last_use.save_from_gossip("node-2", {key.access_key_id: future})
-    last_use.save_from_gossip("node-2", {key.access_key_id: 5})
+    last_use.SECTION.receive("node-2", {"odd": "text"})
+    last_use.SECTION.receive("node-2", {**told, "unknown": 5})
+    last_use.SECTION.receive("node-2", {key.access_key_id: future})
+    last_use.SECTION.receive("node-2", {key.access_key_id: 5})
     key.refresh_from_db()
     assert clock.to_ms(key.last_used_at) == told[key.access_key_id]
 

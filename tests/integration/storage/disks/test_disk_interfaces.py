@@ -87,14 +87,14 @@ def test_other_nodes_learn_of_failed_disk_and_of_its_repair(mounts, admin, setti
     put_many(30)
     unmount(mounts[0])
     checked(mounts[0])
-    section = json.loads(json.dumps(disk_reports.gossip_section()))
+    section = json.loads(json.dumps(disk_reports.SECTION.produce()))
     settings.RS3GW_CLUSTER_ENABLED = True
     peer = create_row("node-2")
     peer.address = f"127.0.0.1:{free_port()}"
     peer.save()
     cluster.invalidate_cache()
     for sent, is_shown in ((section, True), ("malformed", True), ([], False)):
-        disk_reports.save_from_gossip("node-2", sent)
+        disk_reports.SECTION.receive("node-2", sent)
         assert (f"{mounts[0]} of node-2 is missing" in admin.get("/api/overview").text) == is_shown
 
 

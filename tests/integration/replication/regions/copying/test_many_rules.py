@@ -78,7 +78,7 @@ def test_saving_a_rule_takes_constant_queries_and_no_remote_requests(regions, we
         lanes.ensure_lanes,
         job_scheduler.start_due_comparisons,
         job_scheduler.start_shared_rule_backfills,
-        version_status.gossip_section,
+        version_status.SECTION.produce,
         rule_backlog.backlog_by_rule,
         topology.local_edges,
         lambda: topology.links_response(WEST),

@@ -93,7 +93,7 @@ class Region:
 
     def gossip(self):
         for member in self.members.values():
-            table_reports.save_from_gossip(member.node_id, member.status())
+            table_reports.SECTION.receive(member.node_id, member.status())
 
     def settle(self):
         self.gossip()

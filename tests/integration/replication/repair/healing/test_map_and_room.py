@@ -232,7 +232,7 @@ def test_room_counts_only_disks_that_take_writes_and_each_file_system_once(regio
 def test_small_changes_of_room_are_stored_only_near_the_end(four):
     four.change("node-2", disk_total_bytes=1000 * GIB)
     for reported, stored in ((500, 500), (499, 500), (2, 2), (1, 1), (0, 0), (-1, 0), (1, 1)):
-        disk_space.merge_room_section("node-2", reported * GIB)
+        disk_space.ROOM_SECTION.receive("node-2", reported * GIB)
         assert room_of("node-2").free_bytes == stored * GIB
 
 

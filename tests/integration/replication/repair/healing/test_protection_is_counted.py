@@ -131,9 +131,9 @@ def test_each_obstacle_to_the_repair_is_named(region, written):
     fail(region, "node-2")
     assert current().repair == "maintenance" and f"{ends_at:%H:%M} UTC" in current().detail
     progress = {"bytes_per_second": 0, "is_paused": False, "problem": "timed out"}
-    repair_progress.save_from_gossip("node-3", progress)
+    repair_progress.SECTION.receive("node-3", progress)
     assert "fails on node-3: timed out" in current().detail
-    repair_progress.save_from_gossip("node-3", progress | {"is_paused": True})
+    repair_progress.SECTION.receive("node-3", progress | {"is_paused": True})
     assert (current().repair, current().repaired_at) == ("paused", None)
     region.change("node-3", room_bytes=0, disk_free_bytes=0, disk_total_bytes=GIB)
     assert current().repair == "no_room"
@@ -152,7 +152,7 @@ def test_paused_repair_of_this_node_is_told_to_the_others(region, written):
     queue_jobs.start_repair("")
     assert current().repair == "running"
     HealingJob.objects.filter(kind="repair").update(state=JobState.PAUSED)
-    assert current().repair == "paused" and repair_progress.gossip_section()["is_paused"]
+    assert current().repair == "paused" and repair_progress.SECTION.produce()["is_paused"]
 
 
 def test_file_that_waits_for_its_check_is_no_copy(region, written):
@@ -170,7 +170,7 @@ def test_file_that_waits_for_its_check_is_no_copy(region, written):
     [({"unreported": 99}, 3), ({"position": 3, "loss_position": 3}, 2), ({"position": 3}, 0)],
 )
 def test_announced_losses_count_before_they_are_read(region, written, told, degraded):
-    table_reports.save_from_gossip("node-2", region.members["node-2:9001"].status() | told)
+    table_reports.SECTION.receive("node-2", region.members["node-2:9001"].status() | told)
     assert (current().degraded_objects, current().unreadable_objects) == (degraded, 0)
 
 
