@@ -3,6 +3,7 @@
 Its cost does not grow with the number of waiting changes: there may be very many.
 """
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cache
@@ -16,11 +17,13 @@ from replication.log.status import link_samples
 from replication.log.status.link_samples import History
 from rs3gw.backup_status import node_backups
 from rs3gw.common import identity, node_confirmation
+from rs3gw.common.units import format_rate
 from rs3gw.common.web.pages import respond
 from rs3gw.console import replication_map
 from rs3gw.console.assessment import assess
 from rs3gw.console.checklist import checklist_items
 from rs3gw.console.core.charts import Chart, Sparkline, lag_chart, sparkline
+from rs3gw.console.core.headline_and_findings import format_waiting_count
 from rs3gw.console.first_steps import first_step, step_for_disks, step_towards_production
 from rs3gw.console.storage_tiles import storage_tiles, unresponsive_nodes_text
 from rs3gw.console.tiles import overview_tiles
@@ -38,13 +41,14 @@ LIVE_PARTS = (
     "lag",
     "work",
     "links",
+    "link_summary",
 )
 # How far back the chart of lag may look.
 CHART_PERIODS = ((900, "15 min"), (3600, "1 h"), (86_400, "24 h"))
 HOUR_SECONDS = 3600
 LINKS_SHOWN = 25
 PROBLEMS_SHOWN = 8
-WORK_SHOWN = 4
+WORK_SHOWN = 1
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -101,10 +105,26 @@ def overview_page(request: HttpRequest) -> HttpResponse:
         "work_left_out": max(0, len(jobs) - WORK_SHOWN),
         "links": _link_rows(links[:links_shown], last_hour),
         "links_left_out": max(0, len(links) - links_shown),
+        "link_summary": _link_summary(links),
+        "is_replication_open": any(link.tone != "ok" for link in links)
+        or any(name in request.GET for name in ("links", "seconds")),
     }
     if node_confirmation.is_rehearsal():
         context |= {"step": None, "region_backups": []}
     return respond(request, "console/overview.html", context, live=LIVE_PARTS)
+
+
+def _link_summary(links: Sequence[LinkFacts]) -> str:
+    """Describe all links in one line, such as `Links: 1 behind, 4 on time · 7 changes wait`."""
+    if not links:
+        return "No links yet"
+    states = Counter(link.state.lower() for link in links)
+    parts = ["Links: " + ", ".join(f"{count} {state}" for state, count in states.items())]
+    if waiting := sum(link.waiting for link in links):
+        parts.append(format_waiting_count(waiting, "change"))
+    if rate := sum(link.rate_bytes_per_second for link in links):
+        parts.append(format_rate(rate))
+    return " · ".join(parts)
 
 
 def _with_latencies(link: LinkFacts, history: History) -> LinkFacts:

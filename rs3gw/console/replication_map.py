@@ -42,6 +42,11 @@ class Drawing:
     rings: tuple[Ring, ...] = ()
     matrix: Matrix | None = None
 
+    @property
+    def is_one_row(self) -> bool:
+        """Whether the map has at most two places, which are drawn side by side."""
+        return self.matrix is None and all(len(ring.boxes) <= 2 for ring in self.rings)
+
 
 def draw_map(
     nodes: Sequence[NodeFacts],

@@ -11,7 +11,7 @@ from cluster.models import Node
 from replication.log.core.link_report_format import ReportedLink
 from replication.log.sending import throttling
 from replication.log.status import link_reports, link_samples
-from replication.log.writes import bandwidth_limits
+from replication.log.writes import bandwidth_limits, bucket_writes, object_writes
 from replication.models import (
     BandwidthLimit,
     CopyJob,
@@ -26,6 +26,8 @@ from replication.regions.connections import region_writes
 from replication.regions.sync_status import contact_file
 from replication.regions.sync_status.core.region_contact import Contact, ContactState
 from rs3gw.common import clock, process_state
+from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks import blobs
 from tests.browser import axe
 from tests.browser.page_checks import overflow, shoot
 
@@ -104,6 +106,67 @@ def test_lone_node_shows_a_sentence_its_use_and_the_next_step(node, open_page):
         ["This is a standalone node", "Next step Create a bucket", "Ready for production?"]
     )
     shoot(page, "overview-empty")
+
+
+LAPTOPS = ((1366, 768), (1280, 720))
+
+
+def assert_fits_laptops(page, name):
+    expect(page.locator(".verdict.tone-ok")).to_be_visible()
+    for width, height in LAPTOPS:
+        page.set_viewport_size({"width": width, "height": height})
+        shoot(page, f"{name}-{width}")
+        assert page.evaluate("document.documentElement.scrollHeight") <= height
+        assert page.locator("#checklist").bounding_box()["height"] < 50
+
+
+def write_object(bucket):
+    body = blobs.stage([b"x"])
+    object_writes.put_object(bucket=bucket, key="a", body=body, headers=ObjectHeaders())
+
+
+def test_overview_of_a_lone_node_fits_a_laptop(node, open_page):
+    page = open_page()
+    assert_fits_laptops(page, "new-node")
+
+    write_object(bucket_writes.create_bucket(name="photos"))
+    HealingJob.objects.create(kind="scrub", total_bytes=2**30, done_bytes=2**28, started_at=clock.utcnow())
+    page.reload()
+    expect(page.locator("#work-title")).to_be_visible()
+    assert_fits_laptops(page, "lone-node")
+
+
+@pytest.mark.parametrize("region_count", [0, 1, 3])
+def test_overview_of_three_healthy_nodes_fits_a_laptop(node, open_page, settings, region_count):
+    settings.RS3GW_CLUSTER_ENABLED = True
+    now = clock.utcnow()
+    for number in (1, 2, 3):
+        Node.objects.create(
+            node_id=f"node-{number}",
+            region="us-east-1",
+            address=f"127.0.0.{number}:9",
+            state="active",
+            is_self=number == 1,
+            is_member=True,
+            last_seen=now,
+            state_changed_at=now,
+        )
+    for name in ("node-2", "node-3"):
+        Lane.objects.create(destination_kind="member", destination=name, cursor=10_000)
+    regions = [f"eu-west-{number}" for number in range(region_count)]
+    for name in regions:
+        region_writes.save_region(name=name, endpoints=["127.0.0.1:9"], pairing_key="p" * 40)
+    process_state.reset()
+    contact = Contact(state=ContactState.ANSWERING, since_ms=clock.now_ms())
+    contact_file.write_contacts(dict.fromkeys(regions, contact))
+    page = open_page()
+    assert_fits_laptops(page, f"healthy-{region_count}")
+
+    expect(page.locator("#replication summary")).to_contain_text("Links: 2 on time")
+    page.click("#replication summary")
+    expect(page.locator("table.links tbody tr:visible")).to_have_count(2)
+    expect(page.locator("svg.map.wide")).to_be_visible()
+    contact_file.write_contacts({})
 
 
 def test_checklist_item_is_dismissed_and_brought_back(node, open_page):

@@ -280,7 +280,7 @@ def test_required_second_factor_applies_on_every_node(me, visit, world):
     vera = visit(first, "vera", PASSWORD)
     vera.page.fill("[name=code]", code_of(secret))
     vera.press("Log in")
-    vera.sees("Needs you")
+    vera.sees("Ready for production?")
     vera.page.goto("/admin/pause/")
     vera.sees("Your role is viewer", "forbidden")
 
@@ -301,7 +301,7 @@ def join_through_admin(me, visit, new, flags=""):
     try:
         me.open("Nodes", "Approve")
         new.wait_until_ready()
-        visit(new.node).sees("Needs you")
+        visit(new.node).sees("Ready for production?")
     finally:
         new.kill()
 
