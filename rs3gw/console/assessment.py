@@ -10,14 +10,11 @@ from datetime import datetime, timedelta
 from django.conf import settings
 
 from cluster import selectors as cluster
-from cluster.core import region_wide_settings
-from cluster.services import foreign_seeds, join_tokens, worker_signs
-from replication.log.core.backpressure import decide_backpressure
+from cluster.services import worker_signs
 from replication.log.sending import throttling
 from replication.log.status import failures, link_reports, link_samples, rpo_targets
 from replication.log.status import selectors as replication
 from replication.log.status.link_reports import LinkReport
-from replication.log.writes import bucket_consistency, member_backlog
 from replication.models import ReplicationRegion
 from replication.regions.sync_status import canaries, region_watch, remote_copies, topology
 from replication.regions.sync_status.canaries import LinkSyncStatus
@@ -36,12 +33,14 @@ from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import TONES_WORST_FIRST, Finding
 from rs3gw.conditions.core.finding_lists import is_covered, values_at, worst_first
 from rs3gw.console import refusals, region_findings, rehearsal_findings, running_work
+from rs3gw.console.cluster_findings import cluster_findings
 from rs3gw.console.core.headline_and_findings import (
-    ProblemSignals,
     format_past_time,
     list_problems,
     overview_headline,
+    stopped_worker_findings,
 )
+from rs3gw.console.decision_findings import decision_findings
 from rs3gw.console.link_findings import backlog_findings
 from rs3gw.console.machine_findings import machine_findings
 from rs3gw.console.protection_findings import protection_findings
@@ -49,7 +48,7 @@ from rs3gw.console.running_work import JobSummary
 from rs3gw.console.task_findings import task_findings
 from rs3gw.console.warning_findings import risk_findings
 from rs3gw.monitoring import member_findings
-from rs3gw.monitoring.core.state_facts import LinkFacts, NodeFacts
+from rs3gw.monitoring.core.state_facts import LinkFacts, NodeFacts, WorkerFacts
 from rs3gw.monitoring.link_and_node_states import link_facts, node_facts, reported_links
 
 # If more changes wait, their number is the one recorded a minute ago.
@@ -73,15 +72,15 @@ class Facts:
     watch: WatchReport
     copies: RemoteCopies
     jobs: Sequence[JobSummary]
-    signals: ProblemSignals
+    workers: WorkerFacts
     sync: Sequence[LinkSyncStatus]
 
     @property
     def age_seconds(self) -> float:
         """The age of the oldest information about workers and regions that the level rests on."""
-        ages = [self.watch.age_seconds or 0.0, *self.signals.without_worker.values()]
-        if self.signals.idle_since is not None:
-            ages.append((self.at - self.signals.idle_since).total_seconds())
+        ages = [self.watch.age_seconds or 0.0, *self.workers.silent_members.values()]
+        if self.workers.down_since is not None:
+            ages.append((self.at - self.workers.down_since).total_seconds())
         return round(max(ages), 1)
 
 
@@ -141,7 +140,7 @@ def _examine_node(protection: Protection) -> tuple[Facts, list[Finding]]:
     tasks, node = task_states.local_statuses(), identity.load().node_id
     facts = read_facts(tasks, region_watch.contact_report(tasks))
     facts = replace(facts, copies=_with_received_buckets(facts.copies, facts.watch))
-    reports_stopped = _expects_worker() and facts.signals.idle_since is None
+    reports_stopped = _expects_worker() and facts.workers.down_since is None
     found = [
         *stored_findings(facts),
         *machine_findings(),
@@ -158,9 +157,9 @@ def read_facts(tasks: Sequence[TaskStatus], watch: WatchReport) -> Facts:
     nodes = node_facts(cluster.members(), evicted=failures.evicted_nodes())
     reports = link_reports.recent_reports()
     lanes = replication.lanes_overview(events_read_max=EVENTS_READ_MAX)
-    signals = _collect_signals(tasks)
+    workers = _worker_facts(tasks)
     links = _with_targets_and_limits(link_facts(lanes, reported_links(reports, nodes)))
-    links = [_with_reachability(link, nodes, watch, signals) for link in links]
+    links = [_with_reachability(link, nodes, watch, workers) for link in links]
     return Facts(
         at=clock.utcnow(),
         nodes=nodes,
@@ -170,24 +169,27 @@ def read_facts(tasks: Sequence[TaskStatus], watch: WatchReport) -> Facts:
         watch=watch,
         copies=remote_copies.summary(),
         jobs=running_work.unfinished_jobs(),
-        signals=signals,
+        workers=workers,
         sync=canaries.link_statuses(lanes, tasks),
     )
 
 
 def stored_findings(facts: Facts) -> list[Finding]:
     """Return the findings that begin with a commit, or with a change of contact to a region."""
-    links, signals, watch = facts.links, facts.signals, facts.watch
-    has_worker = signals.idle_since is None
+    links, workers, watch = facts.links, facts.workers, facts.watch
+    has_worker = workers.down_since is None
     return [
         *region_findings.lost_region_findings(watch, links, facts.at),
         *backlog_findings(facts.nodes, links),
-        *list_problems(facts.nodes, links, signals, facts.at),
+        *stopped_worker_findings(facts.nodes, workers, facts.at),
+        *list_problems(facts.nodes, links, facts.at),
+        *cluster_findings(facts.nodes),
+        *decision_findings(),
         *refusals.incoming_refusal_findings(),
         *(region_findings.missing_copy_findings(facts.copies) if facts.regions else ()),
         *risk_findings(links, facts.jobs),
         *region_findings.reachability_findings(watch, facts.reports, has_worker=has_worker),
-        *region_findings.sync_check_findings(facts.sync, links, signals),
+        *region_findings.sync_check_findings(facts.sync, links),
     ]
 
 
@@ -225,7 +227,7 @@ def _with_targets_and_limits(links: Sequence[LinkFacts]) -> list[LinkFacts]:
 
 
 def _with_reachability(
-    link: LinkFacts, nodes: Sequence[NodeFacts], watch: WatchReport, signals: ProblemSignals
+    link: LinkFacts, nodes: Sequence[NodeFacts], watch: WatchReport, workers: WorkerFacts
 ) -> LinkFacts:
     """Mark a link whose destination is silent, or whose facts are old; it must not be green."""
     contact = watch.contacts.get(link.destination) if link.kind == "region" else None
@@ -233,10 +235,10 @@ def _with_reachability(
         node.node_id == link.destination and not node.is_up and node.counts for node in nodes
     )
     stale = ""
-    if link.node in signals.without_worker:
-        stale = f"last reported {format_duration(signals.without_worker[link.node])} ago"
-    elif signals.idle_since is not None:
-        stale = f"no worker since {format_past_time(signals.idle_since, clock.utcnow())}"
+    if link.node in workers.silent_members:
+        stale = f"last reported {format_duration(workers.silent_members[link.node])} ago"
+    elif workers.down_since is not None:
+        stale = f"no worker since {format_past_time(workers.down_since, clock.utcnow())}"
     elif contact is not None and watch.is_stale:
         stale = region_findings.last_check_text(watch)
     return replace(link, is_cut=is_down or (contact is not None and contact.is_lost), stale=stale)
@@ -247,8 +249,8 @@ def _expects_worker() -> bool:
     return shared_state.has_supervisor() and clock.monotonic() - _started_at > start_seconds
 
 
-def _collect_signals(tasks: Sequence[TaskStatus]) -> ProblemSignals:
-    conflicts, sample = failures.open_conflicts(), link_samples.last_sample()
+def _worker_facts(tasks: Sequence[TaskStatus]) -> WorkerFacts:
+    sample = link_samples.last_sample()
     uptime = timedelta(seconds=clock.monotonic() - _started_at)
     is_idle = sample is not None and min(uptime, clock.utcnow() - sample.at) > IDLE_AFTER
     # An unconfirmed node records no samples.
@@ -258,22 +260,9 @@ def _collect_signals(tasks: Sequence[TaskStatus]) -> ProblemSignals:
         and task_states.is_scheduler_stopped(tasks)
     )
     worked_at = clock.utcnow() - uptime if sample is None else sample.at
-    needs_quorum = settings.RS3GW_REPLICATION_MODE != "async"
-    return ProblemSignals(
-        is_refusing=needs_quorum and not cluster.is_quorum_available(),
-        idle_since=worked_at if is_down else None,
-        without_worker=worker_signs.members_without_worker(),
-        too_old={node.node_id: node.level for node in cluster.too_old_members()},
-        quarantined=failures.quarantined_count(),
-        held_deletes=failures.held_deletes(),
-        conflicts=conflicts.count,
-        conflicts_since=conflicts.oldest_at,
-        pressure=_backpressure_text(),
-        degraded=bucket_consistency.degraded_buckets(),
-        differs_from=failures.divergent_peer(),
-        newcomers=join_tokens.waiting_count(),
-        wrong_seed=next(iter(foreign_seeds.seed_warnings()), ""),
-        differing_settings=region_wide_settings.describe(cluster.differing_settings()),
+    return WorkerFacts(
+        down_since=worked_at if is_down else None,
+        silent_members=worker_signs.members_without_worker(),
     )
 
 
@@ -296,18 +285,3 @@ def _alert_findings(shown: Sequence[Finding], links: Sequence[LinkFacts]) -> Ite
         finding = replace(finding, tone=alert.tone, node=state.node)
         if not is_covered(finding, shown):
             yield finding
-
-
-def _backpressure_text() -> str:
-    """Describe how backpressure affects writes; "" if there is none."""
-    waiting = member_backlog.current()
-    decision = decide_backpressure(waiting, member_backlog.default_limits())
-    if not decision.exceeds_soft_limit:
-        return ""
-    age = format_duration(waiting.age_seconds)
-    missing = f"A node is missing {waiting.events:,} changes, the oldest {age} old. "
-    if decision.is_refused:
-        return f"{missing}Writes to buckets that follow the cluster's policy are refused."
-    if decision.delay_seconds:
-        return f"{missing}Writes are delayed by {decision.delay_seconds * 1000:.0f} ms."
-    return f"{missing}Applications can still write."

@@ -19,6 +19,7 @@ from rs3gw.backup_status import node_backups
 from rs3gw.common import identity, node_confirmation
 from rs3gw.common.units import format_rate
 from rs3gw.common.web.pages import respond
+from rs3gw.conditions.core import declared
 from rs3gw.console import replication_map
 from rs3gw.console.assessment import assess
 from rs3gw.console.checklist import checklist_items
@@ -60,7 +61,7 @@ class LinkRow:
 
 def overview_page(request: HttpRequest) -> HttpResponse:
     state = assess()
-    nodes, regions, jobs, signals = state.nodes, state.regions, state.jobs, state.signals
+    nodes, regions, jobs = state.nodes, state.regions, state.jobs
     links_shown = len(state.links) if request.GET.get("links") == "all" else LINKS_SHOWN
     last_hour = link_samples.read_history(
         HOUR_SECONDS, links=[link.key for link in state.links[:links_shown] if not link.node]
@@ -74,6 +75,7 @@ def overview_page(request: HttpRequest) -> HttpResponse:
         last_hour if span_seconds == HOUR_SECONDS else link_samples.read_history(span_seconds)
     )
     storage = storage_figures()
+    conflict_count = int(state.values.get((declared.OPEN_CONFLICTS.id, ""), 0))
     is_alone = len(nodes) <= 1 and not regions and not links
     # Read on demand: among the live parts, only a lone node's next step needs it.
     checklist = cache(lambda: checklist_items.current(state.copies, state.present_findings))
@@ -93,7 +95,7 @@ def overview_page(request: HttpRequest) -> HttpResponse:
         "protection": state.protection,
         "has_objects": bool(storage.version_count),
         "storage_silent": unresponsive_nodes_text(storage),
-        "tiles": [] if is_alone else overview_tiles(links, signals, last_hour),
+        "tiles": [] if is_alone else overview_tiles(links, conflict_count, last_hour),
         "needs": problems[:problems_shown],
         "needs_left_out": max(0, len(problems) - problems_shown),
         "map": replication_map.draw_map(nodes, links, regions, state.reports, state.watch),

@@ -9,6 +9,7 @@ from django.conf import settings
 
 from cluster.core.diagnoses import Cause
 from replication.log.core.link_report_format import ReportedLink
+from replication.log.status import failures
 from replication.log.status.link_reports import LinkReport
 from replication.regions.agreed import mirror_terms
 from replication.regions.failover import main_sites, report_exchange
@@ -23,7 +24,6 @@ from rs3gw.common.web.buttons import Button, changelist_button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
 from rs3gw.console.core.headline_and_findings import (
-    ProblemSignals,
     abbreviated_list,
     format_change_count,
     format_past_time,
@@ -202,9 +202,15 @@ def _incoming_link_findings(report: LinkReport, watch: WatchReport) -> Iterator[
 
 
 def sync_check_findings(
-    statuses: Sequence[LinkSyncStatus], links: Sequence[LinkFacts], signals: ProblemSignals
+    statuses: Sequence[LinkSyncStatus], links: Sequence[LinkFacts]
 ) -> Iterator[Finding]:
     """Yield the failed canaries and comparisons of `rs3gw sync` that no other finding explains."""
+    if divergent := failures.divergent_peer():
+        yield declared.DATA_DIFFERS.finding(
+            f"This node and {divergent} have different data",
+            buttons=[changelist_button("Open comparisons", "replication_comparison")],
+            about=divergent,
+        )
     quiet = (LinkState.ON_TIME, LinkState.COPYING)
     working = {link.key for link in links if not link.node and link.state in quiet}
     for status in statuses:
@@ -213,7 +219,7 @@ def sync_check_findings(
             age = format_duration(evidence.canary_age_seconds or 0.0)
             detail = f"Last attempt, {age} ago: {evidence.canary_error[:ERROR_CHARS_MAX]}"
             yield declared.CANARY_FAILS.finding(advice=detail, about=name)
-        if evidence.differs and name != signals.differs_from:
+        if evidence.differs and name != divergent:
             age = format_duration(evidence.compared_age_seconds or 0.0)
             model = "replication_copyjob" if status.kind == "region" else "replication_comparison"
             yield declared.DATA_DIFFERS.finding(

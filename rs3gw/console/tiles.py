@@ -7,10 +7,8 @@ from django.conf import settings
 
 from replication.core.link_figures import LinkStats
 from replication.log.status.link_samples import History
-from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.console.core.charts import Sparkline, sparkline
-from rs3gw.console.core.headline_and_findings import ProblemSignals
 from rs3gw.monitoring.core.state_facts import LinkFacts
 
 
@@ -26,9 +24,7 @@ class Tile:
     spark: Sparkline | None = None
 
 
-def overview_tiles(
-    links: Sequence[LinkFacts], signals: ProblemSignals, history: History
-) -> list[Tile]:
+def overview_tiles(links: Sequence[LinkFacts], conflict_count: int, history: History) -> list[Tile]:
     def last_hour(read: Callable[[LinkStats], float]) -> Sparkline:
         return sparkline([None if figures is None else read(figures) for figures in history.whole])
 
@@ -36,10 +32,6 @@ def overview_tiles(
     busy = sum(link.rate_bytes_per_second > 0 for link in links)
     waiting = sum(link.waiting for link in links)
     waiting_bytes = sum(link.waiting_bytes for link in links)
-    oldest = "none waits for a decision"
-    if signals.conflicts_since is not None:
-        age_seconds = (clock.utcnow() - signals.conflicts_since).total_seconds()
-        oldest = f"oldest {format_duration(max(0.0, age_seconds))} old"
     return [
         _lag_tile(links, last_hour(lambda figures: figures.lag_seconds or 0.0)),
         Tile(
@@ -56,9 +48,9 @@ def overview_tiles(
         ),
         Tile(
             label="Conflicts to decide",
-            value=f"{signals.conflicts:,}",
-            detail=oldest,
-            tone="warn" if signals.conflicts else "off",
+            value=f"{conflict_count:,}",
+            detail="each waits for a decision" if conflict_count else "none waits for a decision",
+            tone="warn" if conflict_count else "off",
             spark=sparkline(history.conflicts),
         ),
     ]

@@ -1,11 +1,10 @@
 """Problems that need an operator, the most harmful first, and the headline of the overview."""
 
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from urllib.parse import quote
 
-from cluster.core import announced_levels
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.common.web.buttons import (
     OPEN_NODES,
@@ -17,7 +16,7 @@ from rs3gw.common.web.buttons import (
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
 from rs3gw.conditions.core.finding_lists import worst_first
-from rs3gw.monitoring.core.state_facts import LinkFacts, LinkState, NodeFacts
+from rs3gw.monitoring.core.state_facts import LinkFacts, LinkState, NodeFacts, WorkerFacts
 
 NAMES_SHOWN = 5
 SLOW_STATES = (
@@ -29,47 +28,14 @@ SLOW_STATES = (
 )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ProblemSignals:
-    """Signs of problems other than those of nodes and links; the defaults mean no problem.
-
-    Attributes:
-        is_refusing: Whether writes are refused because too few nodes answer.
-        idle_since: When the worker last recorded anything, if it is down.
-        pressure: How backpressure affects writes.
-        degraded: Synchronous buckets that accept writes without a node that is down.
-        differs_from: Node whose index differs from this node's.
-        newcomers: New nodes that wait for approval.
-        without_worker: Members that send no heartbeats, with the seconds since their last.
-        too_old: Members that must be upgraded before they get changes, with their levels.
-    """
-
-    is_refusing: bool = False
-    idle_since: datetime | None = None
-    quarantined: int = 0
-    held_deletes: int = 0
-    conflicts: int = 0
-    conflicts_since: datetime | None = None
-    pressure: str = ""
-    degraded: Sequence[str] = ()
-    differs_from: str = ""
-    newcomers: int = 0
-    wrong_seed: str = ""
-    differing_settings: str = ""
-    without_worker: Mapping[str, float] = field(default_factory=dict)
-    too_old: Mapping[str, int] = field(default_factory=dict)
-
-
 def list_problems(
-    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: ProblemSignals, now: datetime
+    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], now: datetime
 ) -> list[Finding]:
-    """Return the problems of nodes, links and signals, the most harmful first."""
+    """Return the problems of nodes and links, the most harmful first."""
     return worst_first(
         [
-            *_node_findings(nodes, links, signals, now),
-            *_replication_findings(links, signals),
-            *_settings_findings(signals),
-            *_attention_findings(signals, now),
+            *_node_findings(nodes, links, now),
+            *_stuck_link_findings(links),
             *_link_findings(nodes, links),
         ]
     )
@@ -88,32 +54,9 @@ def overview_headline(
 
 
 def _node_findings(
-    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: ProblemSignals, now: datetime
+    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], now: datetime
 ) -> Iterator[Finding]:
     down = [node for node in nodes if not node.is_up and node.counts]
-    for name, level in signals.too_old.items():
-        yield declared.RELEASE_TOO_OLD.finding(
-            f"{name} {announced_levels.describe_too_old(level)}",
-            advice=announced_levels.upgrade_advice(),
-            buttons=[OPEN_NODES],
-            about=name,
-        )
-    if signals.is_refusing:
-        counted = sum(node.counts for node in nodes)
-        answering = sum(node.counts and node.is_up and not node.is_suspect for node in nodes)
-        yield declared.NO_QUORUM.finding(
-            "Too few nodes answer: this node refuses writes",
-            f"{answering} of {counted} registered nodes can be reached.",
-            [OPEN_NODES],
-        )
-    if signals.idle_since is not None:
-        since = format_past_time(signals.idle_since, now)
-        headline = f"Replication stopped: the worker has been down since {since}"
-        yield declared.WORKER_DOWN.finding(
-            headline,
-            advice="Start rs3gw worker on this node. Waiting changes are kept.",
-            about=[node.node_id for node in nodes if node.is_self],
-        )
     if evicted := sorted(node.node_id for node in nodes if node.is_evicted):
         yield declared.NODE_EVICTED.finding(
             f"{', '.join(evicted)} was down for too long and must join again",
@@ -125,7 +68,20 @@ def _node_findings(
         yield declared.NODE_FAILED.finding(headline, node.error, [OPEN_NODES], about=node.node_id)
     if silent := [node for node in down if not node.problem]:
         yield _nodes_down_finding(silent, links, now)
-    for name, age_seconds in signals.without_worker.items():
+
+
+def stopped_worker_findings(
+    nodes: Sequence[NodeFacts], workers: WorkerFacts, now: datetime
+) -> Iterator[Finding]:
+    """Yield a finding for each stopped worker: that of this node, then those of the others."""
+    if workers.down_since is not None:
+        since = format_past_time(workers.down_since, now)
+        yield declared.WORKER_DOWN.finding(
+            f"Replication stopped: the worker has been down since {since}",
+            advice="Start rs3gw worker on this node. Waiting changes are kept.",
+            about=[node.node_id for node in nodes if node.is_self],
+        )
+    for name, age_seconds in workers.silent_members.items():
         yield declared.WORKER_DOWN.finding(
             f"{name} has sent no heartbeat for {format_duration(age_seconds)}",
             "It answers, so its worker is down or cannot reach this node.",
@@ -153,13 +109,7 @@ def _nodes_down_finding(
     return declared.NODE_FAILED.finding(headline + tail, buttons=[button], about=sorted(names))
 
 
-def _replication_findings(links: Sequence[LinkFacts], signals: ProblemSignals) -> Iterator[Finding]:
-    if signals.held_deletes:
-        yield declared.HELD_DELETES.finding(
-            f"{signals.held_deletes:,} deletes from another region wait for your decision",
-            buttons=[changelist_button("Decide", "replication_deletehold", "?state__exact=held")],
-            value=signals.held_deletes,
-        )
+def _stuck_link_findings(links: Sequence[LinkFacts]) -> Iterator[Finding]:
     yield from (_blocked_link_finding(link) for link in links if link.blocked)
     for link in links:
         if link.node and link.parked:
@@ -174,57 +124,6 @@ def _replication_findings(links: Sequence[LinkFacts], signals: ProblemSignals) -
                 about=link.destination,
                 value=link.parked,
             ).found_by(link.node)
-    if signals.degraded:
-        more = " and others" if len(signals.degraded) > 3 else ""
-        yield declared.SYNC_DEGRADED.finding(
-            detail=f"{', '.join(signals.degraded[:3])}{more}: a new object is on one node "
-            "only until it has been copied.",
-            buttons=[OPEN_NODES],
-        )
-
-
-def _settings_findings(signals: ProblemSignals) -> Iterator[Finding]:
-    if signals.wrong_seed:
-        yield declared.WRONG_SEED.finding(
-            "A seed node belongs to another cluster", advice=signals.wrong_seed
-        )
-    if signals.differing_settings:
-        yield declared.SETTINGS_DIFFER.finding(detail=signals.differing_settings)
-
-
-def _attention_findings(signals: ProblemSignals, now: datetime) -> Iterator[Finding]:
-    if signals.quarantined:
-        yield declared.QUARANTINED.finding(
-            f"{format_waiting_count(signals.quarantined, 'object')} in quarantine "
-            "for your decision",
-            "This node still had them after it was down for a long time, and no other node has a "
-            "record of them.",
-            [changelist_button("Decide", "replication_quarantinedversion")],
-            value=signals.quarantined,
-        )
-    if signals.conflicts:
-        age_seconds = (now - (signals.conflicts_since or now)).total_seconds()
-        query = "?state__exact=open"
-        yield declared.OPEN_CONFLICTS.finding(
-            f"{format_waiting_count(signals.conflicts, 'conflict')} for your decision",
-            "Meanwhile every node serves the same version. The oldest is "
-            f"{format_duration(max(0.0, age_seconds))} old.",
-            [changelist_button("Decide", "storage_conflictrecord", query)],
-            value=signals.conflicts,
-        )
-    if signals.differs_from:
-        yield declared.DATA_DIFFERS.finding(
-            f"This node and {signals.differs_from} have different data",
-            buttons=[changelist_button("Open comparisons", "replication_comparison")],
-            about=signals.differs_from,
-        )
-    if signals.pressure:
-        yield declared.BACKPRESSURE.finding(detail=signals.pressure)
-    if signals.newcomers:
-        headline = f"{format_waiting_count(signals.newcomers, 'new node')} for approval"
-        yield declared.NODES_AWAIT_APPROVAL.finding(
-            headline, buttons=[Button("Decide", "admin:nodes")], value=signals.newcomers
-        )
 
 
 def _blocked_link_finding(link: LinkFacts) -> Finding:

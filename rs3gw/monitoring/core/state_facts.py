@@ -1,5 +1,6 @@
 """States of links and nodes, as the overview shows them."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
@@ -163,3 +164,16 @@ class NodeFacts:
     address: str = ""
     version: str = ""
     admin_url: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WorkerFacts:
+    """Which workers of this region have stopped. What they last recorded may be out of date.
+
+    Attributes:
+        down_since: When this node's worker last recorded anything; None while it runs.
+        silent_members: Members that send no heartbeats, with the seconds since their last.
+    """
+
+    down_since: datetime | None
+    silent_members: Mapping[str, float]

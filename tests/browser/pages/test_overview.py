@@ -130,7 +130,9 @@ def test_overview_of_a_lone_node_fits_a_laptop(node, open_page):
     assert_fits_laptops(page, "new-node")
 
     write_object(bucket_writes.create_bucket(name="photos"))
-    HealingJob.objects.create(kind="scrub", total_bytes=2**30, done_bytes=2**28, started_at=clock.utcnow())
+    HealingJob.objects.create(
+        kind="scrub", total_bytes=2**30, done_bytes=2**28, started_at=clock.utcnow()
+    )
     page.reload()
     expect(page.locator("#work-title")).to_be_visible()
     assert_fits_laptops(page, "lone-node")

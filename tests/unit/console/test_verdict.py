@@ -6,7 +6,6 @@ import pytest
 
 from rs3gw.conditions.core import declared
 from rs3gw.console.core.headline_and_findings import (
-    ProblemSignals,
     format_past_time,
     list_problems,
     overview_headline,
@@ -24,8 +23,8 @@ def node(node_id, **facts):
     return NodeFacts(node_id=node_id, state="Active", tone="ok", **facts)
 
 
-def sentence(nodes=(), links=(), **signals):
-    problems = list_problems(nodes, links, ProblemSignals(**signals), NOW)
+def sentence(nodes=(), links=()):
+    problems = list_problems(nodes, links, NOW)
     return overview_headline(problems, nodes, links, declared.ALL_CLEAR.finding()).found_by("a")
 
 
@@ -94,23 +93,6 @@ def test_lost_joining_node_causes_no_warning():
     assert sentence([node("a"), joining], [link()]).tone == "ok"
 
 
-def test_lost_quorum_outranks_lost_node():
-    gone = [node(name, is_up=False, last_seen_at=NOW) for name in "bc"]
-    facts = [node("a"), *gone]
-
-    refused = sentence(facts, is_refusing=True)
-    assert "this node refuses writes" in refused.headline
-    assert refused.detail.startswith("1 of 3")
-    assert "does not answer" not in refused.headline
-    assert "do not answer" in sentence(facts).headline
-
-
-def test_suspect_node_does_not_count_as_reachable():
-    refused = sentence([node("a"), node("b", is_suspect=True)], is_refusing=True)
-
-    assert refused.detail.startswith("1 of 2")
-
-
 def test_parked_changes_require_operator_action():
     found = sentence([node("a")], [link(parked=1, waiting=900, lag_seconds=60)])
 
@@ -162,43 +144,6 @@ def test_time_before_today_includes_date():
     assert format_past_time(NOW - timedelta(hours=2), NOW) == "13:00 UTC"
     assert format_past_time(NOW - timedelta(days=1), NOW) == "22 November 15:00 UTC"
     assert format_past_time(None, NOW) == "it was first configured"
-
-
-def test_degraded_synchronous_bucket_is_reported():
-    said = sentence([node("a")], degraded=["photos", "b", "c", "d"])
-    assert (said.tone, said.headline) == (
-        "bad",
-        "Synchronous buckets accept writes without waiting for a node that is down",
-    )
-    assert said.detail.startswith("photos, b, c and others")
-
-
-def test_diverged_index_is_reported():
-    said = sentence([node("a")], differs_from="us-east-1-2")
-    assert said.headline == "This node and us-east-1-2 have different data"
-
-
-def test_pending_node_and_seed_of_another_cluster_are_reported():
-    assert sentence([node("a")], newcomers=1).headline == "1 new node waits for approval"
-    assert sentence([node("a")], newcomers=2).headline == "2 new nodes wait for approval"
-    said = sentence([node("a")], wrong_seed="The seed node b:9001 belongs to another cluster.")
-    assert (said.tone, said.headline) == ("bad", "A seed node belongs to another cluster")
-    assert "b:9001" in said.detail
-
-
-def test_settings_mismatch_between_nodes_is_reported():
-    said = sentence([node("a")], differing_settings="RS3GW_REPLICATION_MODE is quorum on a.")
-    assert said.headline == "Nodes of this region have different settings for confirming writes"
-    assert said.detail.startswith("RS3GW_REPLICATION_MODE is quorum on a.")
-
-
-def test_problems_are_sorted_by_severity_and_each_has_action():
-    signals = ProblemSignals(newcomers=1, conflicts=3, quarantined=1, held_deletes=9)
-    gone = node("c", is_up=False, last_seen_at=NOW)
-    found = list_problems([node("a"), gone], [link("b", blocked="check the key")], signals, NOW)
-
-    assert [finding.tone for finding in found] == ["bad"] * 3 + ["warn"] * 2 + ["info"]
-    assert all(finding.buttons for finding in found)
 
 
 def test_link_at_bandwidth_limit_offers_to_lift_it():

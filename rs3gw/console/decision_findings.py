@@ -1,0 +1,44 @@
+"""Findings about things that wait for a person's decision."""
+
+from collections.abc import Iterator
+
+from cluster.services import join_tokens
+from replication.log.status import failures
+from rs3gw.common import clock
+from rs3gw.common.units import format_duration
+from rs3gw.common.web.buttons import Button, changelist_button
+from rs3gw.conditions.core import declared
+from rs3gw.conditions.core.condition import Finding
+from rs3gw.console.core.headline_and_findings import format_waiting_count
+
+
+def decision_findings() -> Iterator[Finding]:
+    """Yield held deletes, quarantined objects, open conflicts and nodes that await approval."""
+    if count := failures.held_deletes():
+        yield declared.HELD_DELETES.finding(
+            f"{count:,} deletes from another region wait for your decision",
+            buttons=[changelist_button("Decide", "replication_deletehold", "?state__exact=held")],
+            value=count,
+        )
+    if count := failures.quarantined_count():
+        yield declared.QUARANTINED.finding(
+            f"{format_waiting_count(count, 'object')} in quarantine for your decision",
+            "This node still had them after it was down for a long time, and no other node has a "
+            "record of them.",
+            [changelist_button("Decide", "replication_quarantinedversion")],
+            value=count,
+        )
+    if (conflicts := failures.open_conflicts()).oldest_at is not None:
+        age_seconds = max(0.0, (clock.utcnow() - conflicts.oldest_at).total_seconds())
+        yield declared.OPEN_CONFLICTS.finding(
+            f"{format_waiting_count(conflicts.count, 'conflict')} for your decision",
+            "Meanwhile every node serves the same version. The oldest is "
+            f"{format_duration(age_seconds)} old.",
+            [changelist_button("Decide", "storage_conflictrecord", "?state__exact=open")],
+            value=conflicts.count,
+        )
+    if count := join_tokens.waiting_count():
+        headline = f"{format_waiting_count(count, 'new node')} for approval"
+        yield declared.NODES_AWAIT_APPROVAL.finding(
+            headline, buttons=[Button("Decide", "admin:nodes")], value=count
+        )
