@@ -43,6 +43,8 @@ def test_region_form_tests_connection_before_saving(
     page.locator(".messagelist", has_text="Connected archive").wait_for()
     shoot(page, f"region-{scheme}")
     assert ReplicationRegion.objects.filter(name="archive", kind="s3").exists()
+    page.get_by_role("link", name="Add a rule").click()
+    assert page.locator("#id_region option:checked").inner_text() == "archive"
 
     page.goto("/admin/replication/replicationregion/")
     page.locator("#result_list a", has_text="eu-west-1").click()

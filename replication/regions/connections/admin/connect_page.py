@@ -151,7 +151,7 @@ def _save_region(request: HttpRequest, draft: RegionDraft) -> HttpResponse:
     if failed := connecting.failed_checks(region):
         show_result(request, f"Saved {region.name}.", failed)
     else:
-        show_success(request, f"Connected {region.name}. Rules can now copy there.")
+        show_success(request, f"Connected {region.name}.")
     return redirect("admin:replication_replicationregion_change", region.pk)
 
 
@@ -180,7 +180,7 @@ def invite(request: HttpRequest) -> HttpResponse:
         "title": "Pairing token",
         "intro": (
             "Enter the token within 24 hours on the page “Connect a region” of a node in the "
-            "other region. The two regions are then paired."
+            "other region. The two regions are then paired, and you can add a rule."
         ),
         "values": [("Token (single use)", token)],
         "continue_url": reverse("admin:replication_replicationregion_changelist"),

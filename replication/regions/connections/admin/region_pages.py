@@ -16,6 +16,7 @@ from django.views.decorators.http import require_POST
 from replication.core.region import node_address_problem
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
+from replication.regions.agreed import mirror_terms
 from replication.regions.connections import region_writes
 from replication.regions.connections.admin.connect_page import VERDICTS
 from replication.regions.connections.connecting import (
@@ -63,6 +64,11 @@ OFFER_STATUS_BADGES = {
     OfferStatus.OTHER_REGION: ("Another region", "warn"),
     OfferStatus.CANNOT_WORK: ("Cannot work here", "warn"),
 }
+
+
+def _add_rule_url(region: ReplicationRegion) -> str:
+    url = reverse("admin:replication_bucketreplicationconfig_add")
+    return f"{url}?{urlencode({'region': region.name})}"
 
 
 class EndpointsField(forms.CharField):
@@ -180,6 +186,15 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
     search_fields = ["name", "label"]
     search_help_text = "Search by name or label"
 
+    def get_list_display(self, request: HttpRequest) -> list[Any]:
+        columns = list(super().get_list_display(request))
+        may_add = request.user.has_perm("replication.add_bucketreplicationconfig")
+        return [*columns, "add_rule"] if may_add else columns
+
+    @admin.display(description="Rules")
+    def add_rule(self, region: ReplicationRegion) -> SafeString:
+        return format_html('<a href="{}">Add a rule</a>', _add_rule_url(region))
+
     @admin.display(description="State", ordering="is_enabled")
     def status(self, region: ReplicationRegion) -> SafeString:
         if not region.sealed_pairing_key and not region.sealed_credentials:
@@ -280,10 +295,16 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
     def render_change_form(
         self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any
     ) -> HttpResponse:
-        """Add this region's refusals and openings for a paired region to the context."""
+        """Add the way to a new rule, and a paired region's refusals and openings, to the context."""
         region = kwargs.get("obj")
         if region is not None and region.kind == RegionKind.RS3GW:
             context["incoming"] = incoming_context(region=region.name)
+        if region is not None:
+            context["add_rule_url"] = _add_rule_url(region)
+            context["needs_rule"] = not (
+                BucketReplicationConfig.objects.filter(region=region).exists()
+                or mirror_terms.active_mirror_with(region.name)
+            )
         return super().render_change_form(request, context, *args, **kwargs)
 
     def get_urls(self) -> list[URLPattern]:

@@ -81,10 +81,14 @@ class RulePreviewMixin(AdminMixin):
         return super().render_change_form(request, context, *args, **kwargs)
 
     def get_changeform_initial_data(self, request: HttpRequest) -> dict[str, Any]:
-        """Choose the region of a new rule where there is only one."""
-        regions = list(ReplicationRegion.objects.values_list("pk", flat=True)[:2])
-        only: dict[str, Any] = {"region": regions[0]} if len(regions) == 1 else {}
-        return {**only, **super().get_changeform_initial_data(request)}
+        """Choose the region that `?region=` names for a new rule, or else the only region."""
+        initial: dict[str, Any] = super().get_changeform_initial_data(request)
+        regions = ReplicationRegion.objects.all()
+        if name := initial.pop("region", ""):
+            regions = regions.filter(name=name)
+        if len(found := regions[:2]) == 1:
+            initial["region"] = found[0].pk
+        return initial
 
     def _preview(
         self, request: HttpRequest, stored: BucketReplicationConfig | None

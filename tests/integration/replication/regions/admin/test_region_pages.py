@@ -1,6 +1,7 @@
 """Regions as operators connect, pause and remove them."""
 
 import json
+import re
 from unittest.mock import ANY
 
 import pytest
@@ -65,6 +66,35 @@ def test_region_is_saved_after_connection_test_is_shown(console, found):
     assert ReplicationRegion.objects.get().last_test.checks[0]["found"] == "off"
     taken = console.post(url, FORM).content.decode()
     assert "The region archive already exists" in taken
+
+
+def chosen_region(console, url):
+    choices = console.get(url).text.partition('<select name="region"')[2].partition("</select>")[0]
+    return re.findall(r'<option value="[^"]+" selected>(.*?)<', choices)
+
+
+def test_connecting_a_region_ends_with_a_rule_form_for_it(console, found, region):
+    url = reverse("admin:connect")
+    tried = console.post(url, FORM).context["tried"]
+    saved = console.post(url, {**FORM, "tried": tried, "save": "yes"}, follow=True)
+
+    [link] = re.findall(r'href="([^"]+)">Add a rule<', saved.text)
+    assert link.endswith("/add/?region=archive")
+    assert chosen_region(console, link) == ["archive"]
+
+
+def test_region_that_was_paired_from_the_other_side_offers_a_rule_in_the_list(console, region):
+    page = console.get(reverse("admin:replication_replicationregion_changelist")).text
+
+    assert '/add/?region=eu-west-1">Add a rule<' in page
+
+
+def test_rule_form_chooses_no_other_region_than_the_one_named(console, region):
+    url = reverse("admin:replication_bucketreplicationconfig_add")
+
+    assert chosen_region(console, url) == ["eu-west-1"]
+    assert chosen_region(console, f"{url}?region=not-here-yet") == []
+    assert chosen_region(console, f"{url}?region={region.pk}") == []
 
 
 def test_region_connection_is_tested_by_rest(console, found):
