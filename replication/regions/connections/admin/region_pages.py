@@ -295,7 +295,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
     def render_change_form(
         self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any
     ) -> HttpResponse:
-        """Add the way to a new rule, and a paired region's refusals and openings, to the context."""
+        """Add the link to a new rule, and a paired region's refusals and openings."""
         region = kwargs.get("obj")
         if region is not None and region.kind == RegionKind.RS3GW:
             context["incoming"] = incoming_context(region=region.name)
