@@ -34,7 +34,6 @@ urlpatterns = [
     path("api/", include("rs3gw.people.api.urls")),
     path("api/", include("rs3gw.teams.api")),
     path("api/", include("rs3gw.teams.invitation_api")),
-    path("api/", include("rs3gw.audit.api.urls")),
     re_path(r"^api/?$", RedirectView.as_view(pattern_name="api-docs")),
     re_path(r"^metrics/?$", metrics_view.MetricsView.as_view(), name="metrics"),
     *health_urls.urlpatterns,

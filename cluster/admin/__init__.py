@@ -1,5 +1,5 @@
 """Admin pages of the cluster."""
 
-from cluster.admin import nodes, tokens
+from cluster.admin import node_pages, nodes, tokens
 
-__all__ = ["nodes", "tokens"]
+__all__ = ["node_pages", "nodes", "tokens"]

@@ -16,6 +16,7 @@ from django.utils.safestring import SafeString
 from cluster import selectors
 from cluster.core.node import LABEL_COMMIT, Liveness
 from cluster.models import LeaveRun, Node, NodeTransition, PeerView, RemovedNode
+from cluster.relay.region_lists import NodeOwnedAdmin
 from cluster.services import foreign_seeds, reachability, secret_rotation
 from cluster.services.errors import ClusterConflict
 from cluster.services.member_table import state_for_history
@@ -200,7 +201,8 @@ LEAVE_TONES = {"done": "off", "failed": "bad", "cancelled": "warn"}
 
 
 @admin.register(LeaveRun)
-class LeaveRunAdmin(ReadOnlyModelAdmin):
+class LeaveRunAdmin(NodeOwnedAdmin):
+    time_field = "created_at"
     list_display = ["created_at", "shown_state", "step", "progress", "rate", "requested_by"]
     fields = [
         "shown_state",
@@ -236,7 +238,9 @@ class RemovedNodeAdmin(ReadOnlyModelAdmin):
 
 
 @admin.register(NodeTransition)
-class NodeTransitionAdmin(TransitionColumns, ReadOnlyModelAdmin):
+class NodeTransitionAdmin(TransitionColumns, NodeOwnedAdmin):
+    time_field = "created_at"
+    node_label = "Seen by"
     list_title = "state history"
     list_display = ["created_at", "node", "from_state", "to_state", "reason"]
     list_filter = [titled_filter("new", "New state"), "created_at"]

@@ -22,6 +22,7 @@ from cluster.api.serializers import (
 )
 from cluster.core.node import LABEL_SECRETS, NodeInfo
 from cluster.models import LeaveRun
+from cluster.relay.node_views import NodeOwnedView
 from cluster.services import hooks, leaving, reachability
 from cluster.services.errors import ClusterConflict
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
@@ -66,7 +67,7 @@ class NodeView(APIView):
         return Response({**node.data, "transitions": transitions.data})
 
 
-class NodeLeaveView(APIView):
+class NodeLeaveView(NodeOwnedView):
     access = Access(read=ANY_LOGIN, change="cluster.change_node")
 
     @operation("cluster_nodes_leave_retrieve", answer=LeaveRunSerializer)

@@ -13,6 +13,7 @@ from django.urls import reverse
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
+from cluster.relay.region_lists import NodeOwnedAdmin
 from replication.core.local_only_changes import local_only_reason
 from replication.log.admin.estimate_columns import AdminWithEstimates
 from replication.log.sending import operator_actions, stopped_lanes
@@ -30,7 +31,7 @@ from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.hlc import physical_ms
 from rs3gw.common.units import format_bytes, format_duration, format_rate
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, state_badge, table, truncated_cell
+from rs3gw.common.web.admin import badge, state_badge, table, truncated_cell
 from rs3gw.common.web.results import passed_over, show_result
 
 LANE_TONES = {
@@ -202,7 +203,8 @@ class SkipReasonForm(ActionForm):
 
 
 @admin.register(Delivery)
-class DeliveryAdmin(ReadOnlyModelAdmin):
+class DeliveryAdmin(NodeOwnedAdmin):
+    time_field = "created_at"
     list_display = [
         "what",
         "destination",
@@ -272,7 +274,8 @@ class DeliveryAdmin(ReadOnlyModelAdmin):
 
 
 @admin.register(ReplicationEventRecord)
-class ReplicationEventRecordAdmin(ReadOnlyModelAdmin):
+class ReplicationEventRecordAdmin(NodeOwnedAdmin):
+    time_field = "created_at"
     list_title = "event log"
     list_display = ["created_at", "progress", "what", "bucket", "short_key", "size", "origin_node"]
     list_filter = ["kind", "origin_node"]

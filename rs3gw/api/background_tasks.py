@@ -1,15 +1,14 @@
 """`/api/tasks`: the background tasks of a node."""
 
 from drf_spectacular.utils import extend_schema
-from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
-from rest_framework.views import APIView
 
+from cluster.relay.node_views import NodeOwnedView
+from rs3gw.common.background_tasks import task_states
 from rs3gw.common.background_tasks.task_states import TaskState, TaskStatus
 from rs3gw.common.rest.api_access import Access
-from rs3gw.common.rest.api_operations import Serializer, serializer_of
-from rs3gw.monitoring import task_list
+from rs3gw.common.rest.api_operations import serializer_of
 
 TaskSerializer = serializer_of(
     TaskStatus,
@@ -25,21 +24,13 @@ TaskSerializer = serializer_of(
 )
 
 
-class TaskQuerySerializer(Serializer):
-    node = serializers.CharField(
-        required=False, help_text="A member of the region; this node by default."
-    )
-
-
-class TaskListView(APIView):
+class TaskListView(NodeOwnedView):
     access = Access(read="cluster.view_node")
 
     @extend_schema(
         operation_id="tasks_list",
-        parameters=[TaskQuerySerializer],
         responses=TaskSerializer(many=True),
     )
     def get(self, request: Request) -> Response:
         """Return each background task with its interval, last run, duration and error."""
-        tasks = task_list.tasks_of_node(request.query_params.get("node", ""))
-        return Response(TaskSerializer(tasks, many=True).data)
+        return Response(TaskSerializer(task_states.local_statuses(), many=True).data)

@@ -3,8 +3,8 @@
 from django.conf import settings
 from rest_framework import serializers
 from rest_framework.request import Request
-from rest_framework.views import APIView
 
+from cluster.relay.node_views import NodeOwnedView
 from replication.log.status import link_samples
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation
@@ -63,7 +63,7 @@ class HistorySerializer(Serializer):
     links = PastLinkSerializer(many=True, help_text="The links with the highest lag.")
 
 
-class HistoryView(APIView):
+class HistoryView(NodeOwnedView):
     access = Access(read=ANY_LOGIN)
 
     @operation("cluster_history", query=HistoryQuerySerializer, answer=HistorySerializer)

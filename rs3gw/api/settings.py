@@ -3,8 +3,8 @@
 from drf_spectacular.utils import extend_schema
 from rest_framework.request import Request
 from rest_framework.response import Response
-from rest_framework.views import APIView
 
+from cluster.relay.node_views import NodeOwnedView
 from rs3gw.common.rest.api_access import Access
 from rs3gw.common.rest.api_operations import serializer_of
 from rs3gw.console.effective_settings import Setting, effective_settings
@@ -16,7 +16,7 @@ SettingSerializer = serializer_of(
 )
 
 
-class SettingsView(APIView):
+class SettingsView(NodeOwnedView):
     access = Access(read="cluster.view_node")
 
     @extend_schema(operation_id="settings_read", responses=SettingSerializer(many=True))

@@ -3,6 +3,7 @@
 from rest_framework.routers import SimpleRouter
 
 from rs3gw.api import (
+    audit_log,
     background_tasks,
     buckets,
     checklist_view,
@@ -19,6 +20,7 @@ from rs3gw.monitoring import site_health
 router = SimpleRouter()
 router.trailing_slash = "/?"
 router.register("buckets", buckets.BucketViewSet, basename="bucket")
+router.register("audit", audit_log.AuditViewSet, basename="audit")
 urlpatterns = [
     api_path("overview", overview_view.OverviewView.as_view(), name="overview"),
     api_path("checklist", checklist_view.ChecklistView.as_view(), name="checklist"),

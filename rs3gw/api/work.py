@@ -4,8 +4,8 @@ from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
-from rest_framework.views import APIView
 
+from cluster.relay.node_views import NodeOwnedView
 from replication.models.jobs import JobOutcome
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Serializer, operation
@@ -39,7 +39,7 @@ class WorkSerializer(Serializer):
     )
 
 
-class WorkListView(APIView):
+class WorkListView(NodeOwnedView):
     access = Access(read=ANY_LOGIN)
 
     @extend_schema(operation_id="work_list", responses=WorkSerializer(many=True))
@@ -52,7 +52,7 @@ class WorkListView(APIView):
         )
 
 
-class WorkActionView(APIView):
+class WorkActionView(NodeOwnedView):
     # Each kind of work also needs its own permission.
     access = Access(change="replication.change_copyjob")
 

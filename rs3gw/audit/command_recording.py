@@ -4,6 +4,7 @@ import getpass
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from typing import Any
 
 from rs3gw.common import database
 from rs3gw.common.logs import audit_trail
@@ -22,6 +23,16 @@ def system_user() -> str:
         return f"uid {os.getuid()}"
 
 
+def author() -> str:
+    """Return who runs this command, also through sudo."""
+    return os.environ.get("SUDO_USER") or system_user()
+
+
+def is_command(user: Any) -> bool:
+    """Return whether the user of a request stands for a command on a node, which has no login."""
+    return bool(user.is_authenticated and user.pk is None)
+
+
 @contextmanager
 def audit_command(arguments: Sequence[str]) -> Iterator[None]:
     if not arguments or arguments[0] in UNAUDITED_COMMANDS:
@@ -38,7 +49,6 @@ def audit_command(arguments: Sequence[str]) -> Iterator[None]:
 def record_command(name: str, changes: list[audit_trail.Change]) -> None:
     from rs3gw.audit import services
 
-    who = os.environ.get("SUDO_USER") or system_user()
     # Only the command's name: what follows it may be a secret.
-    services.record(services.Action(who=who, via="command", action=name, changes=changes))
+    services.record(services.Action(who=author(), via="command", action=name, changes=changes))
     database.wait_for_sync()

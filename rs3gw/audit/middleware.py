@@ -6,7 +6,7 @@ from collections.abc import Callable
 from django.db import Error as DatabaseError
 from django.http import HttpRequest, HttpResponse
 
-from rs3gw.audit import services
+from rs3gw.audit import command_recording, services
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
 
@@ -25,6 +25,16 @@ QUERY_PATHS = (
     "/try",
 )
 REFUSALS_PER_MINUTE = 60
+_LEFT_TO_OWNER = "rs3gw.audited_by_owner"
+
+
+def leave_entry_to_owner(request: HttpRequest) -> None:
+    """Leave a request out of this node's audit log: the node that it named has recorded it."""
+    request.META[_LEFT_TO_OWNER] = True
+
+
+def is_left_to_owner(request: HttpRequest) -> bool:
+    return _LEFT_TO_OWNER in request.META
 
 
 class AuditMiddleware:
@@ -46,6 +56,8 @@ class AuditMiddleware:
     def _should_record(
         self, request: HttpRequest, response: HttpResponse, *, has_changes: bool
     ) -> bool:
+        if is_left_to_owner(request):
+            return has_changes
         if response.status_code in (401, 403):
             # Requests without credentials appear only in the access log.
             is_known = request.user.is_authenticated or "Authorization" in request.headers
@@ -76,9 +88,9 @@ class AuditMiddleware:
         is_refused = status in (401, 403) or (is_login and status == 200)
         entry = services.Action(
             who=name or (request.POST.get("username", "") if is_login else ""),
-            via="api" if request.path.startswith("/api/") else "page",
+            via=_way_in(request),
             address=request.META.get("REMOTE_ADDR", ""),
-            action=f"{request.method} {request.path}",
+            action=f"{request.method} {request.path_info}",
             outcome="refused" if is_refused else _outcome(response),
             status=status,
             changes=changes,
@@ -88,6 +100,12 @@ class AuditMiddleware:
         except DatabaseError:
             # The change is already made, so record it in the node's log instead.
             log.exception("No entry in the audit log for %s %r", request.method, request.path)
+
+
+def _way_in(request: HttpRequest) -> str:
+    if command_recording.is_command(request.user):
+        return "command"
+    return "api" if request.path.startswith("/api/") else "page"
 
 
 def _outcome(response: HttpResponse) -> str:

@@ -2,8 +2,8 @@
 
 from rest_framework import serializers
 from rest_framework.request import Request
-from rest_framework.views import APIView
 
+from cluster.relay.node_views import NodeOwnedView
 from rs3gw.backup import confirming, schedule_api, unknown_report
 from rs3gw.backup.rehearsal import api as rehearsal_api
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
@@ -46,7 +46,7 @@ class ConfirmSerializer(Serializer):
     )
 
 
-class ConfirmationView(APIView):
+class ConfirmationView(NodeOwnedView):
     access = Access(read=ANY_LOGIN, change=CONFIRM_NODE)
 
     @operation("confirmation", answer=StatusSerializer)
@@ -75,7 +75,7 @@ class DeleteUnknownFilesSerializer(Serializer):
     files = serializers.IntegerField(min_value=0, help_text="Their number, as it was shown.")
 
 
-class UnknownFilesView(APIView):
+class UnknownFilesView(NodeOwnedView):
     access = Access(read="cluster.view_node")
 
     @operation("unknown_files", answer=UnknownFilesSerializer)
@@ -84,7 +84,7 @@ class UnknownFilesView(APIView):
         return unknown_report.report()
 
 
-class DeleteUnknownFilesView(APIView):
+class DeleteUnknownFilesView(NodeOwnedView):
     access = Access(change=CONFIRM_NODE)
 
     @operation(

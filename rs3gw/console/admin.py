@@ -1,6 +1,7 @@
 """Registers the console's admin pages: Django imports this module at the start."""
 
 from rs3gw.console import (  # noqa: F401
+    audit_page,
     effective_settings,
     first_steps,
     navigation,

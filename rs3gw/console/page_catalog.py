@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import chain
 
+from django.conf import settings
 from django.urls import NoReverseMatch, reverse
 
 from rs3gw.people.core.roles import ADMIN_ONLY, CONFIRM_NODE
@@ -603,8 +604,8 @@ def all_pages() -> Iterator[Page]:
 
 
 def url_of(name: str) -> str:
-    """Return the URL of a page, "" if this node does not have it."""
+    """Return the URL of a page for the whole region, "" if this node does not have the page."""
     try:
-        return reverse(name)
+        return reverse(name, settings.ROOT_URLCONF)
     except NoReverseMatch:
         return ""

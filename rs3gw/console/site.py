@@ -80,11 +80,11 @@ class Rs3gwAdminSite(admin.AdminSite):
         menu = navigation.Menu()
         is_staff = context["has_permission"] and request.user.is_staff
         if context["has_permission"] and not is_staff:
-            menu = navigation.member_menu(request.path)
+            menu = navigation.member_menu(request.path_info)
         elif is_staff:
             has_perm: Any = request.user.has_perm
             menu = navigation.staff_menu(
-                request.path, navigation.pending_decision_counts(), has_perm
+                request.path_info, navigation.pending_decision_counts(), has_perm
             )
         context.update(
             node_name=node_name(),

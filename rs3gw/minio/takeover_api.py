@@ -2,8 +2,8 @@
 
 from rest_framework import serializers
 from rest_framework.request import Request
-from rest_framework.views import APIView
 
+from cluster.relay.node_views import NodeOwnedView
 from replication.models import HealingJob
 from replication.regions.importing.takeover import file_removal, removal_plan
 from replication.regions.importing.takeover.removal_plan import RemovalPlan
@@ -61,7 +61,7 @@ class TakeoverCheckSerializer(Serializer):
     )
 
 
-class TakeoverView(APIView):
+class TakeoverView(NodeOwnedView):
     access = Access(read=ADMIN_ONLY)
 
     @operation("takeover_show", query=TakeoverPageSerializer, answer=ReportSerializer)
@@ -70,7 +70,7 @@ class TakeoverView(APIView):
         return takeover_report.current(data["offset"])
 
 
-class CheckView(APIView):
+class CheckView(NodeOwnedView):
     access = Access(change=ADMIN_ONLY)
 
     @operation("takeover_check", body=TakeoverCheckSerializer, answer=JobSerializer)
@@ -80,7 +80,7 @@ class CheckView(APIView):
         return takeover_report.start_check(unexplained=decision, author=request.user.get_username())
 
 
-class RemovalView(APIView):
+class RemovalView(NodeOwnedView):
     access = Access(read=ADMIN_ONLY, change=ADMIN_ONLY)
 
     @operation("takeover_plan_removal", answer=PlanSerializer)

@@ -5,8 +5,8 @@ from typing import Any
 
 from rest_framework import serializers
 from rest_framework.request import Request
-from rest_framework.views import APIView
 
+from cluster.relay.node_views import NodeOwnedView
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, operation, serializer_of
 from rs3gw.common.rest.api_paths import api_path
@@ -63,7 +63,7 @@ class NotificationTargetSerializer(serializers.Serializer[Any]):
         return fields
 
 
-class TargetsView(APIView):
+class TargetsView(NodeOwnedView):
     access = Access(read=ANY_LOGIN)
 
     @operation("notification_targets_list", answer=serializer_of(NotificationTargets))
@@ -72,7 +72,7 @@ class TargetsView(APIView):
         return NotificationTargets(status.all_target_statuses())
 
 
-class TargetView(APIView):
+class TargetView(NodeOwnedView):
     access = Access(read=ANY_LOGIN, change="notifications.change_notificationtarget")
 
     @operation("notification_targets_read", answer=StatusSerializer)
@@ -96,7 +96,7 @@ class TargetView(APIView):
         targets.delete(name, author=request.user.get_username())
 
 
-class TestView(APIView):
+class TestView(NodeOwnedView):
     access = Access(change="notifications.change_notificationtarget")
 
     @operation("notification_targets_test", status=204)
@@ -105,7 +105,7 @@ class TestView(APIView):
         targets.send_test(targets.get(name))
 
 
-class SkipView(APIView):
+class SkipView(NodeOwnedView):
     access = Access(change="notifications.change_notificationtarget")
 
     @operation("notification_targets_skip", status=204)

@@ -31,6 +31,9 @@ class TokenAuthentication(BaseAuthentication):
     """`Authorization: Token <token>`, with a token from `POST /api/token/`."""
 
     def authenticate(self, request: Request) -> tuple[User, ApiToken] | None:
+        if relayed := getattr(request, "relayed_token", None):
+            # The node that has relayed the request has checked the token.
+            return relayed.user, relayed
         kind, _, given = get_authorization_header(request).partition(b" ")
         if kind.lower() != b"token":
             return None

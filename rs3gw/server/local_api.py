@@ -17,7 +17,7 @@ from django.db import DatabaseError
 from django.urls import Resolver404, resolve
 
 from rs3gw.audit.command_recording import audit_command, record_command
-from rs3gw.audit.middleware import QUERY_PATHS, READS
+from rs3gw.audit.middleware import QUERY_PATHS, READS, is_left_to_owner
 from rs3gw.common import database
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.management_command import AUTHOR
@@ -85,7 +85,7 @@ class LocalApi:
                 response = share_people(_call_view)(request)
                 is_done = response.status_code < 300
             finally:
-                if changes or (is_done and not is_query):
+                if changes or (is_done and not is_query and not is_left_to_owner(request)):
                     record_command(self._command, changes)
         return response
 

@@ -8,13 +8,13 @@ from django.http import HttpRequest
 from django.template.defaultfilters import pluralize
 from django.utils.html import format_html
 
+from cluster.relay.region_lists import NodeOwnedAdmin
 from replication.log.status import link_estimates
 from replication.models import Lane
 from rs3gw.common.units import format_duration
-from rs3gw.common.web.admin import ReadOnlyModelAdmin
 
 
-class AdminWithEstimates(ReadOnlyModelAdmin):
+class AdminWithEstimates(NodeOwnedAdmin):
     """Offers the columns `round_trip`, `backlog_left` and `first_copy` of a row's destination."""
 
     def get_changelist_instance(self, request: HttpRequest) -> Any:

@@ -2,8 +2,8 @@
 
 from rest_framework import serializers
 from rest_framework.request import Request
-from rest_framework.views import APIView
 
+from cluster.relay.node_views import NodeOwnedView
 from replication.log.sending import operator_actions
 from replication.log.status.failures import failures
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
@@ -68,7 +68,7 @@ class CountSerializer(Serializer):
     count = serializers.IntegerField()
 
 
-class FailuresView(APIView):
+class FailuresView(NodeOwnedView):
     """Changes that the answering node cannot deliver."""
 
     access = Access(read=ANY_LOGIN)
@@ -79,7 +79,7 @@ class FailuresView(APIView):
         return {"failures": failures()}
 
 
-class RetryFailuresView(APIView):
+class RetryFailuresView(NodeOwnedView):
     """Retry changes that failed for one reason."""
 
     access = Access(change="replication.change_delivery")
@@ -90,7 +90,7 @@ class RetryFailuresView(APIView):
         return {"count": operator_actions.retry_failures(**data)}
 
 
-class SkipFailuresView(APIView):
+class SkipFailuresView(NodeOwnedView):
     """Skip changes that failed for one reason."""
 
     access = Access(change="replication.change_delivery")

@@ -9,6 +9,7 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from cluster.relay.node_views import NodeOwnedView
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.log.errors import ControlError
 from replication.log.sending import operator_actions
@@ -137,7 +138,7 @@ class SkipSerializer(Serializer):
     reason = serializers.CharField(max_length=200)
 
 
-class LaneViewSet(ReadOnlyViewSet):
+class LaneViewSet(NodeOwnedView, ReadOnlyViewSet):
     """Lanes: the queues of changes to each destination."""
 
     access = Access(read=ANY_LOGIN, change="replication.change_lane")
@@ -179,7 +180,7 @@ class LaneViewSet(ReadOnlyViewSet):
         return Response(self.get_serializer(lane).data)
 
 
-class DeliveryViewSet(ReadOnlyViewSet):
+class DeliveryViewSet(NodeOwnedView, ReadOnlyViewSet):
     """Events that wait to be sent again, are parked, or were settled later."""
 
     access = Access(read=ANY_LOGIN, change="replication.change_delivery")
@@ -214,7 +215,7 @@ class DeliveryViewSet(ReadOnlyViewSet):
         return Response(self.get_serializer(delivery).data)
 
 
-class EventViewSet(ReadOnlyViewSet):
+class EventViewSet(NodeOwnedView, ReadOnlyViewSet):
     """The event log of this node, the newest first. It cannot be changed."""
 
     access = Access(read=ANY_LOGIN)

@@ -7,8 +7,8 @@ from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 from rest_framework.exceptions import NotFound
 from rest_framework.request import Request
-from rest_framework.views import APIView
 
+from cluster.relay.node_views import NodeOwnedView
 from replication.log.core.circuit_breaker import BreakerState
 from replication.log.sending import operator_actions
 from replication.log.sending.link_breakers import breaker_from_row
@@ -103,7 +103,7 @@ class ForceSerializer(Serializer):
     )
 
 
-class LinksView(APIView):
+class LinksView(NodeOwnedView):
     """The links of the answering node."""
 
     access = Access(read=ANY_LOGIN, change="replication.change_peerlink")

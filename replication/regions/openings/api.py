@@ -5,6 +5,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from cluster.relay.node_views import NodeOwnedView
 from replication.log.api.failures import CountSerializer
 from replication.regions.openings import selectors, services
 from replication.regions.refusals import services as refusals
@@ -96,7 +97,7 @@ def _find(region: str, bucket: str, account: str) -> selectors.Opening:
     raise Http404(f"{bucket} is not open to {account} of {region}.")
 
 
-class RefusalsView(APIView):
+class RefusalsView(NodeOwnedView):
     access = Access(read=ANY_LOGIN)
 
     @operation("refusals_list", query=IncomingQuerySerializer, answer=RefusalsSerializer)
@@ -105,7 +106,7 @@ class RefusalsView(APIView):
         return {"refusals": selectors.refused_changes(**data)}
 
 
-class DismissRefusalsView(APIView):
+class DismissRefusalsView(NodeOwnedView):
     access = Access(change="replication.delete_refusal")
 
     @operation("refusals_dismiss", body=DismissSerializer, answer=CountSerializer)

@@ -3,6 +3,7 @@
 from django.contrib import admin
 from django.utils.safestring import SafeString
 
+from cluster.relay.region_lists import NodeOwnedAdmin
 from replication.jobs.admin import JobAdmin
 from replication.models import Comparison, JobState
 from replication.models.jobs import JobOutcome
@@ -10,7 +11,8 @@ from rs3gw.common.web.admin import badge, truncated_cell
 
 
 @admin.register(Comparison)
-class ComparisonAdmin(JobAdmin):
+class ComparisonAdmin(NodeOwnedAdmin, JobAdmin):
+    time_field = "created_at"
     list_title = "Comparisons"
     list_display = [
         "created_at",

@@ -5,10 +5,11 @@ from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.utils.safestring import SafeString
 
+from cluster.relay.region_lists import NodeOwnedAdmin
 from replication.models import Eviction, QuarantinedVersion, QuarantineOutcome
 from replication.repair import eviction
 from rs3gw.common.units import format_bytes
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, state_badge, truncated_cell
+from rs3gw.common.web.admin import badge, state_badge, truncated_cell
 from rs3gw.common.web.results import apply_to_selected
 
 QUARANTINE_TONES = {
@@ -19,7 +20,9 @@ QUARANTINE_TONES = {
 
 
 @admin.register(Eviction)
-class EvictionAdmin(ReadOnlyModelAdmin):
+class EvictionAdmin(NodeOwnedAdmin):
+    time_field = "evicted_at"
+    node_label = "Recorded by"
     list_display = ["node_id", "status", "reason", "decided_by", "evicted_at", "ended_at"]
     list_filter = ["node_id"]
     search_fields = ["node_id", "reason"]
@@ -33,7 +36,8 @@ class EvictionAdmin(ReadOnlyModelAdmin):
 
 
 @admin.register(QuarantinedVersion)
-class QuarantinedVersionAdmin(ReadOnlyModelAdmin):
+class QuarantinedVersionAdmin(NodeOwnedAdmin):
+    time_field = "created_at"
     list_title = "Quarantine"
     list_display = ["bucket", "short_key", "status", "size", "reason", "created_at", "decided_by"]
     list_display_links = ["short_key"]

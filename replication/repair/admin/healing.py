@@ -1,21 +1,21 @@
 """The admin pages of healing jobs, and of missing and damaged bodies."""
 
-from typing import Any
-
-from django.contrib import admin, messages
+from django.contrib import admin
 from django.db.models import QuerySet
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest
 from django.utils.safestring import SafeString
 
+from cluster.relay.region_lists import NodeOwnedAdmin
 from replication.jobs.admin import JobAdmin
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
 from replication.repair.healing import body_health, scrub_budget
 from rs3gw.common.units import format_bytes, format_rate
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, truncated_cell
+from rs3gw.common.web.admin import badge, truncated_cell
 
 
 @admin.register(HealingJob)
-class HealingJobAdmin(JobAdmin):
+class HealingJobAdmin(NodeOwnedAdmin, JobAdmin):
+    time_field = "started_at"
     list_title = "healing jobs"
     list_display = [
         "kind",
@@ -50,15 +50,10 @@ class HealingJobAdmin(JobAdmin):
         "finished_at",
     ]
 
-    def changelist_view(
-        self, request: HttpRequest, extra_context: dict[str, Any] | None = None
-    ) -> HttpResponse:
-        """Show unmet placement requirements above the list."""
+    def list_warnings(self) -> list[str]:
+        """Return the placement requirements that are not met."""
         summary = body_health.summary()
-        for text in (*summary.violations, summary.withheld):
-            if text:
-                messages.warning(request, text)
-        return super().changelist_view(request, extra_context)
+        return [text for text in (*summary.violations, summary.withheld) if text]
 
     @admin.display(description="Budget")
     def budget(self, job: HealingJob) -> str:
@@ -93,7 +88,7 @@ def _count_and_size(bodies: int, size_bytes: int) -> str:
 
 
 @admin.register(HealingItem)
-class HealingItemAdmin(ReadOnlyModelAdmin):
+class HealingItemAdmin(NodeOwnedAdmin):
     nouns = ("queued file", "queued files")
     list_display = ["sha256", "what", "size", "live_copies", "attempts", "problem", "created_at"]
     list_filter = ["kind"]
@@ -126,7 +121,8 @@ class HealingItemAdmin(ReadOnlyModelAdmin):
 
 
 @admin.register(DamagedBody)
-class DamagedBodyAdmin(ReadOnlyModelAdmin):
+class DamagedBodyAdmin(NodeOwnedAdmin):
+    time_field = "found_at"
     nouns = ("damaged copy", "damaged copies")
     list_display = ["what", "status", "reason", "size", "path", "found_at", "repaired_at"]
     list_filter = ["is_needed"]

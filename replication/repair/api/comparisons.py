@@ -5,6 +5,7 @@ from rest_framework import serializers, status
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from cluster.relay.node_views import NodeOwnedView
 from replication.jobs.api import JobViewSet
 from replication.log.api.viewsets import NewestFirst
 from replication.models import Comparison
@@ -61,7 +62,7 @@ class ComparisonWishSerializer(Serializer):
     is_dry_run = serializers.BooleanField(default=False, help_text="Repair nothing.")
 
 
-class ComparisonViewSet(JobViewSet):
+class ComparisonViewSet(NodeOwnedView, JobViewSet):
     """Comparisons of this node's index with other nodes'."""
 
     access = Access(read=ANY_LOGIN, change="replication.change_comparison")

@@ -14,6 +14,7 @@ from rest_framework import serializers, viewsets
 from rest_framework.decorators import action
 from rest_framework.request import Request
 
+from cluster.relay.node_views import NodeOwnedView
 from replication.models import HealingJob
 from replication.repair.api.healing import JobSerializer
 from replication.repair.core.disk_advice import DiskStep
@@ -123,7 +124,7 @@ def _naming_confirmation() -> Iterator[None]:
 
 
 @extend_schema_view(retrieve=_ID, destroy=_ID, drain=_ID, replace=_ID)
-class DiskViewSet(viewsets.ViewSet):
+class DiskViewSet(NodeOwnedView, viewsets.ViewSet):
     """The disks of this node."""
 
     access = Access(read="cluster.view_node", change=ADMIN_ONLY)

@@ -8,6 +8,7 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from cluster.relay.node_views import NodeOwnedView
 from replication.jobs.api import ServiceActionViewSet
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.models import Eviction, QuarantinedVersion
@@ -45,7 +46,7 @@ class QuarantineSerializer(ModelSerializer):
         read_only_fields = fields
 
 
-class EvictionViewSet(mixins.CreateModelMixin, ReadOnlyViewSet):
+class EvictionViewSet(NodeOwnedView, mixins.CreateModelMixin, ReadOnlyViewSet):
     """Members that were away for too long; an operator may evict one as well."""
 
     access = Access(read=ANY_LOGIN, change="replication.change_eviction")
@@ -62,7 +63,7 @@ class EvictionViewSet(mixins.CreateModelMixin, ReadOnlyViewSet):
         serializer.instance = Eviction.objects.filter(node_id=data["node_id"]).first()
 
 
-class QuarantineViewSet(ServiceActionViewSet):
+class QuarantineViewSet(NodeOwnedView, ServiceActionViewSet):
     """Objects that an evicted node brought back and that wait for a decision."""
 
     access = Access(read=ANY_LOGIN, change="replication.change_quarantinedversion")

@@ -7,8 +7,8 @@ from rest_framework import serializers
 from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
-from rest_framework.views import APIView
 
+from cluster.relay.node_views import NodeOwnedView
 from replication.jobs.api import JobViewSet
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.models import DamagedBody, HealingJob, JobKind
@@ -116,7 +116,7 @@ class HealingSerializer(Serializer):
     counts = serializers.DictField(child=LoadSerializer())
 
 
-class HealingJobViewSet(JobViewSet):
+class HealingJobViewSet(NodeOwnedView, JobViewSet):
     """Healing jobs of this node, the newest first."""
 
     access = Access(read=ANY_LOGIN, change="replication.change_healingjob")
@@ -134,7 +134,7 @@ class HealingJobViewSet(JobViewSet):
         return audits.start("asked for", author=author)
 
 
-class DamagedViewSet(ReadOnlyViewSet):
+class DamagedViewSet(NodeOwnedView, ReadOnlyViewSet):
     """Bodies on this node that did not match their hash, the newest first."""
 
     access = Access(read=ANY_LOGIN)
@@ -155,7 +155,7 @@ class DamagedViewSet(ReadOnlyViewSet):
         return {"removed_entries": index_repair.delete_unrepairable_rows()}
 
 
-class HealingView(APIView):
+class HealingView(NodeOwnedView):
     """The health of this node's bodies."""
 
     access = Access(read=ANY_LOGIN)

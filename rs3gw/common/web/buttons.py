@@ -12,6 +12,7 @@ class Button:
         query: Query of a link, such as `?state=paused`.
         field: Name of the form field that a button sends, with `value`; "" for a link.
         permission: The permission needed to see it; "" for none.
+        node: The node that the page or the action belongs to, if any.
         url: Address of a link to another node, instead of `page`.
     """
 
@@ -23,6 +24,7 @@ class Button:
     field: str = ""
     value: str = ""
     permission: str = ""
+    node: str = ""
     url: str = ""
 
 

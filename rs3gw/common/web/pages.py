@@ -22,15 +22,25 @@ View = Callable[..., HttpResponse]
 registered: dict[str, tuple[str, View]] = {}
 # By the name of a page. Members of teams are refused at all others.
 member_rules: dict[str, MemberRule] = {}
+# The paths of the pages and lists that belong to one node.
+node_owned_routes: set[str] = set()
 
 
-def page(path: str, name: str, *, members: MemberRule | None = None) -> Callable[[View], View]:
-    """Serve a view at a path below the admin, as `admin:<name>`."""
+def page(
+    path: str, name: str, *, members: MemberRule | None = None, of_node: bool = False
+) -> Callable[[View], View]:
+    """Serve a view at a path below the admin, as `admin:<name>`.
+
+    Args:
+        of_node: The page shows or changes what only one node has; see `cluster.relay`.
+    """
 
     def register(view: View) -> View:
         registered[name] = path, view
         if members is not None:
             member_rules[name] = members
+        if of_node:
+            node_owned_routes.add(path)
         return view
 
     return register

@@ -13,6 +13,7 @@ from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.common.web.admin import badge, trace_url
 from rs3gw.common.web.buttons import Button
+from rs3gw.common.web.node_addresses import at_node
 from rs3gw.console.visible_text import mark_invisible_characters
 
 BUTTON_HTML = (
@@ -21,6 +22,7 @@ BUTTON_HTML = (
 
 register = template.Library()
 register.simple_tag(trace_url)
+register.filter(at_node)
 register.filter("chip", badge)
 register.filter("size", format_bytes)
 register.filter("rate", format_rate)
@@ -35,7 +37,10 @@ def button(context: Context, button: Button | None, css: str = "button quietly s
     if button is None or (button.permission and not user.has_perm(button.permission)):
         return ""
     try:
-        url = button.url or reverse(button.page, args=button.args) + button.query
+        url = (
+            button.url
+            or at_node(reverse(button.page, args=button.args), button.node) + button.query
+        )
     except NoReverseMatch:
         return ""
     if not button.field:

@@ -3,21 +3,17 @@
 from typing import Any
 
 from django import template
-from django.contrib.admin.templatetags.admin_list import result_headers, results
 from django.contrib.admin.views.main import ChangeList
-from django.utils.html import format_html, strip_tags
-from django.utils.safestring import SafeString
-from django.utils.text import capfirst
+
+from rs3gw.common.web import list_cells
 
 register = template.Library()
 
 HINTS = {
-    "audit.auditentry": (
-        "Every change that a person or program makes through this node is recorded here."
-    ),
+    "audit.auditentry": ("Every change that a person or program makes is recorded here."),
     "auth.user": "People who may log in here.",
     "cluster.jointoken": "A new node joins with a token. Each token works once.",
-    "cluster.leaverun": "This node has never left the cluster.",
+    "cluster.leaverun": "No node has left the region.",
     "cluster.node": "Nodes appear once RS3GW_CLUSTER_ENABLED is set and they have started.",
     "cluster.nodetransition": (
         "Every start, join, failure and departure of a node is recorded here."
@@ -35,7 +31,7 @@ HINTS = {
     "replication.bucketreplicationconfig": (
         "A rule sends what is written to a bucket to another region."
     ),
-    "replication.comparison": "Every hour this node compares its index with that of a peer.",
+    "replication.comparison": "Every hour each node compares its index with that of a peer.",
     "replication.copyjob": "A new rule starts a copy job when its bucket already has objects.",
     "replication.damagedbody": "All stored data that was checked so far is intact.",
     "replication.deletehold": (
@@ -45,7 +41,7 @@ HINTS = {
     "replication.delivery": "No change needed a second attempt.",
     "replication.eviction": "No node was down for so long that it must join again.",
     "replication.healingitem": "No file has to be fetched, checked, moved or deleted.",
-    "replication.healingjob": "The worker starts the first repair job soon after this node starts.",
+    "replication.healingjob": "The worker starts the first repair job soon after a node starts.",
     "replication.lane": (
         "A lane appears for each other node, and for each region that a rule copies to."
     ),
@@ -84,17 +80,5 @@ def has_rows_to_filter(page: ChangeList) -> bool:
 
 @register.inclusion_tag("admin/list_table.html")
 def list_table(page: ChangeList) -> dict[str, Any]:
-    headers = list(result_headers(page))
-    labels = [capfirst(strip_tags(str(header["text"]))) for header in headers]
-    rows = [list(map(_labelled_cell, row, labels)) for row in results(page)]
+    headers, rows = list_cells.headers_and_rows(page)
     return {"headers": headers, "rows": rows}
-
-
-def _labelled_cell(cell: str, label: str) -> str:
-    """Add its column's name to a cell that Django rendered, for the cards of a narrow window."""
-    if not label or not cell.startswith("<td"):
-        return cell
-    tag, _, content = cell.removesuffix("</td>").partition(">")
-    return format_html(
-        '{} data-label="{}"><div>{}</div></td>', SafeString(tag), label, SafeString(content)
-    )

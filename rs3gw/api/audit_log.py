@@ -8,6 +8,7 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from cluster.relay.node_views import NodeOwnedView
 from rs3gw.audit import services
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common.rest.api_access import Access
@@ -28,7 +29,7 @@ class FindingSerializer(serializers.Serializer[Any]):
     broken_at = serializers.IntegerField(allow_null=True, help_text="Null if the log is intact.")
 
 
-class AuditViewSet(viewsets.ReadOnlyModelViewSet[AuditEntry]):
+class AuditViewSet(NodeOwnedView, viewsets.ReadOnlyModelViewSet[AuditEntry]):
     """The audit log, the newest entry first."""
 
     access = Access(read="audit.view_auditentry")

@@ -3,15 +3,17 @@
 from django.contrib import admin
 from django.utils.safestring import SafeString
 
+from cluster.relay.region_lists import NodeOwnedAdmin
 from rs3gw.audit.core import descriptions
 from rs3gw.audit.models import AuditEntry
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, table, truncated_cell
+from rs3gw.common.web.admin import badge, table, truncated_cell
 
 TONES = {"done": "ok", "refused": "bad", "failed": "warn"}
 
 
 @admin.register(AuditEntry)
-class AuditEntryAdmin(ReadOnlyModelAdmin):
+class AuditEntryAdmin(NodeOwnedAdmin):
+    time_field = "at"
     nouns = ("entry", "entries")
     list_title = "audit log"
     list_display = ["what", "person", "at", "result", "via", "address"]

@@ -1,0 +1,120 @@
+"""Carries out a relayed request at the node that it names."""
+
+import io
+from collections.abc import Callable
+from functools import lru_cache
+from http import HTTPStatus
+from importlib import import_module
+from typing import Any
+
+from django.conf import settings
+from django.contrib import admin, messages
+from django.contrib.auth.models import User
+from django.contrib.messages.middleware import MessageMiddleware
+from django.core.handlers.exception import convert_exception_to_response
+from django.http import Http404, HttpRequest, HttpResponse
+from django.urls import get_urlconf, include, path, resolve, set_urlconf
+
+from cluster.relay.envelopes import Notice, RelayedRequest, RequestEnvelope, ResponseEnvelope
+from rs3gw.audit.middleware import AuditMiddleware
+from rs3gw.common import identity
+from rs3gw.common.web import node_addresses, pages
+from rs3gw.people import current_login, relayed_logins
+
+
+def answer(envelope: RequestEnvelope) -> ResponseEnvelope:
+    """Run the view that a relayed request names, and record a change in this node's audit log."""
+    node_id = identity.load().node_id
+    if envelope.node_id != node_id:
+        refusal = f"is not at its address, where {node_id} answers"
+        return ResponseEnvelope(status=HTTPStatus.SERVICE_UNAVAILABLE, refusal=refusal)
+    try:
+        request = _build_request(envelope)
+    except relayed_logins.LoginUnknown as error:
+        return ResponseEnvelope(status=HTTPStatus.FORBIDDEN, refusal=error.message)
+    former_urlconf = get_urlconf()
+    is_page = request.path.startswith(node_addresses.ADMIN)
+    set_urlconf(_urlconf_at_node(settings.ROOT_URLCONF, node_id) if is_page else None)
+    try:
+        response = (_respond_to_command if envelope.login.is_command else _respond)(request)
+    finally:
+        set_urlconf(former_urlconf)
+    storage: Any = messages.get_messages(request)
+    return ResponseEnvelope(
+        status=response.status_code,
+        headers=dict(response.items()),
+        body=response.getvalue(),
+        notices=[] if storage.used else [Notice.from_message(message) for message in storage],
+    )
+
+
+def _build_request(envelope: RequestEnvelope) -> RelayedRequest:
+    headers = {name.upper().replace("-", "_"): value for name, value in envelope.headers.items()}
+    request = RelayedRequest(
+        {
+            **{f"HTTP_{name}": value for name, value in headers.items()},
+            "REQUEST_METHOD": envelope.method,
+            "PATH_INFO": envelope.path.encode().decode("latin-1"),
+            "QUERY_STRING": envelope.query,
+            "CONTENT_TYPE": headers.get("CONTENT_TYPE", ""),
+            "CONTENT_LENGTH": str(len(envelope.body)),
+            "HTTP_COOKIE": f"{settings.CSRF_COOKIE_NAME}={envelope.csrf_token}",
+            "REMOTE_ADDR": envelope.client_address,
+            "wsgi.input": io.BytesIO(envelope.body),
+        }
+    )
+    request.envelope = envelope
+    # Links on the page are made from `path`, and the view is chosen by `path_info`.
+    request.path_info = node_addresses.without_node(request.path)
+    if envelope.login.is_command:
+        request.user = User(username=envelope.login.name, is_staff=True, is_superuser=True)
+    else:
+        request.user, request.relayed_token = relayed_logins.admit(envelope.login)
+    # The messages are kept here until the response is made.
+    request.session = {}  # type: ignore[assignment]
+    MessageMiddleware(_call_view).process_request(request)
+    for notice in envelope.notices:
+        messages.add_message(request, notice.level, notice.content)
+    return request
+
+
+def _call_view(request: HttpRequest) -> HttpResponse:
+    match = request.resolver_match = resolve(request.path_info, settings.ROOT_URLCONF)
+    if match.namespace == admin.site.name and not _may_name_a_node(match.route):
+        raise Http404
+    response = match.func(request, *match.args, **match.kwargs)
+    if response.streaming:
+        # A download may be larger than memory, and every node serves it by itself.
+        raise Http404
+    return response.render() if hasattr(response, "render") else response  # type: ignore[no-any-return]
+
+
+_View = Callable[[HttpRequest], HttpResponse]
+_call_view_safely: _View = convert_exception_to_response(_call_view)
+_respond_to_command: _View = AuditMiddleware(_call_view_safely)
+_respond: _View = AuditMiddleware(current_login.middleware(_call_view_safely))
+
+
+def _may_name_a_node(route: str) -> bool:
+    """Return whether an admin page works without a session: it is ours, or a node's list."""
+    route = route.removeprefix("admin/")
+    is_ours = any(route == own for own, _ in pages.registered.values())
+    return is_ours or route.startswith(tuple(pages.node_owned_routes))
+
+
+class _UrlConf:
+    """The addresses of the admin and the REST API, in which node-owned pages name one node."""
+
+    def __init__(self, root: Any, node_id: str) -> None:
+        patterns = admin.site.get_urls()
+        owned = [one for one in patterns if str(one.pattern) in pages.node_owned_routes]
+        others = [one for one in patterns if one not in owned]
+        named = [path(f"node/{node_id}/", include(owned)), *others]
+        self.urlpatterns = [path("admin/", (named, "admin", admin.site.name)), *root.urlpatterns]
+        self.handler403 = getattr(root, "handler403", None)
+        self.handler404 = getattr(root, "handler404", None)
+
+
+@lru_cache(maxsize=1)
+def _urlconf_at_node(root_name: str, node_id: str) -> Any:
+    return _UrlConf(import_module(root_name), node_id)

@@ -1,0 +1,76 @@
+"""The base of REST views whose things belong to one node, and which therefore take `?node=`."""
+
+from typing import Any
+
+from django.http import HttpResponse
+from drf_spectacular.openapi import AutoSchema
+from drf_spectacular.utils import OpenApiParameter
+from rest_framework.exceptions import ValidationError
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+
+from cluster.relay import sending
+from cluster.relay.sending import ALL_NODES, NODE_PARAMETER
+from rs3gw.common import identity
+
+NODE_HEADER = "X-Rs3gw-Node"
+_ONE_NODE = (
+    "The node that answers, whichever node gets the request. By default the one that gets it."
+)
+_ALL_NODES = (
+    f" With `{ALL_NODES}`, the answer is a list `nodes`, in which each `node` has its `answer`, or "
+    "says in `unknown` why there is none."
+)
+
+
+class _SchemaWithNode(AutoSchema):
+    def get_override_parameters(self) -> list[Any]:
+        text = _ONE_NODE + _ALL_NODES if self.method == "GET" else _ONE_NODE
+        return [
+            *super().get_override_parameters(),
+            OpenApiParameter(NODE_PARAMETER, description=text),
+        ]
+
+
+class _Answered(Exception):
+    """Other nodes have answered the request, so this node's view must not run."""
+
+    def __init__(self, response: HttpResponse) -> None:
+        self.response = response
+
+
+class NodeOwnedView(APIView):
+    # A docstring would become the description of every operation that has none of its own.
+    schema = _SchemaWithNode()
+
+    def initialize_request(self, request: Any, *args: Any, **kwargs: Any) -> Request:
+        self._http_request = request
+        if NODE_PARAMETER in request.GET:
+            # Reading the body keeps it, also if the check of a CSRF token parses it.
+            _ = request.body
+        return super().initialize_request(request, *args, **kwargs)
+
+    def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
+        """Check the login and its rights here, and then pass the request on to its node."""
+        super().initial(request, *args, **kwargs)
+        own_id = identity.load().node_id
+        node_id = request.query_params.get(NODE_PARAMETER) or own_id
+        if node_id == ALL_NODES and not sending.is_relayed(self._http_request):
+            raise _Answered(self._answers_of_all(request))
+        if node_id != own_id:
+            raise _Answered(sending.forward(self._http_request, node_id))
+        self.headers[NODE_HEADER] = own_id
+
+    def handle_exception(self, exc: Exception) -> Any:
+        return exc.response if isinstance(exc, _Answered) else super().handle_exception(exc)
+
+    def _answers_of_all(self, request: Request) -> Response:
+        if request.method != "GET":
+            raise ValidationError({NODE_PARAMETER: ["A change needs the name of one node."]})
+        query = dict(request.query_params.lists())
+        answers = sending.ask_all(self._http_request, request.path, query)
+        nodes = [
+            {"node": one.node_id, "answer": one.json(), "unknown": one.unknown} for one in answers
+        ]
+        return Response({"nodes": nodes})

@@ -1,0 +1,210 @@
+"""Admin lists of rows that each node has for itself, shown as one list for the region.
+
+Each node renders its own rows, so their links and checkboxes name that node. The node that got the
+request merges them, and passes an action on to the nodes of the ticked rows.
+"""
+
+from collections import defaultdict
+from dataclasses import dataclass
+from itertools import chain
+from typing import Any, TypedDict
+
+from django import forms
+from django.contrib import messages
+from django.contrib.admin import AdminSite
+from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME
+from django.contrib.admin.views.main import ORDER_VAR, PAGE_VAR
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect, JsonResponse, QueryDict
+from django.template.response import TemplateResponse
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
+
+from cluster import selectors
+from cluster.relay import sending
+from rs3gw.common import identity
+from rs3gw.common.units import parse_count
+from rs3gw.common.web import list_cells, node_addresses, pages
+from rs3gw.common.web.admin import ReadOnlyModelAdmin
+
+# Asks a node for its first rows as JSON; the value is the number of pages that they fill.
+PAGES_PARAMETER = "first_pages"
+# To find the rows of a page, each node renders all pages up to that one.
+PAGES_MAX = 10
+
+
+class _Row(TypedDict):
+    cells: list[str]
+    time: float
+
+
+class _NodeRows(TypedDict):
+    rows: list[_Row]
+    count: int
+    is_capped: bool
+    warnings: list[str]
+
+
+@dataclass(frozen=True, slots=True)
+class _NodeTab:
+    label: str
+    url: str
+    is_current: bool
+
+
+class NodeOwnedAdmin(ReadOnlyModelAdmin):
+    """A list whose rows belong to one node. Its address without a node lists those of all nodes.
+
+    Attributes:
+        time_field: The region's list has the newest rows first. Without it, rows go by their node.
+        node_label: The heading of the column that names the node.
+    """
+
+    change_list_template = "admin/node_list.html"
+    time_field = ""
+    node_label = "Node"
+
+    def __init__(self, model: type[Any], admin_site: AdminSite) -> None:
+        super().__init__(model, admin_site)
+        pages.node_owned_routes.add(f"{self.opts.app_label}/{self.opts.model_name}/")
+
+    def list_warnings(self) -> list[str]:
+        """Return what this node has to say above the list."""
+        return []
+
+    def action_checkbox(self, obj: Any) -> SafeString:
+        """Return a row's checkbox. Its value names the node, because each one numbers its rows."""
+        node_id = identity.load().node_id
+        attributes = {"class": "action-select", "aria-label": f"Select {obj} on {node_id}"}
+        checkbox = forms.CheckboxInput(attributes, lambda _: False)
+        return checkbox.render(ACTION_CHECKBOX_NAME, f"{node_id}/{obj.pk}")
+
+    def changelist_view(
+        self, request: HttpRequest, extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        if not self.has_view_permission(request):
+            raise PermissionDenied
+        is_for_region = bool(selectors.peers()) and not sending.is_relayed(request)
+        if request.method == "POST":
+            return self._act(request, extra_context)
+        if PAGES_PARAMETER in request.GET:
+            return self._first_rows(request)
+        context = {"node_tabs": _node_tabs(request), **(extra_context or {})}
+        if is_for_region:
+            return self._region_list(request, context)
+        for text in self.list_warnings():
+            messages.warning(request, text)
+        return super().changelist_view(request, context)
+
+    def get_paginator(self, request: Any, queryset: Any, per_page: int, *args: Any) -> Any:  # type: ignore[override]
+        rows = per_page * getattr(request, "first_pages", 1)
+        return super().get_paginator(request, queryset, rows, *args)
+
+    def _act(self, request: HttpRequest, context: dict[str, Any] | None) -> HttpResponse:
+        """Carry out an action at the nodes of the ticked rows."""
+        own_id = identity.load().node_id
+        ticked: dict[str, list[str]] = defaultdict(list)
+        for value in request.POST.getlist(ACTION_CHECKBOX_NAME):
+            node_id, _, row_id = value.rpartition("/")
+            ticked[node_id or own_id].append(row_id)
+        if set(ticked) <= {own_id}:
+            request.POST = _with(request.POST, {ACTION_CHECKBOX_NAME: ticked[own_id]})  # type: ignore[assignment]
+            return super().changelist_view(request, context)
+        fields = dict(request.POST.lists())
+        by_node = {node: fields | {ACTION_CHECKBOX_NAME: rows} for node, rows in ticked.items()}
+        query = _with(request.GET, {PAGE_VAR: []}).urlencode()
+        sending.post_to_all(request, f"{request.path_info}?{query}", by_node)
+        return HttpResponseRedirect(request.get_full_path())
+
+    def _first_rows(self, request: HttpRequest) -> HttpResponse:
+        request.first_pages = _page_number(request.GET[PAGES_PARAMETER])  # type: ignore[attr-defined]
+        request.GET = _with(request.GET, {PAGES_PARAMETER: []})  # type: ignore[assignment]
+        page = self.get_changelist_instance(request)
+        page.formset = None
+        _, cells = list_cells.headers_and_rows(page)
+        times = [self._time_of(row) for row in page.result_list]
+        rows = [_Row(cells=row, time=time) for row, time in zip(cells, times, strict=True)]
+        answer = _NodeRows(
+            rows=rows,
+            count=page.result_count,
+            is_capped=getattr(page.paginator, "is_capped", False),
+            warnings=self.list_warnings(),
+        )
+        return JsonResponse(answer)
+
+    def _time_of(self, row: Any) -> float:
+        moment = getattr(row, self.time_field) if self.time_field else None
+        return moment.timestamp() if moment else 0.0
+
+    def _region_list(self, request: HttpRequest, context: dict[str, Any]) -> HttpResponse:
+        number = _page_number(request.GET.get(PAGE_VAR, ""))
+        request.GET = _with(request.GET, {PAGE_VAR: [], ORDER_VAR: []})  # type: ignore[assignment]
+        # This node's own page has the filters, the search and the actions.
+        response = super().changelist_view(request, context)
+        if not isinstance(response, TemplateResponse) or "cl" not in (response.context_data or {}):
+            return response
+        assert response.context_data is not None
+        own_page = response.context_data["cl"]
+        query = {**dict(request.GET.lists()), PAGES_PARAMETER: number}
+        answers = sending.ask_all(request, request.path_info, query)
+        known: dict[str, _NodeRows] = {a.node_id: a.json() for a in answers if not a.unknown}
+        for node_id, part in known.items():
+            for text in part["warnings"]:
+                messages.warning(request, f"On {node_id}: {text}")
+        headers, rows = self._merge(own_page, known)
+        count, per_page = sum(part["count"] for part in known.values()), self.list_per_page
+        numbers = range(1, min(PAGES_MAX, -(-count // per_page)) + 1)
+        response.template_name = "admin/region_list.html"
+        response.context_data |= {
+            "headers": headers,
+            "rows": rows[(number - 1) * per_page : number * per_page],
+            "count": count,
+            "is_capped": any(part["is_capped"] for part in known.values()),
+            "unknown": [answer.unknown for answer in answers if answer.unknown],
+            "page_number": number,
+            "page_urls": {n: own_page.get_query_string({PAGE_VAR: n}) for n in numbers},
+            "has_more_pages": count > PAGES_MAX * per_page,
+        }
+        return response
+
+    def _merge(
+        self, own_page: Any, known: dict[str, _NodeRows]
+    ) -> tuple[list[dict[str, Any]], list[list[str]]]:
+        """Return the headers and the rows of all nodes, with the node after the first column."""
+        own_headers, _ = list_cells.headers_and_rows(own_page)
+        position = 2 if "action_checkbox" in own_page.list_display else 1
+        headers = [{"text": header["text"]} for header in own_headers]
+        headers.insert(position, {"text": self.node_label})
+        named = chain.from_iterable(
+            ((node_id, row) for row in part["rows"]) for node_id, part in known.items()
+        )
+        rows = []
+        for node_id, row in sorted(named, key=lambda pair: -pair[1]["time"]):
+            cells: list[str] = list(map(SafeString, row["cells"]))
+            node_cell = '<td class="field-owner" data-label="{}"><div>{}</div></td>'
+            cells.insert(position, format_html(node_cell, self.node_label, node_id))
+            rows.append(cells)
+        return headers, rows
+
+
+def _node_tabs(request: HttpRequest) -> list[_NodeTab]:
+    """Return the links to the region's list and to each node's; none on a lone node."""
+    if not selectors.peers():
+        return []
+    path, names = request.path_info, sorted(node.node_id for node in selectors.members())
+    urls = {"All nodes": path, **{name: node_addresses.at_node(path, name) for name in names}}
+    return [_NodeTab(label, url, url == request.path) for label, url in urls.items()]
+
+
+def _page_number(text: str) -> int:
+    return min(max(parse_count(text) or 1, 1), PAGES_MAX)
+
+
+def _with(fields: QueryDict, changes: dict[str, list[str]]) -> QueryDict:
+    """Return a copy of a query or a form with other values; an empty list removes a field."""
+    changed = fields.copy()
+    for name, values in changes.items():
+        changed.pop(name, None)
+        if values:
+            changed.setlist(name, values)
+    return changed
