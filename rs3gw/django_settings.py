@@ -1,5 +1,6 @@
 """Settings of Django and its libraries that no variable changes; `rs3gw.settings` imports them."""
 
+import hashlib
 import sys
 from typing import Any
 
@@ -76,7 +77,7 @@ MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",
     "csp.middleware.CSPMiddleware",
     "whitenoise.middleware.WhiteNoiseMiddleware",
-    "django.contrib.sessions.middleware.SessionMiddleware",
+    "rs3gw.people.browser_sessions.SessionMiddleware",
     "rs3gw.common.web.middleware.AnyHostMiddleware",
     "django.middleware.csrf.CsrfViewMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",
@@ -129,6 +130,8 @@ AUTH_PASSWORD_VALIDATORS = [
     {"NAME": "rs3gw.people.passwords.ResetByDjango"},
 ]
 
+SESSION_ENGINE = "rs3gw.people.browser_sessions"
+MESSAGE_STORAGE = "rs3gw.people.browser_sessions.MessageStorage"
 CSRF_FAILURE_VIEW = "rs3gw.console.refused_form.csrf_failure"
 LOGIN_URL = "admin:login"
 LOGIN_REDIRECT_URL = "admin:index"
@@ -148,6 +151,16 @@ MFA_TOTP_ISSUER = "rs3gw"
 MFA_TOTP_TOLERANCE = 1
 SOCIALACCOUNT_ADAPTER = "rs3gw.people.sso_and_mfa_adapters.SignOnAdapter"
 SOCIALACCOUNT_OPENID_CONNECT_URL_PREFIX = ""
+
+
+def cookie_suffix(*, cluster_secret: str, region: str, bind_address: str) -> str:
+    """Return the end of the cookies' names: the same in a region, and different in any other.
+
+    One host may serve several regions on several ports, and cookies do not know ports.
+    """
+    if not cluster_secret:
+        return bind_address.rpartition(":")[2]
+    return hashlib.sha256(f"cookies/{region}/{cluster_secret}".encode()).hexdigest()[:8]
 
 
 def oidc_provider_settings(

@@ -43,7 +43,7 @@ from rs3gw.common.errors import SettingError
 from rs3gw.common.installation import HOME, IS_INSTALLED
 from rs3gw.common.web.proxy_headers import THIS_MACHINE, parse_networks
 from rs3gw.django_settings import *  # noqa: F403  (Django reads them here)
-from rs3gw.django_settings import logging_config, oidc_provider_settings
+from rs3gw.django_settings import cookie_suffix, logging_config, oidc_provider_settings
 from rs3gw.people.core.roles import Role
 from rs3gw.version import VERSION as RS3GW_VERSION  # noqa: F401  (others read it here)
 
@@ -888,9 +888,12 @@ WHITENOISE_MAX_AGE = 3600
 
 # The sign-on service redirects the browser back here, which a strict cookie would not survive.
 SESSION_COOKIE_SAMESITE = "Lax" if RS3GW_OIDC_ISSUER else "Strict"
-# One host serves several nodes on several ports, and cookies do not know ports.
-SESSION_COOKIE_NAME = f"rs3gw_session_{RS3GW_BIND_ADDR.rpartition(':')[2]}"
-CSRF_COOKIE_NAME = f"rs3gw_csrf_{RS3GW_BIND_ADDR.rpartition(':')[2]}"
+_cookie_suffix = cookie_suffix(
+    cluster_secret=RS3GW_CLUSTER_SECRET, region=RS3GW_REGION, bind_address=RS3GW_BIND_ADDR
+)
+SESSION_COOKIE_NAME = f"rs3gw_session_{_cookie_suffix}"
+CSRF_COOKIE_NAME = f"rs3gw_csrf_{_cookie_suffix}"
+MESSAGE_COOKIE_NAME = f"rs3gw_messages_{_cookie_suffix}"
 SESSION_COOKIE_AGE = 12 * 3600
 SESSION_COOKIE_SECURE = CSRF_COOKIE_SECURE = _is_https_public or bool(RS3GW_TLS_CERT)
 SECURE_CONTENT_TYPE_NOSNIFF = True

@@ -135,7 +135,7 @@ from rs3gw.notifications import (
     shared_targets,
     targets,
 )
-from rs3gw.people import current_login, members, one_time_codes, passwords, sources
+from rs3gw.people import current_login, login_records, members, one_time_codes, passwords, sources
 from rs3gw.people import services as people
 from rs3gw.s3 import arriving_changes, encryption, quota_checks, team_buckets
 from rs3gw.s3.accounts import (
@@ -155,7 +155,9 @@ from rs3gw.s3.tiers import classes, returned_versions, transition_job
 from rs3gw.s3.tiers import reading as tier_reading
 from rs3gw.shared_people import (
     arriving_people,
+    login_registers,
     people_registers,
+    sign_on_people,
     sign_on_registers,
     token_registers,
     used_codes,
@@ -475,6 +477,12 @@ def _connect_shared_settings() -> None:
     people.publish_revocation.connect(token_registers.publish_revocation)
     people.publish_block.connect(sign_on_registers.set_blocked)
     people.publish_groups.connect(sign_on_registers.confirm)
+    people.publish_sign_on_person.connect(sign_on_people.publish)
+    people.publish_sign_on_removal.connect(sign_on_people.publish_removal)
+    login_records.create_in_region.connect(login_registers.create)
+    login_records.read_in_region.connect(login_registers.read)
+    login_records.update_in_region.connect(login_registers.update)
+    login_records.end_in_region.connect(login_registers.end)
     sources.is_blocked.connect(sign_on_registers.is_blocked)
     sources.has_lapsed.connect(sign_on_registers.has_lapsed)
     sources.is_end_replicated.connect(token_registers.is_revoked)
@@ -511,6 +519,8 @@ def _define_registers() -> None:
         people_registers.PEOPLE,
         token_registers.TOKENS,
         used_codes.USED_CODES,
+        sign_on_people.SIGN_ON_PEOPLE,
+        login_registers.LOGINS,
         invitations.INVITATIONS,
         targets.TARGETS,
         key_registers.SECRETS,

@@ -226,7 +226,8 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
     def nodes(self, user: User) -> str:
         if services.is_shared_with_regions(user):
             return "all nodes, and regions that share people"
-        return "all nodes" if services.person_for_user(user).shared_name else "this node only"
+        person = services.person_for_user(user)
+        return "all nodes" if person.shared_name or person.sign_on_id else "this node only"
 
     @admin.action(
         description="Use on all nodes, replacing people with the same name", permissions=["change"]
@@ -251,6 +252,7 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
         services.set_accounts(obj, form.cleaned_data["accounts"])
         if "is_active" in form.changed_data:
             services.spread_block(obj)
+        services.publish_sign_on_person(obj)
 
     def warnings_about(self, row: User) -> list[str]:
         user = User.objects.get(pk=row.pk)

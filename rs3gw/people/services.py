@@ -42,6 +42,9 @@ publish_revocation: Slot[[str], None] = Slot()
 # These tell all nodes of a person of single sign-on: a block, and their groups or their removal.
 publish_block: Slot[[str, bool], None] = Slot()
 publish_groups: Slot[[str, Sequence[str] | None], None] = Slot()
+# These give the region's other nodes the row of such a person, and remove it by the person's ID.
+publish_sign_on_person: Slot[[User], None] = Slot()
+publish_sign_on_removal: Slot[[str], None] = Slot()
 
 
 class LoginRefusedError(Rs3gwError):
@@ -123,7 +126,7 @@ def set_second_factor_required(user: User, *, is_needed: bool) -> None:
 
 
 def can_be_shared(user: Any) -> bool:
-    """Return False for single sign-on and individual permissions, which each node keeps itself."""
+    """Return False for single sign-on, which is shared otherwise, and individual permissions."""
     return bool(user.has_usable_password() and role_of(user) and not user.socialaccount_set.all())
 
 
@@ -176,7 +179,14 @@ def set_role(user: User, role: Role | None, *, member_id: str = "") -> None:
         members.leave_all(members.member_id_of(user))
         if user.has_usable_password():
             sources.end_member(user.person)
-    if (former == Role.MEMBER) != (role == Role.MEMBER):
+    store_role(user, role, member_id)
+    if former == Role.ADMIN != role:
+        sources.delete_ended_invitations()
+
+
+def store_role(user: User, role: Role | None, member_id: str) -> None:
+    """Save a role in this node's rows only, and end nothing that the former role has made."""
+    if members.is_member(user) != (role == Role.MEMBER):
         fields = {"member_id": (member_id or secrets.token_hex(12)) if role == Role.MEMBER else ""}
         user.person, _ = Person.objects.update_or_create(user=user, defaults=fields)
     user.is_staff = role not in (None, Role.MEMBER)
@@ -186,8 +196,6 @@ def set_role(user: User, role: Role | None, *, member_id: str = "") -> None:
     user.groups.remove(*role_groups)
     if role in (Role.VIEWER, Role.OPERATOR):
         user.groups.add(Group.objects.get(name=role))
-    if former == Role.ADMIN != role:
-        sources.delete_ended_invitations()
 
 
 def set_accounts(user: User, accounts: Mapping[str, TeamRole] | None = None) -> None:
@@ -351,6 +359,7 @@ def change_person(  # noqa: PLR0913  (one for each field)
     set_accounts(user, accounts)
     if is_active is not None:
         spread_block(user)
+    publish_sign_on_person(user)
     return user
 
 
@@ -365,6 +374,8 @@ def remove_person(user: User) -> None:
     if not person.is_shared_with_regions:
         sources.end_person(person)
     user.delete()
+    if person.sign_on_id:
+        publish_sign_on_removal(person.sign_on_id)
 
 
 def check_not_last_admin(user: User) -> None:

@@ -56,6 +56,7 @@ def apply(user: User, subject: str, claims: Mapping[str, Any]) -> None:
     if teams != members.assigned_accounts(user):
         services.set_accounts(user, teams)
         _refuse_blocked(user)
+    services.publish_sign_on_person(user)
 
 
 def differs_from_groups(user: User, claims: Mapping[str, Any]) -> bool:
@@ -72,19 +73,23 @@ def _refuse_blocked(user: User) -> None:
 
 
 def limit_to_groups(user: User, groups: Sequence[str] | None) -> None:
-    """Take away what a person's groups no longer give. Only a login at this node gives more."""
+    """Take away what a person's groups no longer give. Only a login in this region adds any."""
     if not settings.RS3GW_OIDC_ISSUER:
         return
     role = None if groups is None else role_of({settings.RS3GW_OIDC_CLAIM: groups})
     ranks = [None, *Role]
     if role is None:
         passwords.end_login(user)
+        if not user.has_usable_password():
+            # Their browsers' logins end with the former text, and stay ended if the groups return.
+            user.set_unusable_password()
+            user.save(update_fields=["password"])
     if user.is_staff and ranks.index(role) < ranks.index(services.role_of(user)):
         services.set_role(user, role, member_id=user.person.sign_on_id)
 
 
 def id_of(subject: str) -> str:
-    """Each node creates such a person by itself, and all must arrive at the same ID."""
+    """Return the ID by which all nodes and sites know the provider's subject."""
     return sha256(f"{settings.RS3GW_OIDC_ISSUER}\0{subject}".encode()).hexdigest()[:24]
 
 

@@ -14,6 +14,7 @@ from rs3gw.shared_people import people_registers
 PEOPLE_PATHS = (
     "/admin/auth/",
     "/admin/account/",
+    "/admin/login/",
     "/admin/password_change/",
     "/admin/teams/",
     "/api/config/apply",

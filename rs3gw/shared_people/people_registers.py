@@ -2,7 +2,7 @@
 
 Pages of Django and allauth, the REST API and commands all change people, so `publish_changes`
 compares each person with the last shared state. A node keeps its own person when another one has
-the name in the region, until an admin chooses. Sessions and single sign-on stay local.
+the name in the region, until an admin chooses. For single sign-on, see `sign_on_people`.
 
 Paired regions that share people get the registers that are marked `is_shared`.
 """

@@ -1,7 +1,7 @@
 """What all nodes and sites know of a person of single sign-on: a block, and their last groups.
 
-Each node has its own row for such a person, or none yet. These registers are among the revocations
-of sessions, of which the higher count wins.
+A site has rows for such a person only after a login there; see `sign_on_people`. These registers
+are among the revocations of sessions, of which the higher count wins.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -90,6 +90,10 @@ def lapse_times() -> list[datetime]:
         and sso_roles.role_of({settings.RS3GW_OIDC_CLAIM: one.value.get("groups")})
         and (moment := lapses_at(one.name.partition("/")[2]))
     ]
+
+
+def last_confirmation(sign_on_id: str) -> Confirmation:
+    return _confirmation(sign_on_id) or Confirmation(revoked=0)
 
 
 def is_known(sign_on_id: str) -> bool:

@@ -1,8 +1,8 @@
 """Gives all nodes the same API tokens: one register for each, named by the token's hash.
 
-A register names its person by origin, so it has no effect where the name is somebody else's.
-Revoking deletes the register, and no write can bring it back. Every other source that has ended,
-such as a login, is a deleted register here too.
+A register names its person by origin, or by the ID of single sign-on, so it has no effect where the
+name is somebody else's. Revoking deletes the register, and no write can bring it back. Every other
+source that has ended, such as a login, is a deleted register here too.
 """
 
 import re
@@ -13,6 +13,7 @@ from typing import Any, NotRequired, TypedDict
 from django.conf import settings
 from django.contrib.auth.models import User
 from django.db import transaction
+from django.db.models import Q
 
 from cluster import selectors as cluster
 from replication.core.events import ReplicationEvent
@@ -33,9 +34,11 @@ Value = Mapping[str, Any]
 _TEXT_CHARS_MAX = {"person": 64, "username": 150, "name": 100}
 _YEAR_9000_MS = 221_845_392_000_000
 _unpublished_ends = prepared(EndedSource.objects.filter(is_published=False))
-_shared_people = prepared(Person.objects.filter(shared_name__gt=""))
+_shared_people = prepared(Person.objects.filter(Q(shared_name__gt="") | Q(sign_on_id__gt="")))
 _tokens_of_shared_people = prepared(
-    ApiToken.objects.filter(user__person__shared_name__gt="").select_related("user__person")
+    ApiToken.objects.filter(
+        Q(user__person__shared_name__gt="") | Q(user__person__sign_on_id__gt="")
+    ).select_related("user__person")
 )
 
 
@@ -84,7 +87,7 @@ def pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
             yield partial(_apply, token.digest, stored)
         elif stored is None or is_unmarked or stored["person"] != value["person"]:
             yield partial(_publish, token.digest, value)
-    people = {person.origin: person for person in _shared_people()}
+    people = {_id_of(person): person for person in _shared_people() if person.user_id}
     for digest, stored in shared.items():
         if _may_own_token(people.get(stored["person"]), stored):
             yield partial(_apply, digest, stored)
@@ -124,8 +127,10 @@ def _apply(digest: str, value: TokenValue | None) -> None:
     if value is None or sources.has_ended([digest]):
         rows.delete()
         return
-    rows.exclude(user__person__origin=value["person"]).delete()
-    person = Person.objects.filter(origin=value["person"], shared_name__gt="").first()
+    named = value["person"]
+    rows.exclude(user__person__origin=named).exclude(user__person__sign_on_id=named).delete()
+    is_named = Q(origin=named, shared_name__gt="") | Q(sign_on_id=named, sign_on_id__gt="")
+    person = Person.objects.filter(is_named, user__isnull=False).first()
     if person is not None and _may_own_token(person, value):
         expires_ms = value["expires_ms"]
         fields = {
@@ -145,19 +150,27 @@ def _may_own_token(person: Person | None, value: Value) -> bool:
     """Return whether a token may act for a person; another region cannot make one for anybody."""
     if person is None or person.user_id is None:
         return False
-    return bool(person.is_shared_with_regions or not value["is_shared"])
+    return _is_shared_with_regions(person) or not value["is_shared"]
+
+
+def _is_shared_with_regions(person: Person) -> bool:
+    return bool(person.shared_name and person.is_shared_with_regions)
+
+
+def _id_of(person: Person) -> str:
+    return person.origin if person.shared_name else person.sign_on_id
 
 
 def _to_register_value(token: ApiToken) -> TokenValue:
     person = token.user.person
     value: TokenValue = {
-        "person": person.origin,
-        "username": person.shared_name,
+        "person": _id_of(person),
+        "username": person.shared_name or token.user.username,
         "name": token.name,
         "role": token.role,
         "created_ms": clock.to_ms(token.created_at),
         "expires_ms": clock.to_ms(token.expires_at) if token.expires_at else 0,
-        "is_shared": bool(person.is_shared_with_regions),
+        "is_shared": _is_shared_with_regions(person),
     }
     return {**value, "sources": token.sources} if token.sources else value
 

@@ -15,7 +15,7 @@ from rs3gw.console.machine_findings import machine_findings
 from rs3gw.django_settings import oidc_provider_settings
 from rs3gw.people import sso_roles
 from rs3gw.people.core.roles import Role
-from rs3gw.people.services import find_valid_token, role_of
+from rs3gw.people.services import change_person, find_valid_token, remove_person, role_of
 from rs3gw.s3.accounts import cached_users, users
 from rs3gw.s3.models import AccessKey
 from rs3gw.shared_people.people_registers import publish_changes
@@ -237,3 +237,26 @@ def test_access_lapses_after_a_warning_and_returns_with_a_login(ada, api, settin
     assert "Lapsed" in ada.get("/admin/teams/").text
     log_in_via_provider("2")
     assert warning_key_and_token_on(32) == (False, True, True)
+
+
+def test_login_and_token_of_single_sign_on_work_and_end_at_every_node(signed_on, visit):
+    browser, _ = log_in_via_provider("1")
+    token = {"Authorization": f"Token {browser.post('/api/tokens/').json()['token']}"}
+
+    def statuses():
+        asked = (browser.get("/api/buckets/"), Client().get("/api/buckets/", headers=token))
+        return [answer.status_code for answer in asked]
+
+    visit("b")
+    assert statuses() == [200, 200]
+    assert log_in_via_provider("1")[1].wsgi_request.user == User.objects.get()
+    change_person(User.objects.get(), role=Role.VIEWER)
+    visit("a")
+    assert statuses() == [200, 200]
+    assert role_of(User.objects.get()) == Role.VIEWER
+
+    remove_person(User.objects.get())
+    visit("b")
+    assert not User.objects.exists()
+    log_in_via_provider("1")
+    assert statuses() == [401, 401]

@@ -84,6 +84,7 @@ SCOPES_WITHOUT_BUCKETS = {
     "handed_keys:",
     "instance-standing:",
     "invitation:",
+    "login:",
     "mail_server:",
     "mirror:",
     "mirror-notice:",
@@ -103,6 +104,7 @@ SCOPES_WITHOUT_BUCKETS = {
     "returned_versions:",
     "s3_group:",
     "session_end:",
+    "sign_on_person:",
     "unproven-body:",
 }
 LISTED = {name for names in HOLDERS.values() for name in names} | ELSEWHERE

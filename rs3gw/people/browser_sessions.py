@@ -1,0 +1,196 @@
+"""Sessions and messages that work at every node of the region; this is Django's SESSION_ENGINE.
+
+A session's data travel in its cookie, sealed for the region, so showing a page writes nothing.
+Who is logged in is never taken from those data, but from the record in `login_records`.
+"""
+
+import base64
+import json
+import secrets
+import zlib
+from dataclasses import asdict, dataclass, replace
+from typing import Any
+
+from django.conf import settings
+from django.contrib.auth.models import User
+from django.contrib.messages.storage.cookie import CookieStorage
+from django.contrib.messages.storage.fallback import FallbackStorage
+from django.contrib.messages.storage.session import SessionStorage
+from django.contrib.sessions import middleware
+from django.contrib.sessions.backends.base import SessionBase
+from django.core import signing
+from django.http import HttpRequest, HttpResponse
+
+from rs3gw.common import identity
+from rs3gw.common.crypto import secretbox
+from rs3gw.common.errors import SealError
+from rs3gw.people import login_records, session_contents
+from rs3gw.people.login_records import LoginRecord
+
+PURPOSE = "browser-session"
+# Both cookies and the other headers must fit into the 4 KiB that nginx allows for a response's.
+COOKIE_CHARS_MAX = 1400
+
+
+@dataclass(frozen=True, slots=True)
+class _Cookie:
+    """The contents of a cookie. `data` is None if they are the `overflow` of the record."""
+
+    data: dict[str, Any] | None = None
+    record_name: str = ""
+    secret: str = ""
+    node_id: str = ""
+
+    def sealed(self) -> str:
+        # Without its padding, the text needs no quotes in a header.
+        return secretbox.seal_for_cluster(_pack(asdict(self)), purpose=PURPOSE).rstrip("=")
+
+
+@dataclass(frozen=True, slots=True)
+class _Login:
+    user: User
+    record: LoginRecord
+
+
+class SessionStore(SessionBase):
+    """A session whose key is the whole text of its cookie.
+
+    A cookie that this node cannot confirm counts as no login, but stays in the browser: the next
+    node may know it.
+
+    Attributes:
+        is_for_region: Whether a new login is made known to the other nodes.
+        other_node_id: The node that alone knows the browser's login, if it is not this one.
+    """
+
+    def __init__(self, session_key: str | None = None) -> None:
+        super().__init__()
+        self._text = session_key or None
+        self._cookie = _Cookie()
+        self._login: _Login | None = None
+        self.is_for_region = False
+        self.other_node_id = ""
+
+    @property
+    def session_key(self) -> str | None:
+        return self._text
+
+    def is_empty(self) -> bool:
+        return self._text is None and not self.keys()
+
+    def load(self) -> dict[str, Any]:
+        cookie = _open(self._text or "")
+        if not cookie.record_name:
+            return session_contents.with_person(cookie.data or {}, None, is_complete=False)
+        record = login_records.read(cookie.record_name)
+        user = login_records.holder_of(record, cookie.secret) if record else None
+        if record is None or user is None:
+            is_local = not login_records.is_in_region(cookie.record_name)
+            if is_local and cookie.node_id != identity.load().node_id:
+                self.other_node_id = cookie.node_id
+            return {}
+        self._cookie, self._login = cookie, _Login(user, record)
+        data = _overflow_of(record, cookie.secret) if cookie.data is None else cookie.data
+        return session_contents.with_person(data, user, is_complete=record["is_complete"])
+
+    def save(self, must_create: bool = False) -> None:  # noqa: FBT001, FBT002
+        data = dict(self.items())
+        user, is_complete = session_contents.person_in(data)
+        login = self._login
+        if login is None or (login.user, login.record["is_complete"]) != (user, is_complete):
+            self.delete()
+            if user is not None:
+                self._begin_login(user, is_complete=is_complete)
+        self._text = self._fitting_text(session_contents.without_person(data))
+
+    def _begin_login(self, user: User, *, is_complete: bool) -> None:
+        secret = secrets.token_urlsafe(32)
+        record = login_records.new_record(user, secret, is_complete=is_complete)
+        name = login_records.create(record, for_region=self.is_for_region)
+        node_id = identity.load().node_id if settings.RS3GW_CLUSTER_ENABLED else ""
+        self._cookie = _Cookie(record_name=name, secret=secret, node_id=node_id)
+        self._login = _Login(user, record)
+
+    def _fitting_text(self, data: dict[str, Any]) -> str:
+        """Return the cookie's text. Data that are too large for it go into the login's record."""
+        cookie = replace(self._cookie, data=data)
+        while len(cookie.sealed()) > COOKIE_CHARS_MAX:
+            if not session_contents.drop_oldest_sign_on(data):
+                break
+        if len(cookie.sealed()) <= COOKIE_CHARS_MAX or self._login is None:
+            return cookie.sealed()
+        overflow = secretbox.seal_with(cookie.secret, _pack(data), purpose=PURPOSE)
+        login_records.update(cookie.record_name, {**self._login.record, "overflow": overflow})
+        return replace(cookie, data=None).sealed()
+
+    def delete(self, session_key: str | None = None) -> None:
+        """End the login at every node, and keep the data."""
+        self.keys()
+        if self._login is not None:
+            login_records.end(self._cookie.record_name)
+        self._text, self._cookie, self._login = None, _Cookie(), None
+        self.modified = True
+
+    def flush(self) -> None:
+        self.delete()
+        self.clear()
+
+    def cycle_key(self) -> None:
+        self.delete()
+
+    def create(self) -> None:
+        self.delete()
+
+    def exists(self, session_key: str) -> bool:
+        return False
+
+    @classmethod
+    def clear_expired(cls) -> None:
+        """Do nothing: each login removes the records that have expired."""
+
+
+def _pack(value: object) -> bytes:
+    return zlib.compress(json.dumps(value, separators=(",", ":")).encode())
+
+
+def _open(text: str) -> _Cookie:
+    """Return the contents of a cookie; none if it is damaged or was not made in this region."""
+    try:
+        packed = secretbox.unseal_from_cluster(f"{text}==", purpose=PURPOSE)
+        return _Cookie(**json.loads(zlib.decompress(packed)))
+    except SealError:
+        return _Cookie()
+
+
+def _overflow_of(record: LoginRecord, secret: str) -> dict[str, Any]:
+    if not record["overflow"]:
+        # It has not reached this node yet.
+        return {}
+    packed = secretbox.unseal_with(secret, record["overflow"], purpose=PURPOSE)
+    return dict(json.loads(zlib.decompress(packed)))
+
+
+class SessionMiddleware(middleware.SessionMiddleware):
+    """Django's middleware; a login that it saves is made known to the whole region."""
+
+    def process_response(self, request: HttpRequest, response: HttpResponse) -> HttpResponse:
+        session = getattr(request, "session", None)
+        if isinstance(session, SessionStore):
+            session.is_for_region = True
+        return super().process_response(request, response)
+
+
+class _MessageCookie(CookieStorage):
+    """Django's cookie of messages, with the region's name for it and the region's key."""
+
+    max_cookie_size = COOKIE_CHARS_MAX
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self.cookie_name = settings.MESSAGE_COOKIE_NAME
+        key = base64.b64encode(next(secretbox.keys_for_cluster("messages")))
+        self.signer = signing.Signer(key=key, fallback_keys=[], salt=self.key_salt)
+
+
+class MessageStorage(FallbackStorage):
+    storage_classes = (_MessageCookie, SessionStorage)
