@@ -93,6 +93,14 @@ PAGE: Mapping[str, Mapping[str, str]] = {
     },
 }
 SUMMARIES = {name: summary for section in PAGE.values() for name, summary in section.items()}
+# What `rs3gw --help` shows. `rs3gw help --all` shows the whole `PAGE`.
+EVERYDAY: Mapping[str, tuple[str, ...]] = {
+    "Start": ("setup", "serve", "demo", "login"),
+    "See how it is": ("overview", "sync"),
+    "Buckets and access": ("buckets", "users", "keys"),
+    "Nodes, disks and backups": ("nodes", "disks", "backup"),
+    "Other sites": ("regions", "rules", "mirror", "failover"),
+}
 
 # These need the files or processes of the machine. Management commands declare and run them.
 ON_MACHINE: Mapping[str, str] = {

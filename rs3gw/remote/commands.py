@@ -36,7 +36,7 @@ from rs3gw.remote.procedures import (
     restore_commands,
     takeover_commands,
 )
-from rs3gw.remote.routing import COMPLETION_VARIABLE
+from rs3gw.remote.routing import COMPLETION_VARIABLE, asks_for_all_commands
 
 PROCEDURES: Sequence[Procedure] = (
     *api_commands.COMMANDS,
@@ -59,6 +59,12 @@ PROCEDURES: Sequence[Procedure] = (
 class _Commands(click.Group):
     def get_help(self, ctx: click.Context) -> str:
         return help_page.render()
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        if asks_for_all_commands(args) and not ctx.resilient_parsing:
+            click.echo(help_page.render_all())
+            ctx.exit()
+        return super().parse_args(ctx, args)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         command = super().get_command(ctx, cmd_name)

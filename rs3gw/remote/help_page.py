@@ -1,8 +1,9 @@
 """What `rs3gw --help` prints, and the advice for a command that does not exist."""
 
+from collections.abc import Iterable, Mapping
 from difflib import get_close_matches
 
-from rs3gw.remote.catalog import FORMER_NAMES, ON_MACHINE, PAGE, SUMMARIES
+from rs3gw.remote.catalog import EVERYDAY, FORMER_NAMES, ON_MACHINE, PAGE, SUMMARIES
 
 HEAD = """\
 rs3gw is an S3 store for several nodes and regions.
@@ -25,12 +26,22 @@ New here? `rs3gw setup` makes a node. `rs3gw COMMAND --help` shows steps and opt
 
 
 def render() -> str:
+    """Return the help page with the everyday commands."""
+    return f"{_page(EVERYDAY)}\nThese are the everyday commands. To see all: rs3gw help --all"
+
+
+def render_all() -> str:
+    """Return the help page with every command."""
+    return _page(PAGE)
+
+
+def _page(sections: Mapping[str, Iterable[str]]) -> str:
     lines = [HEAD]
-    for title, commands in PAGE.items():
+    for title, names in sections.items():
         lines.append(title)
-        for name, summary in commands.items():
+        for name in names:
             marked = f"{name} *" if name in ON_MACHINE else name
-            lines.append(f"  {marked:17}  {summary}")
+            lines.append(f"  {marked:17}  {SUMMARIES[name]}")
         lines.append("")
     return "\n".join([*lines, FOOT])
 
@@ -38,4 +49,4 @@ def render() -> str:
 def no_such_command(name: str) -> str:
     near = get_close_matches(name, [*SUMMARIES, *FORMER_NAMES], n=1)
     guess = f" Did you mean {FORMER_NAMES.get(near[0], near[0])}?" if near else ""
-    return f"Unknown command: {name!r}.{guess} `rs3gw --help` lists the commands."
+    return f"Unknown command: {name!r}.{guess} `rs3gw help --all` lists the commands."

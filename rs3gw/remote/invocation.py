@@ -17,6 +17,7 @@ from rs3gw.common.environment import env
 from rs3gw.common.text_files import UnreadableFile, decode_text, read_text
 from rs3gw.remote import catalog, node_formats
 from rs3gw.remote.client import Api, Client, LocalNode, RemoteError
+from rs3gw.remote.outcomes import outcome_table
 from rs3gw.remote.printing import format_cell
 from rs3gw.remote.routing import URL, is_on_node
 
@@ -185,7 +186,10 @@ def wait(path: str, has_ended: Callable[[Any], bool]) -> Any:
 
 
 def show(response: Any, lines: Lines, for_people: Lines | None = None) -> None:
-    """Print a response: as JSON, for a pipe, or for a person at a terminal."""
+    """Print a response: as JSON, for a pipe, or for a person at a terminal.
+
+    If the command has changed something, a person gets its outcome in place of `for_people`.
+    """
     who = reader()
     if who is Reader.SCRIPT_ON_NODE and (own := node_formats.FORMATS.get(command_name())):
         response = api().send("GET", own.instead) if own.instead else response
@@ -193,7 +197,9 @@ def show(response: Any, lines: Lines, for_people: Lines | None = None) -> None:
     if is_json():
         click.echo(json.dumps(response, indent=2, ensure_ascii=False))
     elif who is Reader.PERSON:
-        tell([*(() if response is None else (for_people or lines)(response))] or ["Done."])
+        given = {**click.get_current_context().params, "node": options().get("node", "The node")}
+        outcome = outcome_table.lines(command_name(), given, response)
+        tell(outcome or (for_people or lines)(response))
     elif response is not None:
         tell(lines(response))
 

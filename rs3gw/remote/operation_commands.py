@@ -76,6 +76,9 @@ def run(operation: Operation, /, **params: Any) -> None:
         # Programs read the columns of this table, so its warnings go elsewhere.
         for line in () if invocation.is_json() else _WARNINGS[operation.command](response):
             click.echo(line, err=True)
+    if operation.command == "regions pair" and invocation.reader() is not invocation.Reader.PERSON:
+        add_rule = f"rs3gw rules create NAME BUCKET {response['name']}"
+        invocation.tell([f"Next: add a rule with `{add_rule}`."], is_warning=True)
     # Their former names always check.
     is_checked |= operation.command in CHECKS and invocation.command_name() != operation.command
     if is_checked and not CHECKS[operation.command](response):

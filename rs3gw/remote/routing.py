@@ -22,6 +22,8 @@ _NODE_SETTINGS = ("RS3GW_ENV_FILE", "RS3GW_DATA_DIR", "RS3GW_DATABASE_URL", "RS3
 def in_usual_order(args: Sequence[str], *, moves_help: bool) -> list[str]:
     """Put the command first: `help disks` is `disks --help`, `--json disks` is `disks --json`."""
     first, rest = list(args[:1]), list(args[1:])
+    if asks_for_all_commands(args):
+        return list(args)
     if first == ["help"] and (moves_help or uses_api(rest)) and rest != ["--commands"]:
         return [*rest, "--help"]
     if first == ["--json"] and rest and rest[0] in COMMANDS and "--" not in rest:
@@ -29,12 +31,17 @@ def in_usual_order(args: Sequence[str], *, moves_help: bool) -> list[str]:
     return list(args)
 
 
+def asks_for_all_commands(args: Sequence[str]) -> bool:
+    """Return whether a line is `help --all` or `--help --all`."""
+    return len(args) == 2 and args[0] in {"help", *HELP} and args[1] == "--all"
+
+
 def needs_no_node(
     args: Sequence[str], environment: Mapping[str, str], *, has_own_help: bool
 ) -> bool:
     """Return whether a line is completed, asks for help, or names another node."""
     options = options_in(args)
-    if COMPLETION_VARIABLE in environment or "--url" in options:
+    if COMPLETION_VARIABLE in environment or "--url" in options or asks_for_all_commands(args):
         return True
     if not args or args[0] in HELP:
         return has_own_help or bool(args and environment.get(URL))

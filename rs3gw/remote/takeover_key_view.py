@@ -1,4 +1,4 @@
-"""Formats the output of `rs3gw takeover keys` and of the commands that decide about those keys."""
+"""Formats the output of `rs3gw takeover keys`."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any

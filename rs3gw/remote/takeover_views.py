@@ -1,4 +1,4 @@
-"""Formats the terminal output of `rs3gw takeover`, its check, and the removal of MinIO's files."""
+"""Formats the terminal output of `rs3gw takeover`, and of the removal of MinIO's files."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -23,10 +23,6 @@ def files_left(takeover: Mapping[str, Any]) -> Iterator[str]:
     if takeover["left_files"]:
         yield f"Files and folders that are left on the drives: {takeover['left_count']:,}"
         yield from (f"  {format_cell(path)}" for path in takeover["left_files"])
-
-
-def check_started(job: Mapping[str, Any]) -> Iterator[str]:
-    yield "The check has started. `rs3gw takeover` shows how far it is."
 
 
 def removal_plan(plan: Mapping[str, Any]) -> Iterator[str]:

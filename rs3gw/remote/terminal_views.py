@@ -37,12 +37,8 @@ def _list(fields: str, none: str = "There are none.", *, rows: str = "results") 
     return view
 
 
-def _one(fields: str, *advice: str) -> View:
-    return lambda response: [*details(response, fields.split()), *advice]
-
-
-def _steps(group: str, steps: str, view: View) -> dict[str, View]:
-    return {f"{group} {step}": view for step in steps.split()}
+def _one(fields: str) -> View:
+    return lambda response: details(response, fields.split())
 
 
 def _disks(response: Response) -> Iterator[str]:
@@ -153,19 +149,6 @@ def _measured(unit: str, value: float) -> str:
     return cell(unit, bool(value) if unit == "state" else value)
 
 
-def _muted(rule: Response) -> Iterator[str]:
-    state = f"muted until {cell('at', rule['muted_until'])}" if rule["muted_until"] else "not muted"
-    yield format_cell(f"{rule['name']} is {state}.")
-
-
-def _mirror_invitation(invitation: Response) -> Iterator[str]:
-    yield "The token works once. On an empty machine of the other site, run as root:"
-    yield format_cell(f"rs3gw setup {invitation['token']} --systemd")
-    yield "The region gets that machine's name. Add --region for another, such as a lost region's."
-    yield "Or, on a node that already runs there:"
-    yield format_cell(invitation["command"])
-
-
 def _policy(policy: Response) -> Iterator[str]:
     document = policy["policy"]
     parsed = json.loads(document) if isinstance(document, str) else document
@@ -205,12 +188,6 @@ def _instances(found: Response) -> Iterator[str]:
         if one["effect"]:
             yield format_cell(f"rs3gw instances choose {one['region']} {one['instance']}")
             yield f"  {format_cell(one['effect'])}"
-
-
-def _instance_choice(choice: Response) -> Iterator[str]:
-    yield format_cell(choice["next_step"])
-    if choice["command"]:
-        yield f"  {format_cell(choice['command'])}"
 
 
 def _unknown_files(found: Response) -> Iterator[str]:
@@ -257,9 +234,7 @@ def _progress(job: Response) -> str:
 
 def _minio(report: Response) -> Iterator[str]:
     yield from table(report["items"], ("name", "kind", "result", "notes"))
-    yield (
-        "Nothing was changed." if report["is_dry_run"] else "Follow the copies with: rs3gw imports"
-    )
+    yield "Nothing was changed."
 
 
 # fmt: off
@@ -274,71 +249,53 @@ VIEWS: Mapping[str, View] = {
     "sync": shared_reports.sync,
     "trace": shared_reports.trace,
     "alerts": _alerts,
-    **_steps("alerts", "mute unmute", _muted),
     "alerts channels": _list("name place format is_enabled same_as sent_at error"),
     "disks": _disks,
-    **_steps("disks", "add drain replace", lambda _: ["Started. `rs3gw disks` shows progress."]),
     "disks lost": _list(
         "bucket key version_id size_bytes other_copy=has_other_copy other_region",
         shared_reports.NOTHING_LOST,
     ),
     "instances": _instances,
-    "instances choose": _instance_choice,
     "unknown-files": _unknown_files,
-    "unknown-files delete": lambda _: ["The node deletes the files in the background."],
     "buckets": _list(
         "name owner versioning usage.object_count usage.size_bytes copy=copy.description",
         "There are no buckets. `rs3gw buckets create NAME` makes one.",
     ),
-    **_steps("buckets", "show create", _one(
+    "buckets show": _one(
         "name owner region versioning created_at usage.object_count usage.version_count "
         "usage.size_bytes quota_bytes quota_objects copy=copy.description"
-    )),
+    ),
     "buckets unreturned-writes": _unreturned,
-    "buckets restore": lambda job: [*_job(job), "`rs3gw jobs` shows when it is done."],
     "rules": _rules,
-    **_steps("rules", "show create pause resume", _rule),
+    "rules show": _rule,
     "held-changes": _list("id region state description", "No change waits for approval."),
     "held-deletes": _list(
         "name state held kept_bytes kept_until undone problem", "No deletes are held."
     ),
-    **_steps("held-deletes", "undo usual release", _one(
-        "name bucket region state decision held kept_bytes kept_until undone problem"
-    )),
-    **_steps("regions", "show pause resume", _one(
+    "regions show": _one(
         "name label kind endpoints is_enabled last_test=last_test.verdict last_test.tested_at "
         "pause addresses"
-    )),
+    ),
     "regions test": lambda test: map(format_cell, shared_reports.region_checks(test["checks"])),
-    "regions invite": lambda made: [
-        "Run this in the other region. It works once.", f"rs3gw regions pair {made['token']}"
-    ],
-    "mirror invite": _mirror_invitation,
     "failover": shared_reports.failover,
-    **_steps("failover", "cancel compare hand-over release", shared_reports.failover),
-    **_steps("drill", "show stop", lambda one: [*one["steps"], *shared_reports.drill(one)]),
+    "drill show": lambda one: [*one["steps"], *shared_reports.drill(one)],
     "drill list": _list(
         "name with=other_region started_at state rpo_seconds rto_seconds problem",
         "There was no drill yet. `rs3gw drill` starts one.",
         rows="drills",
     ),
     "jobs": _jobs,
-    "jobs start": _job,
-    **_steps("imports", "show start", _job),
-    **_steps("imports", "plan-minio start-minio", _minio),
+    "jobs show": _job,
+    "imports show": _job,
+    "imports plan-minio": _minio,
     "takeover": takeover_views.report,
-    "takeover check": takeover_views.check_started,
-    **_steps("takeover", "keys turn-off-keys turn-on-keys keep-keys", takeover_key_view.lines),
+    "takeover keys": takeover_key_view.lines,
     "work": _work,
     "tasks": _list("name state every=interval_seconds took=last_duration_seconds last_error"),
     "failures": _list("destination count since title fix", "Nothing has failed.", rows="failures"),
     "conflicts": _list("conflict=identity state detected_at bucket key", "There are no conflicts."),
-    **_steps("conflicts", "show dismiss", _conflict),
-    **_steps("keys", "create replace", _one(
-        "owner name access_key_id secret_key policy_warnings", "The secret key is shown only now."
-    )),
-    **_steps("keys", "disable enable", _one("owner name access_key_id is_enabled last_used_at")),
-    **_steps("policies", "show put", _policy),
+    "conflicts show": _conflict,
+    "policies show": _policy,
     "sessions": _sessions,
 }
 # fmt: on

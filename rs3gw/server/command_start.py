@@ -181,7 +181,7 @@ def _run_management_command(args: list[str]) -> None:
     except Rs3gwError as error:
         sys.exit(terminal.wrap_error(f"rs3gw: {error.message}"))
     if args in ([], ["help"], ["--help"]):
-        sys.stdout.write("\n`rs3gw --help` lists all commands, which manage.py runs too.\n")
+        sys.stdout.write("\n`rs3gw help --all` lists all commands, which manage.py runs too.\n")
 
 
 def _run_without_apps(line: list[str]) -> None:

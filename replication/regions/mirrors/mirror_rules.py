@@ -257,7 +257,8 @@ def _add_first_rules(mirror: Mirror, planned: Sequence[Bucket], names: set[str])
     region, added = ReplicationRegion.objects.get(name=mirror.region), set[str]()
     try:
         for start in range(0, len(copied), RULES_PER_TRANSACTION):
-            some = copied[start : start + RULES_PER_TRANSACTION]
+            # A bucket may have left the mirror while the buckets were copied.
+            some = list(filter(_is_covered, copied[start : start + RULES_PER_TRANSACTION]))
             saved = rule_writes.add_rules_of_copied_buckets(some, region, author=AUTHOR)
             added.update(rule.bucket for rule in saved)
     finally:
@@ -302,10 +303,15 @@ def _has_sent_last_changes(rule: Rule) -> bool:
     return not events.filter(bucket_incarnation__in=incarnations).exists()
 
 
+def _is_covered(rule: Rule) -> bool:
+    """Return whether a mirror with the rule's region covers the rule's bucket now."""
+    mirror = mirror_terms.active_mirror_with(rule.region)
+    return mirror is not None and mirror.covers(rule.bucket)
+
+
 def _save_rule(rule: Rule) -> None:
     # The mirror may have ended since this step was planned.
-    mirror = mirror_terms.active_mirror_with(rule.region)
-    if rule.is_mirror and (mirror is None or not mirror.covers(rule.bucket)):
+    if rule.is_mirror and not _is_covered(rule):
         return
     rule_writes.save_rule(
         name=rule.name,

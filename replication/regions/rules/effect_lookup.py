@@ -80,11 +80,21 @@ def _rules_by_route(
     rules = saved | {one.name: one for one in given if one.name in saved or not one.owner}
     routes = defaultdict(list)
     for rule in (one for name, one in rules.items() if name not in deleted):
-        if not rule.is_mirror or planned.get(rule.region, Terms()).covers(rule.bucket):
+        if not rule.is_mirror or _mirror_needs(rule, planned):
             routes[rule.bucket, rule.region].append(rule)
         elif not is_made_by_mirror(rule):
             routes[rule.bucket, rule.region].append(replace(rule, is_mirror=False))
     return routes
+
+
+def _mirror_needs(rule: Rule, planned: TermsByRegion) -> bool:
+    """Return whether a mirror still covers the bucket of one of its rules.
+
+    A worker may save a mirror's rule just after the bucket has left the mirror. Its next pass
+    deletes that rule, which therefore overrides no other one.
+    """
+    current = mirror_terms.active_mirror_with(rule.region) or Terms()
+    return planned.get(rule.region, current).covers(rule.bucket)
 
 
 def _is_mirrored(rule: Rule, bucket: Bucket | None, planned: TermsByRegion) -> bool:

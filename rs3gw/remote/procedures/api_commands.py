@@ -49,6 +49,8 @@ def login(user: str) -> None:
     except OSError as error:
         raise RemoteError(f"The token file cannot be written: {error}") from None
     click.echo(f"{file} has a token for {client.url}.", err=True)
+    if invocation.reader() is invocation.Reader.PERSON:
+        click.echo("Next: see how the region is with `rs3gw overview`.", err=True)
 
 
 def _read_secret(what: str) -> str:

@@ -82,7 +82,7 @@ def start_import(bucket: str, region: str, **given: Any) -> None:
         "bytes_per_second": given["limit"],
     }
     job = invocation.api().send("POST", "/api/imports/", body=order)
-    invocation.show(job, printing.field_lines, VIEWS["imports start"])
+    invocation.show(job, printing.field_lines)
 
 
 def _save_s3_region(name: str, given: Mapping[str, Any]) -> None:
@@ -111,7 +111,7 @@ def _import_step(step: str, text: str, *options: click.Option) -> Procedure:
             job = invocation.api().send("POST", f"{path}{step}/", body=body)
         if wait:
             job = invocation.wait(path, lambda now: now["state"] != "running" or now["advice"])
-        invocation.show(job, printing.field_lines, VIEWS["imports show"])
+        invocation.show(job, printing.field_lines)
 
     run.__doc__ = text
     waits = flag("--wait", "Wait until the import ends or is paused.")
@@ -187,8 +187,7 @@ def resolve_conflicts(conflict: str, keep: str, others_to: str, **many: str) -> 
         path, body = "settle", {**many, "rule": keep}
     with invocation.looking_for(conflict, listed_by="conflicts"):
         response = invocation.api().send("POST", f"/api/conflicts/{path}/", body=body)
-    view = VIEWS["conflicts show"] if conflict else for_people.details
-    invocation.show(response, printing.field_lines, view)
+    invocation.show(response, printing.field_lines)
     if response.get("failed"):
         click.get_current_context().exit(1)
 

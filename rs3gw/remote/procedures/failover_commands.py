@@ -63,8 +63,7 @@ def promote(region: str, force: str | None, *, yes: bool, no_wait: bool, **given
         plan = _wait_for_switch(region, plan, query)
     if "buckets" in chosen and invocation.reader() is Reader.SCRIPT_ON_NODE:
         plan = api.send("GET", PLAN, query=chosen | query)
-    for_people = shared_reports.failover if no_wait else lambda _: ()
-    invocation.show(plan, printing.failover_fields, for_people)
+    invocation.show(plan, printing.failover_fields)
 
 
 def _must_ask(force: str | None) -> bool:

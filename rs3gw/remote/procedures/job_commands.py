@@ -62,7 +62,7 @@ def _step(step: str, text: str) -> Procedure:
             list_jobs.function()
         else:
             shown = _named(job) if own_path else job
-            invocation.show(shown, printing.field_lines, VIEWS["jobs start"])
+            invocation.show(shown, printing.field_lines, VIEWS["jobs show"])
 
     run.__doc__ = text
     return procedure(f"jobs {step}", click.Argument(["name"]))(run)

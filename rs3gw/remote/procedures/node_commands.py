@@ -55,6 +55,7 @@ def leave(*, no_wait: bool, cancel: bool) -> None:
     invocation.refuse_both("no_wait", "cancel")
     api = invocation.api()
     node_id = api.send("GET", "/api/cluster/status")["node_id"]
+    invocation.options()["node"] = node_id
     path = f"/api/cluster/nodes/{quote(node_id, safe='')}/leave"
     if not cancel and invocation.reader() is Reader.PERSON:
         # If the step is not possible, its own request says why.

@@ -12,7 +12,7 @@ _INSTEAD = {
     "quota": "For quotas, set `quota_bytes` with `rs3gw config apply`",
     "info": "For the state of the nodes, use `rs3gw overview`; to wait for a start, `mc ready`",
 }
-_OTHERWISE = "`rs3gw --help` lists the commands"
+_OTHERWISE = "`rs3gw help --all` lists the commands"
 
 
 def minio_admin_advice(path: str) -> str:

@@ -109,7 +109,8 @@ def test_commands_print_the_key_and_say_why_a_backup_fails(folder):
     folder.rmdir(), folder.touch()
     work()
     assert "failed. No backup yet" in run("backup status")[1]
-    assert "waiting" in run("backup now --no-wait")[1]
+    assert "is made in the background" in run("backup now --no-wait")[1]
+    assert "waiting" in run("backup status")[1]
     assert not run("backup stop")[0]
     assert run("backup schedule --keep 3")[0] == 1
     assert not run("backup unschedule")[0] and "No backups" in run("backup status")[1]

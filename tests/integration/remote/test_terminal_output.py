@@ -8,18 +8,38 @@ from drf_spectacular.generators import SchemaGenerator
 
 from rs3gw.common import terminal
 from rs3gw.remote import catalog, routing
+from rs3gw.remote.commands import PROCEDURES
 from rs3gw.remote.operations import OPERATIONS
+from rs3gw.remote.outcomes.outcome_table import OUTCOMES
 from tests.command_lines import described, listed_commands, management_commands, run, too_wide
 
 COMMANDS = dict(listed_commands())
 # They run before Django.
 WITHOUT_DJANGO = {"setup", "server", "version"}
+# These send more than a GET, or are functions, but their answer is a report or a document.
+REPORTS = {
+    *("regions test", "imports plan-minio", "rules preview", "outage", "drill", "config plan"),
+    *("api", "routes", "completion", "login", "config export", "disks lost", "protection list"),
+    *("audit list", "audit check", "audit export", "jobs", "jobs show", "conflicts"),
+    *("conflicts list", "buckets find", "buckets space", "rehearsal status", "rehearsal check"),
+    *("backup status", "backup contents", "backup find"),
+}
 LONG_TEXT = "a text that goes on and on " * 6 + "\x1b[2J"
 VALUES = {"integer": 123_456_789, "number": 1234.56789, "boolean": True, "object": {}}
 
 
-def test_help_page_lists_every_command_and_no_other():
+def test_help_page_shows_the_everyday_commands_and_how_to_see_the_rest():
     status, page = run("--help")
+    assert (status, too_wide(page)) == (0, [])
+    listed = set(re.findall(r"^  ([a-z][\w-]*) ", page, re.MULTILINE))
+    assert {"regions", "rules"} <= listed <= COMMANDS.keys()
+    assert len(listed) <= 16
+    assert "rs3gw help --all" in page
+
+
+@pytest.mark.parametrize("line", ["help --all", "--help --all"])
+def test_full_help_page_lists_every_command_and_no_other(line):
+    status, page = run(line)
     assert (status, too_wide(page)) == (0, [])
     listed = re.findall(r"^  ([a-z][\w-]*) ", page, re.MULTILINE)
     assert sorted(listed) == sorted(name for name in COMMANDS if " " not in name)
@@ -47,14 +67,20 @@ def test_command_that_needs_the_machine_says_so_with_url():
         assert f"`rs3gw {name}` works only on the node's own machine" in text
 
 
+def test_every_command_that_changes_something_declares_its_sentence():
+    changing = {one.command for one in OPERATIONS if one.method != "GET"}
+    changing |= {one.command for one in PROCEDURES if one.command in COMMANDS}
+    assert changing - REPORTS == OUTCOMES.keys()
+
+
 def example(schema, part, name=""):
     """Return a value with every field of a schema, and with long texts."""
     if "$ref" in part:
         return example(schema, schema["components"]["schemas"][part["$ref"].rpartition("/")[2]])
     if choices := part.get("allOf") or part.get("oneOf"):
         return example(schema, choices[0], name)
-    if name in ("next", "policy"):
-        return {"next": None, "policy": "{}"}[name]
+    if name in ("next", "policy", "filter"):
+        return {"next": None, "policy": "{}", "filter": {"prefix": "logs/"}}[name]
     if "properties" in part:
         return {name: example(schema, one, name) for name, one in part["properties"].items()}
     if "items" in part:
@@ -81,6 +107,8 @@ def test_full_response_is_printed_for_people_within_100_columns(schema, operatio
 
     assert (status, too_wide(text)) == (0, [])
     assert text.strip()
+    if operation.command in OUTCOMES:
+        assert "\nNext: " in text and not re.search(r"{\w+}", text)
     assert not re.search(r'\x1b|_bytes|_seconds|T03:04|1234\.56789|\{"', text)
 
 

@@ -110,7 +110,7 @@ def test_demo_ends_when_another_terminal_stops_it(run, tmp_path):
 
 
 def test_help_works_without_configured_node(run):
-    process, folder, _ = run("help")
+    process, folder, _ = run("help", "--all")
     assert process.wait(60) == 0
     assert "devcluster" in (folder / "log").read_text()
     assert not (folder / "data").exists()

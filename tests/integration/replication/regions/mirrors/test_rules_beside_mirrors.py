@@ -8,6 +8,8 @@ from django.contrib.auth.models import Permission
 from django.test import Client
 
 from replication.models import BucketReplicationConfig, ReplicationRegion
+from replication.regions.copying import small_buckets
+from replication.regions.mirrors import mirror_rules, mirror_steps
 from replication.regions.sync_status import remote_copies
 from rs3gw.people import services as people
 from tests import command_lines
@@ -196,7 +198,44 @@ def test_command_takes_out_a_bucket_that_the_mirror_has_not_seen_yet(regions):
 
     told = run(us, f"rules create logs {options} --leave-mirror")
 
-    assert "Effect full" in told and "200 KiB/s" in told and "After a fail-over" in told
+    assert told == (
+        f"The rule logs copies the objects of app under logs/ to {EU}, at up to 200 KiB/s. "
+        f"Warning: app has left the mirror. After a fail-over, {EU} lacks what the rules leave "
+        "out. Next: follow it with `rs3gw rules show logs`."
+    )
+    assert arriving(us, eu) == ["logs/new"]
+
+
+def test_mirror_adds_no_rule_for_a_bucket_that_leaves_during_its_first_copy(regions, monkeypatch):
+    us, eu = regions
+    mirror(us, eu)
+    us.put("app")
+    copy = small_buckets.copy_before_rules
+
+    def copy_and_leave(region, pairs):
+        digests = copy(region, pairs)
+        assert "app" in digests
+        mirror_steps.release_bucket(EU, "app", "admin")
+        return digests
+
+    monkeypatch.setattr(small_buckets, "copy_before_rules", copy_and_leave)
+    with us.entered():
+        mirror_rules.run_batch()
+
+    assert us.rules() == {}
+
+
+def test_rule_has_its_effect_beside_a_mirrors_rule_that_is_not_released_yet(mirrored, monkeypatch):
+    us, eu = mirrored
+    # As if another node's worker had saved the mirror's rule a moment later.
+    with monkeypatch.context() as patch:
+        patch.setattr(mirror_rules, "release_rules", lambda *_: None)
+        patch.setattr(mirror_rules, "run_batch", lambda *_: False)
+        saved = us.api("POST", "rules/", LEAVING)
+
+    assert f"app@{EU}" in us.rules()
+    assert saved["effect"] == "full"
+    work(us, eu)
     assert arriving(us, eu) == ["logs/new"]
 
 
