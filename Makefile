@@ -162,7 +162,7 @@ screenshots: setup apt ## pictures of every page from real nodes, into .screensh
 	SCREENSHOTS_DIR=.screenshots $(PYTEST) tests/browser/real_nodes/test_journey.py
 	for shown in docs/screenshots/*; do test ! -f .$${shown#docs/} || cp .$${shown#docs/} $$shown; done
 
-readme-pictures: setup apt ## the README's pictures, from a demo that runs for 15 minutes
+readme-pictures: setup apt ## the README's pictures, from a demo
 	$(BIN)/python -m tests.probe.readme_pictures
 
 ##@ Benchmarks

@@ -1,11 +1,9 @@
 """Takes the pictures of the demo and its mirror: `python -m tests.probe.readme_pictures`.
 
-It starts a demo and lets it run for a quarter of an hour, because the chart gets one value a
-minute. With `--dir .demo` it uses a demo that has run for that long already.
+It starts a demo. With `--dir .demo` it uses one that is running.
 """
 
 import argparse
-import time
 from pathlib import Path
 
 from playwright.sync_api import sync_playwright
@@ -21,7 +19,6 @@ FLAGS = [
     "--disable-background-networking",
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
 ]
-CHART_SECONDS = 900
 TIMEOUT_MS = 120_000
 
 
@@ -36,15 +33,14 @@ def take_pictures(directory):
     admin_url = cluster["nodes"][0]["admin_url"]
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
-        page = browser.new_page(viewport={"width": 1280, "height": 1250})
+        page = browser.new_page(viewport={"width": 1280, "height": 720})
         page.set_default_timeout(TIMEOUT_MS)
-        page.goto(f"{admin_url}?seconds={CHART_SECONDS}")
+        page.goto(admin_url)
         page.fill("[name=username]", cluster["admin_user"])
         page.fill("[name=password]", cluster["admin_password"])
         page.press("[name=password]", "Enter")
         page.locator(".verdict.tone-ok", has_text="Everything").wait_for()
         save(page, "demo", "light", "dark")
-        page.set_viewport_size({"width": 1280, "height": 720})
         for name in ("mirrors", "failover"):
             page.goto(f"{admin_url}{name}/")
             save(page, name, "light")
@@ -60,7 +56,6 @@ def main():
         take_pictures(directory)
         return
     with Demo() as demo:
-        time.sleep(CHART_SECONDS)
         take_pictures(demo.directory)
 
 
