@@ -25,6 +25,7 @@ from rs3gw.console.assessment import assess
 from rs3gw.console.checklist import checklist_items
 from rs3gw.console.core.charts import Chart, Sparkline, lag_chart, sparkline
 from rs3gw.console.core.headline_and_findings import format_waiting_count
+from rs3gw.console.finding_links import with_node_links
 from rs3gw.console.first_steps import first_step, step_for_disks, step_towards_production
 from rs3gw.console.storage_tiles import storage_tiles, unresponsive_nodes_text
 from rs3gw.console.tiles import overview_tiles
@@ -83,7 +84,7 @@ def overview_page(request: HttpRequest) -> HttpResponse:
         "title": "Overview",
         "is_sending": any(region.is_enabled for region in regions),
         "paused": [region.name for region in regions if region.pause],
-        "verdict": state.headline,
+        "verdict": with_node_links(state.headline),
         "is_alone": is_alone,
         "step": step_for_disks(state.protection)
         or first_step()
@@ -96,7 +97,7 @@ def overview_page(request: HttpRequest) -> HttpResponse:
         "has_objects": bool(storage.version_count),
         "storage_silent": unresponsive_nodes_text(storage),
         "tiles": [] if is_alone else overview_tiles(links, conflict_count, last_hour),
-        "needs": problems[:problems_shown],
+        "needs": [with_node_links(problem) for problem in problems[:problems_shown]],
         "needs_left_out": max(0, len(problems) - problems_shown),
         "map": replication_map.draw_map(nodes, links, regions, state.reports, state.watch),
         "spans": CHART_PERIODS,

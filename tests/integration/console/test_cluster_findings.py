@@ -106,3 +106,14 @@ def test_decisions_are_sorted_by_severity_and_each_has_an_action(monkeypatch):
     assert [one.tone for one in found] == ["bad", "warn", "warn", "info"]
     assert sorted(one.value for one in found) == [1, 1, 3, 9]
     assert all(one.buttons for one in found)
+
+
+def test_link_to_something_that_a_node_owns_names_that_node(console, monkeypatch):
+    monkeypatch.setattr(failures, "held_deletes", lambda: 9)
+    monkeypatch.setattr(failures, "quarantined_count", lambda: 1)
+    page = console.get("/admin/").text
+    quarantine = "/admin/node/node-1/replication/quarantinedversion/"
+
+    assert f'href="{quarantine}">Decide<' in page
+    assert console.get(quarantine).status_code == 200
+    assert 'href="/admin/replication/deletehold/?state__exact=held">Decide<' in page

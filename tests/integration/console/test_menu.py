@@ -76,3 +76,11 @@ def test_pages_for_diagnosis_are_listed_under_that_entry_only(console):
     for page in FOR_DIAGNOSIS:
         assert f'<a href="{page.url}">{page.label}</a>' in listed
         assert current_entries(page.url) == ["Diagnosis"], page.label
+
+
+def test_menu_of_a_node_s_page_leads_to_the_pages_of_the_region(console):
+    page = console.get("/admin/node/node-1/replication/peerlink/").text
+    menu = "".join(re.findall(r'<nav [^>]*id="section(?:s|-tabs)".*?</nav>', page, re.DOTALL))
+
+    assert 'href="/admin/replication/peerlink/" aria-current="page">Links<' in menu
+    assert "/admin/node/" not in menu
