@@ -3,6 +3,7 @@
 from django.urls import include, path
 
 from cluster.peer.serving import routes
+from cluster.relay.peer_views import answer_relayed_request
 from replication.regions.failover import key_checks
 from replication.repair.anti_entropy import key_comparison
 from rs3gw.alerts import mirror_channels
@@ -23,6 +24,7 @@ urlpatterns = [
         "_cluster/",
         include(
             routes(
+                answer_relayed_request,
                 queue_sync.handle_queue_request,
                 class_reports.serve_report,
                 issued_sessions.serve_sessions,

@@ -1,10 +1,9 @@
-"""URLs of the membership and the relay on the cluster port."""
+"""URLs of the membership on the cluster port."""
 
 from django.urls import path
 
 from cluster.peer import auth, join_requests, stream_serving, views
 from cluster.peer.serving import routes
-from cluster.relay.peer_views import answer_relayed_request
 
 urlpatterns = [
     path("ping", views.ping),
@@ -17,7 +16,6 @@ urlpatterns = [
         views.receive_join,
         views.receive_leave,
         views.receive_vote,
-        answer_relayed_request,
     ),
     path("introduce", join_requests.introduce),
 ]
