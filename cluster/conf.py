@@ -14,6 +14,7 @@ from cluster.core.node import (
     LABEL_AUTO_WEIGHT,
     LABEL_COMMIT,
     LABEL_DISKS,
+    LABEL_DRIVES,
     LABEL_SECRETS,
     LABEL_SET,
     LABEL_SETTINGS,
@@ -114,6 +115,8 @@ CAPACITY_WEIGHT_MAX = 999.0
 capacity_bytes: Slot[[], int] = Slot()
 # That of each disk that fails on its own; negative if it has failed.
 disk_sizes: Slot[[], list[int]] = Slot()
+# Names the machine and the drives of the node, as `drive_labels` describes.
+drives_label: Slot[[], str] = Slot()
 
 
 def size_bytes() -> int:
@@ -141,6 +144,7 @@ def configured_labels() -> Mapping[str, str]:
     if is_enabled():
         labels[LABEL_SIZE] = str(size_bytes())
         labels[LABEL_DISKS] = disks_label()
+        labels[LABEL_DRIVES] = drives_label()
     if settings.RS3GW_CLUSTER_TLS != "off":
         labels[LABEL_TLS] = settings.RS3GW_CLUSTER_TLS
     if keys.label:

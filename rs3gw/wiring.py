@@ -111,9 +111,10 @@ from replication.repair.healing import (
 from replication.repair.placement import map_versions, node_maintenance, room_checks, scheme_notices
 from replication.repair.protection import (
     goal_status,
+    member_drives,
     protection_goal,
+    region_answers,
     repair_progress,
-    shared_disks,
 )
 from rs3gw.alerts import alert_registers, measuring
 from rs3gw.backup_status import backup_registers, index_copies, node_backups
@@ -176,7 +177,7 @@ from rs3gw.storage.disks import (
 )
 from rs3gw.storage.models import Bucket
 from rs3gw.teams import invitations
-from rs3gw.usage import member_figures, team_usage
+from rs3gw.usage import room_left, team_usage
 
 
 def connect() -> None:
@@ -198,6 +199,7 @@ def connect() -> None:
 def _connect_membership() -> None:
     minio_findings.key_findings.connect(key_findings.findings)
     conf.disk_sizes.connect(member_room.own_disk_sizes)
+    conf.drives_label.connect(member_drives.own_label)
     conf.capacity_bytes.connect(disk_reports.capacity_bytes)
     unused_bodies.absent_writer_may_need.connect(absent_writers.may_need)
     unused_bodies.stored_times_ahead_ms.connect(clock_readings.ahead_ms)
@@ -209,7 +211,7 @@ def _connect_membership() -> None:
     disk_space.own_room_bytes.connect(lambda: member_room.own_room().free_bytes)
     body_holders.stored_map.connect(map_versions.stored)
     body_holders.stored_piece_map.connect(map_versions.stored_piece_map)
-    shared_disks.file_systems.connect(member_figures.current_disk_ids)
+    region_answers.room_left.connect(room_left.current)
     goal_status.index_backup.connect(index_copies.status)
     body_holders.protection_goal.connect(protection_goal.current)
     body_holders.under_maintenance.connect(node_maintenance.current)

@@ -30,6 +30,7 @@ LABEL_WEIGHT = "weight"
 LABEL_AUTO_WEIGHT = "rs3gw.auto_weight"
 LABEL_SIZE = "rs3gw.size"
 LABEL_DISKS = "rs3gw.disks"
+LABEL_DRIVES = "rs3gw.drives"
 # The node was one of several under a release without a map of bodies.
 LABEL_BEFORE_MAP = "rs3gw.before_map"
 

@@ -10,10 +10,12 @@ from cluster import selectors as cluster
 from cluster.conf import cluster_id, is_enabled
 from replication.bodies import body_holders
 from replication.log.api.lanes import LaneSerializer
+from replication.log.core.durability import BucketPromise, Durability
 from replication.log.status import selectors as replication
 from replication.log.writes import durability_report
+from replication.repair.api.answers import AnswersSerializer
 from replication.repair.api.protection import ProtectionSerializer
-from replication.repair.protection import protection_status
+from replication.repair.protection import protection_status, region_answers
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.common.rest.public_status import PublicStatus, is_public
@@ -38,14 +40,14 @@ _PROMISE_HELP = {
     "zone_without_refusing_writes": "The same for any one zone; null without zones.",
 }
 serializer_of(
-    durability_report.BucketPromise,
+    BucketPromise,
     **_PROMISE_HELP,
     buckets=f"The first {durability_report.NAMES_MAX} names.",
 )
-DurabilitySerializer = serializer_of(durability_report.Durability, **_PROMISE_HELP)
+DurabilitySerializer = serializer_of(Durability, **_PROMISE_HELP)
 
 
-class StatusSerializer(Serializer):
+class StatusSerializer(AnswersSerializer):
     """The region as this node sees it."""
 
     cluster_id = serializers.CharField(help_text="Empty without a login.")
@@ -101,7 +103,7 @@ class StatusView(PublicStatus, APIView):
     @operation("cluster_status", answer=StatusSerializer)
     def get(self, request: Request) -> Data:
         """Return the state of this node's region."""
-        node = cluster.self_info()
+        node, protection = cluster.self_info(), protection_status.current()
         return {
             # With the id, guesses at the cluster secret could be tested.
             "cluster_id": "" if is_public(request) else cluster_id(),
@@ -117,7 +119,8 @@ class StatusView(PublicStatus, APIView):
             "quorum_available": cluster.is_quorum_available(),
             "quorum_size": cluster.quorum_size(),
             "durability": durability_report.current(),
-            "protection": protection_status.current(),
+            "protection": protection,
+            **region_answers.current(protection),
         }
 
 

@@ -5,7 +5,9 @@ from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from replication.regions.sync_status.core.region_contact import ContactState
+from replication.repair.api.answers import AnswersSerializer
 from replication.repair.api.protection import ProtectionSerializer
+from replication.repair.protection import region_answers
 from rs3gw.common import clock
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
@@ -55,7 +57,7 @@ StorageSerializer = serializer_of(
 )
 
 
-class OverviewSerializer(OverviewFindingSerializer):
+class OverviewSerializer(OverviewFindingSerializer, AnswersSerializer):
     """The state of the region. Its `id` is that of the worst finding, or `all_clear`."""
 
     findings = OverviewFindingSerializer(many=True, help_text="The worst first; empty for none.")
@@ -81,6 +83,8 @@ class OverviewView(APIView):
     @operation("overview", answer=OverviewSerializer)
     def get(self, request: Request) -> Data:
         """Return what the overview page shows: whether data is at risk, and why."""
+        # Before the findings, which then use the space that the members have just reported.
+        room_left = region_answers.room_left()
         state = assess()
         return {
             **_serialize_finding(state.headline),
@@ -93,7 +97,9 @@ class OverviewView(APIView):
                 for one in state.regions
                 if one.sealed_pairing_key
             ],
-            "storage": storage_figures(),
+            "storage": storage_figures(room_left),
+            "may_fail": region_answers.may_fail(state.protection),
+            "room_left": room_left,
             "protection": state.protection,
             "checked_at": state.at,
             "age_seconds": state.age_seconds,

@@ -21,7 +21,7 @@ from replication.regions.sync_status.canaries import LinkSyncStatus
 from replication.regions.sync_status.region_watch import WatchReport
 from replication.regions.sync_status.remote_copies import RemoteCopies
 from replication.repair.protection import protection_status
-from replication.repair.protection.protection_status import Protection
+from replication.repair.protection.protection_status import CountedProtection, Protection
 from rs3gw.alerts import selectors as alerts
 from rs3gw.common import clock, identity, node_confirmation, shared_state
 from rs3gw.common.background_tasks import task_states
@@ -94,7 +94,7 @@ class Assessment(Facts):
     """
 
     headline: Finding
-    protection: Protection
+    protection: CountedProtection
     findings: Sequence[Finding]
     present_findings: Sequence[Finding]
     values: Mapping[tuple[str, str], float]

@@ -11,8 +11,8 @@ from django.views.decorators.http import require_POST
 from replication.log.writes import object_writes
 from replication.models import BucketReplicationConfig
 from replication.regions.agreed import mirror_terms
-from replication.repair.protection import disk_guide
-from replication.repair.protection.protection_status import Protection
+from replication.repair.protection import disk_guide, region_answers
+from replication.repair.protection.protection_status import CountedProtection
 from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.buttons import Button
 from rs3gw.common.web.pages import errors_as_messages, page, redirect_back
@@ -38,12 +38,12 @@ class Step:
     command: str = ""
 
 
-def step_for_disks(protection: Protection) -> Step | None:
+def step_for_disks(protection: CountedProtection) -> Step | None:
     """Return the first step for a disk that has failed; it comes before all other steps."""
     if not (steps := disk_guide.steps(protection)):
         return None
     button = Button("Show the steps", "admin:disks", permission="cluster.view_node")
-    return Step(steps[0].title, f"{disk_guide.current(protection).headline}.", button)
+    return Step(steps[0].title, f"{region_answers.may_fail(protection).headline}.", button)
 
 
 def first_step() -> Step | None:

@@ -34,12 +34,14 @@ from replication.log.writes import durability_report
 from replication.regions.outages import node_removal
 from replication.regions.outages.core.removal_effects import Step
 from replication.repair.core import plan_texts
+from replication.repair.core.repair_outlook import format_nodes
 from replication.repair.healing import audits
 from replication.repair.placement import move_previews, node_maintenance, scheme_notices
+from replication.repair.protection import member_drives, region_answers
 from rs3gw.backup_status import index_copies
 from rs3gw.common import clock
 from rs3gw.common.environment import systemd_node
-from rs3gw.common.units import format_bytes, format_duration
+from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button, changelist_button
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.conditions.core import declared
@@ -115,6 +117,7 @@ class NodeRow:
     Attributes:
         pk: Its row in the database; None before the first start.
         disk: None until the node has reported it.
+        neighbours: The other nodes that draw on the same free space, in words.
         share_percent: Share of all objects that it stores; None if it stores none.
         note: What it is doing now, "" for nothing special.
     """
@@ -122,6 +125,7 @@ class NodeRow:
     node: NodeFacts
     pk: int | None
     disk: Disk | None
+    neighbours: str
     failed_disks: int
     share_percent: float | None
     share_bytes: int
@@ -141,7 +145,6 @@ def nodes_page(request: HttpRequest) -> HttpResponse:
         plan.withheld,
         secret_rotation.status_text(),
     ]
-    durability = durability_report.current()
     context = {
         "title": "Nodes",
         "tiles": [
@@ -151,8 +154,8 @@ def nodes_page(request: HttpRequest) -> HttpResponse:
             _disk_tile(rows),
         ],
         "rows": rows,
-        "durability": durability,
-        "promises": [*durability.other_modes, durability],
+        **region_answers.current(),
+        "write_advice": durability_report.current().advice,
         "newcomers": join_tokens.waiting_tokens(),
         # The template calls it, and only while a node waits.
         "join_notice": scheme_notices.for_any_join,
@@ -161,7 +164,7 @@ def nodes_page(request: HttpRequest) -> HttpResponse:
         "more": MORE_PAGES,
     }
     return respond(
-        request, "console/nodes.html", context, live=("fleet", "newcomers", "nodes", "durability")
+        request, "console/nodes.html", context, live=("fleet", "newcomers", "nodes", "answers")
     )
 
 
@@ -190,13 +193,14 @@ def _node_rows() -> list[NodeRow]:
     shares = move_previews.shares_of(body_holders.current_plan())
     _, total_bytes = total_usage()
     db_rows, failed_disks = selectors.snapshot().rows, failed_disk_counts()
-    rows = []
+    sharing, rows = member_drives.current(), []
     for facts in node_facts(members, evicted=failures.evicted_nodes()):
         node, share = by_name[facts.node_id], shares.get(facts.node_id, 0.0)
         row = NodeRow(
             node=facts,
             pk=db_rows[node.node_id].pk if node.node_id in db_rows else None,
             disk=node_disk_space(node),
+            neighbours=format_nodes(sharing.neighbours_of(node.node_id)),
             failed_disks=failed_disks.get(node.node_id, 0),
             share_percent=100 * min(1, share) if share else None,
             share_bytes=int(share * total_bytes),
@@ -319,16 +323,16 @@ def quorum_tile() -> Tile:
     elif members == 1:
         detail, tone = "standalone node", "off"
     elif spare == 0:
-        detail, tone = "no further node may fail", "warn"
+        detail, tone = "no node to spare", "warn"
     else:
-        detail, tone = f"{spare} more may fail", "off"
+        detail, tone = f"{spare} to spare", "off"
     return Tile(label="Majority", value=f"{needed} of {members}", detail=detail, tone=tone)
 
 
 def _replication_factor_tile(plan: Plan) -> Tile:
     if plan.pieces:
         is_unmet = any(piece_room.lack(plan.pieces, is_coded=True))
-        goal = f"for {plan_texts.failures(plan.pieces)}"
+        goal = "for the wanted protection"
         return Tile(
             label="Large objects",
             value=plan_texts.form(plan.pieces),
@@ -343,7 +347,7 @@ def _replication_factor_tile(plan: Plan) -> Tile:
     if storing < wanted:
         detail = f"{wanted} are configured: add a node"
         return Tile(label=label, value=str(storing), detail=detail, tone="warn")
-    return Tile(label=label, value=str(wanted), detail="each on a different node")
+    return Tile(label=label, value=str(wanted), detail="wanted, each on a different node")
 
 
 def _disk_tile(rows: Sequence[NodeRow]) -> Tile:
@@ -352,7 +356,7 @@ def _disk_tile(rows: Sequence[NodeRow]) -> Tile:
     return Tile(
         label="Fullest disk",
         value=f"{used_percent} %",
-        detail=f"{name}, {format_bytes(disk.free_bytes)} free",
+        detail=f"on {name}",
         tone="bad" if disk.is_nearly_full else "off",
     )
 

@@ -15,6 +15,7 @@ from django.http import HttpRequest, HttpResponse
 from replication.core.link_figures import LinkStats
 from replication.log.status import link_samples
 from replication.log.status.link_samples import History
+from replication.repair.protection import region_answers
 from rs3gw.backup_status import node_backups
 from rs3gw.common import identity, node_confirmation
 from rs3gw.common.units import format_rate
@@ -61,6 +62,8 @@ class LinkRow:
 
 
 def overview_page(request: HttpRequest) -> HttpResponse:
+    # Before the findings, which then use the space that the members have just reported.
+    room = region_answers.room_left()
     state = assess()
     nodes, regions, jobs = state.nodes, state.regions, state.jobs
     links_shown = len(state.links) if request.GET.get("links") == "all" else LINKS_SHOWN
@@ -75,7 +78,7 @@ def overview_page(request: HttpRequest) -> HttpResponse:
     lag, lag_empty = _lag_chart_or_reason(
         last_hour if span_seconds == HOUR_SECONDS else link_samples.read_history(span_seconds)
     )
-    storage = storage_figures()
+    storage = storage_figures(room)
     conflict_count = int(state.values.get((declared.OPEN_CONFLICTS.id, ""), 0))
     is_alone = len(nodes) <= 1 and not regions and not links
     # Read on demand: among the live parts, only a lone node's next step needs it.
@@ -94,7 +97,7 @@ def overview_page(request: HttpRequest) -> HttpResponse:
         "storage_tiles": storage_tiles(storage, is_brief=is_alone),
         "region_backups": [one for one in node_backups.of_region() if one.last_backup_at],
         "protection": state.protection,
-        "has_objects": bool(storage.version_count),
+        "may_fail": region_answers.may_fail(state.protection),
         "storage_silent": unresponsive_nodes_text(storage),
         "tiles": [] if is_alone else overview_tiles(links, conflict_count, last_hour),
         "needs": [with_node_links(problem) for problem in problems[:problems_shown]],

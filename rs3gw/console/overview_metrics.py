@@ -6,6 +6,8 @@ from datetime import datetime
 from prometheus_client.core import GaugeMetricFamily, Metric
 
 from replication.regions.sync_status.core.region_contact import ContactState
+from replication.repair.core.may_fail_answer import MayFail
+from replication.repair.protection import region_answers
 from replication.repair.protection.protection_status import Protection
 from rs3gw.console.assessment import Assessment, assess
 from rs3gw.usage import room_left
@@ -14,6 +16,7 @@ LEVEL_VALUES = {"ok": 0, "warning": 1, "critical": 2}
 
 
 def collect() -> Iterator[Metric]:
+    room = room_left.current()
     state = assess()
     yield GaugeMetricFamily(
         "rs3gw_overview_level",
@@ -42,10 +45,11 @@ def collect() -> Iterator[Metric]:
     yield reachable
     yield from _condition_metrics(state)
     yield from _protection_metrics(state.protection)
+    yield from _may_fail_metrics(region_answers.may_fail(state.protection))
     yield _gauge(
         "rs3gw_region_free_bytes",
         "Size of the new objects that fit into the region with all copies; absent without a limit.",
-        room_left.free_bytes(),
+        room.free_bytes,
     )
     yield _gauge(
         "rs3gw_region_daily_growth_bytes",
@@ -57,6 +61,19 @@ def collect() -> Iterator[Metric]:
 def _gauge(name: str, text: str, value: float | datetime | None) -> Metric:
     number = value.timestamp() if isinstance(value, datetime) else value
     return GaugeMetricFamily(name, text, value=number)
+
+
+def _may_fail_metrics(answer: MayFail) -> Iterator[Metric]:
+    yield _gauge(
+        "rs3gw_protection_disks_may_fail",
+        "Further disks that may fail without the loss of an object; absent while not counted.",
+        answer.disks,
+    )
+    yield _gauge(
+        "rs3gw_protection_nodes_may_fail",
+        "Further nodes that may fail without the loss of an object; absent while not counted.",
+        answer.nodes,
+    )
 
 
 def _protection_metrics(found: Protection) -> Iterator[Metric]:

@@ -37,7 +37,7 @@ def unresponsive_nodes_text(figures: StorageFigures) -> str:
     whose = "Its" if len(silent) == 1 else "Their"
     return (
         f"No figures from {', '.join(names)}{more}. "
-        f"{whose} requests are left out, and free space uses the last report."
+        f"{whose} requests are left out, and the room left uses the last report."
     )
 
 
@@ -59,12 +59,12 @@ def _objects_tile(figures: StorageFigures) -> Tile:
 
 def _free_tile(figures: StorageFigures) -> Tile:
     if figures.free_bytes is None:
-        return Tile(label="Space free", value="–", detail="objects are stored at an S3 endpoint")
+        return Tile(label="Room left", value="–", detail="no limit is known")
     days, tone = figures.full_in_days, "off"
     if days is not None and days < FORECAST_DAYS:
         tone = "bad" if days < CRITICAL_DAYS else "warn"
     return Tile(
-        label="Space free",
+        label="Room left",
         value=format_bytes(figures.free_bytes),
         detail=forecast_text(figures),
         note=f"on {_format_count(figures.disk_count, 'disk')}",

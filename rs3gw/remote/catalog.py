@@ -12,7 +12,7 @@ PAGE: Mapping[str, Mapping[str, str]] = {
     "See how it is": {
         "overview": "Is data at risk, and why?",
         "checklist": "What is left to do before production?",
-        "status": "The region, its health, and what a write survives",
+        "status": "The region, its health, what may fail, and the room left",
         "sync": "Does each node and region have everything?",
         "alerts": "What fires, and who is told",
         "trace": "Where an object is, and why it is not elsewhere",

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from rs3gw.common.units import format_duration
+from rs3gw.remote import shared_reports
 from rs3gw.remote.shared_reports import Report
 
 
@@ -26,6 +27,7 @@ def summary(response: Report) -> Iterator[str]:
     """Yield the lines of the guide on the disks: which data is still safe, and the next steps."""
     guide = response["guide"]
     yield f"{guide['headline']}. {guide['detail']}".strip()
+    yield from shared_reports.room_left(response)
     yield from steps(guide)
 
 

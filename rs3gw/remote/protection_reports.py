@@ -9,11 +9,13 @@ from rs3gw.remote.shared_reports import Report
 
 def status(found: Report) -> Iterator[str]:
     wanted = found["wanted"]
+    guide = found.get("guide")
+    if "may_fail" in found:
+        yield from shared_reports.answers(found)
+    elif guide:
+        yield f"{guide['headline']}."
     yield f"Wanted:   {_summary(wanted)}"
     yield f"Counted:  {' '.join(shared_reports.protection(found))}"
-    if guide := found.get("guide"):
-        further = guide["detail"].removeprefix(found["detail"]).strip()
-        yield f"Safe:     {guide['headline']}. {further}".rstrip()
     if found.get("uncoded_bytes"):
         yield f"To code:  {format_bytes(found['uncoded_bytes'])}"
     yield from _space(wanted)
@@ -28,13 +30,15 @@ def status(found: Report) -> Iterator[str]:
 
 
 def change(found: Report) -> Iterator[str]:
-    yield f"Now:      {_summary(found['before'])}"
+    yield f"Wanted:   {_summary(found['before'])}"
     if not found["is_change"]:
         yield "That is set already."
         yield from _held_back(found["before"])
         return
-    yield f"Then:     {_summary(found['after'])}"
+    yield f"Instead:  {_summary(found['after'])}"
     yield from _space(found["after"])
+    if capacity_bytes := found["after"]["capacity_bytes"]:
+        yield f"          Empty disks hold about {format_bytes(capacity_bytes)} of large objects."
     if found["written_bytes"]:
         yield (
             f"Time:     about {format_duration(found['estimated_seconds'])} to write "
@@ -63,8 +67,6 @@ def _space(wanted: Report) -> Iterator[str]:
     yield f"Space:    {stored} of objects take {used}{later}."
     if wanted["scheme"] and wanted["small_bytes"]:
         yield f"          {format_bytes(wanted['small_bytes'])} of them are too small to be coded."
-    if capacity_bytes := wanted["capacity_bytes"]:
-        yield f"          The disks hold about {format_bytes(capacity_bytes)} of large objects."
 
 
 def _held_back(wanted: Report) -> Iterator[str]:

@@ -6,7 +6,7 @@ from typing import Any
 from rs3gw.common import terminal
 from rs3gw.common.units import format_bytes, format_duration
 from rs3gw.remote.for_people import cell, details
-from rs3gw.remote.printing import rule_choice
+from rs3gw.remote.printing import format_cell, rule_choice
 
 Report = Mapping[str, Any]
 NO_DISKS = "All objects are in the data directory. `rs3gw disks add PATH` adds a disk."
@@ -100,6 +100,28 @@ def region_checks(checks: Iterable[Mapping[str, str]]) -> Iterator[str]:
         yield from (f"{'':8} {text}" for text in (check["meaning"], check["advice"]) if text)
 
 
+def may_fail(response: Report) -> Iterator[str]:
+    """Yield what may fail, in the server's words. Releases before 0.6.0 do not send them."""
+    if answer := response.get("may_fail"):
+        yield _sentences(answer)
+        yield from filter(None, [answer["writes"]])
+
+
+def room_left(response: Report) -> Iterator[str]:
+    """Yield how much room is left, in the server's words, if it sends them."""
+    if answer := response.get("room_left"):
+        yield _sentences(answer)
+
+
+def answers(response: Report) -> Iterator[str]:
+    """Yield what may fail, and how much room is left."""
+    return map(format_cell, [*may_fail(response), *room_left(response)])
+
+
+def _sentences(answer: Report) -> str:
+    return " ".join(filter(None, [f"{answer['headline']}.", answer["detail"], answer["unknown"]]))
+
+
 def protection(found: Report) -> Iterator[str]:
     yield f"{found['headline']}. {found['detail']}".strip()
     if found["degraded_objects"]:
@@ -113,6 +135,8 @@ def outage(result: Report) -> Iterator[str]:
     yield from result.get("notes", ())
     if result.get("protection", {}).get("degraded_objects"):
         yield "Now: " + " ".join(protection(result["protection"]))
+    if terminal.is_terminal():
+        yield from answers(result)
 
 
 def _node_outage(effects: Report) -> str:

@@ -52,7 +52,7 @@ def _disks(response: Response) -> Iterator[str]:
 
 
 def _status(status: Response) -> Iterator[str]:
-    health, promise = status["health"], status["durability"]
+    health = status["health"]
     release = format_release(status["version"], status["commit"])
     can = "can" if status["quorum_available"] else "cannot"
     lines = [
@@ -62,29 +62,21 @@ def _status(status: Response) -> Iterator[str]:
         f"{health['failed_nodes']} failed; quorum writes {can} be confirmed.",
     ]
     yield from map(format_cell, lines)
-    lines = [
-        f"Writes are {status['mode']}: {_survives(promise)}.",
-        *(
-            f"Writes to {cell('', other['buckets'])} are {other['mode']}: {_survives(other)}."
-            for other in promise["other_modes"]
-        ),
-        promise["advice"],
-    ]
-    yield from (cell("", line) for line in lines if line)
+    yield from shared_reports.answers(status)
+    yield from map(format_cell, filter(None, [status["durability"]["advice"]]))
     if "protection" in status:
         yield from shared_reports.protection(status["protection"])
 
 
-def _survives(promise: Response) -> str:
-    count = promise["nodes_without_data_loss"]
-    if not count:
-        return "a write that was just confirmed can be lost with its node"
-    return f"a confirmed write survives the loss of {count} node{'' if count == 1 else 's'}"
+def _overview(overview: Response) -> Iterator[str]:
+    yield from printing.overview(overview)
+    yield from shared_reports.answers(overview)
 
 
 def _nodes(response: Response) -> Iterator[str]:
-    fields = ("node_id", "state", "liveness", "address", "version", "free=disk_free_bytes")
+    fields = ("node_id", "state", "liveness", "address", "version", "unused=disk_free_bytes")
     yield from table(response["nodes"], fields)
+    yield "Nodes may share their disks. `rs3gw status` says what may fail, and the room left."
     for node in response["nodes"]:
         name = format_cell(node["node_id"])
         if node["liveness"] != "alive":
@@ -239,6 +231,7 @@ def _minio(report: Response) -> Iterator[str]:
 
 # fmt: off
 VIEWS: Mapping[str, View] = {
+    "overview": _overview,
     "status": _status,
     "protection": protection_reports.status,
     "protection list": _list(

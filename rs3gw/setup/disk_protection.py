@@ -63,8 +63,8 @@ def raise_to(files: NodeFiles, disks: int) -> list[str]:
             wanted = json.loads(run())["wanted"]
     gaps = (f"- {text}" for text in wanted["not_covered"])
     return [
-        f"{wanted['headline']}. {wanted['detail']}",
-        *["Not covered:"] * bool(wanted["not_covered"]),
+        f"Wanted: {wanted['headline'].lower()}. {wanted['detail']}",
+        *(["Not covered:"] if wanted["not_covered"] else []),
         *gaps,
     ]
 

@@ -21,6 +21,7 @@ from rs3gw.setup.node_files import NodeFiles, forget_name, stored_name
 from rs3gw.setup.wanted_settings import ADVERTISED, NAME
 from rs3gw.start import folders
 from rs3gw.start.core import new_nodes
+from rs3gw.storage.disks.shared_space import space_at
 
 ADMIN_USER = "admin"
 RESTORE_MARK = "restore-under-way"
@@ -162,7 +163,9 @@ def free_bytes(files: NodeFiles) -> int:
     """Return the room for objects on a node that is set up."""
     values = files.values()
     disks = list(filter(None, values.get("RS3GW_BODY_DIRS", "").split(",")))
-    return sum(shutil.disk_usage(path).free for path in disks or [str(_data_dir(files, values))])
+    paths = disks or [str(_data_dir(files, values))]
+    # Folders on one file system have their free space in common.
+    return sum({space_at(path).device: shutil.disk_usage(path).free for path in paths}.values())
 
 
 def join_mirror(files: NodeFiles, token: Token) -> None:

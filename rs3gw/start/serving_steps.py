@@ -10,7 +10,7 @@ from cluster.services import joining
 from replication.bodies import copy_counts
 from replication.log.sending import lanes
 from replication.repair.healing import majority_writes
-from replication.repair.protection import first_goal, protection_goal
+from replication.repair.protection import first_goal, protection_goal, region_answers
 from rs3gw.backup_status import index_copies
 from rs3gw.common.crypto import keyring
 from rs3gw.common.errors import SettingError
@@ -80,8 +80,8 @@ def _prepare_drives(say: Callable[[str], None]) -> None:
 
 def _protect_new_node(say: Callable[[str], None], disks: int | None) -> None:
     """Give a node without buckets its protection, and its drives the index."""
-    if goal := first_goal.record_for_new_drives(disks):
+    if first_goal.record_for_new_drives(disks):
         from rs3gw.backup.on_disks import copy_upkeep
 
         copy_upkeep.take_turn(index_copies.wanted_count())
-        say(f"protected: any {goal.disks} of the drives may fail")
+        say(f"protected: {region_answers.expected_text()}")

@@ -13,7 +13,7 @@ from rs3gw.common.units import format_bytes
 from rs3gw.common.web.pages import page, respond
 from rs3gw.people import members
 from rs3gw.storage import usage_recount
-from rs3gw.usage import team_usage
+from rs3gw.usage import room_left, team_usage
 from rs3gw.usage.usage_report import Report
 
 ROWS_SHOWN = 100
@@ -66,6 +66,7 @@ def usage_page(request: HttpRequest) -> HttpResponse:
         "totals": _table_cells({name: sum(row[name] for row in rows) for name in COLUMNS}),
         "chart": _bar_chart(report, column),
         "recount": usage_recount.progress() if report.accounts is None else None,
+        "room_left": room_left.current() if report.accounts is None else None,
         "csv_query": urlencode({k: v for k, v in asked.items() if v is not None}),
     }
     return respond(request, "usage/usage.html", context)

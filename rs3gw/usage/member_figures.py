@@ -1,24 +1,27 @@
 """Asks the members for their disk space and request rates, and keeps the answers in memory.
 
-They are asked only while somebody reads the overview, the disks or the protection.
+They are asked only while somebody reads the overview or the room left.
 """
 
 import hashlib
 import socket
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NotRequired, TypedDict
 
 from django.conf import settings
 
-from cluster import selectors as cluster
+from cluster.core import drive_labels
 from cluster.core.node import Liveness, NodeInfo
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, json_of, start_calls
 from cluster.services import disk_space
-from replication.bodies.member_room import own_room
-from rs3gw.common import clock, identity, process_state, shared_state
+from replication.bodies.member_room import own_room, room_on_all
+from replication.repair.core.room_answer import FileSystemSpace
+from rs3gw.common import clock, process_state, shared_state
+from rs3gw.common.releases import Level, fallback_for
+from rs3gw.storage.core.disk_states import DiskUse, by_drive, space_of
 from rs3gw.storage.disks import disk_list
 from rs3gw.storage.disks.shared_space import space_at
 from rs3gw.usage import request_rates
@@ -37,6 +40,7 @@ class DiskFigures(TypedDict):
     free_bytes: int
     total_bytes: int
     room_bytes: NotRequired[int]
+    file_systems: NotRequired[list[FileSystemSpace]]
 
 
 class NodeFigures(TypedDict):
@@ -46,8 +50,8 @@ class NodeFigures(TypedDict):
     errors_per_second: float
 
 
-#: Answers the node's `disk` (`id`, `free_bytes`, `total_bytes`, `room_bytes`) and its S3 requests
-#: and errors per second, for the overview.
+#: Answers the node's `disk` (`id`, `free_bytes`, `total_bytes`, `room_bytes`, and the same for
+#: each of its `file_systems`) and its S3 requests and errors per second.
 FIGURES = Endpoint(
     "GET", "/_cluster/figures", request=EMPTY, answer=json_of(NodeFigures), timeout_seconds=5.0
 )
@@ -75,6 +79,7 @@ class AnswerStore:
     def __init__(self) -> None:
         self._answers: dict[str, Answer] = {}
         self._asked_at: dict[str, float] = {}
+        self._awaited_until: dict[str, float] = {}
 
     def claim(self, node_ids: Sequence[str], now: float) -> tuple[list[str], list[str]]:
         """Return the members to ask now, and those of them whose answer is worth waiting for."""
@@ -89,6 +94,11 @@ class AnswerStore:
                 self._asked_at[node_id] = now
                 if not is_fresh and (has_answered or since > SILENT_SKIP_SECONDS):
                     awaited.append(node_id)
+                    self._awaited_until[node_id] = now + FIRST_WAIT_SECONDS_MAX
+            elif not is_fresh and now < self._awaited_until.get(node_id, now):
+                # Another reader is still waiting. This one must not take the member for silent.
+                due.append(node_id)
+                awaited.append(node_id)
         return due, awaited
 
     def save(self, node_id: str, answer: Answer) -> None:
@@ -100,26 +110,52 @@ class AnswerStore:
     def clear(self) -> None:
         self._answers.clear()
         self._asked_at.clear()
+        self._awaited_until.clear()
 
 
 _store = process_state.resettable(shared_state.in_supervisor(__name__, AnswerStore()))
 
 
 def local_figures() -> NodeFigures:
-    disk: DiskFigures | None = None
-    if settings.RS3GW_BODY_STORE != "s3":
-        free, total = disk_space.measure()
-        disk = {"id": _disk_id(), "free_bytes": free, "total_bytes": total}
-        disk["room_bytes"] = own_room().free_bytes
     rates = request_rates.recent_rates()
     return {
-        "disk": disk,
+        "disk": local_disk(),
         "requests_per_second": rates.requests_per_second,
         "client_errors_per_second": rates.client_errors_per_second,
         "errors_per_second": rates.errors_per_second,
     }
 
 
+def local_disk() -> DiskFigures | None:
+    """Return the space of this node; None if it keeps its objects at an S3 endpoint."""
+    if settings.RS3GW_BODY_STORE == "s3":
+        return None
+    free_bytes, total_bytes = disk_space.measure()
+    return {
+        "id": _disk_id(),
+        "free_bytes": free_bytes,
+        "total_bytes": total_bytes,
+        "room_bytes": own_room().free_bytes,
+        "file_systems": list(_local_file_systems()),
+    }
+
+
+def _local_file_systems() -> Iterator[FileSystemSpace]:
+    in_use = [d for d in disk_list.all_disks() if d.is_working and d.use == DiskUse.IN_USE]
+    for number, group in enumerate(by_drive(sorted(in_use, key=lambda disk: disk.free_bytes))):
+        for device in sorted({disk.device for disk in group}):
+            folders = [disk for disk in group if disk.device == device]
+            free_bytes, total_bytes = space_of(folders)
+            yield {
+                "name": drive_labels.file_system_name(device),
+                "disk": number,
+                "free_bytes": free_bytes,
+                "total_bytes": total_bytes,
+                "room_bytes": room_on_all(folders).free_bytes,
+            }
+
+
+@fallback_for(Level.V0_5_0)
 def _disk_id() -> str:
     """Identify the file systems of the bodies; containers of one host have the same boot id."""
     try:
@@ -150,19 +186,9 @@ def latest_peer_figures(peers: Sequence[NodeInfo]) -> dict[str, Answer]:
     return _store.read()
 
 
-def known_disk_ids() -> dict[str, str]:
-    """Return the file systems of this node, and of the members that have ever answered."""
-    disks = {name: answer.figures["disk"] for name, answer in _store.read().items()}
-    ids = {name: disk["id"] for name, disk in disks.items() if disk}
-    return ids and {**ids, identity.load().node_id: _disk_id()}
-
-
-def current_disk_ids() -> dict[str, str]:
-    """Like `known_disk_ids`, after asking the present members."""
-    peers = cluster.peers()
-    latest_peer_figures(peers)
-    members = {identity.load().node_id, *(peer.node_id for peer in peers)}
-    return {node_id: name for node_id, name in known_disk_ids().items() if node_id in members}
+def known_peer_figures() -> dict[str, Answer]:
+    """Return the last answers without asking for new ones."""
+    return _store.read()
 
 
 def _save(node_id: str, figures: NodeFigures) -> None:

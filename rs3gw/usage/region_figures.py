@@ -1,6 +1,6 @@
 """Space, objects and request rates of the whole region, for the overview."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from django.db.models import Count, Q, Sum
@@ -9,15 +9,14 @@ from cluster import selectors as cluster
 from cluster.core.node import Liveness, NodeInfo
 from replication.bodies import body_holders
 from replication.bodies.core.copy_tally import wanted_copies
-from replication.bodies.core.node_room import Room
+from replication.repair.core.room_answer import RoomLeft
 from rs3gw.common import clock, identity
 from rs3gw.common.cache import Expiring
 from rs3gw.storage import selectors
-from rs3gw.storage.disks import disk_reserve
 from rs3gw.storage.models import Bucket
 from rs3gw.usage import member_figures, room_left
 from rs3gw.usage.core.capacity import days_until_full
-from rs3gw.usage.member_figures import Answer, DiskFigures
+from rs3gw.usage.member_figures import Answer
 
 TOTALS_FRESH_SECONDS = 5.0
 
@@ -78,10 +77,12 @@ def _read_totals() -> dict[str, int]:
 _totals = Expiring(_read_totals, TOTALS_FRESH_SECONDS)
 
 
-def storage_figures() -> StorageFigures:
+def storage_figures(room: RoomLeft | None = None) -> StorageFigures:
+    """Return the figures of the region. A caller that has the `room` left already passes it."""
+    room = room or room_left.current()
     own_id, peers = identity.load().node_id, cluster.peers()
     answers = {
-        **member_figures.latest_peer_figures(peers),
+        **member_figures.known_peer_figures(),
         own_id: Answer(member_figures.local_figures(), clock.monotonic()),
     }
     silent = [
@@ -92,30 +93,18 @@ def storage_figures() -> StorageFigures:
     ]
     heard = {own_id, *(peer.node_id for peer in peers)} - {one.node_id for one in silent}
     fresh = [answers[node_id].figures for node_id in heard]
-    # Of nodes that share a disk, the first one counts: the one with the newest figures.
-    disks = {
-        node_id: disk
-        for node_id in sorted(heard, key=lambda node_id: answers[node_id].age_seconds)
-        if (disk := answers[node_id].figures["disk"])
-    }
-    for peer in peers:
-        if peer.node_id not in heard and (disk := _last_known_disk(peer, answers, disks)):
-            disks[peer.node_id] = disk
-    distinct = {disk["id"]: disk for disk in reversed(disks.values())}
-    rooms = {name: _room_on(distinct[disk["id"]]) for name, disk in disks.items()}
-    free_bytes = room_left.free_bytes(rooms, {name: disk["id"] for name, disk in disks.items()})
     growth = room_left.growth_bytes_per_day()
     plan = body_holders.current_plan().pieces
     return StorageFigures(
         **_totals.get(),
-        free_bytes=free_bytes,
-        disk_free_bytes=sum(disk["free_bytes"] for disk in distinct.values()) if disks else None,
-        disk_total_bytes=sum(disk["total_bytes"] for disk in distinct.values()) if disks else None,
-        disk_count=_count_disks(disks),
+        free_bytes=room.free_bytes,
+        disk_free_bytes=room.disk_free_bytes,
+        disk_total_bytes=room.disk_total_bytes,
+        disk_count=room.disk_count,
         scheme=str(plan.scheme) if plan and plan.scheme else "",
         copy_count=wanted_copies(body_holders.current_plan(), body_holders.replication_factor()),
         growth_bytes_per_day=None if growth is None else round(growth),
-        full_in_days=days_until_full(free_bytes, growth),
+        full_in_days=days_until_full(room.free_bytes, growth),
         requests_per_second=round(sum(one["requests_per_second"] for one in fresh), 1),
         errors_per_second=round(sum(one["errors_per_second"] for one in fresh), 1),
         client_errors_per_second=round(sum(one["client_errors_per_second"] for one in fresh), 1),
@@ -124,45 +113,9 @@ def storage_figures() -> StorageFigures:
     )
 
 
-def _count_disks(figures: Mapping[str, DiskFigures]) -> int:
-    """Count the working disks of these nodes. Disks that several nodes share count once."""
-    working = {
-        node.node_id: sum(size > 0 for size in node.disks)
-        for node in body_holders.current_inputs().nodes
-        if node.disks
-    }
-    return sum({disk["id"]: working.get(name, 1) for name, disk in figures.items()}.values())
-
-
 def _age_seconds(peer: NodeInfo, answer: Answer | None) -> float | None:
     if answer is not None:
         return round(answer.age_seconds, 1)
     if peer.disk_total_bytes is None or peer.liveness == Liveness.ALIVE:
         return None
     return round(max(0.0, (clock.utcnow() - peer.last_seen).total_seconds()), 1)
-
-
-def _last_known_disk(
-    peer: NodeInfo, answers: Mapping[str, Answer], known: Mapping[str, DiskFigures]
-) -> DiskFigures | None:
-    """Return a silent member's disk from its last answer, or else from gossip."""
-    if peer.node_id in answers:
-        return answers[peer.node_id].figures["disk"]
-    if peer.disk_free_bytes is None or peer.disk_total_bytes is None:
-        return None
-    # Gossip does not identify disks. Take one of the same size on the same host for the same.
-    host = peer.address.rpartition(":")[0]
-    neighbours = [one.node_id for one in cluster.members() if one.address.startswith(f"{host}:")]
-    for disk in filter(None, map(known.get, neighbours)):
-        if disk["total_bytes"] == peer.disk_total_bytes:
-            return disk
-    return {
-        "id": peer.node_id,
-        "free_bytes": peer.disk_free_bytes,
-        "total_bytes": peer.disk_total_bytes,
-    }
-
-
-def _room_on(disk: DiskFigures) -> Room:
-    above_reserve = disk["free_bytes"] - int(disk_reserve.reserve_bytes(disk["total_bytes"]))
-    return Room(max(0, disk.get("room_bytes", above_reserve)), disk["total_bytes"])

@@ -1,28 +1,27 @@
-"""What clients can still write to the region, and how fast that shrinks. No member is asked."""
+"""Gathers the space of all members for the room left, and tells how fast that room shrinks."""
 
 from collections.abc import Mapping
-from dataclasses import replace
 from datetime import date, timedelta
 from typing import Any
 
 from django.db.models import QuerySet, Sum
 
 from cluster import selectors as cluster
+from cluster.core.node import Liveness, NodeInfo
 from replication.bodies import body_holders, copy_counts
-from replication.bodies.body_holders import current_plan
-from replication.bodies.core import piece_room, region_room
 from replication.bodies.core.node_room import UNLIMITED, Room
-from replication.bodies.core.piece_plans import PiecePlan
-from replication.bodies.member_room import room_of, room_on_all
+from replication.bodies.member_room import room_of
+from replication.repair.core import room_answer
+from replication.repair.core.room_answer import NodeSpace, RoomFacts, RoomLeft
+from replication.repair.protection import member_drives
 from rs3gw.common import clock
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared_for_arguments
-from rs3gw.storage.core.disk_states import DiskUse, by_drive
-from rs3gw.storage.disks import disk_list
 from rs3gw.storage.disks.disk_reserve import FULL_BYTES
 from rs3gw.usage import member_figures
 from rs3gw.usage.core.capacity import daily_growth
+from rs3gw.usage.member_figures import Answer, DiskFigures
 from rs3gw.usage.models import SIZES, UsageDay
 
 # Fewer bytes say little about the sizes of the objects to come.
@@ -31,63 +30,70 @@ GROWTH_DAYS = 7
 GROWTH_FRESH_SECONDS = 60.0
 
 
-def free_bytes(
-    newer: Mapping[str, Room] | None = None, file_systems: Mapping[str, str] | None = None
-) -> int | None:
-    """Return the size of the new objects that fit with all their copies; None without a limit.
+def current() -> RoomLeft:
+    """Return the room left. It asks the members, so that every node gives the same answer."""
+    return room_answer.answer(_facts(member_figures.latest_peer_figures(cluster.peers())))
 
-    Args:
-        newer: The room of some members, if it is known better than from gossip.
-    """
-    found = _writable_bytes({**_rooms(), **(newer or {})}, file_systems)
-    return 0 if found is not None and found < FULL_BYTES else found
+
+def free_bytes() -> int | None:
+    """Return `current().free_bytes` from the members' last reports, for the idle worker."""
+    return room_answer.writable_bytes(_facts(member_figures.known_peer_figures()))
 
 
 def capacity_bytes() -> int | None:
-    """Return what would fit if all disks were empty."""
-    return _writable_bytes(
-        {n: replace(r, free_bytes=r.total_bytes) for n, r in _rooms().items()}, is_empty=True
+    """Return what would fit if all disks were empty. No member is asked."""
+    return room_answer.capacity_bytes(_facts(member_figures.known_peer_figures()))
+
+
+def _facts(answers: Mapping[str, Answer]) -> RoomFacts:
+    plan, peers = body_holders.current_plan(), cluster.peers()
+    silent = frozenset(
+        peer.node_id
+        for peer in peers
+        if peer.liveness == Liveness.FAILED
+        or not (peer.node_id in answers and answers[peer.node_id].is_fresh)
+    )
+    spaces = {cluster.self_info().node_id: _space_in(member_figures.local_disk())}
+    for peer in peers:
+        answer = answers.get(peer.node_id)
+        is_usable = peer.node_id not in silent or peer.disk_total_bytes is None
+        disk = answer.figures["disk"] if answer and is_usable else None
+        spaces[peer.node_id] = _space_in(disk) if disk else _space_from_gossip(peer)
+    return RoomFacts(
+        plan=plan,
+        replication_factor=body_holders.replication_factor(plan),
+        spaces=spaces,
+        sharing=member_drives.current(),
+        working_disks=_working_disks(),
+        large_share=copy_counts.large_share(SAMPLE_BYTES_MIN) if plan.pieces else 1.0,
+        full_bytes=FULL_BYTES,
+        silent_nodes=silent,
+        unreported_nodes=frozenset(
+            peer.node_id
+            for peer in peers
+            if peer.size_bytes and spaces[peer.node_id].room == UNLIMITED
+        ),
     )
 
 
-def _rooms() -> dict[str, Room]:
-    return {node.node_id: room_of(node.node_id) for node in (cluster.self_info(), *cluster.peers())}
+def _space_in(disk: DiskFigures | None) -> NodeSpace:
+    if disk is None:
+        return NodeSpace(UNLIMITED)
+    room = Room(disk.get("room_bytes", disk["free_bytes"]), disk["total_bytes"])
+    return NodeSpace(room, disk["free_bytes"], disk.get("file_systems", ()))
 
 
-def _writable_bytes(
-    rooms: Mapping[str, Room],
-    file_systems: Mapping[str, str] | None = None,
-    *,
-    is_empty: bool = False,
-) -> int | None:
-    plan = current_plan().pieces
-    if plan and plan.machines and UNLIMITED not in rooms.values():
-        return _with_goal(
-            plan, rooms, file_systems or member_figures.known_disk_ids(), is_empty=is_empty
-        )
-    if len(rooms) == 1 or not any(member.weight for member in current_plan().members):
-        own = rooms[cluster.self_info().node_id]
-        return None if own == UNLIMITED else own.free_bytes
-    shared = file_systems or member_figures.known_disk_ids()
-    return region_room.writable_bytes(
-        current_plan(), rooms, body_holders.replication_factor(), shared
-    )
+def _space_from_gossip(peer: NodeInfo) -> NodeSpace:
+    return NodeSpace(room_of(peer.node_id), peer.disk_free_bytes or 0)
 
 
-def _with_goal(
-    plan: PiecePlan, rooms: Mapping[str, Room], file_systems: Mapping[str, str], *, is_empty: bool
-) -> int:
-    in_use = [d for d in disk_list.all_disks() if d.is_working and d.use == DiskUse.IN_USE]
-    own = [room_on_all(group).free_bytes for group in by_drive(in_use)]
-    machines = piece_room.with_rooms(plan, rooms)
-    if not is_empty:
-        machines = piece_room.with_disks(machines, cluster.self_info().node_id, own)
-    pools = [file_systems.get(one.node_id, one.node_id) for one in machines]
-    machines = [
-        replace(one, disks=tuple(size // pools.count(pool) for size in one.disks))
-        for one, pool in zip(machines, pools, strict=True)
-    ]
-    return piece_room.writable_bytes(plan, machines, copy_counts.large_share(SAMPLE_BYTES_MIN))
+def _working_disks() -> dict[str, int]:
+    """Count the working disks of each node that has announced any."""
+    return {
+        node.node_id: sum(size > 0 for size in node.disks)
+        for node in body_holders.current_inputs().nodes
+        if node.disks
+    }
 
 
 @cached_while_quiet

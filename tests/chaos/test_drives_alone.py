@@ -79,7 +79,7 @@ class Restic:
 
 
 def test_restic_backs_up_while_the_drive_of_the_index_and_one_more_die(server):
-    assert "any 2 of the drives may fail" in server.log and "key lies on its drives" in server.log
+    assert "protected: 2 disks may fail" in server.log and "key lies on its drives" in server.log
     restic, wanted = Restic(server), [float("inf")]
     with ThreadPoolExecutor(1) as pool:
         client = pool.submit(restic.back_up_until, lambda: len(restic.reported) >= wanted[0])

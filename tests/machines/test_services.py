@@ -195,7 +195,7 @@ def test_first_page_leads_to_a_protected_and_watched_store(new_server):
     machine.run(f"cd /root; {save_key}test -s disk.key")
     machine.variables |= dict(zip(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"), key, strict=True))
     machine.run(check.replace("10.0.0.5", machine.address))
-    machine.wait_for("rs3gw protection | grep 'Every object survives two failed disks'")
+    machine.wait_for("rs3gw protection | grep 'Every object is readable; 2 disks may fail'")
 
 
 def test_service_without_its_database_logs_the_way_back(new_server):

@@ -68,14 +68,14 @@ def test_backlog_of_coding_is_counted_and_raises_no_alarm_at_first(region_with_d
         clock.sleep(60)
         found = node.api("GET", "protection")
         assert (found["uncoded_bodies"], found["uncoded_bytes"]) == (2, 2 * LARGE_BYTES + 1)
-        assert found["headline"].endswith("two failed disks, except the latest writes")
+        assert found["headline"].endswith("copies or pieces, except the latest writes")
         metrics = {one.name: one.samples for one in on(node, list, overview_metrics.collect())}
         assert metrics["rs3gw_protection_uncoded_bodies"][0].value == 2
         assert not findings(node)
         clock.sleep(300)
         assert findings(node).keys() == {"copies_missing"}
     region.wait_for(lambda: not node.api("GET", "protection")["uncoded_bodies"])
-    assert node.api("GET", "protection")["headline"] == "Every object survives two failed disks"
+    assert node.api("GET", "protection")["may_fail"]["disks"] == 2
     assert not jobs(node, kind=JobKind.REPAIR)
 
     key = min(region.objects)

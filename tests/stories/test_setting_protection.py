@@ -188,7 +188,9 @@ def test_page_draws_the_preview_and_asks_for_the_name_before_lowering(lone, clie
     path = "/admin/protection/change/?disks="
     assert client.get(f"{path}2").text.count("<b>Parity</b>") == 2
     assert "Add 1 disk" in client.get(f"{path}4").text
-    assert "Wanted: any 2 disks may fail" in client.post(f"{path}2", follow=True).text
+    assert (
+        "Wanted: protection against two failed disks" in client.post(f"{path}2", follow=True).text
+    )
     assert "Nothing was changed" in client.post(f"{path}1", {"name": "other"}).text
     assert protection_goal.current().disks == 2
     client.post(f"{path}1", {"name": settings.RS3GW_REGION})

@@ -8,7 +8,6 @@ from replication.repair.protection import goal_status, machine_drawing
 from rs3gw.alerts import selectors as alerts
 from rs3gw.remote import disk_guides, protection_reports
 from rs3gw.storage.disks import disk_probes
-from rs3gw.usage import member_figures
 from tests.integration.storage.disks.named_drives import drive_at, own_drive
 
 
@@ -104,18 +103,5 @@ def test_other_node_names_the_drive_and_counts_down(coded):
     region.start(second)
 
     region.pull(disks[0])
-    region.wait_for(lambda: guide(second)["headline"].endswith("no further disk may fail"))
+    region.wait_for(lambda: guide(second)["headline"].endswith("no further disk or node may fail"))
     region.require_readable()
-
-
-def test_nodes_on_one_disk_are_not_said_to_survive_it(region_with_disks, monkeypatch):
-    monkeypatch.setattr(member_figures, "_disk_id", lambda: "the same")
-    region = region_with_disks(1, 1)
-    region.put()
-    region.wait(2)
-    node = region.nodes[0]
-    found = node.api("GET", "protection")
-    assert found["guide"]["disks_may_fail"] == 0
-    assert "share their disk space" in found["guide"]["detail"]
-    [disk] = node.api("GET", "disks/")["results"]
-    assert found["wanted"]["capacity_bytes"] == pytest.approx(disk["total_bytes"] / 2, rel=0.1)

@@ -18,12 +18,7 @@ from replication.bodies.core.node_room import UNLIMITED, Room
 _SAMPLE = [f"{shard:03x}" for shard in range(0, SHARDS, 4)]
 
 
-def writable_bytes(
-    plan: Plan,
-    rooms: Mapping[str, Room],
-    replication_factor: int,
-    file_systems: Mapping[str, str] | None = None,
-) -> int | None:
+def writable_bytes(plan: Plan, rooms: Mapping[str, Room], replication_factor: int) -> int | None:
     """Return the bytes of new objects that can get all their copies; None if there is no limit.
 
     Nodes fill at the rates that the plan gives them. Whenever one is full, the next ones in order
@@ -31,23 +26,19 @@ def writable_bytes(
 
     Args:
         rooms: A member that is not named takes nothing.
-        file_systems: The same text for members that draw on the same free space.
     """
     takers = [member.node_id for member in plan.members if member.weight > 0]
     copies = min(replication_factor or len(takers), len(takers))
-    pool_of = {name: (file_systems or {}).get(name) or f"\0{name}" for name in takers}
-    free = {pool_of[name]: float(rooms[name].free_bytes) for name in takers if name in rooms}
+    free = {name: float(rooms[name].free_bytes) for name in takers if name in rooms}
     written = 0.0
-    while len(with_room := {n for n in takers if free.get(pool_of[n], 0) >= 1}) >= max(1, copies):
-        rates: dict[str, float] = defaultdict(float)
-        for name, share in _shares(plan, copies, frozenset(with_room)).items():
-            rates[pool_of[name]] += share
-        step, filled = min((free[pool] / rate, pool) for pool, rate in rates.items())
+    while len(with_room := {n for n in takers if free.get(n, 0) >= 1}) >= max(1, copies):
+        rates = _shares(plan, copies, frozenset(with_room))
+        step, filled = min((free[name] / rate, name) for name, rate in rates.items())
         if free[filled] > UNLIMITED.free_bytes / 2:
             return None
         written += step
-        for pool, rate in rates.items():
-            free[pool] -= step * rate
+        for name, rate in rates.items():
+            free[name] -= step * rate
         free[filled] = 0
     return round(written)
 

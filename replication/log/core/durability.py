@@ -10,6 +10,7 @@ from cluster.core.placement import Member
 from replication.bodies.core.body_placement import Plan
 from replication.bodies.core.write_plans import CopyRule
 from replication.log.core.consistency_and_quorum_sizes import acks_needed
+from rs3gw.storage.core.pieces import PARITY_MAX
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,6 +48,24 @@ class Promise:
     nodes_without_refusing_writes: int
     zone_without_data_loss: bool | None
     zone_without_refusing_writes: bool | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BucketPromise(Promise):
+    """The promise for the buckets that are now in another write mode than the region's."""
+
+    bucket_count: int
+    buckets: list[str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Durability(Promise):
+    """What the region can lose at once. Nodes that are down count as lost already."""
+
+    members: int
+    members_down: int
+    advice: str
+    other_modes: list[BucketPromise]
 
 
 @lru_cache(maxsize=4)
@@ -88,6 +107,7 @@ def advice(mode: ReplicationMode, layout: Layout) -> str:
     if mode == ReplicationMode.ASYNCHRONOUS and layout.copies > 1:
         return "Writes that a node has not sent yet are lost with it. Use quorum to keep them."
     factor = acks_needed(ReplicationMode.QUORUM, max(1, len(layout.storing)))
+    factor = min(factor, PARITY_MAX + 1)
     if layout.copies < factor:
         return f"Large objects would survive more after: rs3gw protection set --nodes {factor - 1}"
     return ""

@@ -19,7 +19,7 @@ from replication.log.core.consistency_and_quorum_sizes import (
 )
 from replication.log.visibility import latest_changes
 from replication.log.writes import write_modes
-from rs3gw.common import clock, process_state
+from rs3gw.common import cache, clock, process_state
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
@@ -64,9 +64,16 @@ def write_mode(bucket: Bucket) -> ReplicationMode:
     return wanted.write or default
 
 
+@cache.cached_until_changed
+def _buckets_with(setting: str) -> frozenset[str]:
+    """Return the incarnations of the buckets that have a setting."""
+    current = registers.BUCKET_SETTINGS.current(name=setting, is_deleted=False)
+    return frozenset(one.part for one in current)
+
+
 def own_write_modes() -> dict[str, ReplicationMode]:
     """Return the effective write mode of each bucket that has a consistency setting, by name."""
-    found = {one.part for one in registers.BUCKET_SETTINGS.current(name=SETTING, is_deleted=False)}
+    found = _buckets_with(SETTING)
     if not found:
         return {}
     generations = Bucket.objects.values_list("name", "incarnation")

@@ -68,7 +68,10 @@ NodeOutageSerializer = serializer_of(
     only_there="Changes that no other member has, by member.",
 )
 OutageAnswerSerializer = serializer_of(
-    SimulationResult, "OutageAnswer", weakest="The effect of losing each member on its own."
+    SimulationResult,
+    "OutageAnswer",
+    weakest="The effect of losing each member on its own.",
+    may_fail="What may fail now, before the outage.",
 )
 
 

@@ -10,7 +10,6 @@ from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.core.voting_sets import Electorate
 from replication.bodies import body_holders
 from replication.bodies.body_holders import current_plan
-from replication.bodies.core import piece_room
 from replication.bodies.core.body_placement import Load, Plan
 from replication.log.errors import ControlError
 from replication.models import DestinationKind, Lane
@@ -22,11 +21,11 @@ from replication.regions.outages.core.removal_effects import (
     loss_sentences,
     predict_effects,
 )
-from replication.repair.core import plan_texts
+from replication.repair.core import failure_margins, plan_texts
 from replication.repair.core.room_for_copies import RoomCheck
 from replication.repair.healing import body_health
 from replication.repair.placement import move_previews, room_checks
-from replication.repair.protection import degraded_objects
+from replication.repair.protection import degraded_objects, region_answers
 
 LOST_KEYS_MAX = 5
 
@@ -167,10 +166,9 @@ def _protection_effect(before: Plan, after: Plan) -> Effect | None:
     if before.pieces is None or after.pieces is None:
         return None
     wanted = plan_texts.failures(before.pieces)
-    if wanted != plan_texts.failures(after.pieces) or any(
-        piece_room.lack(after.pieces, is_coded=False)
-    ):
-        return Effect("warn", f"Objects no longer survive {wanted}.")
+    then = region_answers.expected_text(after.pieces)
+    if region_answers.expected_margin(after.pieces) != failure_margins.wanted(before.pieces):
+        return Effect("warn", f"Objects are then not protected against {wanted}: {then}.")
     return Effect("ok", f"The other nodes have enough disks to survive {wanted}.")
 
 

@@ -22,8 +22,15 @@ from replication.regions.outages.core.outage_effects import (
     predict_node_outage,
     predict_region_outage,
 )
+from replication.repair.core.may_fail_answer import MayFail
+from replication.repair.core.room_answer import RoomLeft
 from replication.repair.placement import room_checks
-from replication.repair.protection import latest_copies, object_counts, protection_status
+from replication.repair.protection import (
+    latest_copies,
+    object_counts,
+    protection_status,
+    region_answers,
+)
 from replication.repair.protection.protection_status import Protection
 from rs3gw.common import clock, identity
 from rs3gw.storage import selectors as storage
@@ -42,6 +49,7 @@ class SimulationResult:
         weakest: The effects of losing each single member that is up.
         regions: What each named remote region would miss.
         protection: The objects that lack copies already.
+        may_fail: What may fail now, before the outage; `room_left` is of now too.
         notes: What the figures leave out.
     """
 
@@ -49,6 +57,8 @@ class SimulationResult:
     weakest: tuple[Outage, ...]
     regions: tuple[RegionOutage, ...]
     protection: Protection
+    may_fail: MayFail
+    room_left: RoomLeft
     notes: tuple[str, ...]
 
 
@@ -90,7 +100,7 @@ def simulate(
         raise ControlError(f"There is no {', '.join(sorted(unknown))} here, only {known}.")
     if not 0 <= lasts_seconds <= LASTS_SECONDS_MAX:
         raise ControlError("The duration must be between 0 seconds and 30 days.")
-    facts = region_facts()
+    facts, protection = region_facts(), protection_status.current()
     return SimulationResult(
         region=node_outage(nodes, facts),
         weakest=tuple(node_outage([node_id], facts) for node_id in sorted(facts.reachable)),
@@ -98,7 +108,8 @@ def simulate(
             predict_region_outage(backlogs[name], lasts_seconds=lasts_seconds)
             for name in sorted(regions)
         ),
-        protection=protection_status.current(),
+        protection=protection,
+        **region_answers.current(protection),
         notes=tuple(_notes(facts.copies)),
     )
 

@@ -23,6 +23,7 @@ from replication.repair.protection import (
     disk_guide,
     goal_status,
     protection_status,
+    region_answers,
 )
 from rs3gw.common import identity
 from rs3gw.common.errors import Rs3gwError
@@ -157,11 +158,15 @@ def disks_page(request: HttpRequest) -> HttpResponse:
     free_bytes, total_bytes = disk_space.measure_data_directory()
     has_files = bool(body_locations.bodies_on(DATA_DIRECTORY_ID, limit=1))
     can_drain = rows and DATA_DIRECTORY_ID not in jobs and has_files
-    guide = disk_guide.current(protection_status.current())
+    protection = protection_status.current()
+    answers = region_answers.current(protection)
+    guide = disk_guide.current(protection, answers["may_fail"])
     context = {
         "title": "Disks",
         "node_id": identity.load().node_id,
+        **answers,
         "guide": guide,
+        "repair": disk_guide.repair_text(protection, guide.steps),
         "is_coded": goal_status.current_plan().scheme is not None,
         "steps": [(step, _button_for(step)) for step in guide.steps],
         "unreadable": degraded_objects.unreadable(copy_counts.tally(), UNREADABLE_SHOWN),

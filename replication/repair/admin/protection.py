@@ -11,7 +11,7 @@ from replication.repair.protection import (
     goal_status,
     machine_drawing,
     protection_status,
-    shared_disks,
+    region_answers,
 )
 from rs3gw.common.web.pages import page, respond
 
@@ -24,7 +24,7 @@ def protection_page(request: HttpRequest) -> HttpResponse:
     after = request.GET.get("after", "")
     protection = protection_status.current()
     context = {"title": "Protection", "protection": protection, "after": after}
-    context |= {"guide": disk_guide.current(protection), "shared": shared_disks.warning()}
+    context |= {"steps": disk_guide.steps(protection), **region_answers.current(protection)}
     wanted, machines = goal_status.current(), machine_drawing.draw(goal_status.current_plan())
     context |= {"wanted": wanted, "machines": machines, "form": form_for(wanted)}
     try:

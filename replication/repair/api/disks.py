@@ -16,12 +16,13 @@ from rest_framework.request import Request
 
 from cluster.relay.node_views import NodeOwnedView
 from replication.models import HealingJob
+from replication.repair.api.answers import AnswersSerializer
 from replication.repair.api.healing import JobSerializer
 from replication.repair.core.disk_advice import DiskStep
 from replication.repair.healing import disk_jobs, disk_reports, lost_objects
 from replication.repair.healing.disk_reports import DiskReport
 from replication.repair.healing.lost_objects import LostObject, LostObjects
-from replication.repair.protection import disk_guide, protection_status
+from replication.repair.protection import disk_guide, protection_status, region_answers
 from rs3gw.common.rest.api_access import Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.people.core.roles import ADMIN_ONLY
@@ -52,8 +53,8 @@ serializer_of(
 )
 GuideSerializer = serializer_of(
     disk_guide.DiskGuide,
-    disks_may_fail="How many more disks the least protected file survives; null while that is "
-    "being counted. The disks of the index are not among them.",
+    headline="The same as `may_fail.headline`.",
+    disks_may_fail="The same as `may_fail.disks`.",
 )
 serializer_of(
     LostObject,
@@ -67,7 +68,7 @@ _ID = extend_schema(parameters=[OpenApiParameter("id", str, OpenApiParameter.PAT
 
 
 @extend_schema_serializer(many=False)
-class DiskListSerializer(Serializer):
+class DiskListSerializer(AnswersSerializer):
     """The disks of this node."""
 
     results = DiskSerializer(many=True)
@@ -133,8 +134,10 @@ class DiskViewSet(NodeOwnedView, viewsets.ViewSet):
     @operation("disks_list", answer=DiskListSerializer)
     def list(self, request: Request) -> dict[str, Any]:
         """Return each disk with its state, its space and its job."""
-        guide = disk_guide.current(protection_status.current())
-        return {"results": disk_reports.local_reports(), "guide": guide}
+        protection = protection_status.current()
+        answers = region_answers.current(protection)
+        guide = disk_guide.current(protection, answers["may_fail"])
+        return {"results": disk_reports.local_reports(), "guide": guide, **answers}
 
     @operation("disks_retrieve", answer=DiskSerializer)
     def retrieve(self, request: Request, **path: str) -> DiskReport:

@@ -1,11 +1,12 @@
 """REST API of the protection: what is wanted, and the objects that have less."""
 
-from dataclasses import asdict
+from dataclasses import fields
 
 from rest_framework import exceptions, serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from replication.repair.api.answers import AnswersSerializer
 from replication.repair.api.disks import GuideSerializer
 from replication.repair.protection import (
     degraded_objects,
@@ -14,6 +15,7 @@ from replication.repair.protection import (
     goal_progress,
     goal_status,
     protection_status,
+    region_answers,
 )
 from replication.repair.protection.degraded_objects import (
     PAGE_ROWS,
@@ -37,7 +39,7 @@ ProtectionSerializer = serializer_of(
     new_bodies="Files of the last 30 seconds whose copies are not counted yet; of the last "
     "5 minutes if they only wait for their pieces.",
     uncoded_bodies="Large files that are not yet only in the form that the protection asks for.",
-    wanted_copies="One more than the disks that may fail.",
+    wanted_copies="One more than the failed disks that the region is to survive.",
     since="Since when the first of them has lacked a copy.",
     repaired_at="When all copies are expected to be back; null unless a repair is getting further.",
 )
@@ -76,7 +78,7 @@ ProgressSerializer = serializer_of(
 )
 
 
-class ProtectionStatusSerializer(ProtectionSerializer):  # type: ignore[valid-type,misc]
+class ProtectionStatusSerializer(ProtectionSerializer, AnswersSerializer):  # type: ignore[valid-type,misc]
     """The protection that is counted, and the one that is wanted."""
 
     wanted = WantedSerializer()
@@ -126,10 +128,13 @@ class ProtectionView(APIView):
 
     @operation("protection", answer=ProtectionStatusSerializer)
     def get(self, request: Request) -> object:
-        """Return the wanted protection, its cost, and how many objects have less."""
+        """Return what may fail, the room left, the wanted protection, and what has less."""
         found = protection_status.current()
-        guide = disk_guide.current(found) if has_permission(request, "cluster.view_node") else None
-        return {**asdict(found), "wanted": goal_status.current(), "guide": guide}
+        answers, guide = region_answers.current(found), None
+        if has_permission(request, "cluster.view_node"):
+            guide = disk_guide.current(found, answers["may_fail"])
+        counts = {field.name: getattr(found, field.name) for field in fields(Protection)}
+        return {**counts, **answers, "wanted": goal_status.current(), "guide": guide}
 
     @operation("protection_set", body=NewGoalSerializer, answer=ChangeSerializer)
     def post(self, request: Request, data: Data) -> object:

@@ -1,12 +1,10 @@
-"""Tells an operator what is still safe after a disk has failed, and what to do about that disk."""
+"""Tells an operator what to do about a disk that has failed."""
 
 import shlex
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import NotRequired, TypedDict
 
-from replication.bodies.core import holdings
-from replication.bodies.core.copy_tally import Tally
 from rs3gw.storage.core.disk_states import DiskState, DiskUse
 
 BEING_READ = "The node reads which files the disk has. They count again when that is done."
@@ -113,30 +111,3 @@ def _which_drive(step: DiskStep, also_on_drive: Sequence[str]) -> str:
         "If it is broken, pull its drive. The node has not reported which one that is: look up "
         f"{step.path} in the mounts of its machine."
     )
-
-
-def disks_that_may_fail(tally: Tally, sharing: Collection[Collection[str]] = ()) -> int | None:
-    """Return how many more disks the weakest body survives; None while that is being counted.
-
-    Args:
-        sharing: Groups of nodes that use the same disks. Only one node of each group counts.
-    """
-    by_disks = replace(tally, node_copies=0)
-    weakest = min([tally.wanted_copies, *map(by_disks.copies_of, tally.groups)])
-    if not tally.is_counted or by_disks.perhaps_below(weakest).bodies:
-        return None
-    for group in tally.groups if sharing else ():
-        holders = holdings.nodes_in(group) & tally.live
-        doubles = [node for nodes in sharing for node in sorted(holders.intersection(nodes))[1:]]
-        weakest = min(weakest, by_disks.without(doubles).copies_of(group))
-    return max(0, weakest - 1)
-
-
-def margin_text(disks: int | None, *, has_failures: bool) -> str:
-    """Return words such as "one more disk may fail"."""
-    if disks is None:
-        return "the nodes are counting how many more disks may fail"
-    if not disks:
-        return "no further disk may fail" if has_failures else "no disk may fail"
-    more = " more" if has_failures else ""
-    return f"one{more} disk may fail" if disks == 1 else f"{disks}{more} disks may fail"

@@ -1,4 +1,4 @@
-"""Says in words what a protection survives, how it keeps objects, and what it lacks."""
+"""Says in words what a protection aims at, how it keeps objects, and what it lacks."""
 
 from collections.abc import Iterator
 
@@ -13,13 +13,9 @@ def counted(number: int, noun: str) -> str:
     return f"{number or 'no'} {noun}{'s' if number > 1 else ''}"
 
 
-def failures(plan: PiecePlan) -> str:
-    disks, nodes = plan.copies - 1, plan.node_copies - 1
-    if not disks:
-        return "No disk may fail"
-    if nodes:
-        return f"Any {counted(disks, 'disk')} or {counted(nodes, 'node')} may fail"
-    return f"Any {counted(disks, 'disk')} may fail{', but no node' * (len(plan.machines) > 1)}"
+def protection(plan: PiecePlan) -> str:
+    """Name the protection that a plan aims at. Only `may_fail_answer` says what holds."""
+    return f"Protection against {plan_texts.failures(plan)}" if plan.copies > 1 else "No protection"
 
 
 def form(plan: PiecePlan) -> str:
@@ -49,7 +45,8 @@ def remarks(plan: PiecePlan) -> Iterator[str]:
     """Yield why a plan may differ from what a person expects."""
     goal = plan.goal
     if goal.disks < plan.copies - 1:
-        yield f"A node fails with its disks, so {counted(plan.copies - 1, 'disk')} may fail too."
+        disks = counted(plan.copies - 1, "disk")
+        yield f"A node fails with its disks, so the protection also covers {disks}."
     if goal.nodes == 0 and len(plan.machines) == 1:
         yield "With nodes set to 0, no node may fail even after others have joined."
     if goal.copies_only or plan.copies == 1:

@@ -9,7 +9,13 @@ from cluster import selectors as cluster
 from replication.bodies import copy_counts
 from replication.bodies.core.schemes import Goal
 from replication.repair.anti_entropy import missing_events
-from replication.repair.protection import goal_changes, goal_status, protection_goal
+from replication.repair.protection import (
+    goal_advice,
+    goal_changes,
+    goal_status,
+    protection_goal,
+    region_answers,
+)
 from rs3gw.common import clock, process_state
 from rs3gw.common.environment import env
 from rs3gw.storage.core.disk_states import by_drive
@@ -21,6 +27,8 @@ CATCH_UP_SECONDS_MAX = 5.0
 WARNINGS_MAX = 20
 DEFAULT_DISKS_MAX = 4
 _warnings: set[str] = process_state.resettable(set())
+# The numbers of folders and of drives for which the lack of a protection was logged.
+_logged_disks: set[tuple[int, int]] = process_state.resettable(set())
 
 
 def awaited() -> Goal | None:
@@ -56,7 +64,8 @@ def record_if_possible() -> bool:
         return True
     elif awaited():
         protection_goal.store_from_settings(goal)
-        logger.info("the settings have set the protection. %s", goal_status.current().headline)
+        expected = region_answers.expected_text()
+        logger.info("the settings have set the protection. Once objects have it, %s", expected)
     return False
 
 
@@ -94,12 +103,18 @@ def _awaits_other_nodes() -> bool:
 def _warn_of_unprotected_disks() -> None:
     if (count := own_disk_count()) < 2 or protection_goal.current() or _awaits_other_nodes():
         return
-    if not cluster.registered_peers() or settings.RS3GW_REPLICATION_FACTOR == 1:
-        _warn_once(
-            f"the {count} disks of this node have no protection: a disk that dies takes its "
-            "objects with it. Run `rs3gw protection set --disks 1`, or start the node with "
-            "RS3GW_INIT_PROTECTION_DISKS=1"
-        )
+    if cluster.registered_peers() and settings.RS3GW_REPLICATION_FACTOR != 1:
+        return
+    if (disks := (count, len(by_drive(disk_list.all_disks())))) in _logged_disks:
+        return
+    _logged_disks.add(disks)
+    advice = goal_advice.for_unprotected_disks()
+    logger.warning(
+        "the %d disks of this node have no protection: a disk that dies takes its objects with "
+        "it. %s",
+        count,
+        advice.obstacle or f"Run `{advice.command}`.",
+    )
 
 
 def _warn_once(text: str) -> None:

@@ -11,10 +11,21 @@ from replication.bodies.body_holders import PlanInputs
 from replication.bodies.core.piece_plans import PiecePlan
 from replication.bodies.core.schemes import Goal
 from replication.log.errors import ControlError
-from replication.repair.core import copy_time, drive_words, goal_words
+from replication.repair.core import (
+    copy_time,
+    drive_sharing,
+    drive_words,
+    failure_margins,
+    goal_words,
+)
 from replication.repair.core.goal_costs import Stored
 from replication.repair.placement import map_versions, plan_room, scheme_changes, scheme_notices
-from replication.repair.protection import goal_status, protection_goal
+from replication.repair.protection import (
+    goal_status,
+    member_drives,
+    protection_goal,
+    region_answers,
+)
 from replication.repair.protection.goal_status import WantedProtection
 from rs3gw.people import current_login
 from rs3gw.storage.core import erasure_code
@@ -100,8 +111,8 @@ def change(goal: Goal, *, author: str, allow_lowering: bool = False) -> Protecti
 
 def lowering_warning(found: ProtectionChange) -> str:
     return (
-        f"This lowers the protection, and deletes copies or pieces. Now: "
-        f"{found.before.headline.lower()}. Then: {found.after.headline.lower()}."
+        f"This lowers the protection, and deletes copies or pieces. Wanted now: "
+        f"{found.before.headline.lower()}. Wanted then: {found.after.headline.lower()}."
     )
 
 
@@ -121,6 +132,9 @@ def _seconds(plan: PiecePlan, bodies: Stored) -> float:
 def _notes(plan: PiecePlan) -> Iterator[str]:
     yield from goal_words.remarks(plan)
     yield from drive_words.shared(disk_list.all_disks())
+    yield from drive_sharing.remarks(member_drives.current())
+    if region_answers.expected_margin(plan) != failure_margins.wanted(plan):
+        yield f"Less will hold than is wanted: {region_answers.expected_text(plan)}."
     if uncounted := copy_counts.coverage().incomplete:
         yield f"The sizes may be too low: the files of {', '.join(uncounted)} are not counted yet."
 

@@ -13,11 +13,11 @@ from replication.bodies.core.schemes import BY_FACTOR, Goal
 from replication.log.core.durability import Layout, promise
 from replication.log.writes import bucket_consistency
 from replication.log.writes.write_modes import current_layout
-from replication.repair.core import drive_words, goal_costs, goal_words
+from replication.repair.core import drive_words, goal_costs, goal_words, room_answer
 from replication.repair.core.goal_costs import Stored
 from replication.repair.core.goal_words import counted
 from replication.repair.placement import plan_room, scheme_changes, scheme_notices
-from replication.repair.protection import protection_goal, shared_disks
+from replication.repair.protection import member_drives, protection_goal
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.slots import Slot
 from rs3gw.storage.disks import disk_devices, disk_list
@@ -38,7 +38,7 @@ index_backup: Slot[[], IndexBackup | None] = Slot()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WantedProtection:
-    """How many disks or nodes may fail, and what that costs."""
+    """The failures that the region is to survive, and what that costs. Less may hold."""
 
     headline: str
     detail: str
@@ -79,7 +79,7 @@ def has_pieces_without_goal() -> bool:
 def describe(inputs: PlanInputs, bodies: Stored) -> WantedProtection:
     plan = inputs.piece_plan()
     return WantedProtection(
-        headline=goal_words.failures(plan),
+        headline=goal_words.protection(plan),
         detail=goal_words.form(plan),
         is_set=plan.goal is not BY_FACTOR,
         disks=plan.copies - 1,
@@ -92,7 +92,7 @@ def describe(inputs: PlanInputs, bodies: Stored) -> WantedProtection:
         used_bytes=bodies.used_bytes,
         final_bytes=bodies.final_bytes(plan),
         capacity_bytes=goal_costs.capacity_bytes(
-            shared_disks.with_fair_shares(plan), goal_costs.large_form(plan)
+            room_answer.with_fair_shares(plan, member_drives.current()), goal_costs.large_form(plan)
         ),
         shortfall=goal_words.what_to_add(plan) if plan.copies > 1 else "",
         held_back=scheme_notices.held_back(inputs),

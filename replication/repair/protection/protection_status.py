@@ -1,7 +1,7 @@
 """How many objects have fewer copies than wanted, since when, and when that will be mended."""
 
 from collections import Counter
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from datetime import datetime, timedelta
 
 from django.conf import settings
@@ -65,8 +65,19 @@ class Protection:
         return "warn" if self.degraded_objects else "ok" if self.is_counted else "info"
 
 
-def current() -> Protection:
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CountedProtection(Protection):
+    """Also has the count that it was made from, so that what may fail rests on the same one."""
+
+    tally: Tally
+
+
+def current() -> CountedProtection:
     tally = copy_counts.tally()
+    return CountedProtection(**asdict(_from_tally(tally)), tally=tally)
+
+
+def _from_tally(tally: Tally) -> Protection:
     if not tally.is_counted:
         return _not_counted(tally)
     wanted, plan = tally.wanted_copies, current_plan().pieces
@@ -122,11 +133,11 @@ def _when_whole(tally: Tally, plan: PiecePlan | None) -> Protection:
     if wanted == 1:
         return found
     but = ", except the latest writes" if found.new_bodies else ""
-    headline = f"Every object survives {plan_texts.failures(plan)}{but}"
+    whole = "Every object has all its copies or pieces" if plan.scheme else found.headline
     index = goal_status.index_backup()
     is_index_behind = index is not None and not index.is_current
     detail = "The index is not on enough disks yet." if is_index_behind else ""
-    return replace(found, headline=headline, detail=detail)
+    return replace(found, headline=f"{whole}{but}", detail=detail)
 
 
 def _wanted_nodes(tally: Tally) -> int:

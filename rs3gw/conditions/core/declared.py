@@ -665,8 +665,8 @@ DISKS_UNPROTECTED = Condition(
     id="disks_unprotected",
     tone="info",
     sentence="{node} loses objects if one of its disks fails",
-    advice="`rs3gw protection set --disks 1 --dry-run` shows what it costs to prevent that. If "
-    "each disk is a RAID, set `--disks 0`.",
+    advice="`rs3gw checklist` has the command that prevents that. If each disk is a RAID, run "
+    "`rs3gw protection set --disks 0`.",
 )
 UNKNOWN_FILES = Condition(
     id="unknown_files",
@@ -847,7 +847,7 @@ NODE_REFUSES_WRITES = Condition(
 NO_SPARE_NODE = Condition(
     id="no_spare_node",
     tone="warn",
-    sentence="No further node may fail",
+    sentence="No further node may fail without the loss of the majority",
     advice="If another node fails, there is no majority and quorum writes stop. Add or start a "
     "node.",
     is_of_region=True,

@@ -24,7 +24,13 @@ from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.failover import drills, report_exchange
 from replication.regions.sync_status.remote_copies import RemoteCopies
 from replication.repair.core import goal_words
-from replication.repair.protection import first_goal, goal_status
+from replication.repair.protection import (
+    first_goal,
+    goal_advice,
+    goal_status,
+    protection_goal,
+    region_answers,
+)
 from rs3gw.alerts import channel_list, mirror_channels
 from rs3gw.alerts import selectors as alert_selectors
 from rs3gw.backup_status import index_copies, node_backups
@@ -79,8 +85,9 @@ def cluster_tls() -> Remedy | None:
 
 
 def needs_protection() -> bool:
-    """Return whether a node has several disks, or the settings ask for a protection."""
-    if first_goal.own_disk_count() > 1 or first_goal.awaited():
+    """Return whether a node has several disks, or a protection of disks is asked for."""
+    goal = protection_goal.current() or first_goal.awaited()
+    if first_goal.own_disk_count() > 1 or (goal and (goal.disks or goal.nodes)):
         return True
     return any(len(node.disks) > 1 for node in body_holders.current_inputs().nodes)
 
@@ -90,13 +97,17 @@ def protection() -> Remedy | None:
         advice = f"The protection of the settings is not set yet. {first_goal.why_it_waits(goal)}"
         return Remedy(advice.strip(), "rs3gw protection")
     plan = goal_status.current_plan()
-    if plan.copies > 1:
-        shortfall = goal_words.what_to_add(plan)
-        return Remedy(shortfall, "rs3gw protection") if shortfall else None
-    advice = "A disk that dies takes its objects with it."
-    if (count := sum(len(one.disks) for one in plan.machines)) < 2:
-        advice += " Add a disk on another drive first: folders on one drive count as one disk."
-    return Remedy(advice, f"rs3gw protection set --disks {2 if count >= 4 else 1}")
+    if plan.copies == 1:
+        step = goal_advice.for_unprotected_disks()
+        advice = f"A disk that dies takes its objects with it. {step.obstacle}"
+        return Remedy(advice.strip(), step.command or "rs3gw protection")
+    if shortfall := goal_words.what_to_add(plan):
+        return Remedy(shortfall, "rs3gw protection")
+    answer = region_answers.may_fail()
+    if answer.disks:
+        return None
+    sentences = (f"{answer.headline}.", answer.detail, answer.unknown)
+    return Remedy(" ".join(filter(None, sentences)), "rs3gw protection")
 
 
 def durability() -> Remedy | None:

@@ -24,7 +24,14 @@ def _removal(actor=None, epoch=4, node_id="node-1"):
     )
 
 
-_ALWAYS = {"rs3gw.size", "rs3gw.disks", "rs3gw.level", "rs3gw.settings", "rs3gw.commit"}
+_ALWAYS = {
+    "rs3gw.size",
+    "rs3gw.disks",
+    "rs3gw.drives",
+    "rs3gw.level",
+    "rs3gw.settings",
+    "rs3gw.commit",
+}
 
 
 def own_labels(metadata):

@@ -66,7 +66,12 @@ def test_page_and_status_say_what_the_region_and_its_buckets_can_lose(bucket, me
     [own] = found["other_modes"]
     assert (own["buckets"], own["nodes_without_data_loss"]) == ([bucket.name], 1)
     page = console.get(reverse("admin:nodes")).text
-    for text in ("any 1 of 3 nodes", "no node", "1 node is down", "Use quorum"):
+    for text in (
+        "In async mode, writes go on without one more node",
+        f"In {bucket.name} (quorum mode), writes stop if one more node is down",
+        "No answer from node-3",
+        "Use quorum",
+    ):
         assert text in page
     assert set_mode(write="sync", degrade_after_seconds=60)["other_modes"] == []
 
@@ -77,7 +82,7 @@ def test_nodes_page_shows_free_space_data_share_and_failure_impact(members, cons
     cluster.invalidate_cache()
     page = console.get(reverse("admin:nodes")).content.decode()
     assert "5.0 GiB free" in page
-    assert "no further node may fail" in page
+    assert "no node to spare" in page
     assert "No majority" in page
     assert "by node-1" in page
     assert "Its copies are being rebuilt on the other nodes" in page

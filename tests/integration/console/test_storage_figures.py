@@ -6,7 +6,9 @@ from datetime import UTC, date, datetime, timedelta
 
 import pytest
 
+from cluster import conf
 from cluster import selectors as cluster
+from cluster.core.node import LABEL_DRIVES
 from cluster.models import Node
 from cluster.services import disk_space
 from rs3gw.common import clock
@@ -44,6 +46,7 @@ def other(node, settings, monkeypatch):
             state="active",
             is_self=name == node.node_id,
             is_member=True,
+            metadata={LABEL_DRIVES: conf.drives_label()},
             last_seen=clock.utcnow(),
             state_changed_at=clock.utcnow(),
         )
@@ -53,6 +56,11 @@ def other(node, settings, monkeypatch):
     members_answer(monkeypatch, lambda *_: json.dumps(answer).encode() if answer else None)
     monkeypatch.setattr(member_figures, "FIRST_WAIT_SECONDS_MAX", 5)
     return answer
+
+
+def move_to_own_machine(node_id):
+    Node.objects.filter(node_id=node_id).update(metadata={LABEL_DRIVES: "machine a/ a/"})
+    cluster.invalidate_cache()
 
 
 def test_disk_shared_by_two_nodes_is_counted_once_in_capacity(other):
@@ -65,7 +73,8 @@ def test_disk_shared_by_two_nodes_is_counted_once_in_capacity(other):
 @pytest.mark.parametrize(("factor", "free_gib"), [(2, 10), (0, 10), (1, 110)])
 def test_free_space_is_what_fits_with_all_copies(other, settings, factor, free_gib):
     settings.RS3GW_REPLICATION_FACTOR = factor
-    other["disk"] |= {"id": "another", "room_bytes": 10 * GIB}
+    move_to_own_machine("other")
+    other["disk"] |= {"room_bytes": 10 * GIB}
     assert storage_figures().free_bytes == pytest.approx(free_gib * GIB, rel=0.05)
 
 
@@ -76,6 +85,12 @@ def test_unresponsive_node_is_listed_with_age_of_its_statistics(other, seconds, 
     figures = storage_figures()
     assert "other (last 40 s ago)" in unresponsive_nodes_text(figures)
     assert (figures.requests_per_second, figures.free_bytes) == (0, 50 * GIB)
+
+
+def test_second_reader_also_waits_for_a_member_that_was_just_asked():
+    store = member_figures.AnswerStore()
+    assert store.claim(["other"], 10.0) == store.claim(["other"], 10.1) == (["other"], ["other"])
+    assert store.claim(["other"], 11.0) == ([], [])
 
 
 def test_request_rates_cover_last_ten_seconds(node, seconds):
@@ -166,6 +181,7 @@ def test_full_node_is_critical_only_without_room_for_objects_or_its_index(
     other, settings, monkeypatch, factor, free_bytes, expected
 ):
     settings.RS3GW_REPLICATION_FACTOR = factor
+    move_to_own_machine("other")
     Node.objects.update(disk_free_bytes=800 * GIB, disk_total_bytes=900 * GIB)
     set_free_space(monkeypatch, free_bytes, 100 * GIB)
     assert tones() == expected

@@ -21,7 +21,7 @@ from replication.models import (
 )
 from replication.regions.importing.core.import_plan import Phase
 from replication.regions.importing.drives import minio_catalog, open_drives, taken_versions, traces
-from replication.repair.protection import goal_status, protection_status
+from replication.repair.protection import protection_status, region_answers
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.storage import selectors
@@ -286,7 +286,7 @@ def _while_copying(state: minio_catalog.State, all_jobs: Sequence[CopyJob]) -> T
 
 
 def _when_done(state: minio_catalog.State) -> Takeover:
-    survived = goal_status.current_plan().copies - 1
+    survived = region_answers.expected_margin().disks
     advice = _describe_verification()
     if HealingJob.objects.filter(kind=JobKind.REMOVAL).exists():
         advice += " The removal of MinIO's files has begun: `rs3gw takeover remove-files` goes on."

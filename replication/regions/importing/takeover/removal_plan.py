@@ -16,7 +16,7 @@ from replication.regions.importing.drives import (
     traces,
 )
 from replication.regions.importing.takeover import file_deletion
-from replication.repair.protection import goal_status, protection_status
+from replication.repair.protection import protection_status, region_answers
 from rs3gw.common.environment.minio_drives import SYSTEM_FOLDER
 
 LEFT_NAMED_MAX = 1000
@@ -105,8 +105,8 @@ def may_delete() -> bool:
 
 
 def _describe_protection() -> str:
-    state, survived = minio_catalog.state(), goal_status.current_plan().copies - 1
-    text = f"Afterwards, {survived or 'none'} of the disks may fail without a loss of objects."
+    state, survived = minio_catalog.state(), region_answers.expected_margin().disks
+    text = f"Afterwards, {region_answers.expected_text()}."
     if state is not None and survived < state.parity:
         text += f" Under MinIO, {state.parity} could: raise that with `rs3gw protection set`."
     return text

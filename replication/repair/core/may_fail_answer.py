@@ -1,0 +1,190 @@
+"""The one answer to "What may fail?", in figures and in words. Every interface shows it."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from replication.bodies.core.copy_tally import Tally
+from replication.bodies.core.piece_plans import PiecePlan
+from replication.bodies.core.schemes import BY_FACTOR
+from replication.log.core.durability import Durability, Promise
+from replication.repair.core import drive_sharing, failure_margins, goal_words
+from replication.repair.core.drive_sharing import Sharing
+from replication.repair.core.failure_margins import Margin
+from replication.repair.core.repair_outlook import format_nodes
+
+BUCKETS_NAMED_MAX = 3
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MayFail:
+    """What may fail from now on, as counted. What has failed already is not in these numbers."""
+
+    headline: str
+    detail: str
+    writes: str
+    unknown: str
+    tone: str
+    disks: int | None
+    nodes: int | None
+    nodes_without_losing_writes: int | None
+    nodes_without_refusing_writes: int | None
+    is_as_wanted: bool | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FailureFacts:
+    """All that decides what may fail.
+
+    Attributes:
+        has_failures: Whether a disk has failed, or objects have fewer copies than wanted.
+        silent_nodes: Members that do not answer.
+        with_silent_disks: Nodes with a disk that hangs, or whose files are still being read.
+    """
+
+    tally: Tally
+    plan: PiecePlan
+    sharing: Sharing
+    durability: Durability
+    has_failures: bool = False
+    unreadable_objects: int = 0
+    is_exact: bool = True
+    silent_nodes: frozenset[str] = frozenset()
+    with_silent_disks: frozenset[str] = frozenset()
+
+
+def answer(facts: FailureFacts) -> MayFail:
+    """Return what may fail, given the counted files, the shared drives and the write modes."""
+    margin = failure_margins.counted(facts.tally, facts.plan, facts.sharing)
+    if facts.unreadable_objects:
+        margin = Margin(0, 0)
+    is_as_wanted = None if margin is None else margin == failure_margins.wanted(facts.plan)
+    spare_nodes = _spare_nodes(facts.durability, facts.durability)
+    return MayFail(
+        headline=_headline(facts, margin),
+        detail=" ".join(_remarks(facts, is_as_wanted=is_as_wanted)),
+        writes=" ".join(_about_writes(facts.durability, margin)),
+        unknown=" ".join(_unknowns(facts)),
+        tone=_tone(facts, margin, is_as_wanted=is_as_wanted),
+        disks=None if margin is None else margin.disks,
+        nodes=None if margin is None else margin.nodes,
+        nodes_without_losing_writes=_losable_nodes(facts.durability, margin),
+        nodes_without_refusing_writes=spare_nodes if spare_nodes >= 0 else None,
+        is_as_wanted=is_as_wanted,
+    )
+
+
+def margin_text(margin: Margin, *, has_other_nodes: bool, has_failures: bool = False) -> str:
+    """Return words such as "2 disks or one node may fail"."""
+    more, no = (" more", "no further") if has_failures else ("", "no")
+    disks, nodes = _amount(margin.disks, "disk", more), _amount(margin.nodes, "node", more)
+    if margin.disks and margin.nodes:
+        return f"{disks} or {nodes} may fail"
+    if margin.nodes:
+        return f"{nodes} may fail, but {no} disk"
+    if margin.disks:
+        return f"{disks} may fail, but {no} node" if has_other_nodes else f"{disks} may fail"
+    return f"{no} disk or node may fail" if has_other_nodes else f"{no} disk may fail"
+
+
+def _amount(number: int, noun: str, more: str = "") -> str:
+    return f"one{more} {noun}" if number == 1 else f"{number}{more} {noun}s"
+
+
+def _headline(facts: FailureFacts, margin: Margin | None) -> str:
+    if count := facts.unreadable_objects:
+        objects = "1 object" if count == 1 else f"{count:,} objects"
+        about = "" if facts.is_exact else "About "
+        return f"{about}{objects} cannot be read from the working disks of this region"
+    if margin is None:
+        return "What may fail is not known yet"
+    text = margin_text(
+        margin,
+        has_other_nodes=facts.durability.members > 1,
+        has_failures=facts.has_failures or bool(facts.silent_nodes),
+    )
+    return f"Every object is readable; {text}"
+
+
+def _tone(facts: FailureFacts, margin: Margin | None, *, is_as_wanted: bool | None) -> str:
+    has_failures = facts.has_failures or bool(facts.silent_nodes)
+    if facts.unreadable_objects or (has_failures and margin == Margin(0, 0)):
+        return "bad"
+    if has_failures or (is_as_wanted is False and facts.plan.goal is not BY_FACTOR):
+        return "warn"
+    return "ok" if is_as_wanted and margin is not None and margin.disks else "info"
+
+
+def _remarks(facts: FailureFacts, *, is_as_wanted: bool | None) -> Iterator[str]:
+    if is_as_wanted is False:
+        yield f"The wanted {goal_words.protection(facts.plan).lower()} does not hold now."
+    yield from drive_sharing.remarks(facts.sharing)
+
+
+def _unknowns(facts: FailureFacts) -> Iterator[str]:
+    if facts.silent_nodes:
+        yield (
+            f"No answer from {format_nodes(facts.silent_nodes)}: the state of the disks there is "
+            "unknown, and they do not count."
+        )
+    if facts.with_silent_disks:
+        yield (
+            f"The files on a disk of {format_nodes(facts.with_silent_disks)} are unknown and do "
+            "not count, because the disk hangs or is still being read."
+        )
+    if not facts.tally.is_counted:
+        yield f"The files of {format_nodes(facts.tally.unknown)} are still being counted."
+    elif facts.tally.doubtful:
+        names = format_nodes(frozenset(facts.tally.doubtful))
+        yield f"Files that may be lost or damaged are still being counted on {names}."
+    if facts.tally.under_way:
+        yield "The latest writes are not counted yet."
+    yield from filter(None, [drive_sharing.unknown(facts.sharing)])
+
+
+def _spare_nodes(promise: Promise, durability: Durability) -> int:
+    """Return how many more nodes may stop while writes go on; negative if writes have stopped."""
+    return promise.nodes_without_refusing_writes - durability.members_down
+
+
+def _losable_nodes(promise: Promise, margin: Margin | None) -> int | None:
+    """Return how many nodes a write survives from its confirmation on, and later."""
+    return None if margin is None else min(margin.nodes, promise.nodes_without_data_loss)
+
+
+def _about_writes(durability: Durability, margin: Margin | None) -> Iterator[str]:
+    if durability.members == 1:
+        return
+    yield f"In {durability.mode} mode, {_promise_text(durability, durability, margin)}."
+    for other in durability.other_modes:
+        names = _bucket_names(other.buckets, other.bucket_count)
+        yield f"In {names} ({other.mode} mode), {_promise_text(other, durability, margin)}."
+
+
+def _promise_text(promise: Promise, durability: Durability, margin: Margin | None) -> str:
+    spare, losable = _spare_nodes(promise, durability), _losable_nodes(promise, margin)
+    if spare < 0:
+        return "writes are refused until more nodes are up"
+    more = " more" if durability.members_down else ""
+    has_zones = not durability.members_down and promise.zone_without_data_loss is not None
+    going_on = f"writes stop if one{more} node is down"
+    if spare:
+        zone = _zone_text(may_fail=promise.zone_without_refusing_writes) if has_zones else ""
+        going_on = f"writes go on without {_amount(spare, 'node', more)}{zone}"
+    if losable is None:
+        return going_on
+    if not losable:
+        return f"{going_on}, and a write that was just confirmed can be lost with its node"
+    zone = _zone_text(may_fail=promise.zone_without_data_loss) if has_zones else ""
+    survived = _amount(losable, "node", more)
+    return f"{going_on}, and a confirmed write survives the loss of {survived}{zone}"
+
+
+def _zone_text(*, may_fail: bool | None) -> str:
+    return " or a whole zone" if may_fail else " (but not every zone)"
+
+
+def _bucket_names(names: Sequence[str], count: int) -> str:
+    listed = ", ".join(names[:BUCKETS_NAMED_MAX])
+    if count > BUCKETS_NAMED_MAX:
+        return f"{listed} and {count - BUCKETS_NAMED_MAX:,} more"
+    return listed
