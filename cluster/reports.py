@@ -59,7 +59,8 @@ class Section(Generic[T]):
             change comes with traffic or without a commit.
         uses_only_database: Whether `for_members` and `on_arrival` depend on nothing else, so that
             an idle node can skip them.
-        seconds_between: Returns how often to ask the paired region of this name; None for never.
+        age_seconds_max: Returns how old the kept value of the named region may get before that
+            region is asked again; None if this node does not need the value.
     """
 
     name: str
@@ -72,7 +73,7 @@ class Section(Generic[T]):
     is_kept: bool = False
     is_urgent: Callable[[], bool] = lambda: False
     uses_only_database: bool = False
-    seconds_between: Callable[[str], float | None] = lambda _region: None
+    age_seconds_max: Callable[[str], float | None] = lambda _region: None
 
     def __post_init__(self) -> None:
         assert (self.for_members is None) != (self.for_region is None), self.name
@@ -117,10 +118,10 @@ class Section(Generic[T]):
             live_columns.keep_value(self._key(sender), [clock.monotonic(), sent])
         self.on_arrival(sender, value)
 
-    def received(self, sender: str) -> Received[T]:
+    def received(self, sender: str, *, asks_others: bool = True) -> Received[T]:
         """Return what a sender last reported to any process of this node, and how long ago."""
         assert self.is_kept, self.name
-        kept = live_columns.find_value(self._key(sender))
+        kept = live_columns.find_value(self._key(sender), asks_others=asks_others)
         if kept is None:
             return Received()
         age_seconds = max(0.0, clock.monotonic() - kept[0])

@@ -68,7 +68,7 @@ from replication.regions.agreed import (
 )
 from replication.regions.conflicts import dismissals
 from replication.regions.connections import instance_meetings, pairing
-from replication.regions.copying import copy_removal, single_object
+from replication.regions.copying import copy_removal, single_object, unchanged_copies
 from replication.regions.copying.copy_jobs import copy_or_compare
 from replication.regions.copying.job_scheduler import (
     require_rule,
@@ -97,7 +97,14 @@ from replication.regions.rules import mirror_exit, rule_draft, rules_of_teams
 from replication.regions.sending import region_routes
 from replication.regions.sharing import share_agreements
 from replication.regions.standby import held_changes, outgoing_settings
-from replication.regions.sync_status import region_watch, sync_report, version_status
+from replication.regions.sync_status import (
+    region_reports,
+    region_statements,
+    region_watch,
+    sync_report,
+    topology,
+    version_status,
+)
 from replication.regions.tracing import member_trace
 from replication.repair import eviction, index_repair, returned_members, writer_ids
 from replication.repair.anti_entropy import comparison_jobs, missing_events
@@ -273,6 +280,12 @@ def _define_report() -> None:
         last_use.SECTION,
     ]
     hooks.declared_sections.connect(lambda: for_members)
+    for_regions: list[Section[Any]] = [
+        topology.LINKS_SECTION,
+        unchanged_copies.SECTION,
+        region_statements.SECTION,
+    ]
+    region_reports.declared_sections.connect(lambda: for_regions)
 
 
 def _review_old_data(source: NodeInfo) -> None:

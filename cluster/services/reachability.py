@@ -1,41 +1,35 @@
 """Connections between nodes: each node's view of its peers.
 
-A view is stored when it changes, and sent by gossip. In a large region only problems are sent.
-Round trips stay in memory.
+A node stores its own view when it changes, and sends it by gossip. In a large region only problems
+are sent. Round trips, and the views of the other nodes, stay in memory.
 """
 
 from collections.abc import Mapping, Sequence
-from itertools import islice
+from datetime import timedelta
 from typing import Annotated
 
 import msgspec
-from django.db import transaction
-from django.db.models import QuerySet
 
 from cluster import selectors
-from cluster.core.membership import TEXT_CHARS_MAX
 from cluster.core.node import Liveness, NodeInfo
 from cluster.models import Node, PeerView
 from cluster.reports import Section
 from rs3gw.common import clock, identity
 from rs3gw.common.commit_detection import cached_while_quiet
-from rs3gw.common.json_codec import Count
-from rs3gw.common.prepared_query import prepared, prepared_for_arguments
+from rs3gw.common.json_codec import Amount
+from rs3gw.common.prepared_query import prepared
 
 VIEWS_SENT_MAX = 50
 UNREACHABLE_AFTER_SECONDS = 45.0
-RTT_MS_MAX = 1e6
+# Up to the year 2248, which a `datetime` can hold.
+_Milliseconds = Annotated[int, msgspec.Meta(ge=0, lt=2**43)]
 # By peer: its liveness, whether the observer reaches it, the round trip, and since when in ms.
-Views = dict[
-    Annotated[str, msgspec.Meta(min_length=1, max_length=TEXT_CHARS_MAX)],
-    tuple[Liveness, bool, Annotated[float, msgspec.Meta(ge=0, le=RTT_MS_MAX)], Count],
-]
+Views = dict[str, tuple[Liveness, bool, Amount, _Milliseconds]]
 _own_view = cached_while_quiet(
     prepared(
         PeerView.objects.filter(observer__in=Node.objects.filter(is_self=True).values("node_id"))
     )
 )
-_working_links = cached_while_quiet(prepared(PeerView.objects.filter(reaches=True)))
 
 
 def store_local_reachability(
@@ -50,6 +44,7 @@ def store_local_reachability(
     for peer in peers:
         old = stored.pop(peer.node_id, None)
         new = PeerView(
+            pk=old.pk if old else None,
             observer=own_id,
             node_id=peer.node_id,
             liveness=peer.liveness.value,
@@ -58,14 +53,10 @@ def store_local_reachability(
             since=now,
             told_at=now,
         )
-        if old is not None:
-            new.pk = old.pk
-            if (old.liveness, old.reaches) == (new.liveness, new.reaches):
-                new.since = old.since
-        if old is None or _has_changed(old, new):
+        if old is None or (old.liveness, old.reaches) != (new.liveness, new.reaches):
             new.save()
         else:
-            _remember_round_trip(old, new)
+            selectors.ROUND_TRIPS.remember(old, told_at=now, rtt_ms=new.rtt_ms)
     if stored:
         delete_departed_views()
 
@@ -77,15 +68,8 @@ def unreachable_peers() -> list[str]:
     if not silent:
         return []
     witnesses = {row.node_id for row in own if row.reaches}
-    return sorted(silent & {row.node_id for row in _working_links() if row.observer in witnesses})
-
-
-def _has_changed(old: PeerView, new: PeerView) -> bool:
-    return (old.liveness, old.reaches, old.since) != (new.liveness, new.reaches, new.since)
-
-
-def _remember_round_trip(old: PeerView, new: PeerView) -> None:
-    selectors.ROUND_TRIPS.remember(old, told_at=new.told_at, rtt_ms=new.rtt_ms)
+    reached = {row.node_id for name in witnesses for row in _reported_views(name) if row.reaches}
+    return sorted(silent & reached)
 
 
 def _views_to_send() -> Views:
@@ -98,45 +82,24 @@ def _views_to_send() -> Views:
     }
 
 
-def _store_views(observer: str, sent: Views) -> None:
-    # The last message of a node that has left would bring its view back.
-    if selectors.member(observer) is None or observer == identity.load().node_id:
-        return
-    views = [
+SECTION: Section[Views] = Section("views", Views, for_members=_views_to_send, is_kept=True)
+
+
+def _reported_views(observer: str) -> list[PeerView]:
+    """Return how another node sees its peers, as rows that are not saved; none if unknown."""
+    last = SECTION.received(observer)
+    return [
         PeerView(
             observer=observer,
-            node_id=node_id[:63],
+            node_id=node_id,
             liveness=liveness.value,
             reaches=reaches,
             rtt_ms=rtt_ms,
             since=clock.from_ms(since_ms),
-            told_at=clock.utcnow(),
+            told_at=clock.utcnow() - timedelta(seconds=last.age_seconds),
         )
-        for node_id, (liveness, reaches, rtt_ms, since_ms) in islice(sent.items(), VIEWS_SENT_MAX)
+        for node_id, (liveness, reaches, rtt_ms, since_ms) in (last.value or {}).items()
     ]
-    stored = _stored_views(observer)
-    has_same_nodes = stored.keys() == {view.node_id for view in views}
-    if has_same_nodes and not any(_has_changed(stored[view.node_id], view) for view in views):
-        for view in views:
-            _remember_round_trip(stored[view.node_id], view)
-        return
-    with transaction.atomic():
-        PeerView.objects.filter(observer=observer).delete()
-        # On PostgreSQL, another message of that node may be stored at the same time.
-        PeerView.objects.bulk_create(views, ignore_conflicts=True)
-
-
-@cached_while_quiet
-def _stored_views(observer: str) -> dict[str, PeerView]:
-    return {row.node_id: row for row in _views_of(observer)}
-
-
-@prepared_for_arguments
-def _views_of(observer: str) -> QuerySet[PeerView]:
-    return PeerView.objects.filter(observer=observer)
-
-
-SECTION = Section("views", Views, for_members=_views_to_send, on_arrival=_store_views)
 
 
 def one_way_links(rows: Sequence[PeerView]) -> list[tuple[str, str]]:
@@ -151,11 +114,12 @@ def one_way_links(rows: Sequence[PeerView]) -> list[tuple[str, str]]:
 
 def reachability_matrix() -> tuple[list[str], list[PeerView]]:
     names = [node.node_id for node in selectors.members()]
-    rows = PeerView.objects.filter(observer__in=names, node_id__in=names)
-    return names, selectors.ROUND_TRIPS.all_current(rows)
+    reported = (row for node in selectors.peers() for row in _reported_views(node.node_id))
+    rows = (row for row in (*selectors.peer_views(), *reported) if row.node_id in names)
+    return names, sorted(rows, key=lambda row: (row.observer, row.node_id))
 
 
 def delete_departed_views() -> None:
-    """Delete the views of nodes that have left, and what others saw of them."""
+    """Delete all stored views but those that this node has of the current members."""
     names = [node.node_id for node in selectors.members()]
-    PeerView.objects.exclude(observer__in=names, node_id__in=names).delete()
+    PeerView.objects.exclude(observer=identity.load().node_id, node_id__in=names).delete()

@@ -36,7 +36,7 @@ from replication.models.jobs import (
     JobState,
 )
 from replication.models.link import LinkCanary, LinkState, LinkTraffic, PeerLink
-from replication.models.link_history import LinkSample, NodeSample, Span, ToldLinks
+from replication.models.link_history import LinkSample, NodeSample, Span
 from replication.models.log import (
     AppliedActor,
     Delivery,
@@ -152,7 +152,6 @@ __all__ = [
     "Span",
     "StorageClass",
     "ToldArrival",
-    "ToldLinks",
     "UnconfirmedKey",
     "Unsent",
     "UnusedCopy",

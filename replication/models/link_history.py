@@ -68,26 +68,3 @@ class NodeSample(Sample):
 
     def __str__(self) -> str:
         return f"{self.at:%Y-%m-%d %H:%M}"
-
-
-class ToldLinks(models.Model):
-    """The latest report of a node or another region about its links.
-
-    `links` are those of `core.link_report_format`. Of a region, `nodes_up` of `nodes` are
-    up.
-    """
-
-    kind = models.CharField(max_length=6, choices=DestinationKind.choices)
-    name = models.CharField(max_length=63)
-    links = models.JSONField(default=list)
-    nodes_up = models.PositiveIntegerField(default=0)
-    nodes = models.PositiveIntegerField(default=0)
-    told_at = models.DateTimeField()
-
-    class Meta:
-        constraints = [
-            models.UniqueConstraint(fields=["kind", "name"], name="replication_one_word"),
-        ]
-
-    def __str__(self) -> str:
-        return f"{self.name}, {self.told_at:%H:%M:%S}"

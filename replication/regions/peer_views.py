@@ -27,7 +27,6 @@ from replication.regions.region_endpoints import (
     STRATEGY,
     TRACE,
     Addresses,
-    LinkList,
     PairAnswer,
     PairRequest,
     RuleList,
@@ -39,6 +38,7 @@ from replication.regions.sync_status import topology
 from replication.regions.sync_status.core.rule_loops import edges_visible_to
 from replication.regions.tracing import key_trace
 from rs3gw.common.errors import SealError
+from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import selectors, write_health
 from rs3gw.storage.disks import disk_reserve
 
@@ -140,10 +140,11 @@ def rules(caller: Caller, _: None) -> RuleList:
     }
 
 
+@fallback_for(Level.V0_5_0)
 @serve(LINKS)
-def links(caller: Caller, _: None) -> LinkList:
+def links(caller: Caller, _: None) -> dict[str, Any]:
     """Return the state of this region's links for buckets that the calling region also has."""
-    return topology.links_response(caller.region)
+    return dict(topology.links_response(caller.region))
 
 
 @serve(STRATEGY)

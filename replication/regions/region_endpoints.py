@@ -1,6 +1,8 @@
 """The endpoints with which regions pair, compare copies, fail over and report on each other."""
 
-from typing import Any, NotRequired, TypedDict
+from typing import Annotated, Any, NotRequired, TypedDict
+
+import msgspec
 
 from cluster.rpc import (
     ACKNOWLEDGED,
@@ -17,6 +19,7 @@ from cluster.rpc import (
 
 INVITE_SCOPE = "invite"
 _PAIRED = ("pair",)
+NodeCount = Annotated[int, msgspec.Meta(ge=0, le=10_000)]
 
 
 class Addresses(TypedDict):
@@ -103,9 +106,15 @@ class RuleList(TypedDict):
 class LinkList(TypedDict):
     """`nodes` has the number of nodes that are up, and of all nodes."""
 
-    nodes: tuple[int, int]
+    nodes: tuple[NodeCount, NodeCount]
     links: Any
     read_through: list[str]
+
+
+class ContactQuery(TypedDict, total=False):
+    """The names of sections of the report, separated by commas."""
+
+    sections: str
 
 
 class ContactAnswer(TypedDict):
@@ -118,6 +127,7 @@ class ContactAnswer(TypedDict):
     has_objects_at_risk: bool
     has_parked_changes: bool
     failure_cause: str
+    sections: NotRequired[dict[str, Any]]
 
 
 class StrategyQuery(TypedDict):
@@ -167,15 +177,20 @@ SPACE = Endpoint(
 )
 #: Answers this region's rules for buckets that both regions have.
 RULES = Endpoint("GET", "/_cluster/rules", request=EMPTY, answer=json_of(RuleList), scopes=_PAIRED)
-#: Answers the state of this region's [links](#links) for common buckets, and `nodes`: how many of
-#: its nodes are up, and how many it has; `read_through`: the sender's buckets that may read from
-#: here.
-LINKS = Endpoint("GET", "/_cluster/links", request=EMPTY, answer=json_of(LinkList), scopes=_PAIRED)
+#: Answers the section `links` of the [report](#the-report), to a region of 0.5.0.
+LINKS = Endpoint(
+    "GET", "/_cluster/links", request=EMPTY, answer=JSON_OBJECT, timeout_seconds=2.0, scopes=_PAIRED
+)
 #: Answers whether this node reaches the sender's region (`reaches_caller`), `has_paused`
 #: replication to it and `has_worker`, whether its region `has_objects_at_risk` or
-#: `has_parked_changes` for the sender, and `nodes` as in `links`.
+#: `has_parked_changes` for the sender, how many of its `nodes` are up and how many it has, and the
+#: `sections` of the [report](#the-report) that the query names.
 CONTACT = Endpoint(
-    "GET", "/_cluster/contact", request=EMPTY, answer=json_of(ContactAnswer), scopes=_PAIRED
+    "GET",
+    "/_cluster/contact",
+    request=query_of(ContactQuery),
+    answer=json_of(ContactAnswer),
+    scopes=_PAIRED,
 )
 #: Answers the conflict strategy that this node applies to the incarnation `bucket`.
 STRATEGY = Endpoint(

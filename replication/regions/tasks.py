@@ -10,7 +10,12 @@ from replication.regions.connections import key_replacement, member_exchange
 from replication.regions.copying import job_scheduler, resending, unchanged_copies
 from replication.regions.grants import late_claims
 from replication.regions.pauses import region_pauses
-from replication.regions.sync_status import canaries, region_statements, region_watch, topology
+from replication.regions.sync_status import (
+    canaries,
+    region_reports,
+    region_statements,
+    region_watch,
+)
 from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
@@ -44,12 +49,8 @@ def confirm_comparisons(**_: object) -> NextRun:
 
 @background_task("replication.tasks.fetch_statements", Every(5.0, "fetch-statements"))
 def fetch_statements(**_: object) -> NextRun:
-    """Ask paired regions whether they still have their copies, and can read them."""
-    if not region_watch.contacts():
-        return IDLE
-    if not job_scheduler.is_assigned_to_this_node("receipts"):
-        return AGAIN
-    return AGAIN if region_statements.refresh() else IDLE
+    """Ask paired regions whether they still have their copies, if their reports do not say."""
+    return AGAIN if region_statements.refresh_unreported() else IDLE
 
 
 @background_task("replication.tasks.retry_refused_buckets", Every(5.0, "retry-refused-buckets"))
@@ -69,12 +70,12 @@ def send_canaries(**_: object) -> NextRun:
 
 @background_task(
     region_watch.TASK_NAME,
-    Every(settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS, "watch-regions"),
+    Every(region_reports.INTERVAL_SECONDS, "watch-regions"),
     queue=Queue.PULSE,
     hangs_after_seconds=60,
 )
 def watch_regions(**_: object) -> NextRun:
-    """Check that each paired region answers, and that it reaches this one."""
+    """Check that each paired region answers and reaches this one, and fetch its report."""
     return AGAIN if region_watch.probe_regions() else IDLE
 
 
@@ -92,17 +93,15 @@ def follow_region_members(**_: object) -> NextRun:
     Every(settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS, "recheck-links"),
 )
 def recheck_links(**_: object) -> NextRun:
-    """Repeat failed canaries and reports of trouble, so that their warnings end soon."""
-    has_work = run_steps(canaries.resend_failed_canaries, topology.refresh_if_link_unhealthy)
-    return AGAIN if any(has_work) else IDLE
+    """Repeat failed canaries, so that their warnings end soon."""
+    return AGAIN if canaries.resend_failed_canaries() else IDLE
 
 
 # Three times a minute: the first run of each minute saves the sample.
 @background_task("replication.tasks.take_history", Every(20.0, "take-history"))
 def sample_links(**_: object) -> NextRun:
-    """Record the lag and rate of each link, and fetch the reports of other regions."""
-    if link_samples.write_samples():
-        topology.refresh_link_reports()
+    """Record the lag and rate of each link."""
+    link_samples.write_samples()
     return AGAIN
 
 

@@ -105,7 +105,6 @@ _WITH_INDEX = frozenset(
                 "takenbucket",
                 "takenversion",
                 "toldarrival",
-                "toldlinks",
                 "unconfirmedkey",
                 "unusedcopy",
                 "upkeepcount",

@@ -22,7 +22,7 @@ _MODELS = {
     "replication": """
         appliedactor delivery dropmark healingcount healingjob indexchange indexsum indexsumstate
         lane linkcanary linksample memberfrontier nodesample replicationeventrecord sitereport
-        toldarrival toldlinks upkeepcount accepteddifference comparisoncursor
+        toldarrival upkeepcount accepteddifference comparisoncursor
         bodychange bodyreport bodysweep copygroup deletedbody membertable regionbody healingitem
         checkedcode
     """,

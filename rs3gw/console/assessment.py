@@ -12,7 +12,7 @@ from django.conf import settings
 from cluster import selectors as cluster
 from cluster.services import worker_signs
 from replication.log.sending import throttling
-from replication.log.status import failures, link_reports, link_samples, rpo_targets
+from replication.log.status import failures, link_samples, rpo_targets
 from replication.log.status import selectors as replication
 from replication.log.status.link_reports import LinkReport
 from replication.models import ReplicationRegion
@@ -155,7 +155,7 @@ def _examine_node(protection: Protection) -> tuple[Facts, list[Finding]]:
 
 def read_facts(tasks: Sequence[TaskStatus], watch: WatchReport) -> Facts:
     nodes = node_facts(cluster.members(), evicted=failures.evicted_nodes())
-    reports = link_reports.recent_reports()
+    reports = topology.all_link_reports()
     lanes = replication.lanes_overview(events_read_max=EVENTS_READ_MAX)
     workers = _worker_facts(tasks)
     links = _with_targets_and_limits(link_facts(lanes, reported_links(reports, nodes)))

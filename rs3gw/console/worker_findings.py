@@ -5,8 +5,7 @@ It runs all the time, so it reads the database only if the answer can have chang
 
 from collections.abc import Iterator, Sequence
 
-from replication.log.status import link_reports
-from replication.regions.sync_status import region_watch
+from replication.regions.sync_status import region_watch, topology
 from replication.regions.sync_status.core.region_contact import Contact
 from replication.repair.protection import protection_status
 from rs3gw.common import identity
@@ -27,7 +26,7 @@ def current() -> list[Finding]:
     """Return this node's findings, and what only other members find about the region."""
     node, contacts = identity.load().node_id, tuple(region_watch.contacts().items())
     # Contacts and reported links change without a commit, so they are the key of the cache.
-    links = repr([report.links for report in link_reports.recent_reports()])
+    links = repr([report.links for report in topology.all_link_reports()])
     found = [*_stored(contacts, links), *machine_findings(), *_task_findings(), *_stopped_workers()]
     found += protection_findings(protection_status.current())
     found = [one.found_by(node) for one in found]

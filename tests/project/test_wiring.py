@@ -9,6 +9,7 @@ from cluster.services import hooks
 from replication.jobs.turns import kinds
 from replication.log import registers
 from replication.models import CopyKind, JobKind
+from replication.regions.sync_status import region_reports
 from replication.repair.healing import disk_moves, queue_jobs
 from rs3gw.common.slots import Slot
 from tests.source_files import ROOT
@@ -63,9 +64,11 @@ def test_every_section_of_the_report_is_wired_under_a_name_of_its_own():
         if "from cluster.reports import" in text
         for name in re.findall(r"^(\w+)(?:: .*)? = Section\(", text, re.MULTILINE)
     ]
-    for_members = hooks.declared_sections()
-    assert set(declared) == set(for_members)
-    assert len({one.wire_name for one in for_members}) == len(for_members)
+    for_members, for_regions = hooks.declared_sections(), region_reports.declared_sections()
+    assert {one for one in declared if one.for_members} == set(for_members)
+    assert {one for one in declared if one.for_region} == set(for_regions)
+    for sections in (for_members, for_regions):
+        assert len({one.wire_name for one in sections}) == len(sections)
 
 
 def test_callbacks_are_declared_as_slots():

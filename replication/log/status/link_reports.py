@@ -1,13 +1,11 @@
-"""Link reports: members send theirs by gossip, other regions are polled.
+"""The report of each node about its links, which gossip carries.
 
 A node knows only its own lanes. With the reports, every node can tell whether all changes of the
-region have arrived. They are rows, because the process that receives them is not always the one
-that shows them.
+region have arrived.
 """
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
 from itertools import groupby
 
 from django.conf import settings
@@ -22,24 +20,16 @@ from replication.log.core.link_report_format import (
 )
 from replication.log.status import selectors
 from replication.log.status.selectors import LaneStatus
-from replication.models import DestinationKind, LaneState, ReplicationRegion, ToldLinks
-from rs3gw.common import clock, process_state, shared_state
+from replication.models import DestinationKind, LaneState, ReplicationRegion
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
-from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.prepared_query import prepared
 
 OWN_FRESH_SECONDS = 10.0
 EVENTS_READ_MAX = 10_000
-# A changed report is saved after this time. An unchanged one is only renewed, in memory.
-CHANGED_SECONDS = 5.0
-UNCHANGED_SECONDS = 30.0
-REPORT_TTL = timedelta(minutes=3)
-_LIVE = LiveColumns(ToldLinks, "told_at", subject=["kind", "name"])
 _disabled_regions = prepared(
     ReplicationRegion.objects.filter(is_enabled=False).values_list("name", flat=True)
 )
-_stored_reports = cached_while_quiet(prepared(ToldLinks.objects.all()))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,11 +47,6 @@ class LinkReport:
     links: Sequence[ReportedLink]
     nodes: tuple[int, int] = (0, 0)
     age_seconds: float = 0.0
-
-
-_written: dict[str, tuple[float, list[ReportedLink]]] = process_state.resettable(
-    shared_state.in_supervisor(__name__, {})
-)
 
 
 def _read_local_links() -> list[ReportedLink]:
@@ -140,49 +125,6 @@ def member_reports() -> list[LinkReport]:
         )
         for name, last in received.items()
         if last.value is not None
-    ]
-
-
-def save(
-    kind: str, name: str, reports: list[ReportedLink], nodes: tuple[int, int] = (0, 0)
-) -> None:
-    """Save a report, unless that was done a moment ago."""
-    sender = f"{kind}:{name}"
-    written_at, saved = _written.get(sender, (float("-inf"), []))
-    interval_seconds = UNCHANGED_SECONDS if reports == saved else CHANGED_SECONDS
-    # An empty report needs no row.
-    if clock.monotonic() - written_at < interval_seconds or not (reports or saved or any(nodes)):
-        return
-    _written.update({sender: (clock.monotonic(), reports)})
-    _LIVE.save(
-        {"kind": kind, "name": name},
-        {
-            "links": [reported.to_json() for reported in reports],
-            "nodes_up": nodes[0],
-            "nodes": nodes[1],
-            "told_at": clock.utcnow(),
-        },
-    )
-
-
-def delete_reports(*, before: datetime) -> None:
-    old = [row.pk for row in _LIVE.all_current(_stored_reports()) if row.told_at < before]
-    ToldLinks.objects.filter(pk__in=old).delete()
-
-
-def recent_reports() -> list[LinkReport]:
-    since = clock.utcnow() - REPORT_TTL
-    rows = [row for row in _LIVE.all_current(_stored_reports()) if row.told_at > since]
-    return member_reports() + [
-        LinkReport(
-            kind=row.kind,
-            name=row.name,
-            links=links_from_json(row.links),
-            nodes=(row.nodes_up, row.nodes),
-            age_seconds=max(0.0, clock.now() - row.told_at.timestamp()),
-        )
-        for row in rows
-        if row.kind == DestinationKind.REGION
     ]
 
 

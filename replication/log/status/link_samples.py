@@ -121,7 +121,6 @@ def _delete_old_samples(now: datetime) -> None:
     LinkSample.objects.filter(span=Span.QUARTER, at__lt=now - RETENTION[Span.QUARTER]).delete()
     old = LinkSample.objects.filter(span=Span.MINUTE, at__lt=now - RETENTION[Span.MINUTE])
     old.exclude(at__in=NodeSample.objects.filter(is_needed).values("at")).delete()
-    link_reports.delete_reports(before=now - RETENTION[Span.MINUTE])
 
 
 def span_start(moment: datetime, span_seconds: int) -> datetime:

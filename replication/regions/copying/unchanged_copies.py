@@ -3,8 +3,9 @@
 That needs no disk in either region, and postpones the next comparison.
 """
 
-from datetime import datetime
+from datetime import datetime, timedelta
 
+from cluster.reports import Section
 from replication.log.sending import event_transport
 from replication.log.status import rule_index
 from replication.models import CopyJob, CopyKind, JobState, RegionKind, ReplicationRegion
@@ -13,24 +14,50 @@ from replication.repair.anti_entropy import index_fingerprint
 from rs3gw.common import clock, process_state
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.live_columns import LiveColumns
+from rs3gw.common.releases import Level, fallback_for
 
 CONFIRMATIONS = LiveColumns(CopyJob, "confirmed_at", subject=["name"])
+REPORT_FRESH_SECONDS = 60.0
 # By region: the state of both indexes and of the rules, and since when it has been the same.
 _states: dict[str, tuple[object, datetime]] = process_state.resettable({})
 
 
+def _age_seconds_max(region: str) -> float | None:
+    is_compared = any(row.name == region for row, *_ in _regions_with_rules())
+    return REPORT_FRESH_SECONDS if is_compared else None
+
+
+SECTION = Section(
+    "entries",
+    str,
+    for_region=lambda _region: index_fingerprint.current_entries_hash(),
+    is_kept=True,
+    age_seconds_max=_age_seconds_max,
+)
+
+
 def confirm_comparisons() -> None:
     for region, rules_changed_ms, job in _regions_with_rules():
-        peer = event_transport.peer_group(region_routes.region_destination(region))
-        theirs, ours = index_fingerprint.fetch(peer), index_fingerprint.entries_hash()
-        if theirs is None or not ours:
+        reported = SECTION.received(region.name)
+        theirs, age_seconds = reported.value, reported.age_seconds
+        if theirs is None:
+            theirs, age_seconds = _ask_for_entries_hash(region), 0.0
+        ours = index_fingerprint.entries_hash()
+        if not theirs or not ours:
             continue
-        state, now = (ours, theirs["entries"], rules_changed_ms), clock.utcnow()
+        state, now = (ours, theirs, rules_changed_ms), clock.utcnow()
         known, since = _states.get(region.name, (None, now))
         if state != known:
             _states[region.name] = state, now
         elif job is not None and job.is_equal and job.started_at > since:
-            CONFIRMATIONS.remember(job, confirmed_at=now)
+            CONFIRMATIONS.remember(job, confirmed_at=now - timedelta(seconds=age_seconds))
+
+
+@fallback_for(Level.V0_5_0)
+def _ask_for_entries_hash(region: ReplicationRegion) -> str:
+    peer = event_transport.peer_group(region_routes.region_destination(region))
+    fingerprint = index_fingerprint.fetch(peer)
+    return fingerprint["entries"] if fingerprint else ""
 
 
 def confirmed_at(job: CopyJob) -> datetime | None:

@@ -1,6 +1,7 @@
-"""Asks paired regions whether they are still the same, and still have the common buckets.
+"""Records whether paired regions are still the same, and still have the common buckets.
 
-The buckets are named only after a change in either region. Otherwise neither uses its disk.
+The report of a region has a summary. The buckets are named only after a change in either region.
+Otherwise neither region uses its disk.
 """
 
 import logging
@@ -10,6 +11,7 @@ from dataclasses import dataclass, replace
 from django.conf import settings
 from django.db.models import QuerySet
 
+from cluster.reports import Section
 from cluster.rpc import call
 from cluster.rpc.calls import Peer
 from replication.log.sending import event_transport
@@ -18,7 +20,7 @@ from replication.log.status.selectors import find_region
 from replication.models import ReplicationRegion
 from replication.regions.agreed import mirror_terms, receipts
 from replication.regions.agreed.bucket_reads import bucket_marks
-from replication.regions.copying import coverage
+from replication.regions.copying import coverage, job_scheduler
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.core.receipt_values import Receipt, Statement, bounded, is_listed
 from replication.regions.sending import region_routes
@@ -28,7 +30,9 @@ from replication.regions.sync_status.statement_answers import (
     BUCKETS_MAX,
     STATEMENT,
     AskedBucket,
+    StatementAnswer,
     StatementQuery,
+    summary_for,
 )
 from replication.regions.transforms.core.event_rewriting import bucket_mapping
 from replication.repair.healing.unreadable_bodies import KNOWN_MAX
@@ -42,6 +46,8 @@ from rs3gw.storage.selectors import SERVED_STATES
 logger = logging.getLogger(__name__)
 TEXT_CHARS_MAX = 200
 NODE_SECONDS = 2.0
+# A region whose report has had no statement for this long is asked for one.
+REPORTED_SECONDS_MAX = 8.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -58,19 +64,43 @@ class _Question:
 _answered: dict[str, tuple[object, Statement]] = process_state.resettable({})
 
 
-def refresh(only: str = "") -> bool:
-    """Store what the regions say now, if they answer; return whether there is one to ask."""
-    has_any = False
+def refresh(only: str = "") -> None:
+    """Ask the paired regions, or only the named region, and store what they say now."""
     for name, contact in region_watch.contacts().items():
-        question = _read_question(name) if only in ("", name) else None
-        has_any |= question is not None
-        if question is None or contact.state is ContactState.SILENT:
-            continue
+        if only in ("", name) and contact.state is not ContactState.SILENT:
+            _record(name, None)
+
+
+def refresh_unreported() -> bool:
+    """Ask the regions whose reports bring no statement; return whether any statement is needed."""
+    needed = [name for name in region_watch.contacts() if _read_question(name)]
+    for name in filter(_is_recorded_here, needed):
+        if SECTION.received(name, asks_others=False).age_seconds > REPORTED_SECONDS_MAX:
+            refresh(name)
+    return bool(needed)
+
+
+def _is_recorded_here(region: str) -> bool:
+    return job_scheduler.is_assigned_to_this_node("receipts") and bool(_read_question(region))
+
+
+def _record(region: str, summary: StatementAnswer | None) -> None:
+    """Store a region's statement. Without a `summary` from its report, ask the region for one."""
+    if question := _read_question(region):
         try:
-            _store(question, _ask(question))
+            _store(question, _ask(question, summary))
         except Rs3gwError as error:
-            logger.debug("%s has made no statement about its copies: %s", name, error.message)
-    return has_any
+            logger.debug("%s has made no statement about its copies: %s", region, error.message)
+
+
+SECTION = Section(
+    "statement",
+    StatementAnswer | None,
+    for_region=summary_for,
+    on_arrival=_record,
+    is_kept=True,
+    age_seconds_max=lambda region: 0.0 if _is_recorded_here(region) else None,
+)
 
 
 @prepared_for_arguments
@@ -127,10 +157,10 @@ def _read_common_buckets(region: str) -> tuple[dict[str, AskedBucket], int]:
 _common_buckets = cached_while_quiet(_read_common_buckets, marks=bucket_marks)
 
 
-def _ask(question: _Question) -> Statement:
+def _ask(question: _Question, summary: StatementAnswer | None) -> Statement:
     name, destination = question.region.name, region_routes.region_destination(question.region)
     peer = event_transport.peer_group(destination, node_timeout_seconds=NODE_SECONDS)
-    answer = call(peer, STATEMENT, StatementQuery(buckets=[]))
+    answer = summary or call(peer, STATEMENT, StatementQuery(buckets=[]))
     inputs = answer["version"], question.buckets, question.blank
     if name not in _answered or _answered[name][0] != inputs:
         _answered[name] = inputs, _ask_about_buckets(peer, question)

@@ -1,12 +1,14 @@
 """Probes each paired region, and answers its probes.
 
 Every node probes for itself, whether or not a rule leads there. A response also says whether that
-region reaches this one, so both notice a link that is cut in one direction.
+region reaches this one, so both notice a link that is cut in one direction. The probe also fetches
+the sections of that region's report.
 """
 
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 from django.conf import settings
 
@@ -15,14 +17,15 @@ from cluster.core.diagnoses import PROBLEMS, Cause
 from cluster.core.node import NodeState
 from cluster.errors import PeerError, PeerRefused
 from cluster.peer.serving import Caller, serve
-from cluster.rpc import call_many
+from cluster.rpc import start_calls
+from cluster.rpc.calls import Replies
 from cluster.transport import PeerClient
 from replication.log.sending import event_transport, link_breakers
 from replication.log.status import link_reports
 from replication.models import RegionKind, ReplicationRegion
-from replication.regions.region_endpoints import CONTACT, ContactAnswer
+from replication.regions.region_endpoints import CONTACT, ContactAnswer, ContactQuery
 from replication.regions.sending import region_routes
-from replication.regions.sync_status import contact_file
+from replication.regions.sync_status import contact_file, region_reports
 from replication.regions.sync_status.core.region_contact import (
     Contact,
     ContactState,
@@ -31,6 +34,7 @@ from replication.regions.sync_status.core.region_contact import (
 from replication.repair.healing import body_health
 from rs3gw.common import clock, process_state, shared_state
 from rs3gw.common.background_tasks import status_socket, task_states
+from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.background_tasks.task_states import TaskStatus
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.errors import SealError
@@ -63,7 +67,7 @@ _watched = cached_while_quiet(
     )
 )
 _trackers: dict[str, ContactTracker] = process_state.resettable({})
-# The address of each region that gave the last good response.
+# The address of each region that gave the best response in the last round.
 _preferred: dict[str, str] = process_state.resettable({})
 
 
@@ -110,7 +114,8 @@ def probe_regions() -> bool:
     """Run a round of probes; return whether there is a region to watch."""
     regions, stored, started = _watched(), contact_file.read_contacts(), clock.monotonic()
     trackers = {}
-    for name, probed in _probe(regions).items():
+    results, deliveries = _probe(regions)
+    for name, probed in results.items():
         tracker = _trackers.get(name) or ContactTracker.after_start(
             stored.get(name, Contact()), started
         )
@@ -126,6 +131,7 @@ def probe_regions() -> bool:
     if current != stored:
         contact_file.write_contacts(current)
         _react_to_changes(stored, current)
+    run_steps(*deliveries)
     return bool(regions)
 
 
@@ -142,15 +148,29 @@ def _react_to_changes(former: Mapping[str, Contact], current: Mapping[str, Conta
         contact_changed()
 
 
-def _probe(regions: Sequence[ReplicationRegion]) -> dict[str, Contact]:
-    """Ask one node of each region, and all of its nodes unless that one reports no problem."""
+def _probe(
+    regions: Sequence[ReplicationRegion],
+) -> tuple[dict[str, Contact], list[Callable[[], None]]]:
+    """Return the contact with each region, and the steps that deliver its report.
+
+    The node that answered last is asked first, with the sections that are due. If that shows a
+    problem, all nodes are asked without sections, so that a slow section cannot lose the region.
+    """
     clients = {region.name: _region_node_clients(region) for region in regions}
     first = {
         name: [client for client in group if client.name == _preferred.get(name)]
         for name, group in clients.items()
     }
-    results = _probe_each_region(first)
-    return results | _probe_each_region({n: clients[n] for n in clients if results[n].is_lost})
+    queries = {name: region_reports.query_for(name) for name, group in first.items() if group}
+    results, answers = _probe_each_region(first, queries)
+    deliveries: list[Callable[[], None]] = [
+        partial(region_reports.receive, name, client, query, answers[client.name])
+        for name, query in queries.items()
+        for client in first[name]
+        if client.name in answers
+    ]
+    troubled = {name: clients[name] for name in clients if results[name].is_lost}
+    return results | _probe_each_region(troubled, {})[0], deliveries
 
 
 def paired_nodes() -> list[PeerClient]:
@@ -165,9 +185,18 @@ def _region_node_clients(region: ReplicationRegion) -> list[PeerClient]:
         return []
 
 
-def _probe_each_region(clients: Mapping[str, Sequence[PeerClient]]) -> dict[str, Contact]:
-    """Return the best response of each region's nodes."""
-    by_address = _probe_nodes([client for group in clients.values() for client in group])
+def _probe_each_region(
+    clients: Mapping[str, Sequence[PeerClient]], queries: Mapping[str, ContactQuery]
+) -> tuple[dict[str, Contact], dict[str, ContactAnswer]]:
+    """Return the best response of each region's nodes, and all answers by address."""
+    requests = [(one, queries.get(name, {})) for name, group in clients.items() for one in group]
+    seconds = PROBE_SHARE * settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS
+    seconds = min(PROBE_SECONDS_MAX, max(PROBE_SECONDS_MIN, seconds))
+    replies: Replies[ContactAnswer] = Replies()
+    if requests:
+        replies = start_calls(CONTACT, requests, timeout_seconds=seconds).wait()
+    by_address = {name: _contact_from_error(error) for name, error in replies.errors.items()}
+    by_address |= {name: _contact_from_response(one) for name, one in replies.answers.items()}
     results = {}
     for name, group in clients.items():
         responses = [(by_address[client.name], client.name) for client in group]
@@ -177,18 +206,8 @@ def _probe_each_region(clients: Mapping[str, Sequence[PeerClient]]) -> dict[str,
             key=lambda one: (_BEST_FIRST.index(one[0].state), not one[0].is_cut_off),
             default=(no_key, ""),
         )
-        _preferred[name] = "" if results[name].is_lost else address
-    return results
-
-
-def _probe_nodes(clients: Sequence[PeerClient]) -> dict[str, Contact]:
-    if not clients:
-        return {}
-    seconds = PROBE_SHARE * settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS
-    seconds = min(PROBE_SECONDS_MAX, max(PROBE_SECONDS_MIN, seconds))
-    replies = call_many(clients, CONTACT, None, timeout_seconds=seconds)
-    failed = {name: _contact_from_error(error) for name, error in replies.errors.items()}
-    return failed | {name: _contact_from_response(one) for name, one in replies.answers.items()}
+        _preferred[name] = address if address in replies.answers else ""
+    return results, replies.answers
 
 
 def _contact_from_error(error: PeerError) -> Contact:
@@ -218,7 +237,7 @@ def _contact_from_response(answer: ContactAnswer) -> Contact:
 
 
 @serve(CONTACT)
-def handle_probe(caller: Caller, _: None) -> ContactAnswer:
+def handle_probe(caller: Caller, query: ContactQuery) -> ContactAnswer:
     contact, members = contacts().get(caller.region), cluster.members()
     return {
         "reaches_caller": contact is None or contact.state is not ContactState.SILENT,
@@ -230,4 +249,5 @@ def handle_probe(caller: Caller, _: None) -> ContactAnswer:
         "nodes": (sum(node.state != NodeState.FAILED for node in members), len(members)),
         "has_objects_at_risk": body_health.has_objects_at_risk(),
         "has_parked_changes": link_reports.has_parked_changes_for(caller.region),
+        "sections": region_reports.produce(caller.region, query),
     }

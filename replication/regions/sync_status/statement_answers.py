@@ -75,9 +75,25 @@ class NotJoined(RequestRefused):
 def handle_statement(caller: Caller, query: StatementQuery) -> StatementAnswer:
     if not member_progress.is_active_member():
         raise NotJoined
-    identity, buckets, unsent, importing, obstacle = _own_state(caller.region)
     lost = unreadable_bodies.known_by_bucket()
-    answer = StatementAnswer(
+    answer = _summary(caller.region, lost)
+    with reject_parse_errors():
+        if len(query["buckets"]) > BUCKETS_MAX:
+            raise ValueError(f"more than {BUCKETS_MAX} buckets")
+        if query["buckets"]:
+            _add_buckets(answer, caller.region, query["buckets"], lost)
+    return answer
+
+
+def summary_for(region: str) -> StatementAnswer | None:
+    """Return the statement without its part about single buckets; None on a node that joins."""
+    is_member = member_progress.is_active_member()
+    return _summary(region, unreadable_bodies.known_by_bucket()) if is_member else None
+
+
+def _summary(region: str, lost: unreadable_bodies.ByBucket) -> StatementAnswer:
+    identity, buckets, unsent, importing, obstacle = _own_state(region)
+    return StatementAnswer(
         identity=identity,
         version=hashlib.sha256(
             repr((identity, buckets, lost and sorted(lost.values()))).encode()
@@ -89,12 +105,6 @@ def handle_statement(caller: Caller, query: StatementQuery) -> StatementAnswer:
         deleted=[],
         unreadable=[],
     )
-    with reject_parse_errors():
-        if len(query["buckets"]) > BUCKETS_MAX:
-            raise ValueError(f"more than {BUCKETS_MAX} buckets")
-        if query["buckets"]:
-            _add_buckets(answer, caller.region, query["buckets"], lost)
-    return answer
 
 
 def _read_buckets_by_state() -> object:

@@ -1,6 +1,5 @@
 """The rules and links of this region, and those that paired regions report."""
 
-import logging
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
@@ -9,16 +8,17 @@ from django.db.models import Exists, OuterRef
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeState
+from cluster.reports import Codec, Section
 from cluster.rpc import PeerGroup, call_many, start_calls
 from replication.core.rules import Rule
 from replication.log.core.link_report_format import (
     LinkStatus,
-    ReportedLink,
     aggregate_region_links,
     links_from_json,
 )
 from replication.log.sending import event_transport
 from replication.log.status import link_reports, rule_index
+from replication.log.status.link_reports import LinkReport
 from replication.models import (
     BucketReplicationConfig,
     DestinationKind,
@@ -28,18 +28,18 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.read_through import allowed_buckets
-from replication.regions.region_endpoints import LINKS, RULES, LinkList, RuleList
+from replication.regions.region_endpoints import RULES, LinkList, RuleList
 from replication.regions.sending import region_routes
 from replication.regions.sync_status.core import rule_loops
 from replication.regions.sync_status.core.rule_loops import Edge, Place
 from replication.regions.transforms.core.event_rewriting import body_steps
-from rs3gw.common import clock, process_state, shared_state
+from rs3gw.common import clock, json_codec, process_state, shared_state
 from rs3gw.common.commit_detection import cached_while_quiet
 
-logger = logging.getLogger(__name__)
 # The timeout for one node of a region, before the next one is tried.
 NODE_SECONDS = 2.0
 EDGES_MAX = 10_000
+LINKS_FRESH_SECONDS = 60.0
 RECEIVED_FRESH_SECONDS = 15.0
 RECEIVED_WAIT_SECONDS = 0.5
 # By region: when to ask it again, and the buckets here that its rules write to.
@@ -152,31 +152,47 @@ def links_response(asking: str) -> LinkList:
     }
 
 
-def refresh_link_reports() -> None:
-    """Fetch the links of every paired region, and store the reports."""
-    replies = call_many(map(_peer_group, _paired_regions()), LINKS.parsed_by(_parse_links), None)
-    for name, error in replies.errors.items():
-        logger.info("%s does not report its links: %s", name, error)
-    for name, (links, nodes, offered) in replies.answers.items():
-        link_reports.save(DestinationKind.REGION, name, links, nodes)
-        _save_offer(name, tuple(offered))
+def _checked_links(sent: object) -> LinkList:
+    answer = json_codec.decode(LinkList, sent)
+    links_from_json(answer["links"])
+    return answer
 
 
-def refresh_if_link_unhealthy() -> bool:
-    """Fetch the reports again if one shows trouble on a link to here; return whether one does."""
-    is_troubled = any(
-        link.way is not LinkStatus.PAUSED
-        and (
-            link.way is not LinkStatus.GOES or link.lag_seconds > settings.RS3GW_LAG_TARGET_SECONDS
-        )
-        for report in link_reports.recent_reports()
-        if report.kind == DestinationKind.REGION
-        for link in report.links
-        if link.destination == settings.RS3GW_REGION
+def _links_age_seconds_max(region: str) -> float:
+    """Return 0 while a region reports trouble on a link to here, so that the warning ends soon."""
+    last = LINKS_SECTION.received(region, asks_others=False).value
+    is_troubled = last is not None and any(
+        link.way is not LinkStatus.GOES or link.lag_seconds > settings.RS3GW_LAG_TARGET_SECONDS
+        for link in links_from_json(last["links"])
+        if link.destination == settings.RS3GW_REGION and link.way is not LinkStatus.PAUSED
     )
-    if is_troubled:
-        refresh_link_reports()
-    return is_troubled
+    return 0.0 if is_troubled else LINKS_FRESH_SECONDS
+
+
+LINKS_SECTION: Section[LinkList] = Section(
+    "links",
+    Codec(_checked_links, json_codec.encode),
+    for_region=links_response,
+    on_arrival=lambda region, sent: _save_offer(region, tuple(sent["read_through"][:EDGES_MAX])),
+    is_kept=True,
+    age_seconds_max=_links_age_seconds_max,
+)
+
+
+def all_link_reports() -> list[LinkReport]:
+    """Return the reports of the other members and of the paired regions, as far as known."""
+    received = {row.name: LINKS_SECTION.received(row.name) for row in _paired_rows()}
+    return link_reports.member_reports() + [
+        LinkReport(
+            kind=DestinationKind.REGION,
+            name=name,
+            links=links_from_json(last.value["links"]),
+            nodes=last.value["nodes"],
+            age_seconds=last.age_seconds,
+        )
+        for name, last in received.items()
+        if last.value is not None
+    ]
 
 
 def received_buckets(regions: Collection[str]) -> set[str]:
@@ -212,8 +228,3 @@ def _cache_received_buckets(region: str, edges: list[Edge]) -> None:
         if (edge.source.region, edge.target.region) == (region, settings.RS3GW_REGION)
     )
     _received.update({region: (clock.monotonic() + RECEIVED_FRESH_SECONDS, buckets)})
-
-
-def _parse_links(answer: LinkList) -> tuple[list[ReportedLink], tuple[int, int], list[str]]:
-    up, nodes = (min(10_000, max(0, count)) for count in answer["nodes"])
-    return links_from_json(answer["links"]), (up, nodes), answer["read_through"][:EDGES_MAX]

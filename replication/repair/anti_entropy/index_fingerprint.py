@@ -22,6 +22,7 @@ class Fingerprint(TypedDict):
 
 
 #: Answers a hash of the index in `entries`, and to members one of the settings in `settings`.
+#: By: members, and regions of 0.5.0
 FINGERPRINT = Endpoint(
     "GET",
     "/_cluster/fingerprint",
@@ -39,12 +40,18 @@ def _read_entries_hash() -> str:
     return hashlib.sha256(repr(sums).encode()).hexdigest()[:32]
 
 
+def _read_current_entries_hash() -> str:
+    return entries_hash() if index_sums.is_current() else ""
+
+
 def _read_settings_hash() -> str:
     control = index_queries.control_state_checksum(_ALL_TIMES)
     return f"{control}.{index_queries.revisions_checksum(_ALL_TIMES)}"
 
 
 entries_hash = cached_while_quiet(_read_entries_hash, is_lasting=bool)
+# The same without any work on the sums, which may take seconds.
+current_entries_hash = cached_while_quiet(_read_current_entries_hash)
 _settings_hash = cached_while_quiet(_read_settings_hash)
 
 

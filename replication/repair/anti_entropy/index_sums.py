@@ -110,6 +110,11 @@ def update(*, recount_rows: int = 0) -> bool:
     return state.is_complete
 
 
+def is_current() -> bool:
+    """Return whether the sums match the index, without working on them."""
+    return _state_row().is_complete and not fetch_all(_CHANGES, (1,))
+
+
 def apply_pending_changes() -> bool:
     """Add recorded changes to the sums, for a few seconds at most; return whether all are added."""
     ends_at = clock.monotonic() + TURN_SECONDS

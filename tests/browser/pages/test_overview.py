@@ -10,7 +10,7 @@ from cluster import selectors as cluster_selectors
 from cluster.models import Node
 from replication.log.core.link_report_format import ReportedLink
 from replication.log.sending import throttling
-from replication.log.status import link_reports, link_samples
+from replication.log.status import link_samples
 from replication.log.writes import bandwidth_limits, bucket_writes, object_writes
 from replication.models import (
     BandwidthLimit,
@@ -23,7 +23,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.connections import region_writes
-from replication.regions.sync_status import contact_file
+from replication.regions.sync_status import contact_file, topology
 from replication.regions.sync_status.core.region_contact import Contact, ContactState
 from rs3gw.common import clock, process_state
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -273,7 +273,9 @@ def world(busy_node):
             )
             for other in others
         ]
-        link_reports.save("region", name, links, (2, 3) if name == "eu-west-1" else (12, 12))
+        nodes = (2, 3) if name == "eu-west-1" else (12, 12)
+        report = {"links": [link.to_json() for link in links], "nodes": nodes, "read_through": []}
+        topology.LINKS_SECTION.receive(name, report)
 
 
 def test_map_shows_the_links_of_all_regions(world, open_page):

@@ -4,6 +4,7 @@ import pytest
 from django.test import Client
 from django.urls import reverse
 
+from cluster import reports
 from cluster.core.membership import Status
 from cluster.core.node import Liveness, NodeState
 from cluster.models import Node, PeerView
@@ -85,17 +86,18 @@ def test_reachability_matrix_combines_local_and_peer_views(seeded, ticker, admin
     assert found["one_way"] == [["node-3", "node-1"]]
 
 
-def test_peer_reachability_row_is_rewritten_only_when_changed(seeded):
+def shown_views(observer):
+    return [row for row in reachability.reachability_matrix()[1] if row.observer == observer]
+
+
+def test_view_of_a_peer_is_shown_without_a_write_until_it_is_too_old(seeded, monkeypatch):
     seeded("node-2")
-
-    def stored_and_shown_after(*view):
+    for view in (["alive", True, 1.5], ["alive", True, 90.0], ["suspect", False, 3.0]):
         reachability.SECTION.receive("node-2", {"node-1": [*view, 1_700_000_000_000]})
-        [shown] = [row for row in reachability.reachability_matrix()[1] if row.observer == "node-2"]
-        return PeerView.objects.get(observer="node-2").rtt_ms, shown.rtt_ms
-
-    assert stored_and_shown_after("alive", True, 1.5) == (1.5, 1.5)
-    assert stored_and_shown_after("alive", True, 90.0) == (1.5, 90.0)
-    assert stored_and_shown_after("suspect", True, 3.0) == (3.0, 3.0)
+        assert [[row.liveness, row.reaches, row.rtt_ms] for row in shown_views("node-2")] == [view]
+    assert not PeerView.objects.filter(observer="node-2").exists()
+    monkeypatch.setattr(reports, "UNKNOWN_AFTER_SECONDS", -1)
+    assert shown_views("node-2") == []
 
 
 def test_peer_views_of_departed_node_are_deleted(seeded, ticker):
@@ -109,7 +111,8 @@ def test_peer_views_of_departed_node_are_deleted(seeded, ticker):
     ticker.run(10)
     reachability.SECTION.receive("node-2", {"node-3": ["alive", True, 1.5, 1_700_000_000_000]})
 
-    assert {(row.observer, row.node_id) for row in PeerView.objects.all()} == {("node-1", "node-3")}
+    for rows in (PeerView.objects.all(), reachability.reachability_matrix()[1]):
+        assert {(row.observer, row.node_id) for row in rows} == {("node-1", "node-3")}
 
 
 @pytest.mark.parametrize(
@@ -120,18 +123,19 @@ def test_peer_views_of_departed_node_are_deleted(seeded, ticker):
         {"node-1": []},
         {"node-1": ["well", True, 1, 1]},
         {"node-1": ["alive", True, -1, 1]},
+        {"node-1": ["alive", True, 1, 2**52]},
     ],
 )
 def test_malformed_peer_view_is_ignored(seeded, section):
     seeded("node-2")
     reachability.SECTION.receive("node-2", section)
-    assert not PeerView.objects.filter(observer="node-2").exists()
+    assert shown_views("node-2") == []
 
 
 def test_gossip_cannot_overwrite_local_peer_view(seeded):
     seeded("node-2")
     reachability.SECTION.receive("node-1", {"node-2": ["failed", False, 0, 1]})
-    assert not PeerView.objects.filter(observer="node-1", liveness="failed").exists()
+    assert "failed" not in [row.liveness for row in shown_views("node-1")]
 
 
 def test_connections_page_shows_matrix_and_requires_login(seeded, ticker, admin_client):

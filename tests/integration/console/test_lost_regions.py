@@ -2,7 +2,6 @@
 
 import json
 from dataclasses import replace
-from datetime import timedelta
 
 import pytest
 
@@ -10,11 +9,9 @@ from cluster import selectors as cluster
 from cluster.errors import PeerRefused, PeerUnreachable
 from cluster.transport import PeerClient, PeerResponse
 from replication.log.core.link_report_format import ReportedLink
-from replication.log.status import link_reports
-from replication.models import ToldLinks
 from replication.regions.pauses import region_pauses
 from replication.regions.region_endpoints import CONTACT
-from replication.regions.sync_status import canaries, contact_file, region_watch
+from replication.regions.sync_status import canaries, contact_file, region_watch, topology
 from rs3gw.alerts import alert_registers
 from rs3gw.alerts import selectors as alerts
 from rs3gw.alerts import services as alert_services
@@ -49,11 +46,10 @@ def probe(region, monkeypatch, settings):
                 raise PeerUnreachable("Connection refused.")
             if isinstance(responses, Exception):
                 raise responses
-            if target not in responses:
+            path = target.partition("?")[0]
+            if path not in responses:
                 raise PeerRefused("127.0.0.5:9", 404, b"")
-            return PeerResponse(
-                status=200, headers=None, body=json.dumps(responses[target]).encode()
-            )
+            return PeerResponse(status=200, headers=None, body=json.dumps(responses[path]).encode())
 
         monkeypatch.setattr(PeerClient, "request", request)
         region_watch.probe_regions()
@@ -63,12 +59,18 @@ def probe(region, monkeypatch, settings):
     contact_file.write_contacts({})
 
 
+def receive_links():
+    link = ReportedLink(kind="region", destination="us-east-1")
+    report = {"links": [link.to_json()], "nodes": [0, 0], "read_through": []}
+    topology.LINKS_SECTION.receive("eu-west-1", report)
+
+
 def overview(api):
     return api.get("/api/overview").json()
 
 
 def test_silent_region_is_critical_in_every_view(probe, api, console):
-    link_reports.save("region", "eu-west-1", [ReportedLink(kind="region", destination="us-east-1")])
+    receive_links()
     probe(None)
     found = overview(api)
     assert found["level"] == "critical"
@@ -133,9 +135,10 @@ def test_paused_region_is_not_critical(probe, api, region):
     assert "is paused" in found["headline"]
 
 
-def test_old_report_of_region_is_not_green(region, console):
-    link_reports.save("region", "eu-west-1", [ReportedLink(kind="region", destination="us-east-1")])
-    ToldLinks.objects.update(told_at=clock.utcnow() - timedelta(minutes=2))
+def test_old_report_of_region_is_not_green(region, console, monkeypatch):
+    receive_links()
+    monotonic = clock.monotonic
+    monkeypatch.setattr(clock, "monotonic", lambda: monotonic() + 120)
     drawing = console.get("/admin/?live").json()["fragments"]["map"]
     assert "unknown, reported 2 min ago" in drawing
 

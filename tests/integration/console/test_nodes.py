@@ -13,7 +13,7 @@ from django.urls import reverse
 from cluster import selectors as cluster
 from cluster.core.token_states import TokenState
 from cluster.models import JoinToken, LeaveRun, Node, PeerView, RemovedNode
-from cluster.services import disk_space
+from cluster.services import disk_space, reachability
 from replication.log.core.consistency_and_quorum_sizes import make_consistency
 from replication.log.writes import bucket_writes
 from replication.models import DeleteHold, HealingJob, Lane
@@ -259,9 +259,7 @@ def test_empty_list_shows_explanation(console):
 @pytest.mark.parametrize("do_others_reach_it", [True, False])
 def test_member_that_only_others_reach_is_reported(members, api, do_others_reach_it):
     then = clock.utcnow() - timedelta(minutes=5)
-    for observer, reaches in (("node-1", False), ("node-2", do_others_reach_it)):
-        PeerView.objects.create(
-            observer=observer, node_id="node-3", reaches=reaches, since=then, told_at=then
-        )
+    PeerView.objects.create(observer="node-1", node_id="node-3", since=then, told_at=then)
+    reachability.SECTION.receive("node-2", {"node-3": ["alive", do_others_reach_it, 1.5, 0]})
     found = {one["id"] for one in api.get("/api/overview").json()["findings"]}
     assert ("node_unreachable" in found) == do_others_reach_it

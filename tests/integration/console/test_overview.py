@@ -31,13 +31,11 @@ from replication.models import (
     NodeSample,
 )
 from replication.regions.connections import region_writes
-from replication.regions.region_endpoints import LINKS
 from replication.regions.rules import rule_writes
 from replication.regions.sync_status import rule_states, topology
 from rs3gw.common import clock, process_state
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.tasks import measure_buckets
-from tests.answers import peers_answer
 
 BACK = {"HTTP_REFERER": "http://testserver/admin/?links=all"}
 
@@ -269,8 +267,7 @@ def test_overview_shows_links_of_other_nodes_and_regions(console, region, settin
     assert 'href="https://node-2.example/admin/">Open node-2' in parts["verdict"]
     assert "<bdi>node-2</bdi>" in parts["links"]
     answer = {"links": [replace(late, destination="us-east-1").to_json()], "nodes": [2, 3]}
-    peers_answer(monkeypatch, LINKS.path, lambda _: answer | {"read_through": []})
-    topology.refresh_link_reports()
+    topology.LINKS_SECTION.receive("eu-west-1", answer | {"read_through": []})
     picture = live(console)["map"]
     assert "2 of 3 nodes up" in picture
     assert "eu-west-1 to us-east-1: behind, 7 changes waiting" in picture

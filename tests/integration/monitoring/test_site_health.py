@@ -7,12 +7,10 @@ from replication.log.errors import ControlError
 from replication.log.writes import bucket_writes
 from replication.models import AppliedActor
 from replication.regions.read_through import allowed_buckets, region_requests, remote_reads
-from replication.regions.region_endpoints import LINKS
 from replication.regions.rules import rule_writes
 from replication.regions.sync_status import topology
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
-from tests.answers import peers_answer
 
 
 def test_health_check_needs_no_login_and_reveals_no_details(client, api, bucket):
@@ -40,14 +38,13 @@ def test_rule_cannot_combine_body_transform_with_read_through(bucket, region):
         )
 
 
-def test_topology_report_updates_read_through_source_regions(bucket, region, monkeypatch):
+def test_topology_report_updates_read_through_source_regions(bucket, region):
     rule_writes.save_rule(name="r", bucket="photos", region=region, read_through=True)
     report = topology.links_response("eu-west-1")
-    peers_answer(monkeypatch, LINKS.path, lambda _: report)
-    topology.refresh_link_reports()
+    topology.LINKS_SECTION.receive("eu-west-1", report)
     assert allowed_buckets.source_regions("photos", "root") == ("eu-west-1",)
     report["read_through"] = []
-    topology.refresh_link_reports()
+    topology.LINKS_SECTION.receive("eu-west-1", report)
     assert allowed_buckets.source_regions("photos", "root") == ()
 
 
