@@ -67,8 +67,8 @@ HEARTBEAT = Endpoint(
     request=json_of(Heartbeat, is_compact=True),
     answer=json_of(HeartbeatAnswer),
 )
-#: Compares digests of the membership and exchanges what differs, with frontiers, removed nodes
-#: (`removals`), and what [forgetting deletes](#forgetting) needs.
+#: Compares digests of the membership and exchanges what differs, with the `sections` of the
+#: sender's [report](#the-report).
 GOSSIP: Endpoint[GossipMessage, GossipReply] = Endpoint(
     "POST",
     "/_cluster/gossip",

@@ -177,7 +177,8 @@ SPACE = Endpoint(
 )
 #: Answers this region's rules for buckets that both regions have.
 RULES = Endpoint("GET", "/_cluster/rules", request=EMPTY, answer=json_of(RuleList), scopes=_PAIRED)
-#: Answers the section `links` of the [report](#the-report), to a region of 0.5.0.
+#: Answers the section `links` of the [report](#the-report).
+#: By: regions of 0.5.0
 LINKS = Endpoint(
     "GET", "/_cluster/links", request=EMPTY, answer=JSON_OBJECT, timeout_seconds=2.0, scopes=_PAIRED
 )

@@ -72,16 +72,16 @@ def refresh(only: str = "") -> None:
 
 
 def refresh_unreported() -> bool:
-    """Ask the regions whose reports bring no statement; return whether any statement is needed."""
-    needed = [name for name in region_watch.contacts() if _read_question(name)]
-    for name in filter(_is_recorded_here, needed):
+    """Ask the regions whose reports bring no statement; return whether there is a paired region."""
+    names = region_watch.contacts()
+    for name in names if _is_recorded_here() else ():
         if SECTION.received(name, asks_others=False).age_seconds > REPORTED_SECONDS_MAX:
             refresh(name)
-    return bool(needed)
+    return bool(names)
 
 
-def _is_recorded_here(region: str) -> bool:
-    return job_scheduler.is_assigned_to_this_node("receipts") and bool(_read_question(region))
+def _is_recorded_here() -> bool:
+    return job_scheduler.is_assigned_to_this_node("receipts")
 
 
 def _record(region: str, summary: StatementAnswer | None) -> None:
@@ -99,7 +99,7 @@ SECTION = Section(
     for_region=summary_for,
     on_arrival=_record,
     is_kept=True,
-    age_seconds_max=lambda region: 0.0 if _is_recorded_here(region) else None,
+    age_seconds_max=lambda _region: 0.0 if _is_recorded_here() else None,
 )
 
 

@@ -4,12 +4,15 @@ Lanes deliver in log order, so one number and a few ranges of exceptions cover a
 writer. A version counts as pending unless it has certainly arrived.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
+from rs3gw.common import json_codec
+
 Range = tuple[int, int]
+_SentReport = dict[str, dict[str, tuple[int, int, tuple[Range, ...], tuple[Range, ...]]]]
 
 
 class ArrivalStatus(StrEnum):
@@ -44,19 +47,6 @@ class Progress:
         is_sent = seq <= self.through and rule_since_ms <= self.rules_at_ms
         is_there = is_sent and not _contains(self.waiting, seq)
         return ArrivalStatus.COMPLETED if is_there else ArrivalStatus.PENDING
-
-    def to_json(self) -> list[Any]:
-        return [self.through, self.rules_at_ms, list(self.waiting), list(self.failed)]
-
-    @classmethod
-    def from_json(cls, value: Sequence[Any]) -> "Progress":
-        """Parse what `to_json` wrote; raises `ValueError` or `TypeError`."""
-        through, rules_at_ms, waiting, failed = value
-        return cls(int(through), _ranges(waiting), _ranges(failed), int(rules_at_ms))
-
-
-def _ranges(value: Iterable[Sequence[Any]]) -> tuple[Range, ...]:
-    return tuple((int(low), int(high)) for low, high in value)
 
 
 def _contains(ranges: Iterable[Range], seq: int) -> bool:
@@ -93,18 +83,20 @@ def regions_with_progress(
 def report_to_json(report: Mapping[str, Mapping[int, Progress]]) -> dict[str, dict[str, Any]]:
     """Return progress by region and writer as JSON."""
     return {
-        region: {str(actor): progress.to_json() for actor, progress in writers.items()}
+        region: {
+            str(actor): [one.through, one.rules_at_ms, list(one.waiting), list(one.failed)]
+            for actor, one in writers.items()
+        }
         for region, writers in report.items()
     }
 
 
 def report_from_json(value: object) -> dict[str, dict[int, Progress]]:
-    """Parse what `report_to_json` wrote; raises `ValueError`, `TypeError` or `AttributeError`."""
-    if not isinstance(value, dict):
-        raise TypeError("not an object")
+    """Parse what `report_to_json` wrote; raises `ValueError`."""
     return {
-        str(region): {
-            int(actor): Progress.from_json(progress) for actor, progress in writers.items()
+        region: {
+            int(actor): Progress(through, waiting, failed, rules_at_ms)
+            for actor, (through, rules_at_ms, waiting, failed) in writers.items()
         }
-        for region, writers in value.items()
+        for region, writers in json_codec.decode(_SentReport, value).items()
     }
