@@ -108,6 +108,7 @@ TEMPLATES = [
         "DIRS": [HOME / "templates"],
         "APP_DIRS": True,
         "OPTIONS": {
+            "builtins": ["rs3gw.console.templatetags.row_links"],
             "context_processors": [
                 "django.template.context_processors.request",
                 "django.contrib.auth.context_processors.auth",

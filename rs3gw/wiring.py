@@ -67,7 +67,7 @@ from replication.regions.agreed import (
     tls_links,
 )
 from replication.regions.conflicts import dismissals
-from replication.regions.connections import instance_meetings, pairing
+from replication.regions.connections import instance_meetings, last_checks, pairing
 from replication.regions.copying import copy_removal, single_object, unchanged_copies
 from replication.regions.copying.copy_jobs import copy_or_compare
 from replication.regions.copying.job_scheduler import (
@@ -128,6 +128,7 @@ from rs3gw.backup_status import backup_registers, index_copies, node_backups
 from rs3gw.common import database
 from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.crypto import named_keys, secretbox
+from rs3gw.common.web import row_ids
 from rs3gw.conditions.core.condition import Finding
 from rs3gw.console import lifecycle_findings, minio_findings
 from rs3gw.console.checklist import dismissed_items
@@ -498,6 +499,7 @@ def _connect_shared_settings() -> None:
     login_records.read_in_region.connect(login_registers.read)
     login_records.update_in_region.connect(login_registers.update)
     login_records.end_in_region.connect(login_registers.end)
+    row_ids.has_other_nodes.connect(token_registers.has_neighbours)
     sources.is_blocked.connect(sign_on_registers.is_blocked)
     sources.has_lapsed.connect(sign_on_registers.has_lapsed)
     sources.is_end_replicated.connect(token_registers.is_revoked)
@@ -554,6 +556,7 @@ def _define_registers() -> None:
         backup_registers.REPORTS,
         backup_registers.SOURCES,
         applied_registers.REGIONS,
+        last_checks.LAST_CHECKS,
         applied_registers.RULES,
         applied_registers.SHARED,
         applied_registers.PAIRINGS,

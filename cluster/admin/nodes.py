@@ -21,7 +21,7 @@ from cluster.services import foreign_seeds, reachability, secret_rotation
 from cluster.services.errors import ClusterConflict
 from cluster.services.member_table import state_for_history
 from rs3gw.common.build_info import format_release
-from rs3gw.common.units import parse_count
+from rs3gw.common.web import row_ids
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, titled_filter
 from rs3gw.common.web.search import Hit, register_finder
 
@@ -70,10 +70,11 @@ class TransitionInline(TransitionColumns, _TabularInline):
     def get_queryset(self, request: HttpRequest) -> QuerySet[NodeTransition]:
         newest = NodeTransition.objects.order_by("-id")
         match = request.resolver_match
-        node_pk = parse_count(str(match.kwargs.get("object_id", ""))) if match else None
-        if node_pk is None:
+        row_id = str(match.kwargs.get("object_id", "")) if match else ""
+        node = row_ids.find(Node.objects.all(), row_id, is_change=False)
+        if node is None:
             return newest.none()
-        ids = newest.filter(node_id=node_pk).values_list("pk", flat=True)[:HISTORY_ROWS]
+        ids = newest.filter(node=node).values_list("pk", flat=True)[:HISTORY_ROWS]
         return newest.filter(pk__in=list(ids))
 
 

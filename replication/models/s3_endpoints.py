@@ -7,7 +7,7 @@ from rs3gw.storage.fields import KeyField
 
 
 class RegionTest(models.Model):
-    """The last connection test of a region from this node.
+    """The last connection test of a region, from any node.
 
     `checks` lists what was tried, with the outcome, its meaning and what to do; see
     `replication.regions.core.region_checks.Check`.

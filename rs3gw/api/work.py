@@ -17,7 +17,7 @@ class WorkSerializer(Serializer):
     """A long-running job."""
 
     work_id = serializers.CharField(
-        help_text="The job's id on this node, such as copy-12 or healing-3."
+        help_text="Such as copy-backfill:photos, which all nodes know, or this node's healing-3."
     )
     title = serializers.CharField()
     state = serializers.CharField(help_text=f"One of {', '.join(WorkState)}.")

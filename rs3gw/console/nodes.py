@@ -42,6 +42,7 @@ from rs3gw.backup_status import index_copies
 from rs3gw.common import clock
 from rs3gw.common.environment import systemd_node
 from rs3gw.common.units import format_duration
+from rs3gw.common.web import row_ids
 from rs3gw.common.web.buttons import Button, changelist_button
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.conditions.core import declared
@@ -123,7 +124,7 @@ class NodeRow:
     """
 
     node: NodeFacts
-    pk: int | None
+    pk: str | None
     disk: Disk | None
     neighbours: str
     failed_disks: int
@@ -198,7 +199,7 @@ def _node_rows() -> list[NodeRow]:
         node, share = by_name[facts.node_id], shares.get(facts.node_id, 0.0)
         row = NodeRow(
             node=facts,
-            pk=db_rows[node.node_id].pk if node.node_id in db_rows else None,
+            pk=row_ids.id_from([node.node_id]) if node.node_id in db_rows else None,
             disk=node_disk_space(node),
             neighbours=format_nodes(sharing.neighbours_of(node.node_id)),
             failed_disks=failed_disks.get(node.node_id, 0),

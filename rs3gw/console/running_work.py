@@ -27,6 +27,7 @@ from replication.repair.healing import disk_reports, scrub_budget
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.common.units import format_bytes, format_duration, format_rate
+from rs3gw.common.web import row_ids
 from rs3gw.common.web.buttons import Button
 from rs3gw.common.web.pages import page, redirect_back, respond
 from rs3gw.common.web.undo import Undo, show_success
@@ -66,7 +67,7 @@ class JobSummary:
     """A long-running job.
 
     Attributes:
-        work_id: Its id in the list, such as `copy-12`.
+        work_id: Its id in the list, such as `healing-3` or `copy-backfill:photos`.
         total: 0 while it is not known.
         unit: `bytes`, or what is counted; "" if that differs from step to step.
         started_by: "" when the node started it by itself.
@@ -75,7 +76,7 @@ class JobSummary:
     """
 
     work_id: str
-    pk: int
+    pk: str
     page: str
     permission: str
     title: str
@@ -281,8 +282,8 @@ JOB_TYPES = {
 def _summarize_job(kind_name: str, row: Model) -> JobSummary:
     kind = JOB_TYPES[kind_name]
     return JobSummary(
-        work_id=f"{kind_name}-{row.pk}",
-        pk=row.pk,
+        work_id=f"{kind_name}-{row_ids.id_of(row)}",
+        pk=row_ids.id_of(row),
         page=f"admin:{row._meta.app_label}_{row._meta.model_name}_change",
         permission=kind.permission,
         **kind.describe(row),
@@ -342,11 +343,10 @@ def apply_job_action(
     work_id: str, action: str, *, user: AbstractBaseUser | AnonymousUser
 ) -> JobSummary:
     """Run an action on a job, and return the job's new state."""
-    name, _, pk = work_id.rpartition("-")
+    name, _, row_id = work_id.partition("-")
     kind = JOB_TYPES.get(name)
-    row: Model | None = None
-    if kind is not None and pk.isdecimal() and len(pk) < 19:
-        row = kind.model._base_manager.filter(pk=int(pk)).first()
+    # Programs may still send a copy job's primary key, as in copy-12, and mean this node's row.
+    row = row_ids.find(kind.model._base_manager.all(), row_id, is_change=False) if kind else None
     if kind is None or row is None or action not in kind.actions:
         raise NoSuchWork
     if not user.has_perm(kind.permission):  # type: ignore[union-attr]

@@ -67,7 +67,8 @@ class ImportForm(forms.Form):
         """Take password and files from the request, or else from the form's previous submission."""
         super().__init__(request.POST or None, request.FILES or None, label_suffix="")
         try:
-            self.kept = json.loads(secretbox.unseal(request.POST.get("kept", ""), purpose=PURPOSE))
+            sealed = request.POST.get("kept", "")
+            self.kept = json.loads(secretbox.unseal_from_cluster(sealed, purpose=PURPOSE))
         except (Rs3gwError, ValueError):
             self.kept = {}
         for name in self.kept:
@@ -92,7 +93,9 @@ class ImportForm(forms.Form):
         return {**given, **self.kept, **archives, "bytes_per_second": limit}
 
     def sealed(self) -> str:
-        return secretbox.seal(json.dumps(self.kept).encode(), purpose=PURPOSE) if self.kept else ""
+        if not self.kept:
+            return ""
+        return secretbox.seal_for_cluster(json.dumps(self.kept).encode(), purpose=PURPOSE)
 
 
 @page("move-from-minio/", "minio")

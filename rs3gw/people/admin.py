@@ -14,11 +14,13 @@ from django.contrib.auth.forms import AdminPasswordChangeForm, AdminUserCreation
 from django.contrib.auth.models import Group, User
 from django.db.models import Model, Q, QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.shortcuts import redirect
 from django.urls import reverse
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.web import row_ids
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, ServiceModelAdmin, badge
 from rs3gw.common.web.search import HITS_MAX, Hit, register_finder
 from rs3gw.people import current_login, members, passwords, services, sso_roles
@@ -196,7 +198,7 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
         state = badge("Set", "ok") if user.has_usable_password() else badge("None", "off")
         if user.has_usable_password() and passwords.is_known_to_others(user):
             state = badge("Chosen by somebody else", "warn")
-        url = reverse("admin:auth_user_password_change", args=[user.pk])
+        url = reverse("admin:auth_user_password_change", args=[row_ids.id_of(user)])
         return format_html('{} <a href="{}">Set a new password</a>', state, url)
 
     @admin.display(description="Second factor")
@@ -278,6 +280,8 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
         if isinstance(response, HttpResponseRedirect) and (user := self.get_object(request, id)):
             for warning in self.warnings_about(user):
                 self.message_user(request, warning, "warning")
+            # Django has named the person by primary key.
+            return redirect("admin:auth_user_change", row_ids.id_of(user))
         return response
 
     def delete_model(self, request: HttpRequest, obj: User) -> None:
@@ -323,5 +327,5 @@ class ApiTokenAdmin(ReadOnlyModelAdmin):
 def find_people(text: str) -> Iterator[Hit]:
     users = User.objects.filter(Q(username__icontains=text) | Q(email__icontains=text))
     for user in users.order_by("username")[:HITS_MAX]:
-        url = reverse("admin:auth_user_change", args=[user.pk])
+        url = reverse("admin:auth_user_change", args=[row_ids.id_of(user)])
         yield Hit(title=user.username, url=url, note=user.email)

@@ -11,13 +11,21 @@ from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from rs3gw.common.units import format_bytes, parse_count
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, table, titled_filter, trace_url
+from rs3gw.common.units import format_bytes
+from rs3gw.common.web import row_ids
+from rs3gw.common.web.admin import (
+    ReadOnlyModelAdmin,
+    RowList,
+    badge,
+    table,
+    titled_filter,
+    trace_url,
+)
 from rs3gw.common.web.limited_filters import LimitedRelatedFilter
 from rs3gw.storage import index_window
 from rs3gw.storage.core.key_order import successor
 from rs3gw.storage.core.objects import PartInfo
-from rs3gw.storage.models import MultipartUpload, ObjectState, ObjectVersion
+from rs3gw.storage.models import Bucket, MultipartUpload, ObjectState, ObjectVersion
 
 KEY_SHOWN_CHARS = 90
 PARTS_SHOWN = 1000
@@ -44,7 +52,12 @@ class KeyPrefixSearch(ReadOnlyModelAdmin):
         return (rows if end is None else rows.filter(key__lt=end)), False
 
 
-class WindowChangeList(ChangeList):
+def _bucket_number(row_id: str) -> int | None:
+    bucket = row_ids.find(Bucket.objects.all(), row_id, is_change=False) if row_id else None
+    return bucket.pk if bucket else None
+
+
+class WindowChangeList(RowList):
     """Lists one window of the index; the parameter `start` says where it begins."""
 
     next_start = ""
@@ -62,11 +75,13 @@ class WindowChangeList(ChangeList):
         rows: QuerySet[Any] = super().get_queryset(request, exclude_parameters)
         bucket, _, key = request.GET.get("start", "").partition("/")
         window = index_window.window_from(
-            index_window.Position(parse_count(bucket) or 0, key),
+            index_window.Position(_bucket_number(bucket) or 0, key),
             prefix=self.query,
-            bucket_id=parse_count(request.GET.get("bucket__id__exact", "")),
+            bucket_id=_bucket_number(request.GET.get("bucket__id__exact", "")),
         )
-        self.next_start = "/".join(map(str, window.next_start or ()))
+        if following := window.next_start:
+            next_bucket = Bucket.objects.get(pk=following.bucket_id)
+            self.next_start = f"{row_ids.id_of(next_bucket)}/{following.key}"
         # As a subquery, the filters cannot make the database prefer an index to the window's ids.
         matches = Exists(rows.filter(pk=OuterRef("pk")))
         listed = ObjectVersion.objects.filter(window.rows, matches)

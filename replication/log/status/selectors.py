@@ -300,7 +300,7 @@ def bucket_rules(bucket_name: str) -> list[Rule]:
 def names_of_former_rules(bucket_name: str) -> frozenset[str]:
     """Return the names of the rules that were made for other accounts' buckets of this name."""
     rows = BucketReplicationConfig.objects.filter(bucket=bucket_name)
-    return frozenset(rows.values_list("name", flat=True)).difference(rule_ids(bucket_name))
+    return frozenset(rows.values_list("name", flat=True)).difference(rule_names(bucket_name))
 
 
 def regions_by_bucket(names: list[str]) -> dict[str, list[str]]:
@@ -313,9 +313,9 @@ def regions_by_bucket(names: list[str]) -> dict[str, list[str]]:
     return regions
 
 
-def rule_ids(bucket_name: str) -> dict[str, int]:
+def rule_names(bucket_name: str) -> set[str]:
     rows = BucketReplicationConfig.in_effect.filter(bucket=bucket_name)
-    return dict(rows.values_list("name", "pk"))
+    return set(rows.values_list("name", flat=True))
 
 
 def lanes_overview(

@@ -7,8 +7,7 @@ from django import forms
 from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
 from django.db.models import Q, QuerySet
-from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
-from django.shortcuts import get_object_or_404
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import URLPattern, path, reverse
 from django.utils.safestring import SafeString
 from django.views.decorators.http import require_POST
@@ -19,7 +18,8 @@ from replication.regions.conflicts import dismissals, resolving
 from replication.regions.tracing.core.trace_summary import summarise
 from replication.regions.tracing.key_trace import TraceQuery, trace
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.units import format_bytes, format_duration, parse_count
+from rs3gw.common.units import format_bytes, format_duration
+from rs3gw.common.web import row_ids
 from rs3gw.common.web.admin import (
     ReadOnlyModelAdmin,
     badge,
@@ -165,10 +165,12 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
     def get_urls(self) -> list[URLPattern]:
         wrap = self.admin_site.admin_view
         return [
-            path("<int:pk>/keep/", wrap(require_POST(self.keep)), name="conflict-keep"),
-            path("<int:pk>/undo/", wrap(require_POST(self.undo)), name="conflict-undo"),
-            path("<int:pk>/dismiss/", wrap(require_POST(self.dismiss)), name="conflict-dismiss"),
-            path("<int:pk>/served/", wrap(self.served), name="conflict-served"),
+            path("<str:row_id>/keep/", wrap(require_POST(self.keep)), name="conflict-keep"),
+            path("<str:row_id>/undo/", wrap(require_POST(self.undo)), name="conflict-undo"),
+            path(
+                "<str:row_id>/dismiss/", wrap(require_POST(self.dismiss)), name="conflict-dismiss"
+            ),
+            path("<str:row_id>/served/", wrap(self.served), name="conflict-served"),
             *super().get_urls(),
         ]
 
@@ -225,36 +227,41 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
             context["texts"] = resolving.compare_texts(values[0], values[1])
         return respond(request, "replication/conflict.html", context)
 
-    def _record(self, request: HttpRequest, pk: object) -> ConflictRecord:
+    def _record(self, request: HttpRequest, row_id: str) -> ConflictRecord:
         if not self.has_view_permission(request):
             raise PermissionDenied
         rows = ConflictRecord.objects.select_related("bucket").prefetch_related("values__record")
-        return get_object_or_404(rows, pk=parse_count(str(pk)) or 0)
+        record = row_ids.find(rows, row_id, is_change=request.method == "POST")
+        if record is None:
+            raise Http404
+        return record
 
-    def served(self, request: HttpRequest, pk: int) -> HttpResponse:
+    def served(self, request: HttpRequest, row_id: str) -> HttpResponse:
         """Show what every node and region serves now; the page loads this part afterwards."""
-        context = {"places": served_versions(self._record(request, pk))}
+        context = {"places": served_versions(self._record(request, row_id))}
         return respond(request, "replication/served.html", context)
 
-    def keep(self, request: HttpRequest, pk: int) -> HttpResponse:
+    def keep(self, request: HttpRequest, row_id: str) -> HttpResponse:
         """Decide one conflict, and others like it if the form asks for that."""
-        return self._act(request, pk, self._keep)
+        return self._act(request, row_id, self._keep)
 
-    def undo(self, request: HttpRequest, pk: int) -> HttpResponse:
-        return self._act(request, pk, self._undo)
+    def undo(self, request: HttpRequest, row_id: str) -> HttpResponse:
+        return self._act(request, row_id, self._undo)
 
-    def dismiss(self, request: HttpRequest, pk: int) -> HttpResponse:
-        return self._act(request, pk, self._dismiss)
+    def dismiss(self, request: HttpRequest, row_id: str) -> HttpResponse:
+        return self._act(request, row_id, self._dismiss)
 
-    def _act(self, request: HttpRequest, pk: int, action: Callable[..., None]) -> HttpResponse:
+    def _act(self, request: HttpRequest, row_id: str, action: Callable[..., None]) -> HttpResponse:
         if not self.has_decide_permission(request):
             raise PermissionDenied
-        record = self._record(request, pk)
+        record = self._record(request, row_id)
         try:
             action(request, record)
         except Rs3gwError as error:
             messages.error(request, error.message)
-        return HttpResponseRedirect(reverse("admin:storage_conflictrecord_change", args=[pk]))
+        return HttpResponseRedirect(
+            reverse("admin:storage_conflictrecord_change", args=[row_ids.id_of(record)])
+        )
 
     def _dismiss(self, request: HttpRequest, record: ConflictRecord) -> None:
         dismissals.dismiss(record, author=request.user.get_username())

@@ -3,7 +3,6 @@
 import contextlib
 import json
 import secrets
-from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from email.utils import parsedate_to_datetime
 from functools import partial
@@ -18,7 +17,7 @@ from replication.log.sending import link_breakers
 from replication.models import BucketReplicationConfig, RegionKind, RegionTest, ReplicationRegion
 from replication.regions.agreed import pairing_keys, tls_links
 from replication.regions.agreed.region_rows import CREDENTIALS
-from replication.regions.connections import pairing
+from replication.regions.connections import last_checks, pairing
 from replication.regions.connections.region_writes import (
     S3Options,
     check_new_s3_region,
@@ -49,20 +48,9 @@ def run_region_test(region: ReplicationRegion, *, author: str = "") -> RegionTes
         checks = _check_nodes(region)
         if any(check.name == "endpoint" and check.verdict is Verdict.OK for check in checks):
             checks += destination_checks.check_region_buckets(region.name)
-    test = _save_test(region, [check.to_json() for check in checks], author=author)
+    test = last_checks.save(region, [check.to_json() for check in checks], author=author)
     if overall_verdict(test) is not Verdict.FAILED:
         link_breakers.probe_soon(link_breakers.region_key(region.name))
-    return test
-
-
-def _save_test(
-    region: ReplicationRegion, checks: Sequence[dict[str, str]], *, author: str
-) -> RegionTest:
-    """Save the checks of a test for the region's page."""
-    test, _ = RegionTest.objects.update_or_create(
-        region=region,
-        defaults={"tested_at": clock.utcnow(), "asked_by": author, "checks": list(checks)},
-    )
     return test
 
 
@@ -155,14 +143,14 @@ class RegionDraft:
     checks: tuple[dict[str, str], ...] = field(default=(), compare=False)
 
     def seal(self) -> str:
-        """Encrypt the draft, so that a hidden form field can carry it."""
-        return secretbox.seal(json.dumps(asdict(self)).encode(), purpose=DRAFT_PURPOSE)
+        """Encrypt the draft, so that a hidden form field can carry it to any node."""
+        return secretbox.seal_for_cluster(json.dumps(asdict(self)).encode(), purpose=DRAFT_PURPOSE)
 
 
 def unseal_draft(sealed: str) -> RegionDraft | None:
     """Return the draft that `seal` wrote, None for any other text."""
     try:
-        values = json.loads(secretbox.unseal(sealed, purpose=DRAFT_PURPOSE))
+        values = json.loads(secretbox.unseal_from_cluster(sealed, purpose=DRAFT_PURPOSE))
         lists = {name: tuple(values[name]) for name in ("endpoints", "checks")}
     except (SealError, ValueError, KeyError):
         return None
@@ -239,5 +227,5 @@ def add_region(draft: RegionDraft, *, author: str) -> ReplicationRegion:
         name=draft.name, endpoints=draft.endpoints, options=draft.options, author=author
     )
     if draft.checks:
-        _save_test(region, draft.checks, author=author)
+        last_checks.save(region, draft.checks, author=author)
     return region

@@ -7,6 +7,7 @@ from django.utils.safestring import SafeString
 from replication.models import ReplicationGrant
 from replication.regions.agreed import grant_rows
 from replication.regions.grants import services
+from rs3gw.common.web import row_ids
 from rs3gw.common.web.admin import table, truncated_cell
 
 NOTHING_GRANTED = {
@@ -31,7 +32,7 @@ def grants_table(of: str, name: str) -> SafeString:
 
 
 def _link(grant: ReplicationGrant, text: str) -> SafeString:
-    url = reverse("admin:replication_replicationgrant_change", args=[grant.pk])
+    url = reverse("admin:replication_replicationgrant_change", args=[row_ids.id_of(grant)])
     return format_html('<a href="{}">{}</a>', url, text)
 
 

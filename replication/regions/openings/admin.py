@@ -14,6 +14,7 @@ from replication.models import RegionKind, ReplicationRegion
 from replication.regions.openings import selectors, services
 from replication.regions.refusals import services as refusals
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.web import row_ids
 from rs3gw.common.web.pages import errors_as_messages, page, redirect_back, respond
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES, get_bucket
@@ -132,4 +133,4 @@ def show_refusals(request: HttpRequest) -> HttpResponse:
     if region is None:
         return redirect("admin:replication_replicationregion_changelist")
     page_name = "admin:replication_replicationregion_change"
-    return redirect(reverse(page_name, args=[region.pk], fragment="incoming"))
+    return redirect(reverse(page_name, args=[row_ids.id_of(region)], fragment="incoming"))

@@ -20,6 +20,7 @@ from replication.regions.tracing.core.trace_summary import newest_local_version,
 from replication.regions.tracing.key_trace import TraceQuery, trace
 from rs3gw.common import identity
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.web import row_ids
 from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.pages import page, respond
 from rs3gw.common.web.results import show_result
@@ -73,7 +74,7 @@ def _trace_context(data: dict[str, str]) -> dict[str, Any]:
         return {"problem": error.message}
     rules = [rule for rule in report["rules"] if rule["bucket"] == question.bucket]
     newest, summary = newest_local_version(report), summarise(report)
-    rule_ids = selectors.rule_ids(question.bucket)
+    rule_ids = {name: row_ids.id_from([name]) for name in selectors.rule_names(question.bucket)}
     regions = [{"place": place, "rule_id": rule_ids.get(place.rule)} for place in summary.regions]
     return {
         "subtitle": question.key,

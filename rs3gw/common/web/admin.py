@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 from django import forms
 from django.contrib import admin, messages
+from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME
+from django.contrib.admin.views.main import ChangeList
 from django.contrib.admin.widgets import RelatedFieldWidgetWrapper
 from django.core.paginator import Paginator
 from django.db.models import BLANK_CHOICE_DASH, BigIntegerField, IntegerField, Model
@@ -20,8 +22,10 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.web import row_ids
 from rs3gw.common.web.form_fields import CountField
 from rs3gw.common.web.results import show_result
+from rs3gw.common.web.row_choices import RowChoiceField
 
 COUNT_MAX = 10_000
 # The class of a fieldset that is closed until it needs attention.
@@ -137,8 +141,18 @@ class CappedPaginator(_Paginator):
         return int(rows.count())
 
 
+class RowList(ChangeList):
+    """A list whose links name its rows by `row_ids`."""
+
+    def url_for_result(self, result: Model) -> str:
+        if not row_ids.is_shared(self.model):
+            return super().url_for_result(result)
+        name = f"admin:{self.opts.app_label}_{self.opts.model_name}_change"
+        return reverse(name, args=[row_ids.id_of(result)])
+
+
 class Rs3gwModelAdmin(_ModelAdmin):
-    """The base of our pages: plain titles, and no counting of whole tables."""
+    """The base of our pages: plain titles, no counting of whole tables, and `row_ids`."""
 
     show_full_result_count = False
     # Counts beside filters would cost a query each.
@@ -161,6 +175,45 @@ class Rs3gwModelAdmin(_ModelAdmin):
     @property
     def plural_noun(self) -> str:
         return self.nouns[1] if self.nouns else str(self.opts.verbose_name_plural)
+
+    def get_object(self, request: HttpRequest, object_id: str, from_field: Any = None) -> Any:
+        if not row_ids.is_shared(self.model):
+            return super().get_object(request, object_id, from_field)
+        is_change = request.method == "POST"
+        return row_ids.find(self.get_queryset(request), str(object_id), is_change=is_change)
+
+    def get_changelist(self, request: HttpRequest, **kwargs: Any) -> type[ChangeList]:
+        return RowList
+
+    def action_checkbox(self, obj: Any) -> SafeString:
+        label = f"Select this object for an action - {obj}"
+        checkbox = forms.CheckboxInput(
+            {"class": "action-select", "aria-label": label}, lambda _: False
+        )
+        return checkbox.render(ACTION_CHECKBOX_NAME, row_ids.id_of(obj))
+
+    def _number_ticked_rows(self, request: HttpRequest) -> None:
+        """Replace the ids of ticked rows by this node's primary keys, which Django expects."""
+        ticked, rows = request.POST.getlist(ACTION_CHECKBOX_NAME), self.get_queryset(request)
+        found = [row for one in ticked if (row := row_ids.find(rows, one, is_change=True))]
+        if len(found) < len(ticked):
+            count = len(ticked) - len(found)
+            messages.warning(request, f"Selected rows that no longer exist: {count:,}.")
+        fields = request.POST.copy()
+        fields.setlist(ACTION_CHECKBOX_NAME, [str(row.pk) for row in found])
+        request.POST = fields  # type: ignore[assignment]
+
+    def history_view(
+        self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        """Show Django's history of a row, which it keeps under the primary key."""
+        row = self.get_object(request, object_id) if row_ids.is_shared(self.model) else None
+        return super().history_view(request, str(row.pk) if row else object_id, extra_context)
+
+    def formfield_for_foreignkey(self, db_field: Any, request: Any, **kwargs: Any) -> Any:
+        if row_ids.is_shared(db_field.related_model):
+            kwargs.setdefault("form_class", RowChoiceField)
+        return super().formfield_for_foreignkey(db_field, request, **kwargs)
 
     def formfield_for_dbfield(self, db_field: Any, request: HttpRequest, **kwargs: Any) -> Any:
         """Label the empty choice, and leave out Django's popups, which cannot show secrets."""
@@ -205,6 +258,9 @@ class Rs3gwModelAdmin(_ModelAdmin):
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
         """Use the plural name of the model as the title."""
+        is_action = request.method == "POST" and row_ids.is_shared(self.model)
+        if is_action and self.has_view_or_change_permission(request):
+            self._number_ticked_rows(request)
         title = self.list_title or self.plural_noun
         extra = {"title": title[:1].upper() + title[1:], **(extra_context or {})}
         return super().changelist_view(request, extra)
@@ -219,6 +275,10 @@ class Rs3gwModelAdmin(_ModelAdmin):
         row = self.get_object(request, object_id) if object_id else None
         title = str(row) if row is not None else f"New {self.noun}"
         extra = {"title": title, "subtitle": None, **(extra_context or {})}
+        if row is not None and row_ids.is_shared(self.model) and str(object_id).isdigit():
+            # The page was opened at a former address, and another node may get its form.
+            name = f"admin:{self.opts.app_label}_{self.opts.model_name}_change"
+            form_url = form_url or reverse(name, args=[row_ids.id_of(row)])
         # Django's own transaction around this view is left out on purpose; see the module.
         return super()._changeform_view(  # type: ignore[misc,no-any-return]
             request, object_id, form_url, extra

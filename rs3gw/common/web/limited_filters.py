@@ -3,8 +3,10 @@
 from typing import Any
 
 from django.contrib import admin
-from django.db.models import Exists, OuterRef
+from django.db.models import Exists, OuterRef, QuerySet
 from django.http import HttpRequest
+
+from rs3gw.common.web import row_ids
 
 CHOICES_MAX = 200
 
@@ -18,7 +20,15 @@ class LimitedRelatedFilter(admin.RelatedFieldListFilter):
             related = related.filter(
                 Exists(field.model.objects.filter(**{field.name: OuterRef("pk")}))
             )
-        return [(one.pk, str(one)) for one in related[:CHOICES_MAX]]
+        return [(row_ids.id_of(one), str(one)) for one in related[:CHOICES_MAX]]
+
+    def queryset(self, request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any] | None:
+        """Filter by the related rows that the address names by `row_ids`."""
+        if not self.lookup_val:
+            return super().queryset(request, queryset)
+        related = self.field.related_model.objects.all()
+        chosen = [row_ids.find(related, one, is_change=False) for one in self.lookup_val]
+        return queryset.filter(**{f"{self.field_path}__in": [row for row in chosen if row]})
 
     def has_output(self) -> bool:
         # Django does not apply a filter without output.

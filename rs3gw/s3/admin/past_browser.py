@@ -12,7 +12,7 @@ from replication.models import DeleteHold, HoldState
 from replication.regions.delete_guard import delete_counts
 from rs3gw.backup_status import node_backups
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.units import parse_count
+from rs3gw.common.web import row_ids
 from rs3gw.common.web.form_fields import MomentField
 from rs3gw.common.web.pages import page, respond
 from rs3gw.people.core.roles import ADMIN_ONLY
@@ -86,7 +86,7 @@ def _folder_as_of(
 ) -> dict[str, Any]:
     # The link names a row, because a policy may hide its key.
     rows = ObjectVersion.objects.filter(bucket=bucket).order_by("key", "version_id")
-    resumed = rows.filter(pk=parse_count(request.GET.get("row", "")) or 0).first()
+    resumed = row_ids.find(rows, request.GET.get("row", ""), is_change=False)
     keys, resume_at = listing.search_past_folder(
         bucket=bucket,
         prefix=prefix,
@@ -121,7 +121,8 @@ def _folder_as_of(
             for one in keys.entries
         ],
         "here_url": url(prefix),
-        "resume_url": next_row and f"{url(prefix, keys.next_start_after)}&row={next_row.pk}",
+        "resume_url": next_row
+        and f"{url(prefix, keys.next_start_after)}&row={row_ids.id_of(next_row)}",
         "next_url": keys.is_truncated and url(prefix, keys.next_start_after),
     }
 

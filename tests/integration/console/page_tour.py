@@ -23,7 +23,9 @@ from tests.integration.replication.repair.healing.region import create_row
 
 PARAMETER = re.compile(r"\(\?P<(\w+)>[^)]*\)|<(?:\w+:)?(\w+)>")
 LINK = re.compile(r'(?:href|hx-get|data-[\w-]+)="([/?][^"#]*)')
+ROW_ID = re.compile(r"/\d+/|(?<!/admin)/[^/]+/(?=(change|delete|history|password)/$)")
 FIELDS = {"bucket": "photos", "region": "eu-west-1", "account": "root", "node_id": "node-2"}
+NUMBERED = {"object_id", "row_id", "pk", "content_type_id"}
 NAMES = {"encryption-keys": "pay", "rule": "copy", "team": "root", "s3-users": "root"}
 NAMES |= {"nodes": "node-2", "regions": "eu-west-1", "mirrors": "eu-west-1"}
 # Links that differ only in these values lead to the same kind of page.
@@ -145,7 +147,7 @@ def _visits_of_route(route):
 
     def value(match):
         field = match[1] or match[2]
-        is_number = "<int:" in match[0] or field in ("object_id", "pk", "content_type_id")
+        is_number = "<int:" in match[0] or field in NUMBERED
         return "1" if is_number else FIELDS.get(field, name)
 
     path = PARAMETER.sub(value, route).rstrip("?$")
@@ -194,7 +196,7 @@ def _kind(visit):
         (name, has_objects and name not in POSITIONS and value)
         for name, value in parse_qsl(url.query)
     }
-    return re.sub(r"/\d+/", "/1/", url.path), frozenset(query), visit.form
+    return ROW_ID.sub("/1/", url.path), frozenset(query), visit.form
 
 
 def tour(client, region, meter):

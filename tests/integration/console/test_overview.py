@@ -171,7 +171,7 @@ def test_all_jobs_are_listed_and_controlled_on_one_page(console, jobs):
     assert "<b>olga" not in page
     copy, scrub = jobs
     listed = {work["work_id"]: work for work in console.get("/api/work/").json()}
-    assert listed[f"copy-{copy.pk}"]["seconds_left"] == 30
+    assert listed[f"copy-{copy.name}"]["seconds_left"] == 30
     assert listed[f"healing-{scrub.pk}"]["actions"] == ["pause", "cancel"]
     paused = console.post(f"/api/work/healing-{scrub.pk}/pause/").json()
     assert (paused["state"], paused["actions"]) == ("paused", ["resume", "cancel"])

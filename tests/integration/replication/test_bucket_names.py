@@ -100,6 +100,7 @@ SCOPES_WITHOUT_BUCKETS = {
     "region:",
     "region-identity:",
     "region-instance:",
+    "region-test:",
     "region-tls:",
     "returned_versions:",
     "s3_group:",

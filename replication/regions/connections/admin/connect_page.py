@@ -21,6 +21,7 @@ from replication.regions.core.pairing_tokens import TOKEN_CHARS_MAX
 from replication.regions.core.region_checks import Check, Verdict, worst_verdict
 from replication.regions.pauses import region_pauses
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.web import row_ids
 from rs3gw.common.web.admin import secret_page
 from rs3gw.common.web.form_fields import PastedKeyField
 from rs3gw.common.web.pages import page, redirect_back, respond
@@ -152,7 +153,7 @@ def _save_region(request: HttpRequest, draft: RegionDraft) -> HttpResponse:
         show_result(request, f"Saved {region.name}.", failed)
     else:
         show_success(request, f"Connected {region.name}.")
-    return redirect("admin:replication_replicationregion_change", region.pk)
+    return redirect("admin:replication_replicationregion_change", row_ids.id_of(region))
 
 
 def _test_result_context(draft: RegionDraft, checks: list[Check]) -> dict[str, Any]:
@@ -214,4 +215,4 @@ def region_action(request: HttpRequest, name: str, action: str) -> HttpResponse:
             show_success(request, f"Changed the key shared with {name}.")
     except Rs3gwError as error:
         messages.error(request, error.message)
-    return redirect("admin:replication_replicationregion_change", region.pk)
+    return redirect("admin:replication_replicationregion_change", row_ids.id_of(region))

@@ -310,11 +310,11 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
     def get_urls(self) -> list[URLPattern]:
         view = self.admin_site.admin_view(require_POST(self.test_view))
         name = "replication_replicationregion_test"
-        return [path("<int:region_id>/test/", view, name=name), *super().get_urls()]
+        return [path("<str:region_id>/test/", view, name=name), *super().get_urls()]
 
-    def test_view(self, request: HttpRequest, region_id: int) -> HttpResponse:
+    def test_view(self, request: HttpRequest, region_id: str) -> HttpResponse:
         """Test a region's connection and show the results on its page."""
-        region = self.get_object(request, str(region_id))
+        region = self.get_object(request, region_id)
         if region is None or not self.has_change_permission(request, region):
             raise PermissionDenied
         verdict = overall_verdict(run_region_test(region, author=request.user.get_username()))
@@ -377,8 +377,8 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
         self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
         """List the region's rules and their backlogs on the confirmation page."""
-        region_id = int(object_id) if object_id.isdecimal() else 0
-        rules = BucketReplicationConfig.objects.filter(region_id=region_id).select_related("region")
+        region = self.get_object(request, object_id)
+        rules = BucketReplicationConfig.objects.filter(region=region).select_related("region")
         by_id = states_by_rule_id(rules) if rules else {}
         rows = [(rule, by_id[rule.pk]) for rule in rules]
         return super().delete_view(request, object_id, {"rules": rows, **(extra_context or {})})

@@ -6,6 +6,7 @@ from django.db.models import Q
 from django.urls import reverse
 
 from replication.models import BucketReplicationConfig, ReplicationRegion
+from rs3gw.common.web import row_ids
 from rs3gw.common.web.search import HITS_MAX, Hit, register_finder
 
 
@@ -13,7 +14,7 @@ from rs3gw.common.web.search import HITS_MAX, Hit, register_finder
 def regions(text: str) -> Iterator[Hit]:
     matches = ReplicationRegion.objects.filter(Q(name__icontains=text) | Q(label__icontains=text))
     for region in matches[:HITS_MAX]:
-        url = reverse("admin:replication_replicationregion_change", args=[region.pk])
+        url = reverse("admin:replication_replicationregion_change", args=[row_ids.id_of(region)])
         yield Hit(title=region.name, url=url, note=region.label)
 
 
@@ -22,5 +23,7 @@ def rules(text: str) -> Iterator[Hit]:
     matching = Q(name__icontains=text) | Q(bucket__icontains=text)
     matches = BucketReplicationConfig.objects.filter(matching).select_related("region")
     for rule in matches[:HITS_MAX]:
-        url = reverse("admin:replication_bucketreplicationconfig_change", args=[rule.pk])
+        url = reverse(
+            "admin:replication_bucketreplicationconfig_change", args=[row_ids.id_of(rule)]
+        )
         yield Hit(title=rule.name, url=url, note=f"{rule.bucket} → {rule.region.name}")

@@ -7,14 +7,14 @@ from django.http import HttpRequest
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.rules import mirror_exit
-from rs3gw.common.units import parse_count
+from rs3gw.common.web import row_ids
 
 FIELD = "leave_mirror"
 
 
 def offer_context(request: HttpRequest, bucket: object, region_id: object) -> dict[str, Any]:
     """Return the context of `_mirror_offer.html` for the unchecked values of a form."""
-    region = ReplicationRegion.objects.filter(pk=parse_count(str(region_id)) or 0).first()
+    region = row_ids.find(ReplicationRegion.objects.all(), str(region_id), is_change=False)
     name = str(bucket or "").replace("\0", "")
     offer = mirror_exit.find_offer(name, region.name) if region else None
     if offer is None:

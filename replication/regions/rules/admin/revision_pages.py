@@ -30,7 +30,7 @@ class RuleHistoryMixin(AdminMixin):
 
     def get_urls(self) -> list[URLPattern]:
         view = self.admin_site.admin_view(require_POST(self.restore_view))
-        return [path("<int:rule_id>/restore/", view, name=f"{_NAME}_restore"), *super().get_urls()]
+        return [path("<str:rule_id>/restore/", view, name=f"{_NAME}_restore"), *super().get_urls()]
 
     def history_view(
         self, request: HttpRequest, object_id: str, extra_context: Any = None
@@ -53,8 +53,8 @@ class RuleHistoryMixin(AdminMixin):
         }
         return respond(request, "replication/rule_history.html", context)
 
-    def restore_view(self, request: HttpRequest, rule_id: int) -> HttpResponse:
-        rule = self.get_object(request, str(rule_id))
+    def restore_view(self, request: HttpRequest, rule_id: str) -> HttpResponse:
+        rule = self.get_object(request, rule_id)
         if rule is None or not self.has_change_permission(request, rule):
             raise PermissionDenied
         revision, left = request.POST.get("revision", ""), request.POST.get("left", "")

@@ -36,7 +36,9 @@ from replication.regions.rules.admin.rule_form import FIELDSETS, RuleForm
 from replication.regions.rules.core.rule_effects import Cause
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
+from rs3gw.common.web import row_ids
 from rs3gw.common.web.admin import AdminMixin, ServiceModelAdmin, badge, truncated_cell
+from rs3gw.common.web.limited_filters import LimitedRelatedFilter
 from rs3gw.common.web.pages import redirect_back
 from rs3gw.common.web.results import apply_to_selected, show_result
 from rs3gw.common.web.undo import Undo
@@ -63,7 +65,7 @@ class RuleListMixin(AdminMixin):
 
     def get_urls(self) -> list[URLPattern]:
         view = self.admin_site.admin_view(require_POST(self.pause_view))
-        route = "<int:rule_id>/<str:action>-now/"
+        route = "<str:rule_id>/<str:action>-now/"
         return [path(route, view, name=f"{_NAME}_steer"), *super().get_urls()]
 
     def get_changelist_instance(self, request: HttpRequest) -> Any:
@@ -102,13 +104,13 @@ class RuleListMixin(AdminMixin):
         if not rule.is_enabled:
             return "–"
         action = "resume" if rule.is_paused else "pause"
-        url = reverse(f"admin:{_NAME}_steer", args=[rule.pk, action])
+        url = reverse(f"admin:{_NAME}_steer", args=[row_ids.id_of(rule), action])
         button = '<button class="small" formaction="{0}" aria-label="{1} {2}">{1}</button>'
         return format_html(button, url, action.capitalize(), rule.name)
 
-    def pause_view(self, request: HttpRequest, rule_id: int, action: str) -> HttpResponse:
+    def pause_view(self, request: HttpRequest, rule_id: str, action: str) -> HttpResponse:
         """Pause or resume a rule, and return to the list."""
-        rule = self.get_object(request, str(rule_id))
+        rule = self.get_object(request, rule_id)
         is_known = action in ("pause", "resume")
         if rule is None or not is_known or not self.has_change_permission(request, rule):
             raise PermissionDenied
@@ -151,7 +153,7 @@ def _warn_of_shortfalls(request: HttpRequest, rule: BucketReplicationConfig) -> 
         return None
     if effect.is_none:
         messages.warning(request, f"Saved the rule {rule}, but it has no effect.")
-        return redirect(f"admin:{_NAME}_change", rule.pk)
+        return redirect(f"admin:{_NAME}_change", row_ids.id_of(rule))
     for warning in effect.warnings():
         messages.warning(request, warning)
     return None
@@ -164,7 +166,7 @@ class BucketReplicationConfigAdmin(
     form = RuleForm
     nouns = ("rule", "rules")
     fieldsets = FIELDSETS
-    list_filter = ["is_enabled", "is_paused", "region"]
+    list_filter = ["is_enabled", "is_paused", ("region", LimitedRelatedFilter)]
     list_select_related = ["region"]
     actions = ["pause", "resume", "compare", "repair", "lift_limit"]
     search_fields = ["name", "bucket"]

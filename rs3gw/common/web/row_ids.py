@@ -1,0 +1,103 @@
+"""The ids by which the admin's addresses and forms name the rows that a region shares.
+
+Each node numbers its rows by itself, and behind a balancer the next request goes to another node.
+So an id is made of fields that are the same on all nodes. It is never only digits: those are the
+primary keys of former addresses.
+"""
+
+import re
+from collections.abc import Iterable
+from contextlib import suppress
+from functools import reduce
+from typing import Any, TypeVar
+from urllib.parse import unquote
+
+from django.core.exceptions import ValidationError
+from django.db.models import Model, QuerySet
+
+from rs3gw.common.slots import Slot
+from rs3gw.common.units import parse_count
+
+Row = TypeVar("Row", bound=Model)
+# By the label of a model. Rows that belong to one node are addressed by that node instead.
+ID_FIELDS = {
+    "auth.user": ("username",),
+    "cluster.jointoken": ("token_id",),
+    "cluster.node": ("node_id",),
+    "cluster.peerview": ("observer", "node_id"),
+    "cluster.removednode": ("node_id", "actor"),
+    "people.apitoken": ("digest",),
+    "replication.bucketreplicationconfig": ("name",),
+    "replication.copyjob": ("name",),
+    "replication.deletehold": ("name",),
+    "replication.register": ("scope", "name"),
+    "replication.registerrevision": ("register__scope", "register__name", "hlc", "actor"),
+    "replication.replicationgrant": ("region", "account"),
+    "replication.replicationregion": ("name",),
+    "s3.accesskey": ("access_key_id",),
+    "s3.s3group": ("name",),
+    "s3.s3policy": ("name",),
+    "s3.s3user": ("user_id",),
+    "storage.bucket": ("incarnation",),
+    "storage.conflictrecord": ("identity",),
+    "storage.multipartupload": ("upload_id",),
+    "storage.objectversion": ("actor", "seq"),
+}
+# An id has only the beginning of these fields, so that pages do not show a token's whole hash.
+_SHORTENED_FIELDS = {"digest": 16}
+_SEPARATOR, _ESCAPE = ",", "~"
+# Django reads "_" and two hex digits as an escape of its own. Browsers remove "." and ".." from
+# addresses.
+_TO_ESCAPE = re.compile(r"[^A-Za-z0-9_.:@-]|_(?=[0-9A-F]{2})|^\.")
+has_other_nodes: Slot[[], bool] = Slot()
+
+
+def is_shared(model: type[Model]) -> bool:
+    return model._meta.label_lower in ID_FIELDS
+
+
+def id_of(row: Model) -> str:
+    """Return a row's id, which needs no quoting in an address; the primary key if not shared."""
+    fields = ID_FIELDS.get(row._meta.label_lower)
+    if fields is None:
+        return str(row.pk)
+    return id_from(
+        str(reduce(getattr, name.split("__"), row))[: _SHORTENED_FIELDS.get(name)]
+        for name in fields
+    )
+
+
+def id_from(values: Iterable[str]) -> str:
+    """Return the id of a row whose `ID_FIELDS` have these values."""
+    text = _SEPARATOR.join(_TO_ESCAPE.sub(lambda found: _escaped(found[0]), one) for one in values)
+    return _escaped(text[0]) + text[1:] if text.isdigit() else text
+
+
+def _escaped(character: str) -> str:
+    return "".join(f"{_ESCAPE}{byte:02X}" for byte in character.encode())
+
+
+def find(rows: QuerySet[Row], row_id: str, *, is_change: bool) -> Row | None:
+    """Return the row with an id, or None.
+
+    Args:
+        is_change: Whether the row is about to be changed. A primary key then names no row if the
+            region has other nodes, because it may have come from one of them.
+    """
+    fields = ID_FIELDS.get(rows.model._meta.label_lower)
+    if fields is None or row_id.isdigit():
+        if fields and is_change and has_other_nodes():
+            return None
+        return rows.filter(pk=parse_count(row_id) or 0).first()
+    values = [unquote(part.replace(_ESCAPE, "%")) for part in row_id.split(_SEPARATOR)]
+    if len(values) != len(fields) or any("\0" in value for value in values):
+        return None
+    lookups: dict[str, Any] = {
+        f"{name}__startswith" if name in _SHORTENED_FIELDS else name: value
+        for name, value in zip(fields, values, strict=True)
+    }
+    # A text that the field's type cannot hold names no row.
+    with suppress(ValueError, ValidationError):
+        for row in rows.filter(**lookups)[:1]:
+            return row if id_of(row) == id_from(values) else None
+    return None
