@@ -889,7 +889,10 @@ WHITENOISE_MAX_AGE = 3600
 # The sign-on service redirects the browser back here, which a strict cookie would not survive.
 SESSION_COOKIE_SAMESITE = "Lax" if RS3GW_OIDC_ISSUER else "Strict"
 _cookie_suffix = cookie_suffix(
-    cluster_secret=RS3GW_CLUSTER_SECRET, region=RS3GW_REGION, bind_address=RS3GW_BIND_ADDR
+    # A rehearsal has the secret of the region that it copies, but is no part of it.
+    cluster_secret="" if IS_REHEARSAL else RS3GW_CLUSTER_SECRET,
+    region=RS3GW_REGION,
+    bind_address=RS3GW_BIND_ADDR,
 )
 SESSION_COOKIE_NAME = f"rs3gw_session_{_cookie_suffix}"
 CSRF_COOKIE_NAME = f"rs3gw_csrf_{_cookie_suffix}"

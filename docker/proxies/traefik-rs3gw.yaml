@@ -24,8 +24,7 @@ http:
   services:
     rs3gw:
       loadBalancer:
-        # A client stays with its node while that is there.
-        strategy: hrw
+        # Any node answers any request, so they take turns.
         healthCheck:
           path: /healthz/ready
           hostname: s3.example.com

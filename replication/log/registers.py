@@ -100,6 +100,7 @@ class Kind(Generic[T]):
         permanent: Decisions depend on the earlier values of the registers with this text in their
             names. The cleanup deletes none of them, and snapshots carry them to other nodes.
         forgets_values: Its history has no values, so that a replaced secret is gone.
+        is_listed: Whether the admin lists it among the settings and their changes.
         sharing: None if its values stay in this region.
         encode: For a type whose JSON has other fields than it has itself.
     """
@@ -113,6 +114,7 @@ class Kind(Generic[T]):
     merge: Merge | None = None
     permanent: str | None = None
     forgets_values: bool = False
+    is_listed: bool = True
     sharing: Sharing | None = None
     encode: Callable[[T], Mapping[str, object]] = json_codec.encode
     _scopes: tuple[str, ...] | None = None
@@ -299,6 +301,10 @@ def invalidate_cache(name: str, value: object) -> None:
 
 def defined_scopes() -> list[str]:
     return sorted(_kinds)
+
+
+def unlisted_scopes() -> list[str]:
+    return [scope for scope, kind in _kinds.items() if not kind.is_listed]
 
 
 def is_defined(scope: str) -> bool:

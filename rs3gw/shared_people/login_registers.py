@@ -129,4 +129,4 @@ def _keeps(current: LoginValue | None, other: LoginValue | None) -> bool:
     return (current["turn"], not current["record"]) > (other["turn"], not other["record"])
 
 
-LOGINS = registers.Kind("login", LoginValue, keeps=_keeps, forgets_values=True)
+LOGINS = registers.Kind("login", LoginValue, keeps=_keeps, forgets_values=True, is_listed=False)

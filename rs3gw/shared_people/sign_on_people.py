@@ -114,4 +114,4 @@ def _free_name(wanted: str, user: User) -> str:
     return next(name for name in names if not others.filter(username=name).exists())
 
 
-SIGN_ON_PEOPLE = registers.Kind("sign_on_person", SignOnPerson, apply=_apply)
+SIGN_ON_PEOPLE = registers.Kind("sign_on_person", SignOnPerson, apply=_apply, is_listed=False)

@@ -16,7 +16,7 @@ JOIN_SECONDS = 90
 
 
 class RoundRobin(Proxy):
-    """The HAProxy file of docs/guide/proxy.md with a third node, and without sticking to any."""
+    """The HAProxy file of docs/guide/proxy.md with a third node; the nodes take strict turns."""
 
     def read(self, name):
         text, count = re.subn(r"(?m)^( +balance) .*", r"\1 roundrobin", super().read(name))

@@ -58,6 +58,13 @@ def pod_of(objects):
     return found["spec"]["template"]["spec"]
 
 
+def test_admin_takes_forms_through_the_ingress_without_sticky_sessions():
+    objects = render(EXAMPLES["all"])
+    [node] = pod_of(objects)["containers"]
+    assert {"name": "RS3GW_CSRF_TRUSTED_ORIGINS", "value": "https://s3.example.com"} in node["env"]
+    assert "sessionAffinity" not in objects["Service", "store-rs3gw"]["spec"]
+
+
 @pytest.mark.parametrize("values", EXAMPLES.values(), ids=EXAMPLES)
 def test_chart_is_valid_and_sets_only_known_settings(values):
     checked = helm("lint", values, "--strict")

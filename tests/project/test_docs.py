@@ -25,7 +25,7 @@ LINK = re.compile(r"\]\(([^)\s]+)\)")
 HEADING = re.compile(r"^#+ (.+)$", re.MULTILINE)
 MADE_METRIC = re.compile(r'"(rs3gw_[a-z0-9_]+)"')
 # Names in quotes that look like metrics and are not.
-NOT_METRICS = {"rs3gw_session_", "rs3gw_csrf_"}
+NOT_METRICS = {"rs3gw_session_", "rs3gw_csrf_", "rs3gw_messages_"}
 # What the command line reads where no node runs.
 OF_CLIENTS = {"RS3GW_URL", "RS3GW_TOKEN"}
 # Anywhere outside this repository means nothing to a reader.

@@ -9,6 +9,7 @@ from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
+from replication.log import registers
 from replication.models.register import Register, RegisterRevision
 from rs3gw.common.crypto.secretbox import PREFIX
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, titled_filter, truncated_cell
@@ -40,7 +41,7 @@ class ScopeFilter(admin.SimpleListFilter):
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, str]]:
         scopes = Register.objects.values_list("scope", flat=True).distinct()[:SCOPES_MAX]
-        kinds = sorted({scope.partition(":")[0] for scope in scopes})
+        kinds = sorted({one.partition(":")[0] for one in scopes} - {*registers.unlisted_scopes()})
         return [(kind, kind.replace("_", " ").capitalize()) for kind in kinds]
 
     def queryset(
@@ -69,6 +70,10 @@ class RegisterRevisionAdmin(_ValueDisplayAdmin):
     ordering = ["-pk"]
     fields = ["scope", "name", "status", "author", "created_at", "whole"]
 
+    def get_queryset(self, request: HttpRequest) -> QuerySet[RegisterRevision]:
+        rows = super().get_queryset(request)
+        return rows.exclude(register__scope__in=registers.unlisted_scopes())
+
     @admin.display(description="What", ordering="register__scope")
     def scope(self, revision: RegisterRevision) -> str:
         return revision.register.scope.partition(":")[0].replace("_", " ")
@@ -94,6 +99,9 @@ class RegisterAdmin(_ValueDisplayAdmin):
     list_filter = [titled_filter("is_deleted", "Deleted")]
     search_fields = ["scope", "name", "author"]
     fields = ["scope", "name", "status", "author", "updated_at", "whole"]
+
+    def get_queryset(self, request: HttpRequest) -> QuerySet[Register]:
+        return super().get_queryset(request).exclude(scope__in=registers.unlisted_scopes())
 
     @admin.display(description="State")
     def status(self, register: Register) -> SafeString:

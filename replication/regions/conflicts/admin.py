@@ -13,6 +13,7 @@ from django.utils.safestring import SafeString
 from django.views.decorators.http import require_POST
 
 from replication.log.errors import ControlError
+from replication.log.visibility import latest_changes
 from replication.log.writes.quorum_reads import local_versions
 from replication.regions.conflicts import dismissals, resolving
 from replication.regions.tracing.core.trace_summary import summarise
@@ -200,6 +201,9 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
         extra_context: dict[str, Any] | None = None,
     ) -> HttpResponse:
         """Show the writes side by side, what differs, and the decision."""
+        record = self._record(request, object_id)
+        # Another node may just have taken the decision.
+        latest_changes.fetch_key(record.bucket.name, record.key, is_read=False)
         record = self._record(request, object_id)
         writes = writes_side_by_side(record)
         context: dict[str, Any] = {

@@ -53,4 +53,6 @@ def _save_row(region: ReplicationRegion, results: CheckResults) -> RegionTest:
     return RegionTest.objects.update_or_create(region=region, defaults=fields)[0]
 
 
-LAST_CHECKS = registers.Kind("region-test", CheckResults, apply=_apply, forgets_values=True)
+LAST_CHECKS = registers.Kind(
+    "region-test", CheckResults, apply=_apply, forgets_values=True, is_listed=False
+)

@@ -211,6 +211,13 @@ def test_registers_are_used_again_and_a_late_logout_spares_the_next_login(visit,
     assert who(browser) == "vera"
 
 
+def test_logins_are_not_listed_as_changes_of_settings(visit, vera):
+    browser = log_in()
+    for name in ("register", "registerrevision"):
+        rows = browser.get(f"/admin/replication/{name}/").context["cl"].result_list
+        assert {getattr(row, "register", row).scope for row in rows} == {"person"}
+
+
 def test_cookie_names_are_those_of_the_region():
     def suffix(secret, region, port):
         return cookie_suffix(cluster_secret=secret, region=region, bind_address=f":{port}")

@@ -199,6 +199,10 @@ def test_admin_login_works_through_proxy(region, proxy):
     assert 'name="password"' not in answer.text
     assert browser.cookies
     assert all(cookie.secure for cookie in browser.cookies)
+    # The proxy sends these to both nodes.
+    for _ in range(6):
+        again = browser.get(answer.url, verify=proxy.ca, allow_redirects=False, timeout=90)
+        assert again.status_code == 200
 
 
 def test_policies_see_real_client_address(region, s3, bucket, proxy):

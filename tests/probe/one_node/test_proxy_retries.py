@@ -23,6 +23,7 @@ class _Node(BaseHTTPRequestHandler):
     def do_PUT(self):
         self.rfile.read(int(self.headers["content-length"]))
         self.server.taken.append(self.command)
+        self.server.is_used = True
         if not self.server.is_dying:
             self.do_GET()
 
@@ -38,7 +39,7 @@ def pretended(name, *, are_dying):
     taken, servers = [], []
     for _ in range(2):
         server = ThreadingHTTPServer(("127.0.0.1", 0), _Node)
-        server.taken, server.is_dying = taken, are_dying
+        server.taken, server.is_dying, server.is_used = taken, are_dying, False
         threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
         servers.append(server)
     nodes = [{"s3_url": f"http://127.0.0.1:{server.server_port}"} for server in servers]
@@ -60,6 +61,14 @@ def test_proxy_does_not_retry_possibly_executed_request(name):
         for method, size in sent:
             assert send(proxy, method, "/bucket/key", bytes(size))[0] >= 500
     assert taken == [method for method, _ in sent]
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_proxy_spreads_the_requests_of_one_client(name):
+    with pretended(name, are_dying=False) as (proxy, servers, _):
+        for _ in range(30):
+            assert send(proxy, "PUT", "/bucket/key", b"x")[0] == 200
+    assert [server.is_used for server in servers] == [True, True]
 
 
 @pytest.mark.parametrize("name", NAMES)

@@ -1,5 +1,6 @@
 """The admin and the REST API of a real node, as a person and a program use them."""
 
+import itertools
 import re
 
 import pytest
@@ -59,6 +60,48 @@ def test_every_node_shows_its_pages_after_login(operators):
             answer = operator.get(path)
             assert answer.status_code == 200, f"{operator.url}{path}"
             assert 'name="password"' not in answer.text, "the login page again"
+
+
+class RotatingSession(AdminSession):
+    """A browser whose requests go to the nodes in turn."""
+
+    def __init__(self, nodes, user, password):
+        self._urls = itertools.cycle(node["admin_url"] for node in nodes)
+        self.cookies = requests.cookies.RequestsCookieJar()
+        self.post("login/", {"username": user, "password": password, "next": "/admin/"})
+
+    def get(self, path):
+        return self._send("GET", path)
+
+    def post(self, path, fields):
+        token = re.search(r'name="csrfmiddlewaretoken" value="([^"]+)"', self.get(path).text)
+        return self._send("POST", path, {**fields, "csrfmiddlewaretoken": token[1]})
+
+    def _send(self, method, path, fields=None):
+        browser = requests.Session()
+        browser.cookies, url = self.cookies, next(self._urls) + path
+        answer = browser.request(method, url, data=fields, allow_redirects=False, timeout=90)
+        if answer.is_redirect:
+            return self.get(answer.headers["Location"].removeprefix("/admin/"))
+        return answer
+
+
+def test_browser_works_with_each_request_at_another_node(cluster, east):
+    browser = RotatingSession(east, cluster.report["admin_user"], cluster.report["admin_password"])
+    for name in ("turn-1", "turn-2"):
+        browser.post("s3/s3group/add/", {"name": name, "is_enabled": "on"})
+    listed = browser.get("s3/s3group/?q=turn-2").text
+    (link,) = re.findall(r'href="/admin/(s3/s3group/[^/"]+/)change/', listed)
+    shown = browser.post(f"{link}delete/", {"post": "yes"}).text
+    assert re.search("Deleted the [^<]*turn-2", shown)
+    assert ("turn-1/change/" in shown, "turn-2/change/" in shown) == (True, False)
+
+    stolen = browser.cookies.copy()
+    token = re.search(r'name="csrfmiddlewaretoken" value="([^"]+)"', shown)[1]
+    browser._send("POST", "logout/", {"csrfmiddlewaretoken": token})
+    for node in east:
+        replayed = requests.get(node["admin_url"], cookies=stolen, timeout=90)
+        assert 'name="password"' in replayed.text
 
 
 def test_wrong_password_is_refused(cluster, east):

@@ -63,6 +63,9 @@ spec:
                 "RS3GW_DRAIN_SECONDS" "10s"
                 "RS3GW_LOG_FORMAT" "json" }}
             {{- if .Values.caBundle }}{{ $_ := set $settings "RS3GW_CA_BUNDLE" "/etc/rs3gw-ca/ca.crt" }}{{ end }}
+            {{- if and .Values.ingress.enabled .Values.ingress.tlsSecret }}
+            {{- $_ := set $settings "RS3GW_CSRF_TRUSTED_ORIGINS" (printf "https://%s" .Values.ingress.host) }}
+            {{- end }}
             {{- if $disks }}{{ $_ := set $settings "RS3GW_BODY_DIRS" (printf "/mnt/%s" (join ",/mnt/" $disks)) }}{{ end }}
             {{- range $key, $value := .Values.protection }}
             {{- $_ := set $settings (printf "RS3GW_INIT_PROTECTION_%s" (snakecase $key | upper)) (toString $value) }}
