@@ -80,7 +80,7 @@ MIDDLEWARE = [
     "rs3gw.people.browser_sessions.SessionMiddleware",
     "rs3gw.common.web.middleware.AnyHostMiddleware",
     "django.middleware.csrf.CsrfViewMiddleware",
-    "django.contrib.auth.middleware.AuthenticationMiddleware",
+    "rs3gw.people.browser_sessions.AuthenticationMiddleware",
     "django.contrib.messages.middleware.MessageMiddleware",
     "allauth.account.middleware.AccountMiddleware",
     "rs3gw.audit.middleware.AuditMiddleware",

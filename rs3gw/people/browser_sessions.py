@@ -12,7 +12,8 @@ from dataclasses import asdict, dataclass, replace
 from typing import Any
 
 from django.conf import settings
-from django.contrib.auth.models import User
+from django.contrib.auth import middleware as auth_middleware
+from django.contrib.auth.models import AnonymousUser, User
 from django.contrib.messages.storage.cookie import CookieStorage
 from django.contrib.messages.storage.fallback import FallbackStorage
 from django.contrib.messages.storage.session import SessionStorage
@@ -20,6 +21,7 @@ from django.contrib.sessions import middleware
 from django.contrib.sessions.backends.base import SessionBase
 from django.core import signing
 from django.http import HttpRequest, HttpResponse
+from django.utils.functional import SimpleLazyObject
 
 from rs3gw.common import identity
 from rs3gw.common.crypto import secretbox
@@ -78,6 +80,18 @@ class SessionStore(SessionBase):
     def is_empty(self) -> bool:
         return self._text is None and not self.keys()
 
+    def person(self) -> User | AnonymousUser:
+        """Return who is logged in."""
+        login = self._loaded_login()
+        if login and login.record["is_complete"] and login.user.is_active:
+            return login.user
+        return AnonymousUser()
+
+    def _loaded_login(self) -> _Login | None:
+        # Django calls `load` at the first access to the data.
+        self.keys()
+        return self._login
+
     def load(self) -> dict[str, Any]:
         cookie = _open(self._text or "")
         if not cookie.record_name:
@@ -125,8 +139,7 @@ class SessionStore(SessionBase):
 
     def delete(self, session_key: str | None = None) -> None:
         """End the login at every node, and keep the data."""
-        self.keys()
-        if self._login is not None:
+        if self._loaded_login() is not None:
             login_records.end(self._cookie.record_name)
         self._text, self._cookie, self._login = None, _Cookie(), None
         self.modified = True
@@ -178,6 +191,14 @@ class SessionMiddleware(middleware.SessionMiddleware):
         if isinstance(session, SessionStore):
             session.is_for_region = True
         return super().process_response(request, response)
+
+
+class AuthenticationMiddleware(auth_middleware.AuthenticationMiddleware):
+    """Django's middleware, without a second query for the person whom the session has read."""
+
+    def process_request(self, request: HttpRequest) -> None:
+        assert isinstance(request.session, SessionStore)
+        request.user = SimpleLazyObject(request.session.person)  # type: ignore[assignment]
 
 
 class _MessageCookie(CookieStorage):

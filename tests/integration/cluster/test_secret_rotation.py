@@ -80,7 +80,7 @@ def test_secret_can_be_rotated_in_admin_and_by_rest(seeded, client):
     seeded("node-2")
     client.force_login(User.objects.create_superuser("root"))
     page = reverse("admin:cluster_node_changelist")
-    chosen = {"action": "replace_secret", "_selected_action": [Node.objects.first().pk]}
+    chosen = {"action": "replace_secret", "_selected_action": [Node.objects.first().node_id]}
 
     assert "Waiting for node-1, node-2" in client.post(page, chosen, follow=True).content.decode()
     found = client.get("/api/cluster/secret").json()
