@@ -57,6 +57,7 @@ class Section(Generic[T]):
         is_kept: Whether each sender's last value stays in memory, for `received`.
         is_urgent: Returns whether members must hear of a change at the next tick, also if the
             change comes with traffic or without a commit.
+        is_for_all: Returns whether each tick must reach all members, and not only a few.
         uses_only_database: Whether `for_members` and `on_arrival` depend on nothing else, so that
             an idle node can skip them.
         age_seconds_max: Returns how old the kept value of the named region may get before that
@@ -72,6 +73,7 @@ class Section(Generic[T]):
     on_arrival: Callable[[str, T], object] = lambda _sender, _value: None
     is_kept: bool = False
     is_urgent: Callable[[], bool] = lambda: False
+    is_for_all: Callable[[], bool] = lambda: False
     uses_only_database: bool = False
     age_seconds_max: Callable[[str], float | None] = lambda _region: None
 
@@ -135,6 +137,14 @@ class Section(Generic[T]):
 def always() -> bool:
     """Return True, for a section that is always urgent."""
     return True
+
+
+def is_any_for_all(sections: Iterable[Section[Any]]) -> bool:
+    """Return whether a section must reach all members now."""
+    try:
+        return any(section.is_for_all() for section in sections)
+    except Exception:  # noqa: BLE001  (gossip must go on, and `produce_all` logs the failure)
+        return False
 
 
 def produce_all(sections: Iterable[Section[Any]], region: str = "") -> dict[str, object]:

@@ -82,7 +82,7 @@ class AdvancedReplicationManager:
         return rules
 
     def set_bandwidth_limit(self, bytes_per_second: int, *, author: str = "") -> None:
-        """Limit what each node of this region sends to other regions.
+        """Limit what this region sends to others; a stored limit for each node remains one.
 
         Args:
             bytes_per_second: 1024 or more; 0 for no limit.

@@ -10,6 +10,7 @@ from replication.bodies.sources import member_disks, piece_places
 from replication.bodies.steps import file_proofs
 from replication.clocks import peer_clocks
 from replication.log import peer_views as log
+from replication.log.sending import region_traffic
 from replication.log.visibility import peer_views as visibility
 from replication.regions import peer_views as regions
 from replication.regions.connections import instance_meetings, member_exchange
@@ -63,6 +64,7 @@ urlpatterns = [
     *routes(corrected_versions.handle_corrections_query),
     *routes(region_watch.handle_probe, index_fingerprint.handle_request),
     *routes(share_comparison.handle_summary_request, share_comparison.handle_resend_request),
+    *routes(region_traffic.handle_member_request),
     *routes(freshness.handle_region_request, freshness.handle_member_request),
     *routes(
         allowed_buckets.handle_region_offer,

@@ -47,9 +47,14 @@ from replication.jobs import job_registers
 from replication.jobs.turns import JobHandler, Turn, kinds
 from replication.log import handed_keys, notification_hooks, region_hooks, registers, write_holds
 from replication.log.receiving import applier, body_receivers, copy_on_join
-from replication.log.sending import drain, event_transport, lane_routes
+from replication.log.sending import drain, event_transport, lane_routes, limit_reports
 from replication.log.status import link_reports, member_progress
-from replication.log.writes import bucket_consistency, bucket_writes, upload_sharing
+from replication.log.writes import (
+    bandwidth_limits,
+    bucket_consistency,
+    bucket_writes,
+    upload_sharing,
+)
 from replication.models import Comparison, CopyJob, CopyKind, HealingJob, JobKind
 from replication.regions import applied_registers
 from replication.regions.agreed import (
@@ -93,7 +98,7 @@ from replication.regions.openings import services as openings
 from replication.regions.refusals import refused_buckets
 from replication.regions.refusals import services as refusals
 from replication.regions.region_endpoints import INVITE_SCOPE
-from replication.regions.rules import mirror_exit, rule_draft, rules_of_teams
+from replication.regions.rules import mirror_exit, rule_draft, rule_writes, rules_of_teams
 from replication.regions.sending import region_routes
 from replication.regions.sharing import share_agreements
 from replication.regions.standby import held_changes, outgoing_settings
@@ -280,6 +285,7 @@ def _define_report() -> None:
         eviction.SECTION,
         last_use.SECTION,
     ]
+    link_reports.own_limits.connect(limit_reports.own_limits)
     hooks.declared_sections.connect(lambda: for_members)
     for_regions: list[Section[Any]] = [
         topology.LINKS_SECTION,
@@ -331,6 +337,7 @@ def _connect_log() -> None:
     region_hooks.check_new_bucket.connect(mirror_terms.check_new_bucket)
     report_exchange.count_unreturned_writes.connect(bucket_copies.counts_missing_at_source)
     region_hooks.gate.connect(Gate)
+    bandwidth_limits.share_rule_limit.connect(rule_writes.share_limit)
     region_hooks.check_setting.connect(shared_login_checks.check_setting)
     region_hooks.check_deletion.connect(_check_deletion)
     region_hooks.bucket_created.connect(outgoing_settings.reset_earlier_settings)

@@ -174,8 +174,16 @@ def gossip_tick(now: float, rng: random.Random) -> None:
         advance_startup()
         before = selectors.read_fresh_snapshot()
     if before.peers and before.own.lifecycle != Lifecycle.STARTING:
-        _gossip_if_needed(memory, before, choose_peers(before.peers, other_seeds(before), rng), now)
+        _gossip_if_needed(memory, before, _peers_of_tick(before, rng), now)
     memory.store_liveness(selectors.snapshot().rows, now)
+
+
+def _peers_of_tick(snapshot: Snapshot, rng: random.Random) -> list[str]:
+    """Return the addresses of a few random peers, and of all that work if a section needs that."""
+    addresses = list(choose_peers(snapshot.peers, other_seeds(snapshot), rng))
+    if reports.is_any_for_all(hooks.member_sections()):
+        addresses += [peer.address for peer in snapshot.peers if peer.is_routable]
+    return list(dict.fromkeys(addresses))
 
 
 def _gossip_if_needed(

@@ -63,11 +63,18 @@ class Limit:
         bytes_per_second: 0 for no limit.
         schedule: Other limits at certain hours; the first window that matches counts.
         lifted_until: Seconds since 1970; there is no limit before.
+        per_node: Each node may send that much; otherwise the nodes of the region share the limit.
     """
 
     bytes_per_second: int = 0
     schedule: tuple[Window, ...] = ()
     lifted_until: float = 0.0
+    per_node: bool = False
+
+    @property
+    def is_set(self) -> bool:
+        """Whether it has a rate or a schedule."""
+        return bool(self.bytes_per_second or self.schedule)
 
     def rate_at(self, now: float) -> int:
         """Return the bytes per second allowed at `now` (seconds since 1970); 0 for no limit."""

@@ -61,6 +61,7 @@ class RuleOptions(TypedDict, total=False):
     encryption: bool
     bandwidth_bytes_per_second: int
     schedule: tuple[Mapping[str, Any], ...]
+    limit_per_node: bool
     priority_class: PriorityClass
     rpo_seconds: int
     read_through: bool
@@ -90,6 +91,7 @@ class Rule:
         encryption: Whether to encrypt the traffic inside the connection as well.
         bandwidth_bytes_per_second: Its bandwidth limit; 0 for none.
         schedule: Other limits at certain hours; each a JSON object.
+        limit_per_node: Whether each node may send that much; otherwise the nodes share the limit.
         priority_class: Priority of its traffic on the link.
         rpo_seconds: Longest time that a change should wait; 0 for no target.
         read_through: Whether that region reads objects from here that have not arrived yet.
@@ -121,6 +123,7 @@ class Rule:
     encryption: bool = False
     bandwidth_bytes_per_second: int = 0
     schedule: tuple[Mapping[str, Any], ...] = ()
+    limit_per_node: bool = False
     priority_class: PriorityClass = PriorityClass.NORMAL
     rpo_seconds: int = 0
     read_through: bool = False
@@ -133,6 +136,10 @@ class Rule:
     @property
     def target_bucket(self) -> str:
         return self.destination_bucket or self.bucket
+
+    @property
+    def has_limit(self) -> bool:
+        return bool(self.bandwidth_bytes_per_second or self.schedule)
 
     @property
     def renames(self) -> tuple[Mapping[str, Any], ...]:
@@ -186,11 +193,18 @@ class Rule:
         options["filter"] = ReplicationFilter.from_json(value.get("filter", {}))
         for option in ("transforms", "schedule"):
             options[option] = tuple(value.get(option, ()))
+        options["limit_per_node"] = is_limit_per_node(value)
         options["on_exit"] = OnExit(value.get("on_exit", OnExit.KEEP))
         options["priority_class"] = PriorityClass(value.get("priority_class", PriorityClass.NORMAL))
         bucket, region = str(value["bucket"]), str(value["region"])
         owner = str(value.get("owner", ""))
         return cls(name=name, bucket=bucket, region=region, owner=owner, **options)
+
+
+def is_limit_per_node(value: Mapping[str, Any]) -> bool:
+    """Return whether the limit in a rule's register is for each node, as all were before 0.6.0."""
+    has_limit = bool(value.get("bandwidth_bytes_per_second") or value.get("schedule"))
+    return has_limit and bool(value.get("limit_per_node", True))
 
 
 def sort_by_priority(rules: Iterable[Rule]) -> list[Rule]:

@@ -140,6 +140,12 @@ class BucketReplicationConfig(models.Model):
         "bandwidth limit", default=0, help_text="Bytes per second; 0 for no limit of its own."
     )
     schedule = models.JSONField(default=list, blank=True)
+    limit_per_node = models.BooleanField(
+        "limit for each node",
+        default=False,
+        db_default=False,
+        help_text="Each node may send as much as the limit. The nodes share a new limit otherwise.",
+    )
     priority_class = models.CharField(
         max_length=8,
         choices=[(value.value, value.value.capitalize()) for value in PriorityClass],
@@ -205,6 +211,10 @@ class BucketReplicationConfig(models.Model):
         deleted = super().delete(*args, **options)
         _invalidate_rule_index()
         return deleted
+
+    @property
+    def has_shared_limit(self) -> bool:
+        return bool(self.bandwidth_bytes_per_second or self.schedule) and not self.limit_per_node
 
     def to_rule(self) -> Rule:
         values = {field.name: getattr(self, field.name) for field in fields(Rule)}

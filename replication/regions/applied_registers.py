@@ -97,6 +97,7 @@ def apply_limit(name: str, value: LimitValue | None) -> None:
             defaults={
                 "bytes_per_second": value["bytes_per_second"],
                 "schedule": value.get("zoned_schedule", value["schedule"]),
+                "per_node": bandwidth_limits.is_per_node(value),
                 "lifted_until": clock.from_ms(lifted_until_ms) if lifted_until_ms else None,
                 "changed_by": value.get("changed_by", ""),
             },

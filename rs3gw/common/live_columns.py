@@ -62,6 +62,13 @@ def find_value(name: str, *, asks_others: bool = True) -> Any:
     return published_values.find(_NO_TABLE + name)
 
 
+def find_values(prefix: str) -> list[Any]:
+    """Return what the processes of this node have kept under the names with a prefix."""
+    _recent_copy.get()
+    kept = published_values.copy_all()
+    return [value for name, (_, value) in kept.items() if name.startswith(_NO_TABLE + prefix)]
+
+
 class LiveColumns(Generic[M]):
     """The live columns of a table.
 

@@ -220,7 +220,8 @@ def _with_targets_and_limits(links: Sequence[LinkFacts]) -> list[LinkFacts]:
                 link,
                 target_seconds=float(target),
                 limit_name=limit.name if limit else "",
-                limit_bytes_per_second=int(limit.bytes_per_second) if limit else 0,
+                limit_bytes_per_second=round(limit.bytes_per_second / limit.share) if limit else 0,
+                limit_share=limit.share if limit else 1.0,
             )
         )
     return completed

@@ -14,6 +14,7 @@ from django.http import HttpRequest, HttpResponse
 
 from replication.core.bandwidth_schedule_text import format_window
 from replication.log import registers
+from replication.log.sending import limit_overview
 from replication.log.writes import member_backlog
 from replication.models import BandwidthLimit
 from rs3gw.common import clock
@@ -54,7 +55,7 @@ def settings_page(request: HttpRequest) -> HttpResponse:
     context = {
         "title": "Settings",
         "sections": [(title, list(group)) for title, group in sections],
-        "limits": [_describe_limit(row) for row in BandwidthLimit.objects.all()],
+        "limits": [_describe_limit(one.row) for one in limit_overview.list_limits()],
         "backpressure": member_backlog.default_limits(),
         "buckets": _buckets_with_settings()[:BUCKETS_MAX],
     }
@@ -67,7 +68,7 @@ def _describe_limit(row: BandwidthLimit) -> dict[str, object]:
     rate = limit.rate_at(now)
     text = format_rate(rate) if rate else "no limit"
     return {
-        "title": f"{row.get_scope_display()}{f': {row.name}' if row.name else ''}",
+        "title": f"{row.title}, for each node" if row.per_node else row.title,
         "now": f"lifted until {row.lifted_until:%H:%M} UTC" if now < limit.lifted_until else text,
         "hours": [format_window(hours) for hours in limit.schedule],
     }

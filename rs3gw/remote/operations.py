@@ -188,7 +188,7 @@ OPERATIONS: Sequence[Operation] = (
         "rules create", "POST", "/api/rules/", "Copy a bucket to another region.",
         needs="name bucket region",
         takes="destination_bucket priority prefix=filter filter limit=bandwidth_bytes_per_second",
-        switches="read_through leave_mirror",
+        switches="limit_per_node read_through leave_mirror",
     ),
     Operation("rules delete", "DELETE", "/api/rules/{name}/", "Delete a rule; copies stay."),
     *_post_operations("rules", "/api/rules/{name}/", _PAUSE),

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from rs3gw.common.build_info import format_release
-from rs3gw.common.units import format_exact_rate
+from rs3gw.common.units import format_bytes, format_duration, format_exact_rate, format_rate
 from rs3gw.remote import (
     disk_guides,
     printing,
@@ -109,7 +109,23 @@ def _destination(rule: Response) -> str:
 
 def _limit(rule: Response) -> str:
     rate = rule["bandwidth_bytes_per_second"]
-    return format_exact_rate(rate) if rate else ""
+    if not rate:
+        return ""
+    # A node of 0.5.0 does not send the field, and has only limits for each node.
+    return format_exact_rate(rate) + (" for each node" if rule.get("limit_per_node", True) else "")
+
+
+def _progress(progress: Response) -> str:
+    """Describe what all nodes still have to send for a rule; "" if that is known to be nothing."""
+    parts = []
+    if progress.get("is_copying"):
+        if progress["percent"] is not None:
+            parts.append(f"{progress['percent']} % done")
+        rate = format_rate(progress["rate_bytes_per_second"])
+        parts.append(f"{format_bytes(progress['bytes_left'])} to send at {rate}")
+        if progress["seconds_left"] is not None:
+            parts.append(f"about {format_duration(progress['seconds_left'])} left")
+    return "; ".join([*parts, *progress.get("unknown", ())])
 
 
 def rule_warnings(response: Response) -> Iterator[str]:
@@ -122,10 +138,11 @@ def rule_warnings(response: Response) -> Iterator[str]:
 def _rule(rule: Response) -> Iterator[str]:
     fields = (
         "name bucket region destination_bucket is_enabled is_paused effect waiting refusal "
-        "priority delete_markers version_deletes read_through storage_class limit "
+        "priority delete_markers version_deletes read_through storage_class limit progress "
         "filter schedule transforms"
     )
-    yield from details({**rule, "limit": _limit(rule)}, fields.split())
+    shown = {**rule, "limit": _limit(rule), "progress": _progress(rule.get("progress", {}))}
+    yield from details(shown, fields.split())
     yield from (f"Warning: {format_cell(text)}" for text in rule.get("warnings", ()))
 
 

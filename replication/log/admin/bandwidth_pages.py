@@ -1,24 +1,28 @@
 """Bandwidth limits in the admin."""
 
-from functools import partial
 from typing import Any
 
 from django import forms
 from django.contrib import admin
-from django.db.models import Exists, OuterRef, QuerySet
-from django.http import HttpRequest
-from django.utils.safestring import SafeString
+from django.core.exceptions import PermissionDenied
+from django.core.paginator import Paginator
+from django.db.models import Exists, OuterRef
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import redirect
+from django.urls import URLPattern, path
+from django.views.decorators.http import require_POST
 
-from replication.core.bandwidth_schedule_text import format_window
+from replication.log.admin import bandwidth_rows
+from replication.log.admin.per_node_field import PerNodeField
 from replication.log.admin.schedule_field import ScheduleField
-from replication.log.bucket_owners import is_limit_for_former_owner
+from replication.log.sending import limit_overview
 from replication.log.writes import bandwidth_limits
 from replication.models import BandwidthLimit, BucketReplicationConfig, LimitScope
 from rs3gw.common import clock
-from rs3gw.common.units import format_rate
-from rs3gw.common.web.admin import ServiceModelAdmin, badge, titled_filter
+from rs3gw.common.web.admin import ServiceModelAdmin
 from rs3gw.common.web.form_fields import RateField
-from rs3gw.common.web.results import apply_to_selected
+from rs3gw.common.web.pages import errors_as_messages, respond
+from rs3gw.common.web.results import show_result
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
@@ -29,11 +33,12 @@ class LimitForm(forms.ModelForm):  # type: ignore[type-arg]
         required=False,
         help_text="Such as 10 MB/s or 100 Mbit/s. It applies outside the hours below.",
     )
+    per_node = PerNodeField()
     schedule = ScheduleField()
 
     class Meta:
         model = BandwidthLimit
-        fields = ["scope", "name", "bytes_per_second", "schedule"]
+        fields = ["scope", "name", "bytes_per_second", "per_node", "schedule"]
         labels = {"scope": "Applies to", "name": "Region or bucket"}
         help_texts = {"name": "Leave it empty for a limit to all regions."}
 
@@ -47,66 +52,54 @@ class LimitForm(forms.ModelForm):  # type: ignore[type-arg]
     def clean_bytes_per_second(self) -> int:
         return self.cleaned_data["bytes_per_second"] or 0
 
+    def clean_per_node(self) -> bool:
+        chosen = self.cleaned_data["per_node"]
+        return bool(self.instance.per_node if chosen is None else chosen)
+
 
 @admin.register(BandwidthLimit)
 class BandwidthLimitAdmin(ServiceModelAdmin):
     list_title = "Bandwidth"
     form = LimitForm
-    list_display = ["title", "now", "rate", "hours", "lifted", "changed_by"]
-    list_filter = [titled_filter("scope", "Applies to")]
-    search_fields = ["name"]
-    search_help_text = "Search by region, bucket or rule"
-    actions = ["lift", "bring_back"]
 
-    def has_operate_permission(self, request: HttpRequest) -> bool:
-        return request.user.has_perm("replication.change_bandwidthlimit")
+    def get_urls(self) -> list[URLPattern]:
+        view = self.admin_site.admin_view(require_POST(self.share_view))
+        return [path("share/", view, name="replication_bandwidthlimit_share"), *super().get_urls()]
+
+    def changelist_view(
+        self, request: HttpRequest, extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        """List every limit, those of rules too, with the rates of the whole region."""
+        if not self.has_view_or_change_permission(request):
+            raise PermissionDenied
+        overview = limit_overview.read()
+        rows: Any = Paginator(overview.limits, self.list_per_page).get_page(request.GET.get("page"))
+        rows.object_list = [bandwidth_rows.describe(request, one) for one in rows.object_list]
+        context = {"title": "Bandwidth", "rows": rows, "warnings": overview.warnings}
+        return respond(request, "replication/bandwidth.html", context, live=["bandwidth_limits"])
+
+    def share_view(self, request: HttpRequest) -> HttpResponse:
+        """Convert a limit for each node to one that the nodes share."""
+        scope, _, name = request.POST.get("limit", "").partition("/")
+        if not request.user.has_perm(bandwidth_rows.permission_to_convert(scope)):
+            raise PermissionDenied
+        with errors_as_messages(request):
+            bandwidth_limits.share_limit(scope=scope, name=name, author=request.user.get_username())
+            show_result(
+                request, "The nodes now share the limit.", limit_overview.sharing_warnings()
+            )
+        return redirect("admin:replication_bandwidthlimit_changelist")
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> list[str]:
         return ["applies_to"] if obj else []
 
     def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
-        return [*(["applies_to"] if obj else ["scope", "name"]), "bytes_per_second", "schedule"]
+        subject = ["applies_to"] if obj else ["scope", "name"]
+        return [*subject, "bytes_per_second", "per_node", "schedule"]
 
     @admin.display(description="Applies to")
     def applies_to(self, limit: BandwidthLimit) -> str:
-        return self.title(limit)
-
-    @admin.display(description="Limit", ordering="scope")
-    def title(self, limit: BandwidthLimit) -> str:
-        return f"{limit.get_scope_display()}: {limit.name}" if limit.name else "Each node"
-
-    @admin.display(description="Now")
-    def now(self, limit: BandwidthLimit) -> SafeString:
-        if is_limit_for_former_owner(limit):
-            return badge("Bucket has another owner", "off")
-        if clock.now() < limit.to_limit().lifted_until:
-            return badge("Lifted", "warn")
-        if limit.scope == LimitScope.RULE:
-            return badge("Set by the rule", "ok")
-        rate = limit.to_limit().rate_at(clock.now())
-        return badge(format_rate(rate) if rate else "No limit", "ok" if rate else "off")
-
-    @admin.display(description="Otherwise", ordering="bytes_per_second")
-    def rate(self, limit: BandwidthLimit) -> str:
-        return format_rate(limit.bytes_per_second) if limit.bytes_per_second else "–"
-
-    @admin.display(description="At certain hours")
-    def hours(self, limit: BandwidthLimit) -> str:
-        return "; ".join(map(format_window, limit.to_limit().schedule)) or "–"
-
-    @admin.display(description="Lifted until", ordering="lifted_until")
-    def lifted(self, limit: BandwidthLimit) -> str:
-        is_lifted = clock.now() < limit.to_limit().lifted_until
-        return f"{limit.lifted_until:%Y-%m-%d %H:%M} UTC" if is_lifted else "–"
-
-    @admin.action(description="Lift for an hour", permissions=["operate"])
-    def lift(self, request: HttpRequest, queryset: QuerySet[BandwidthLimit]) -> None:
-        lift = partial(_lift, seconds=bandwidth_limits.LIFT_SECONDS_DEFAULT)
-        apply_to_selected(request, queryset, lift, "lifted for an hour")
-
-    @admin.action(description="Apply the limit again now", permissions=["operate"])
-    def bring_back(self, request: HttpRequest, queryset: QuerySet[BandwidthLimit]) -> None:
-        apply_to_selected(request, queryset, partial(_lift, seconds=0), "applied again")
+        return limit.title
 
     def warnings_about(self, row: BandwidthLimit) -> list[str]:
         if reason := _why_no_traffic(row):
@@ -116,8 +109,8 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
         ):
             return ["It limits nothing: it has no rate at any hour."]
         if clock.now() < row.to_limit().lifted_until:
-            return [f"It is lifted until {self.lifted(row)}."]
-        return []
+            return [f"It is lifted until {row.lifted_until:%Y-%m-%d %H:%M} UTC."]
+        return limit_overview.sharing_warnings() if row.is_shared else []
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         saved = bandwidth_limits.save_limit(
@@ -125,6 +118,7 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
             name=obj.name,
             bytes_per_second=obj.bytes_per_second,
             schedule=obj.schedule or [],
+            per_node=obj.per_node,
             author=request.user.get_username(),
         )
         self.adopt(obj, saved)
@@ -152,7 +146,3 @@ def _why_no_traffic(limit: BandwidthLimit) -> str:
     if main and not rules.filter(~Exists(standby_copies)).exists():
         return f"This standby only receives, and that is not limited. Set the limit in {main} too."
     return ""
-
-
-def _lift(limit: BandwidthLimit, *, seconds: float, author: str) -> None:
-    bandwidth_limits.lift_limit(scope=limit.scope, name=limit.name, seconds=seconds, author=author)

@@ -1,11 +1,14 @@
 """`/api/bandwidth`: current bandwidth and its limits."""
 
+from typing import Any
+
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from replication.core.bandwidth_schedule import RATE_MAX
 from replication.log.bucket_owners import is_limit_for_former_owner
+from replication.log.sending import limit_overview
 from replication.log.writes import bandwidth_limits
 from replication.log.writes.bandwidth_limits import (
     LIFT_SECONDS_DEFAULT,
@@ -25,7 +28,7 @@ class LimitSerializer(ModelSerializer):
 
     scope = serializers.CharField(help_text=SCOPES)
     bytes_per_second_now = serializers.SerializerMethodField(
-        help_text="The limit in effect now; 0 for none. A rule's limit is set in the rule."
+        help_text="The limit in effect now; 0 for none."
     )
 
     class Meta:
@@ -35,6 +38,7 @@ class LimitSerializer(ModelSerializer):
             "name",
             "bytes_per_second",
             "schedule",
+            "per_node",
             "lifted_until",
             "bytes_per_second_now",
             "changed_by",
@@ -44,12 +48,37 @@ class LimitSerializer(ModelSerializer):
         return 0 if is_limit_for_former_owner(limit) else limit.to_limit().rate_at(clock.now())
 
 
+class LimitInUseSerializer(LimitSerializer):
+    """A bandwidth limit, and what all nodes send under it. A rule's limit is set in the rule."""
+
+    current_bytes_per_second = serializers.FloatField(
+        read_only=True, help_text="The mean of the last ten seconds."
+    )
+    peak_bytes_per_second = serializers.FloatField(
+        read_only=True, help_text="The highest such mean since the nodes started."
+    )
+
+    class Meta(LimitSerializer.Meta):
+        fields = [*LimitSerializer.Meta.fields, "current_bytes_per_second", "peak_bytes_per_second"]
+
+    def to_representation(self, instance: Any) -> dict[str, Any]:
+        return {
+            **LimitSerializer(instance.row).data,
+            "current_bytes_per_second": round(instance.current_bytes_per_second, 1),
+            "peak_bytes_per_second": round(instance.peak_bytes_per_second, 1),
+        }
+
+
 class BandwidthSerializer(Serializer):
     """The current bandwidth of this node's lanes, and the limits of the region."""
 
     current_bytes_per_second = serializers.FloatField()
     peak_bytes_per_second = serializers.FloatField(help_text="The highest rate of any lane.")
-    limits = LimitSerializer(many=True)
+    limits = LimitInUseSerializer(many=True)
+    warnings = serializers.ListField(
+        child=serializers.CharField(),
+        help_text="Which nodes are missing from the rates of the limits, or cannot share a limit.",
+    )
 
 
 class NewLimitSerializer(Serializer):
@@ -61,6 +90,12 @@ class NewLimitSerializer(Serializer):
     )
     bytes_per_second = serializers.IntegerField(
         min_value=0, max_value=RATE_MAX, help_text="1024 or more; 0 for no limit."
+    )
+    per_node = serializers.BooleanField(
+        required=False,
+        allow_null=True,
+        help_text="Whether each node may send that much. If it is left out, a stored limit keeps "
+        "its meaning, and the nodes share a new one.",
     )
     schedule = serializers.JSONField(
         required=False,
@@ -94,17 +129,18 @@ class BandwidthView(APIView):
 
     @operation("bandwidth_read", answer=BandwidthSerializer)
     def get(self, request: Request) -> object:
-        """Return this node's current bandwidth, and every limit."""
-        tracker = NodeBandwidth()
+        """Return this node's current bandwidth, and every limit with the region's rates."""
+        tracker, overview = NodeBandwidth(), limit_overview.read()
         return {
             "current_bytes_per_second": tracker.current_rate(),
             "peak_bytes_per_second": tracker.peak_rate(),
-            "limits": BandwidthLimit.objects.all(),
+            "limits": overview.limits,
+            "warnings": overview.warnings,
         }
 
     @operation("bandwidth_limit", body=NewLimitSerializer, answer=LimitSerializer)
     def put(self, request: Request, data: Data) -> object:
-        """Limit what each node sends to other regions, to one region, or of one bucket."""
+        """Limit what the region sends to all other regions, to one region, or of one bucket."""
         return bandwidth_limits.save_limit(**data, author=request.user.get_username())
 
 

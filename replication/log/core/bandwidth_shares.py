@@ -64,10 +64,16 @@ class LimitState:
 
 @dataclass(frozen=True, slots=True)
 class ActiveLimit:
-    """A limit in effect now: its name, and its bytes per second, > 0."""
+    """A limit in effect now.
+
+    Attributes:
+        bytes_per_second: What this node may send, > 0.
+        share: Which fraction of the limit that is; the other nodes have the rest.
+    """
 
     name: str
     bytes_per_second: float
+    share: float = 1.0
 
 
 LimitStates = Mapping[str, LimitState]
@@ -163,6 +169,12 @@ def wait_seconds(
                 grants = _refill_bytes_needed(level, traffic, missing)
                 longest = max(longest, grants / bound.bytes_per_second)
     return longest
+
+
+def paid_bytes(levels: LimitStates, bound: ActiveLimit, *, now: float) -> float:
+    """Return how many bytes a limit has let pass so far, of all classes."""
+    level = refill(levels.get(bound.name, LimitState()), bound.bytes_per_second, now)
+    return sum(account.paid for account in level.accounts.values())
 
 
 def _refill_bytes_needed(level: LimitState, traffic: Traffic, missing: float) -> float:

@@ -1,12 +1,13 @@
 """The report of a node about its links, for its own region and for others."""
 
 import math
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import chain
 
 LINKS_MAX = 500
+LIMITS_MAX = 500
 NAME_CHARS_MAX = 63
 PROBLEM_CHARS_MAX = 200
 
@@ -43,6 +44,78 @@ class ReportedLink:
 
     def to_json(self) -> list[object]:
         return [getattr(self, name) for name in self.__dataclass_fields__]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReportedLimit:
+    """A node's use of a bandwidth limit. Only its own region gets this.
+
+    Attributes:
+        rate_bytes_per_second: What the node sends under the limit.
+        peak_bytes_per_second: The region's highest rate that the node knows of.
+        used: With `need`, its `limit_lending.Demand`, in fractions of the limit.
+        loans: The fractions of the limit that it lends, by the node that may use them.
+    """
+
+    rate_bytes_per_second: float = 0.0
+    peak_bytes_per_second: float = 0.0
+    used: float = 0.0
+    need: float = 0.0
+    loans: Mapping[str, float] = field(default_factory=dict)
+
+    def to_json(self) -> list[object]:
+        return [getattr(self, name) for name in self.__dataclass_fields__]
+
+
+@dataclass(frozen=True, slots=True)
+class NodeLinks:
+    """What a node reports to the other members about its links.
+
+    Attributes:
+        limits: The bandwidth limits that it uses or lends now, by `scope/name`.
+        renewed_ms: When it measured those. Loans expire, so gossip must repeat even equal ones.
+    """
+
+    links: Sequence[ReportedLink] = ()
+    limits: Mapping[str, ReportedLimit] = field(default_factory=dict)
+    renewed_ms: int = 0
+
+    def to_json(self) -> list[object]:
+        """Return the links, and after them an object with the limits if there are any."""
+        items: list[object] = [link.to_json() for link in self.links]
+        if self.limits:
+            limits = {name: limit.to_json() for name, limit in self.limits.items()}
+            items.append({"limits": limits, "renewed_ms": self.renewed_ms})
+        return items
+
+
+def node_links_from_json(value: object) -> NodeLinks:
+    """Read the report of a member; raise `ValueError` if it has another form."""
+    if isinstance(value, list) and value and isinstance(value[-1], dict):
+        *links, last = value
+        renewed_ms = int(_parse_number(last.get("renewed_ms")))
+        return NodeLinks(links_from_json(links), _limits_from_json(last.get("limits")), renewed_ms)
+    return NodeLinks(links_from_json(value))
+
+
+def _limits_from_json(value: object) -> dict[str, ReportedLimit]:
+    if not isinstance(value, dict) or len(value) > LIMITS_MAX:
+        raise ValueError("expected limits by name")
+    return {name: _reported_limit(fields) for name, fields in value.items()}
+
+
+def _reported_limit(fields: object) -> ReportedLimit:
+    # A later release may add fields.
+    if not isinstance(fields, list) or len(fields) < 5 or not isinstance(fields[4], dict):
+        raise ValueError("a limit is malformed")
+    rate, peak, used, need = map(_parse_number, fields[:4])
+    return ReportedLimit(
+        rate_bytes_per_second=rate,
+        peak_bytes_per_second=peak,
+        used=used,
+        need=need,
+        loans={node_id: _parse_number(loan) for node_id, loan in fields[4].items()},
+    )
 
 
 def links_from_json(value: object) -> list[ReportedLink]:

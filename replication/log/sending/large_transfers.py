@@ -6,6 +6,7 @@ events. A body that is interrupted goes on where it stopped.
 """
 
 import logging
+import math
 import random
 import threading
 from collections.abc import Collection, Iterable, Sequence
@@ -38,7 +39,7 @@ from replication.log.sending.batches_in_flight import (
 from replication.log.sending.lane_routes import route_of
 from replication.log.sending.throttling import meter
 from replication.log.sending.worker_wakeup import TASK_CARRY
-from replication.log.status import lane_counters, rule_index
+from replication.log.status import lane_counters, rule_index, unfinished_sending
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane, LaneState
 from rs3gw.common import clock, database, stopping
 from rs3gw.common.background_tasks.declarations import Queue
@@ -73,16 +74,18 @@ def split_lane_and_streams(
     """
     for_lane: list[OutgoingEvent] = []
     for_streams: list[tuple[OutgoingEvent, str]] = []
-    must_wait: dict[str, bool] = {}
+    room_bytes: dict[str, float] = {}
     always_small_bytes = min(small_bytes_max, throttling.BATCH_BYTES_MIN)
     for parcel in parcels:
         rule, stream = parcel.rule, ""
         if parcel.entry.event.body_size_bytes > always_small_bytes:
             stream = _choose_stream(lane, parcel, small_bytes_max)
         if rule is not None and not stream:
-            if rule.name not in must_wait:
-                must_wait[rule.name] = _is_out_of_bandwidth(rule)
-            stream = bandwidth_shares.small_change_stream(rule.name) if must_wait[rule.name] else ""
+            if rule.name not in room_bytes:
+                room_bytes[rule.name] = _room_in_lane_bytes(rule)
+            if room_bytes[rule.name] < 0:
+                stream = bandwidth_shares.small_change_stream(rule.name)
+            room_bytes[rule.name] -= parcel.entry.event.body_size_bytes + throttling.EVENT_BYTES
         if stream:
             for_streams.append((parcel, stream))
         else:
@@ -113,9 +116,16 @@ def _choose_stream(lane: Lane, parcel: OutgoingEvent, small_bytes_max: int) -> s
     )
 
 
-def _is_out_of_bandwidth(rule: Rule) -> bool:
-    """Return whether small changes of a rule have to wait for its bandwidth limits."""
-    return meter.debt_seconds(throttling.rule_limits(rule), Traffic.CHANGES) > OWED_SECONDS_MAX
+def _room_in_lane_bytes(rule: Rule) -> float:
+    """Return how many bytes of a rule a lane's batch may carry; negative if all have to wait.
+
+    Such a batch counts against the rule's limits only after it was sent, so it has to be small.
+    """
+    bounds = throttling.rule_limits(rule)
+    if not bounds:
+        return math.inf
+    room_seconds = OWED_SECONDS_MAX - meter.debt_seconds(bounds, Traffic.CHANGES)
+    return room_seconds * min(bound.bytes_per_second for bound in bounds)
 
 
 def defer_to_streams(lane: Lane, parcels: Sequence[tuple[OutgoingEvent, str]]) -> None:
@@ -351,6 +361,8 @@ class _StreamTurn:
             lambda: self._must_end() or in_flight.has_failed,
             is_small=self._stream.startswith(bandwidth_shares.SMALL),
         )
+        if parcels[0].rule is not None:
+            flow.on_piece = partial(unfinished_sending.count_part, self._lane.pk, self._stream)
         request_ids.begin_batch()
         record = partial(self._record, needed, clock.monotonic())
         flow.wait_for_budget()
@@ -382,6 +394,7 @@ class _StreamTurn:
             )
 
         commit.run(save)
+        unfinished_sending.end_parts(lane.pk, self._stream)
         self._rows_in_flight.difference_update(row.pk for row, _ in portion)
         deliveries.record_success(self._link)
 

@@ -4,13 +4,14 @@ A thread that sends begins a `Flow`. Senders pass their bodies through `throttle
 waits as the limits of that flow ask. Without a flow nothing waits.
 
 All processes of a node share the state of the limits: in Redis, or in a file if the node has no
-Redis. If that fails, each process counts for itself, so replication goes on.
+Redis. If that fails, each process counts for itself, so replication goes on. Of a limit that the
+region shares, a node counts against its own share, which `member_limits` computes.
 """
 
 import logging
 import math
 import threading
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any, TypeVar
@@ -35,7 +36,13 @@ from replication.log.core.bandwidth_shares import (
 from replication.log.senders import OutgoingEvent
 from replication.log.sending import lanes, throttle_state
 from replication.log.sending.throttle_state import Store
-from replication.log.status import lane_counters, rule_index
+from replication.log.status import (
+    lane_counters,
+    member_limits,
+    recent_rates,
+    rule_index,
+    unfinished_sending,
+)
 from replication.models import (
     BandwidthLimit,
     BucketReplicationConfig,
@@ -79,7 +86,7 @@ cached_limits = Expiring(_read_limits, REFRESH_SECONDS)
 clear_limit_cache = cached_limits.forget
 
 
-def _own_rule_limit(rule: Rule) -> Limit:
+def limit_of_rule(rule: Rule) -> Limit:
     """Return the limit that is set in a rule, unless an operator has lifted it."""
     lifted = cached_limits.get().get((LimitScope.RULE.value, rule.name), Limit())
     try:
@@ -91,16 +98,28 @@ def _own_rule_limit(rule: Rule) -> Limit:
         bytes_per_second=rule.bandwidth_bytes_per_second,
         schedule=schedule,
         lifted_until=lifted.lifted_until,
+        per_node=rule.limit_per_node,
     )
 
 
+def all_limits() -> dict[str, Limit]:
+    """Return the limits that are set, those of enabled rules too, by `scope/name`."""
+    stored = {"/".join(key): limit for key, limit in cached_limits.get().items() if limit.is_set}
+    return stored | {
+        f"rule/{rule.name}": limit_of_rule(rule)
+        for of_region in rule_index.enabled_rules().values()
+        for rule in of_region.ranked
+        if rule.has_limit
+    }
+
+
 def region_limits(region: str) -> tuple[ActiveLimit, ...]:
-    """Return the limits for all traffic to a region: the node's and the region's."""
+    """Return the limits for all traffic to a region: that to all regions, and its own."""
     names = ((LimitScope.NODE.value, ""), (LimitScope.REGION.value, region))
     limits = cached_limits.get()
     if not limits:
         return ()
-    return _active_limits({"/".join(name): limits.get(name, Limit()) for name in names})
+    return bounds_now({"/".join(name): limits.get(name, Limit()) for name in names})
 
 
 def tightest_limit(region: str, bucket: str) -> ActiveLimit | None:
@@ -125,18 +144,28 @@ def rule_limits(rule: Rule | None) -> tuple[ActiveLimit, ...]:
     if rule is None:
         return ()
     limits, scope = cached_limits.get(), LimitScope.BUCKET.value
-    if not (limits or rule.bandwidth_bytes_per_second or rule.schedule):
+    if not (limits or rule.has_limit):
         return ()
     of_bucket = limits.get((scope, rule.bucket), Limit())
-    return _active_limits(
-        {f"{scope}/{rule.bucket}": of_bucket, f"rule/{rule.name}": _own_rule_limit(rule)}
+    return bounds_now(
+        {f"{scope}/{rule.bucket}": of_bucket, f"rule/{rule.name}": limit_of_rule(rule)}
     )
 
 
-def _active_limits(limits: dict[str, Limit]) -> tuple[ActiveLimit, ...]:
-    now = clock.now()
-    allowed = {name: limit.rate_at(now) for name, limit in limits.items()}
-    return tuple(ActiveLimit(name, float(rate)) for name, rate in allowed.items() if rate)
+def bounds_now(limits: Mapping[str, Limit]) -> tuple[ActiveLimit, ...]:
+    """Return what this node may send now under each of these limits that is in effect."""
+    now, bounds = clock.now(), []
+    for name, limit in limits.items():
+        if rate := limit.rate_at(now):
+            share = 1.0 if limit.per_node else member_limits.own_share(name)
+            bounds.append(ActiveLimit(name, rate * share, share))
+    return tuple(bounds)
+
+
+def _count_for_rule(rule: Rule, size_bytes: int) -> None:
+    """Count sent bytes for the rates of a rule and its bucket, and for the rule's progress."""
+    recent_rates.count((f"bucket/{rule.bucket}", f"rule/{rule.name}"), size_bytes)
+    unfinished_sending.count_for_rule(rule.name, size_bytes)
 
 
 class Meter:
@@ -173,13 +202,19 @@ class Meter:
         """Return the delay before checking again; 0.0 if the counted bytes may be sent."""
         if not bounds or not tickets:
             return 0.0
+        return bandwidth_shares.wait_seconds(
+            self._read(bounds), bounds, traffic, tickets, now=clock.monotonic()
+        )
+
+    def paid_bytes(self, bounds: Sequence[ActiveLimit]) -> dict[str, float]:
+        """Return how many bytes each limit has let pass on this node so far."""
+        levels, now = self._read(bounds) if bounds else {}, clock.monotonic()
+        return {bound.name: bandwidth_shares.paid_bytes(levels, bound, now=now) for bound in bounds}
+
+    def _read(self, bounds: Sequence[ActiveLimit]) -> LimitStates:
         with self._lock:
             levels = self._in_store(lambda store: store.read([b.name for b in bounds]))
-            if levels is None:
-                levels = self._levels
-        return bandwidth_shares.wait_seconds(
-            levels, bounds, traffic, tickets, now=clock.monotonic()
-        )
+            return self._levels if levels is None else levels
 
     def debt_seconds(self, bounds: Sequence[ActiveLimit], traffic: Traffic) -> float:
         """Return how long to wait until the bytes counted so far are within the limits."""
@@ -215,6 +250,9 @@ class Flow:
         rule: The rule; None for traffic to a member and for a batch of several rules.
         must_end: Called between two pieces of a body; True ends the transfer.
         is_small: Count it as small changes instead of with the priority of the rule.
+
+    Attributes:
+        on_piece: Called with the size of each piece of a body that was sent.
     """
 
     def __init__(
@@ -225,6 +263,7 @@ class Flow:
         self._rule = rule
         urgency = PriorityClass.NORMAL if rule is None else rule.priority_class
         self._traffic = Traffic.CHANGES if is_small else Traffic(urgency.value)
+        self.on_piece: Callable[[int], None] = lambda _size_bytes: None
         self._paced_bytes = 0
         self._counting = threading.Lock()
 
@@ -251,7 +290,8 @@ class Flow:
                 yield piece
                 with self._counting:
                     self._paced_bytes += len(piece)
-                lane_counters.count_sent(self.lane.pk, len(piece), waited_seconds)
+                self._count(len(piece), waited_seconds)
+                self.on_piece(len(piece))
                 start += len(piece)
                 self.checkpoint()
 
@@ -263,10 +303,17 @@ class Flow:
         with self._counting:
             rest_bytes = max(0, sent_bytes - self._paced_bytes)
             self._paced_bytes = 0
-        lane_counters.count_sent(self.lane.pk, rest_bytes)
+        self._count(rest_bytes)
         if bounds := active_limits(self.lane, self._rule):
             meter.take(bounds, self._traffic, rest_bytes)
         return sent_bytes, results
+
+    def _count(self, size_bytes: int, waited_seconds: float = 0.0) -> None:
+        lane_counters.count_sent(self.lane.pk, size_bytes, waited_seconds)
+        if self.lane.destination_kind == DestinationKind.REGION:
+            recent_rates.count(("node/", f"region/{self.lane.destination}"), size_bytes)
+        if self._rule is not None:
+            _count_for_rule(self._rule, size_bytes)
 
     def debt_seconds(self) -> float:
         """Return how long to wait until the bytes sent so far are within the limits."""
@@ -412,6 +459,7 @@ def charge_rule_limits(parcels: Sequence[OutgoingEvent], sent_bytes: int) -> Non
     for name, size_bytes in sizes.items():
         part_bytes = sent_bytes * size_bytes // sum(sizes.values())
         meter.take(rule_limits(rules[name]), Traffic.CHANGES, part_bytes)
+        _count_for_rule(rules[name], part_bytes)
 
 
 def _chunk_size_bytes(bounds: Sequence[ActiveLimit]) -> int:

@@ -4,7 +4,7 @@ A node knows only its own lanes. With the reports, every node can tell whether a
 region have arrived.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby
 
@@ -15,18 +15,24 @@ from cluster.reports import Codec, Section, always
 from replication.log.core.link_report_format import (
     PROBLEM_CHARS_MAX,
     LinkStatus,
+    NodeLinks,
+    ReportedLimit,
     ReportedLink,
-    links_from_json,
+    node_links_from_json,
 )
 from replication.log.status import selectors
 from replication.log.status.selectors import LaneStatus
 from replication.models import DestinationKind, LaneState, ReplicationRegion
+from rs3gw.common import clock, version_files
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared
+from rs3gw.common.slots import Slot
 
 OWN_FRESH_SECONDS = 10.0
 EVENTS_READ_MAX = 10_000
+# Changes when a member reports a limit in use. That takes no commit, but an idle worker must lend.
+LIMITS_VERSION_FILE = "limits-version"
 _disabled_regions = prepared(
     ReplicationRegion.objects.filter(is_enabled=False).values_list("name", flat=True)
 )
@@ -107,10 +113,26 @@ def _reported_link(kind: str, destination: str, lanes: list[LaneStatus]) -> Repo
     )
 
 
-SECTION: Section[list[ReportedLink]] = Section(
+# Returns the bandwidth limits that this node uses or lends now.
+own_limits: Slot[[], Mapping[str, ReportedLimit]] = Slot()
+
+
+def _own_report() -> NodeLinks:
+    limits = own_limits()
+    return NodeLinks(local_links(), limits, clock.now_ms() if limits else 0)
+
+
+def _announce_limits(_sender: str, report: NodeLinks) -> None:
+    if report.limits:
+        version_files.renew(LIMITS_VERSION_FILE)
+
+
+SECTION: Section[NodeLinks] = Section(
     "links",
-    Codec(links_from_json, lambda links: [link.to_json() for link in links]),
-    for_members=local_links,
+    Codec(node_links_from_json, NodeLinks.to_json),
+    for_members=_own_report,
+    on_arrival=_announce_limits,
+    is_for_all=lambda: bool(own_limits()),
     is_kept=True,
     is_urgent=always,
 )
@@ -121,7 +143,10 @@ def member_reports() -> list[LinkReport]:
     received = {node.node_id: SECTION.received(node.node_id) for node in cluster_selectors.peers()}
     return [
         LinkReport(
-            kind=DestinationKind.MEMBER, name=name, links=last.value, age_seconds=last.age_seconds
+            kind=DestinationKind.MEMBER,
+            name=name,
+            links=last.value.links,
+            age_seconds=last.age_seconds,
         )
         for name, last in received.items()
         if last.value is not None

@@ -15,6 +15,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from rs3gw.common import clock
+from rs3gw.common.slots import Slot
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
@@ -30,10 +31,20 @@ class LimitValue(TypedDict):
     zoned_schedule: NotRequired[list[dict[str, Any]]]
     lifted_until_ms: NotRequired[int]
     changed_by: NotRequired[str]
+    per_node: NotRequired[bool]
 
 
 # `replication.regions` applies them.
 LIMITS = registers.Kind(BANDWIDTH_SCOPE, LimitValue)
+
+
+# Lets the nodes share the limit of the rule of this name; the second argument is the author.
+share_rule_limit: Slot[[str, str], None] = Slot()
+
+
+def is_per_node(value: LimitValue) -> bool:
+    """Return whether a stored limit is for each node, as all were before 0.6.0."""
+    return bool(value["bytes_per_second"] or value["schedule"]) and value.get("per_node", True)
 
 
 class NodeBandwidth:
@@ -52,15 +63,18 @@ def save_limit(
     name: str = "",
     bytes_per_second: int,
     schedule: Sequence[Mapping[str, Any]] = (),
+    per_node: bool | None = None,
     author: str = "",
 ) -> BandwidthLimit:
-    """Limit what each node of this region sends to others.
+    """Limit what this region sends to others.
 
     Args:
         scope: `node` for all of it, `region` for a region, `bucket` for a bucket.
         name: Name of the region or bucket; empty for `node`.
         bytes_per_second: 1024 or more; 0 for no limit.
         schedule: Limits at certain hours, as `bandwidth_schedule.parse_schedule` reads them.
+        per_node: Whether each node may send that much. None keeps the meaning of a stored limit,
+            and lets the nodes share a new one.
 
     Raises:
         ControlError: The name does not exist, or the limit is invalid.
@@ -73,10 +87,38 @@ def save_limit(
         parse_schedule(schedule)
     except BadLimit as error:
         raise ControlError(str(error)) from None
-    value = LimitValue(bytes_per_second=bytes_per_second, schedule=list(map(dict, schedule)))
-    lifted_until = _current_limit(scope, name).lifted_until
+    stored = _current_limit(scope, name)
+    value = LimitValue(
+        bytes_per_second=bytes_per_second,
+        schedule=list(map(dict, schedule)),
+        per_node=stored.per_node if per_node is None else per_node,
+    )
+    lifted_until = stored.lifted_until
     until_ms = int(lifted_until.timestamp() * 1000) if lifted_until else 0
     return _publish_limit(scope, name, value, until_ms, author)
+
+
+def share_limit(*, scope: str, name: str = "", author: str = "") -> None:
+    """Convert a limit for each node to one of the same rates that the nodes share.
+
+    Raises:
+        ControlError: There is no such limit.
+    """
+    _check_name(scope, name)
+    if scope == LimitScope.RULE:
+        share_rule_limit(name, author)
+        return
+    limit = _current_limit(scope, name)
+    if not limit.to_limit().is_set:
+        raise ControlError("This limit no longer exists. Add a new one under Bandwidth.")
+    save_limit(
+        scope=scope,
+        name=name,
+        bytes_per_second=limit.bytes_per_second,
+        schedule=limit.schedule,
+        per_node=False,
+        author=author,
+    )
 
 
 def delete_limit(*, limit: BandwidthLimit, author: str = "") -> None:
@@ -98,7 +140,9 @@ def lift_limit(*, scope: str, name: str = "", seconds: float, author: str = "") 
         raise ControlError("A limit can be lifted for up to 7 days; 0 seconds applies it again.")
     _check_name(scope, name)
     limit = _current_limit(scope, name)
-    value = LimitValue(bytes_per_second=limit.bytes_per_second, schedule=limit.schedule)
+    value = LimitValue(
+        bytes_per_second=limit.bytes_per_second, schedule=limit.schedule, per_node=limit.per_node
+    )
     until_ms = clock.now_ms() + int(seconds * 1000) if seconds else 0
     return _publish_limit(scope, name, value, until_ms, author)
 
@@ -128,7 +172,7 @@ def _check_name(scope: str, name: str) -> None:
     }
     if scope == LimitScope.NODE:
         if name:
-            raise ControlError("A node limit takes no name: the same limit applies to every node.")
+            raise ControlError("A node limit takes no name: it applies to all that the nodes send.")
     elif scope not in named:
         raise ControlError(f"The scope of a limit must be one of {', '.join(LimitScope.values)}.")
     elif not name:

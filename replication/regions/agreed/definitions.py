@@ -22,12 +22,14 @@ from replication.regions.core.shares import (
 )
 
 _S3_ACCESS = ("credentials", "signing_region", "addressing", "creates_buckets")
+# Nodes of 0.5.0 do not know `limit_per_node`, so they merge it by itself, and all must merge alike.
+_APART = {"is_enabled", "selects_since_ms", "limit_per_node"}
 _MERGE = ByField(
     together={
         "state": ("is_enabled", "pause"),
         "access": ("kind", "pairing_key", *_S3_ACCESS),
         # A mix of two edits would be a rule that nobody has checked.
-        "rule": {*OPTION_NAMES, *RuleValue.__annotations__} - {"is_enabled", "selects_since_ms"},
+        "rule": {*OPTION_NAMES, *RuleValue.__annotations__} - _APART,
     }
 )
 REGIONS = Kind(REGION_SCOPE, RegionValue, merge=_MERGE)

@@ -8,7 +8,7 @@ from django.conf import settings
 from django.db.models import QuerySet
 
 from replication.core.pause import Pause
-from replication.core.rules import OPTION_NAMES, may_widen_selection
+from replication.core.rules import OPTION_NAMES, is_limit_per_node, may_widen_selection
 from replication.log.sending import lanes, link_breakers, new_rules, paused_rules
 from replication.models import (
     AcceptedDifference,
@@ -153,6 +153,7 @@ def write_rule(name: str, value: RuleValue, *, home: str = "", since_ms: int = 0
     places_since_ms = min(value.get("places_since_ms", 0), latest_ms)
     columns = {
         **options,
+        "limit_per_node": is_limit_per_node(value),
         "bucket": value["bucket"],
         "owner": rule_owners.owner_from_register(name, home, value),
         "region": region,

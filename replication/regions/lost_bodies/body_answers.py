@@ -21,6 +21,7 @@ from replication.bodies.transfers import span_streams
 from replication.bodies.transfers.stream_encoding import StreamEncoding
 from replication.log.core.bandwidth_shares import ActiveLimit, Traffic
 from replication.log.sending import throttling
+from replication.log.status import recent_rates
 from replication.regions.agreed import pairing_keys
 from replication.regions.lost_bodies.shared_bodies import SharedBodies
 from replication.regions.read_through.region_requests import serve_encrypted
@@ -129,4 +130,5 @@ def _take_bandwidth(spans: Sequence[Span], allowed: Mapping[Body, Limits]) -> bo
         return False
     for limits, size_bytes in sizes.items():
         meter.take(limits, Traffic.BULK, size_bytes)
+        recent_rates.count([limit.name for limit in limits], size_bytes)
     return True

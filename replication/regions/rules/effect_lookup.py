@@ -128,7 +128,7 @@ def _limit(scope: LimitScope, name: str) -> Limit:
 def other_limits(rule: Rule) -> dict[str, int]:
     """Return the bytes per second that other limits allow a rule now, by whose they are."""
     limits = {
-        "each node": _limit(LimitScope.NODE, ""),
+        "all traffic to other regions": _limit(LimitScope.NODE, ""),
         f"the region {rule.region}": _limit(LimitScope.REGION, rule.region),
         f"the bucket {rule.bucket}": _limit(LimitScope.BUCKET, rule.bucket),
     }

@@ -1,14 +1,15 @@
 """What the list of rules and a bucket's page say about each rule."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from replication.log.core.owner_periods import BucketStatus
 from replication.log.sending import stopped_lanes
 from replication.models import BucketReplicationConfig
 from replication.regions.copying.coverage import Coverage, incomplete_rules
-from replication.regions.rules import effect_lookup
+from replication.regions.rules import effect_lookup, progress_lookup
 from replication.regions.rules.core.rule_effects import Cause, Effect
+from replication.regions.rules.core.rule_progress import RuleProgress
 from replication.regions.rules.core.rule_wording import describe_filter, describe_limit
 from replication.regions.sync_status import bucket_arrival
 from replication.regions.sync_status.rule_states import RuleState, states_by_rule_id
@@ -34,6 +35,7 @@ class RuleSummary:
     reasons: list[str]
     problem: str
     lag_seconds: float
+    progress: RuleProgress
 
 
 def summarize(rules: Iterable[BucketReplicationConfig]) -> list[RuleSummary]:
@@ -48,9 +50,12 @@ def summarize(rules: Iterable[BucketReplicationConfig]) -> list[RuleSummary]:
     incomplete = {rule.name: coverage for rule, coverage in incomplete_rules()}
     behind = {row.region.name for row in parsed if row.region.is_enabled and states[row.pk].waiting}
     stopped = {region: " ".join(stopped_lanes.reasons_for_rules(region)) for region in behind}
+    progress = progress_lookup.by_rule_name(list(parsed))
     summaries = []
     for row, rule in parsed.items():
         state, effect = states[row.pk], effects[rule.name]
+        # The chip counts what waits on all nodes, so it is the same at each of them.
+        state = replace(state, waiting=max(state.waiting, progress[rule.name].changes_waiting))
         lag_seconds = 0.0 if effect.is_none else lags[rule.region].get(rule.target_bucket)
         stop = stopped.get(rule.region, "") if state.waiting else ""
         coverage = incomplete.get(rule.name)
@@ -67,6 +72,7 @@ def summarize(rules: Iterable[BucketReplicationConfig]) -> list[RuleSummary]:
                 reasons=[] if is_in_label else [one.reason for one in effect.shortfalls],
                 problem=state.problem or stop,
                 lag_seconds=state.lag_seconds or lag_seconds or 0.0,
+                progress=progress[rule.name],
             )
         )
     return summaries

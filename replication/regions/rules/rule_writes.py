@@ -77,6 +77,9 @@ def validate_rule(
     related = BucketReplicationConfig.objects.filter(Q(name=name) | Q(bucket=bucket, region=region))
     rows = {row.name: row for row in related.select_related("region")}
     stored = rows.pop(name, None)
+    # A stored limit keeps its meaning unless the caller chooses one. A later limit is a new one.
+    per_node = options.get("limit_per_node", stored is not None and stored.limit_per_node)
+    rule = replace(rule, limit_per_node=per_node and rule.has_limit)
     if stored is not None and stored.bucket == bucket:
         rule = replace(rule, owner=stored.owner)
     else:
@@ -148,7 +151,8 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
         left: Whether to keep or remove copies that the rule no longer selects.
         sends_offer: Whether to tell the region now that it may read through.
         mark: Set by a mirror that makes, takes in or releases the rule.
-        options: As in `replication.core.rules.Rule`; omitted ones get their defaults.
+        options: As in `replication.core.rules.Rule`; omitted ones get their defaults, but
+            `limit_per_node` stays as it is stored.
 
     Raises:
         ObjectsLeave: There are such copies, and `left` is None.
@@ -308,6 +312,13 @@ def pause_rule(rule: BucketReplicationConfig, *, author: str) -> None:
 
 def resume_rule(rule: BucketReplicationConfig, *, author: str) -> None:
     _set_paused(rule, is_paused=False, author=author)
+
+
+def share_limit(name: str, author: str) -> None:
+    """Convert a rule's limit for each node to one that the nodes share."""
+    rule = BucketReplicationConfig.objects.select_related("region").get(name=name)
+    options = rule.to_rule().options() | {"limit_per_node": False}
+    save_rule(name=name, bucket=rule.bucket, region=rule.region, author=author, **options)
 
 
 def _set_paused(rule: BucketReplicationConfig, *, is_paused: bool, author: str) -> None:

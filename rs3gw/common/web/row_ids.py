@@ -27,6 +27,7 @@ ID_FIELDS = {
     "cluster.peerview": ("observer", "node_id"),
     "cluster.removednode": ("node_id", "actor"),
     "people.apitoken": ("digest",),
+    "replication.bandwidthlimit": ("scope", "name"),
     "replication.bucketreplicationconfig": ("name",),
     "replication.copyjob": ("name",),
     "replication.deletehold": ("name",),

@@ -16,7 +16,10 @@ from rs3gw.config.sections.section import Section, rest_defaults
 from rs3gw.storage.selectors import find_bucket
 
 _SCOPES = (LimitScope.NODE, LimitScope.REGION, LimitScope.BUCKET)
-_DEFAULTS = rest_defaults(NewLimitSerializer, without=("scope", "name")) | {"schedule": []}
+_DEFAULTS = rest_defaults(NewLimitSerializer, without=("scope", "name", "per_node")) | {
+    "schedule": [],
+    "per_node": False,
+}
 
 
 def _validate_fields(name: str, fields: Fields) -> Fields:
@@ -66,7 +69,11 @@ def _remove(name: str, author: str) -> None:
 
 BANDWIDTH = Section(
     kind=SectionSchema(
-        section="bandwidth", noun="bandwidth limit", defaults=_DEFAULTS, check=_validate_fields
+        section="bandwidth",
+        noun="bandwidth limit",
+        defaults=_DEFAULTS,
+        kept=frozenset({"per_node"}),
+        check=_validate_fields,
     ),
     permission="replication.change_bandwidthlimit",
     read=_read,

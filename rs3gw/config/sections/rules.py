@@ -1,5 +1,6 @@
 """Replication rules. Pauses are not part of the configuration."""
 
+from dataclasses import replace
 from typing import Any
 
 from replication.core.bandwidth_schedule import check_rate, parse_schedule
@@ -53,6 +54,7 @@ def _validate_fields(name: str, fields: Fields) -> Fields:
     check_rule(rule, [])
     check_rate(rule.bandwidth_bytes_per_second, "its bandwidth limit")
     parse_schedule(rule.schedule)
+    rule = replace(rule, limit_per_node=rule.limit_per_node and rule.has_limit)
     return {**_fields_of(rule), _COPIES_EXISTING: fields[_COPIES_EXISTING]}
 
 
@@ -94,6 +96,7 @@ RULES = Section(
         section="rules",
         noun="rule",
         defaults=_fields_of(Rule(name="", bucket="", region="")),
+        kept=frozenset({"limit_per_node"}),
         refers={"bucket": "buckets", "region": "regions"},
         check=_validate_fields,
     ),

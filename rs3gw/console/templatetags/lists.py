@@ -23,7 +23,6 @@ HINTS = {
         "Nodes that were removed permanently are listed here, with the person who removed them."
     ),
     "people.apitoken": "Programs log in with tokens. Create one with POST /api/tokens/.",
-    "replication.bandwidthlimit": "Without a limit, replication uses the whole link.",
     "replication.replicationgrant": (
         "A grant lets a team replicate its buckets to a region with PutBucketReplication."
     ),

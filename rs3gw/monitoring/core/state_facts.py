@@ -78,6 +78,8 @@ class LinkFacts:
     slow_bucket: str = ""
     limit_name: str = ""
     limit_bytes_per_second: int = 0
+    # The fraction of that limit that this node may use; the other nodes have the rest.
+    limit_share: float = 1.0
     p50_seconds: float | None = None
     p95_seconds: float | None = None
     node: str = ""
@@ -92,7 +94,7 @@ class LinkFacts:
     @property
     def is_at_limit(self) -> bool:
         """Return whether a bandwidth limit makes the link slow."""
-        limit = self.limit_bytes_per_second
+        limit = self.limit_bytes_per_second * self.limit_share
         return bool(limit) and self.rate_bytes_per_second >= AT_LIMIT_SHARE * limit
 
     @property

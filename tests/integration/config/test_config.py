@@ -251,7 +251,7 @@ def test_replicated_bucket_keeps_versioning_until_its_rules_are_removed(wanted, 
 @pytest.mark.parametrize(
     ("section", "released"),
     [
-        ("bandwidth", "{bytes_per_second: 0, schedule: []}"),
+        ("bandwidth", "{bytes_per_second: 0, schedule: [], per_node: false}"),
         (
             "storage_classes",
             "{endpoint: '', bucket: '', prefix: '', brings_back: false, endpoint_class: ''}",

@@ -18,7 +18,7 @@ from tests.integration.console import page_tour
 
 RULES = "/admin/replication/bucketreplicationconfig/"
 # Their primary key, or an id of their own, is the same on all nodes.
-WITH_OWN_IDS = {"replication.storageclass", "replication.bandwidthlimit"}
+WITH_OWN_IDS = {"replication.storageclass"}
 
 
 @pytest.fixture

@@ -8,6 +8,7 @@ from django import forms
 from django.forms.models import model_to_dict
 
 from replication.core.rules import OPTION_NAMES, OnDeselect, OnExit
+from replication.log.admin.per_node_field import PerNodeField
 from replication.log.admin.schedule_field import ScheduleField
 from replication.models import BucketReplicationConfig
 from replication.regions.rules import rule_preview
@@ -51,7 +52,7 @@ FIELDSETS: list[Any] = [
     _collapsed_fieldset(
         "How fast",
         "bandwidth, hours and RPO",
-        *("priority_class", "bandwidth_bytes_per_second", "schedule"),
+        *("priority_class", "bandwidth_bytes_per_second", "limit_per_node", "schedule"),
         *("rpo_seconds", "read_through"),
     ),
     _collapsed_fieldset("State", "pause it or turn it off", "is_enabled", "is_paused"),
@@ -80,8 +81,9 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
     filter = FilterField(required=False)
     bandwidth_bytes_per_second = RateField(
         label="Bandwidth limit",
-        help_text="Such as 10 MB/s or 100 Mbit/s. Counts what each node sends, compressed.",
+        help_text="Such as 10 MB/s or 100 Mbit/s. Counts what is sent, after compression.",
     )
+    limit_per_node = PerNodeField()
     schedule = ScheduleField()
     rpo_seconds = DurationField(
         label="RPO target", help_text="How long a change may wait, such as 15 min; 0 for no target."
@@ -163,6 +165,10 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
 
     def clean_rpo_seconds(self) -> int:
         return math.ceil(self.cleaned_data["rpo_seconds"] or 0)
+
+    def clean_limit_per_node(self) -> bool:
+        chosen = self.cleaned_data["limit_per_node"]
+        return bool(self.instance.limit_per_node if chosen is None else chosen)
 
     def clean(self) -> dict[str, Any]:
         """Fill empty fields with their defaults."""

@@ -18,7 +18,7 @@ from replication.core.rules import OnDeselect
 from replication.jobs import controls
 from replication.log.core.owner_periods import BucketStatus, describe
 from replication.log.errors import ControlError
-from replication.log.sending import stopped_lanes
+from replication.log.sending import limit_overview, stopped_lanes
 from replication.log.writes import bandwidth_limits
 from replication.models import BucketReplicationConfig, CopyKind
 from replication.regions.core.mirror_rule_checks import exclusion_hint
@@ -34,6 +34,7 @@ from replication.regions.rules.admin.preview_panel import RulePreviewMixin
 from replication.regions.rules.admin.revision_pages import RuleHistoryMixin
 from replication.regions.rules.admin.rule_form import FIELDSETS, RuleForm
 from replication.regions.rules.core.rule_effects import Cause
+from replication.regions.rules.core.rule_progress import describe_progress
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
 from rs3gw.common.web import row_ids
@@ -92,7 +93,11 @@ class RuleListMixin(AdminMixin):
     def status(self, rule: Any) -> SafeString:
         origin = "mirror" if rule.is_mirror else rule.home and f"shared by {rule.home}"
         summary = rule.summary
-        why = _small_lines(*summary.reasons, summary.problem)
+        progress = summary.progress
+        is_shown = rule.is_enabled and (progress.is_copying or progress.rate_bytes_per_second)
+        figures = [describe_progress(progress)] if is_shown else []
+        unknown = progress.unknown if rule.is_enabled else ()
+        why = _small_lines(*figures, *unknown, *summary.reasons, summary.problem)
         return format_html("{} {}{}", badge(summary.label, summary.tone), origin, why)
 
     @admin.display(description="Lag")
@@ -229,7 +234,10 @@ class BucketReplicationConfigAdmin(
             messages.warning(request, warning)
 
     def warnings_about(self, row: BucketReplicationConfig) -> list[str]:
-        return stopped_lanes.reasons_for_rules(row.region.name) if row.is_enabled else []
+        if not row.is_enabled:
+            return []
+        unshared = limit_overview.sharing_warnings() if row.has_shared_limit else []
+        return [*stopped_lanes.reasons_for_rules(row.region.name), *unshared]
 
     def response_add(
         self, request: HttpRequest, obj: Any, post_url_continue: str | None = None

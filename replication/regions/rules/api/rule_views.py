@@ -5,7 +5,7 @@ from typing import Any
 
 from django.db.models import QuerySet
 from django.shortcuts import get_object_or_404
-from drf_spectacular.utils import OpenApiParameter, extend_schema
+from drf_spectacular.utils import OpenApiParameter, extend_schema, extend_schema_field
 from rest_framework import serializers, status
 from rest_framework.decorators import action
 from rest_framework.exceptions import PermissionDenied
@@ -18,15 +18,18 @@ from replication.core.bandwidth_schedule import BadLimit, parse_schedule
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, OnDeselect
 from replication.log.api.viewsets import NamedViewSet
+from replication.log.sending import limit_overview
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.rules import (
     effect_lookup,
     mirror_exit,
+    progress_lookup,
     rule_revisions,
     rule_writes,
     rules_of_teams,
 )
 from replication.regions.rules.core.rule_effects import Effect
+from replication.regions.rules.core.rule_progress import RuleProgress
 from replication.regions.rules.core.rule_wording import Change
 from replication.regions.rules.destination_checks import key_warnings
 from replication.regions.rules.rule_revisions import RuleRevision
@@ -42,6 +45,14 @@ from rs3gw.common.rest.api_operations import (
 from rs3gw.people import current_login, members
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
+
+ProgressSerializer = serializer_of(
+    RuleProgress,
+    percent="How much of the bucket needs no more sending; null while a node is `unknown`.",
+    changes_waiting="On all nodes, without the objects that a copy job has left.",
+    seconds_left="At the current rate; null while nothing waits or nothing is sent.",
+    unknown="A sentence for each node whose figures are missing.",
+)
 
 
 class RuleSerializer(ModelSerializer):
@@ -73,6 +84,7 @@ class RuleSerializer(ModelSerializer):
     )
     effect = serializers.SerializerMethodField()
     waiting = serializers.SerializerMethodField()
+    progress = serializers.SerializerMethodField()
     refusal = serializers.SerializerMethodField()
     warnings = serializers.SerializerMethodField()
     bucket_status = serializers.SerializerMethodField()
@@ -96,6 +108,7 @@ class RuleSerializer(ModelSerializer):
             "left",
             "leave_mirror",
             "waiting",
+            "progress",
             "refusal",
             "warnings",
             "owner",
@@ -111,6 +124,10 @@ class RuleSerializer(ModelSerializer):
         """Return how many changes it still has to send from this node."""
         return self._states[rule.pk].waiting
 
+    @extend_schema_field(ProgressSerializer)
+    def get_progress(self, rule: BucketReplicationConfig) -> Any:
+        return ProgressSerializer(self._progress[rule.name]).data
+
     def get_refusal(self, rule: BucketReplicationConfig) -> str:
         """Return why the destination refuses its changes, and what to do; empty if it does not."""
         return self._states[rule.pk].refusal
@@ -122,7 +139,10 @@ class RuleSerializer(ModelSerializer):
     def get_warnings(self, rule: BucketReplicationConfig) -> list[str]:
         """Return why it does less than it says, and what it does to a mirror and to named keys."""
         of_mirror = self.context.get("mirror_warnings", ())
-        return [*self._effects[rule.name].warnings(), *of_mirror, *key_warnings(rule.to_rule())]
+        is_told = rule.has_shared_limit and not members.is_member(current_login.person())
+        of_limit = limit_overview.sharing_warnings() if is_told else []
+        of_effect = self._effects[rule.name].warnings()
+        return [*of_effect, *of_limit, *of_mirror, *key_warnings(rule.to_rule())]
 
     def get_bucket_status(self, rule: BucketReplicationConfig) -> str:
         """Return present, not_created, deleted, or other_owner: then the rule copies nothing."""
@@ -135,6 +155,10 @@ class RuleSerializer(ModelSerializer):
     @cached_property
     def _effects(self) -> dict[str, Effect]:
         return effect_lookup.effects([row.to_rule() for row in self._shown_rules()])
+
+    @cached_property
+    def _progress(self) -> dict[str, RuleProgress]:
+        return progress_lookup.by_rule_name(list(self._shown_rules()))
 
     def _shown_rules(self) -> Any:
         return self.parent.instance if self.parent else [self.instance]
@@ -172,6 +196,12 @@ class MemberRuleSerializer(RuleSerializer):
 
     def get_refusal(self, rule: BucketReplicationConfig) -> str:
         return super().get_refusal(rule) and "The destination refuses the copies. Ask an admin."
+
+    @extend_schema_field(ProgressSerializer)
+    def get_progress(self, rule: BucketReplicationConfig) -> Any:
+        progress = super().get_progress(rule)
+        unknown = ["Some of the figures are unknown. Ask an admin."] if progress["unknown"] else []
+        return {**progress, "unknown": unknown}
 
     def save(self, **kwargs: Any) -> Any:
         user = self.context["request"].user

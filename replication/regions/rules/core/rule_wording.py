@@ -10,7 +10,7 @@ from typing import Any
 from replication.core import bandwidth_schedule_text
 from replication.core.bandwidth_schedule import BadLimit, parse_schedule
 from replication.core.filters import ReplicationFilter
-from replication.core.rules import OPTION_NAMES, OnExit, Rule
+from replication.core.rules import OPTION_NAMES, OnExit, Rule, is_limit_per_node
 from replication.regions.rules.core.filter_conditions import Condition, Subject, leaf_conditions
 from rs3gw.common.units import format_duration, format_exact_rate
 
@@ -74,12 +74,13 @@ def _describe_condition(item: Condition, *, is_negated: bool) -> str:
 
 
 def describe_limit(rule: Rule) -> str:
-    """Describe a rule's limit, such as `At most 200 KiB/s from each node`; "" if it has none."""
+    """Describe a rule's limit, such as `At most 200 KiB/s from each node`; "" without one."""
     rate = rule.bandwidth_bytes_per_second
     if not rate:
         return "Limited at certain hours" if rule.schedule else ""
     hours = ", except at certain hours" if rule.schedule else ""
-    return f"At most {format_exact_rate(rate)} from each node{hours}"
+    senders = "each node" if rule.limit_per_node else "all nodes together"
+    return f"At most {format_exact_rate(rate)} from {senders}{hours}"
 
 
 def rule_notes(rule: Rule) -> list[str]:
@@ -165,7 +166,8 @@ def options_from_register(value: Mapping[str, Any]) -> dict[str, Any]:
         "region": "",
         SINCE: 0,
     }
-    return defaults | {name: value[name] for name in defaults if name in value}
+    stored = {name: value[name] for name in defaults if name in value}
+    return defaults | stored | {"limit_per_node": is_limit_per_node(value)}
 
 
 def options_etag(content: Mapping[str, Any]) -> str:

@@ -4,7 +4,7 @@ import pytest
 
 from replication.log.core.bandwidth_shares import Traffic
 from replication.log.core.batch_encoding import ItemResult
-from replication.log.sending import drain, lanes, large_transfers, throttling
+from replication.log.sending import drain, lanes, large_transfers, region_traffic, throttling
 from replication.log.sending.throttling import meter
 from replication.log.status import selectors
 from replication.log.writes import bandwidth_limits, bucket_writes
@@ -116,6 +116,38 @@ def test_throttled_rule_does_not_block_other_rules(region, bucket, taker):
     bandwidth_limits.lift_limit(scope="rule", name=RULE, seconds=60)
     carry_all()
     assert taker.keys == ["now", "late"]
+
+
+def test_backlog_of_small_objects_does_not_pass_a_rule_limit_in_one_batch(region, bucket, taker):
+    save_rule(bandwidth_bytes_per_second=20_000)
+    for number in range(20):
+        region.put(bucket, f"small-{number}", "x" * 4000)
+    drain_all()
+    assert 1 <= len(taker.keys) <= 4
+    backlog = region_traffic.read(backlog_of="photos").backlog[RULE]
+    assert backlog.size_bytes == (20 - len(taker.keys)) * 4000
+    bandwidth_limits.lift_limit(scope="rule", name=RULE, seconds=60)
+    carry_all()
+    assert len(taker.keys) == 20
+
+
+def test_backlog_shrinks_while_a_large_object_is_sent(region, bucket, taker, monkeypatch):
+    def waiting_bytes():
+        return region_traffic.read(backlog_of="photos").backlog[RULE].size_bytes
+
+    def send(parcels):
+        for _ in throttling.throttle_chunks([b"x" * 2**20] * 2):
+            seen.append(waiting_bytes())
+        return whole(parcels)
+
+    region.put(bucket, "large", LARGE)
+    drain_all()
+    seen, whole = [], taker.send
+    monkeypatch.setattr(taker, "send", send)
+    carry_all()
+    assert seen == [2 * 2**20, 2**20]
+    region.put(bucket, "next", LARGE)
+    assert waiting_bytes() == len(LARGE)
 
 
 def test_paused_rule_sends_only_after_resume(region, bucket, taker):

@@ -49,12 +49,13 @@ def test_skip_counts_the_changes_that_it_passes_over(console, park, make_events)
     assert "Nothing has changed" in act(console, "skip", *rows)
 
 
-def test_limit_of_a_deleted_bucket_does_not_stop_lifting_the_others(console, bucket):
-    gone = bandwidth_limits.save_limit(scope="bucket", name="photos", bytes_per_second=9000)
-    other = bandwidth_limits.save_limit(scope="node", bytes_per_second=9000)
+def test_limit_of_a_deleted_bucket_cannot_be_lifted_but_the_others_can(console, bucket):
+    bandwidth_limits.save_limit(scope="bucket", name="photos", bytes_per_second=9000)
+    bandwidth_limits.save_limit(scope="node", bytes_per_second=9000)
     bucket_writes.delete_bucket(bucket=bucket)
-    said = act(console, "lift", gone, other)
-    assert "There is no bucket" in said and "success: 1 lifted" in said
+    url = reverse("admin:limit", args=["lift"])
+    assert "There is no bucket" in said_after(console, url, {"limit": "bucket/photos"})
+    assert said_after(console, url, {"limit": "node/"}).startswith("success: Lifted")
 
 
 def test_limit_of_a_bucket_without_rules_gets_a_warning(console, bucket):

@@ -80,7 +80,10 @@ def test_lift_names_the_limits_that_stay(console, save_rule):
     assert "out has no limit of its own" in act(console, "lift_limit", save_rule())
     bandwidth_limits.save_limit(scope="node", bytes_per_second=90_000)
     said = act(console, "lift_limit", save_rule(bandwidth_bytes_per_second=9000))
-    assert said.startswith("warning") and "The limit of each node still applies" in said
+    assert (
+        said.startswith("warning")
+        and "The limit of all traffic to other regions still applies" in said
+    )
 
 
 def test_list_does_not_say_copying_while_the_lanes_are_paused(

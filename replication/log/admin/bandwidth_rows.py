@@ -1,0 +1,88 @@
+"""What the Bandwidth page says about each limit."""
+
+from dataclasses import dataclass
+
+from django.http import HttpRequest
+from django.urls import reverse
+from django.utils.safestring import SafeString
+
+from replication.core.bandwidth_schedule_text import format_window
+from replication.log.bucket_owners import is_limit_for_former_owner
+from replication.log.sending.limit_overview import LimitInUse
+from replication.log.status import member_limits
+from replication.models import LimitScope
+from rs3gw.common import clock
+from rs3gw.common.units import format_rate
+from rs3gw.common.web import row_ids
+from rs3gw.common.web.admin import badge
+
+CHANGE_LIMIT = "replication.change_bandwidthlimit"
+CHANGE_RULE = "replication.change_bucketreplicationconfig"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LimitRow:
+    """A limit in words; `key` names it on every node."""
+
+    key: str
+    title: str
+    url: str
+    state: SafeString
+    details: list[str]
+    current: str
+    peak: str
+    changed_by: str
+    is_lifted: bool
+    may_convert: bool
+
+
+def permission_to_convert(scope: str) -> str:
+    return CHANGE_RULE if scope == LimitScope.RULE else CHANGE_LIMIT
+
+
+def describe(request: HttpRequest, used: LimitInUse) -> LimitRow:
+    """Return the row of a limit for the person who has asked."""
+    row, limit = used.row, used.row.to_limit()
+    is_lifted = clock.now() < limit.lifted_until
+    if used.rule is not None:
+        url = reverse(
+            "admin:replication_bucketreplicationconfig_change", args=[row_ids.id_of(used.rule)]
+        )
+    else:
+        url = reverse("admin:replication_bandwidthlimit_change", args=[row_ids.id_of(row)])
+    return LimitRow(
+        key=row.key,
+        title=row.title,
+        url=url,
+        state=_state(used, is_lifted=is_lifted),
+        details=_details(used, is_lifted=is_lifted),
+        current=format_rate(used.current_bytes_per_second),
+        peak=format_rate(used.peak_bytes_per_second),
+        changed_by="" if used.rule else row.changed_by,
+        is_lifted=is_lifted,
+        may_convert=limit.per_node and request.user.has_perm(permission_to_convert(row.scope)),
+    )
+
+
+def _state(used: LimitInUse, *, is_lifted: bool) -> SafeString:
+    if is_limit_for_former_owner(used.row):
+        return badge("Bucket has another owner", "off")
+    if is_lifted:
+        return badge(f"Lifted until {used.row.lifted_until:%Y-%m-%d %H:%M} UTC", "warn")
+    rate = used.bytes_per_second_now
+    return badge(format_rate(rate), "ok") if rate else badge("No limit", "off")
+
+
+def _details(used: LimitInUse, *, is_lifted: bool) -> list[str]:
+    """Return whom a limit is for, and what it allows at other times."""
+    limit, nodes = used.row.to_limit(), member_limits.sharing_nodes()
+    if not limit.is_set:
+        return []
+    details = ["For each node" if limit.per_node else "For all nodes together"]
+    if limit.per_node and used.bytes_per_second_now and nodes > 1:
+        details[0] += f": up to {format_rate(used.bytes_per_second_now * nodes)} from {nodes} nodes"
+    details += map(format_window, limit.schedule)
+    if limit.schedule or is_lifted:
+        rate = limit.bytes_per_second
+        details.append(f"Otherwise {format_rate(rate) if rate else 'no limit'}")
+    return details

@@ -1,0 +1,63 @@
+"""Finds the progress of rules on all nodes of the region."""
+
+from collections.abc import Sequence
+
+from replication.log.sending import region_traffic
+from replication.log.status.rule_backlog import RuleBacklog
+from replication.models import BucketReplicationConfig, CopyJob, CopyKind
+from replication.models.jobs import OPEN_STATES
+from replication.regions.rules.core.rule_progress import RuleProgress, progress_of
+from rs3gw.storage import usage
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import SERVED_STATES
+
+# Lanes begin to send a moment before the job of a new rule starts, and the nodes' clocks differ.
+START_SKEW_SECONDS = 5.0
+
+
+def by_rule_name(rules: Sequence[BucketReplicationConfig]) -> dict[str, RuleProgress]:
+    """Return the progress of each rule. It asks all nodes, and waits two seconds at most."""
+    if not rules:
+        return {}
+    buckets = {rule.bucket for rule in rules}
+    traffic = region_traffic.read(
+        backlog_of=rules[0].bucket if len(buckets) == 1 else region_traffic.ALL_BUCKETS
+    )
+    sizes = _bucket_bytes(buckets)
+    jobs = CopyJob.objects.filter(
+        kind=CopyKind.BACKFILL, state__in=OPEN_STATES, rule__in=[rule.name for rule in rules]
+    )
+    in_jobs = {
+        job.rule: _left_of_job(job, sizes.get(job.bucket, 0), traffic.runs.get(job.rule, ()))
+        for job in jobs
+    }
+    found = {}
+    for rule in rules:
+        backlog = traffic.backlog.get(rule.name, RuleBacklog())
+        found[rule.name] = progress_of(
+            changes=backlog.changes,
+            waiting_bytes=backlog.size_bytes,
+            job_bytes=in_jobs.get(rule.name),
+            bucket_bytes=sizes.get(rule.bucket, 0),
+            rate=traffic.rates.get(f"rule/{rule.name}", 0.0),
+            unknown=traffic.unknown,
+        )
+    return found
+
+
+def _bucket_bytes(names: set[str]) -> dict[str, int]:
+    served = Bucket.objects.filter(name__in=names, state__in=SERVED_STATES)
+    by_id = dict(served.values_list("pk", "name"))
+    return {by_id[pk]: contents.size_bytes for pk, contents in usage.of_buckets(by_id).items()}
+
+
+def _left_of_job(job: CopyJob, bucket_bytes: int, runs: Sequence[tuple[float, int]]) -> int:
+    """Return the bytes that a job has left: its bucket's, without those that are known to be done.
+
+    The job counts a page of keys only when it has sent all of them, and lanes may send some first.
+    """
+    began = job.started_at.timestamp() - START_SKEW_SECONDS
+    sent_bytes = sum(size_bytes for run_began, size_bytes in runs if run_began >= began)
+    total_bytes = job.total_bytes if job.worked_at else bucket_bytes
+    by_job = total_bytes - max(job.done_bytes, job.sent_bytes)
+    return max(0, min(by_job, bucket_bytes - sent_bytes) if sent_bytes else by_job)
