@@ -10,6 +10,7 @@ from rs3gw.remote.printing import format_cell, rule_choice
 
 Report = Mapping[str, Any]
 NO_DISKS = "All objects are in the data directory. `rs3gw disks add PATH` adds a disk."
+NO_ANSWERS = "The node has to be upgraded to say here what may fail, and how much room is left."
 NOTHING_LOST = "No object lacks a copy because of a failed disk."
 _FAILOVER_HEAD = (
     *("bucket", "main region", "missing here"),
@@ -115,7 +116,8 @@ def room_left(response: Report) -> Iterator[str]:
 
 def answers(response: Report) -> Iterator[str]:
     """Yield what may fail, and how much room is left."""
-    return map(format_cell, [*may_fail(response), *room_left(response)])
+    lines = [*may_fail(response), *room_left(response)]
+    return map(format_cell, lines or [NO_ANSWERS])
 
 
 def _sentences(answer: Report) -> str:

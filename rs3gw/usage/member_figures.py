@@ -35,12 +35,16 @@ SILENT_SKIP_SECONDS = 60.0
 _BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
-class DiskFigures(TypedDict):
-    id: str
+class SpaceFigures(TypedDict):
     free_bytes: int
     total_bytes: int
     room_bytes: NotRequired[int]
     file_systems: NotRequired[list[FileSystemSpace]]
+
+
+class DiskFigures(SpaceFigures):
+    # Only nodes of 0.5.0 read it.
+    id: str
 
 
 class NodeFigures(TypedDict):
@@ -117,22 +121,21 @@ _store = process_state.resettable(shared_state.in_supervisor(__name__, AnswerSto
 
 
 def local_figures() -> NodeFigures:
-    rates = request_rates.recent_rates()
+    space, rates = local_space(), request_rates.recent_rates()
     return {
-        "disk": local_disk(),
+        "disk": None if space is None else {**space, "id": _disk_id()},
         "requests_per_second": rates.requests_per_second,
         "client_errors_per_second": rates.client_errors_per_second,
         "errors_per_second": rates.errors_per_second,
     }
 
 
-def local_disk() -> DiskFigures | None:
+def local_space() -> SpaceFigures | None:
     """Return the space of this node; None if it keeps its objects at an S3 endpoint."""
     if settings.RS3GW_BODY_STORE == "s3":
         return None
     free_bytes, total_bytes = disk_space.measure()
     return {
-        "id": _disk_id(),
         "free_bytes": free_bytes,
         "total_bytes": total_bytes,
         "room_bytes": own_room().free_bytes,

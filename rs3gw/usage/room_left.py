@@ -21,7 +21,7 @@ from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.storage.disks.disk_reserve import FULL_BYTES
 from rs3gw.usage import member_figures
 from rs3gw.usage.core.capacity import daily_growth
-from rs3gw.usage.member_figures import Answer, DiskFigures
+from rs3gw.usage.member_figures import Answer, SpaceFigures
 from rs3gw.usage.models import SIZES, UsageDay
 
 # Fewer bytes say little about the sizes of the objects to come.
@@ -53,7 +53,7 @@ def _facts(answers: Mapping[str, Answer]) -> RoomFacts:
         if peer.liveness == Liveness.FAILED
         or not (peer.node_id in answers and answers[peer.node_id].is_fresh)
     )
-    spaces = {cluster.self_info().node_id: _space_in(member_figures.local_disk())}
+    spaces = {cluster.self_info().node_id: _space_in(member_figures.local_space())}
     for peer in peers:
         answer = answers.get(peer.node_id)
         is_usable = peer.node_id not in silent or peer.disk_total_bytes is None
@@ -76,7 +76,7 @@ def _facts(answers: Mapping[str, Answer]) -> RoomFacts:
     )
 
 
-def _space_in(disk: DiskFigures | None) -> NodeSpace:
+def _space_in(disk: SpaceFigures | None) -> NodeSpace:
     if disk is None:
         return NodeSpace(UNLIMITED)
     room = Room(disk.get("room_bytes", disk["free_bytes"]), disk["total_bytes"])

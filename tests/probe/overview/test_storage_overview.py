@@ -34,6 +34,13 @@ def test_overview_aggregates_all_nodes_and_counts_writes_to_replica_bucket(clust
     assert (figures["disk_count"], figures["copy_count"], figures["silent_nodes"]) == (1, 2, [])
     assert figures["free_bytes"] == pytest.approx(figures["disk_free_bytes"] / 2, abs=2**28)
 
+    def has_one_answer():
+        statuses = (cluster.api(node, "GET", "/api/cluster/status") for node in (first, second))
+        headlines = {status["may_fail"]["headline"] for status in statuses}
+        return headlines == {"Every object is readable; one node may fail, but no disk"}
+
+    wait_until(has_one_answer, SECONDS, "that both nodes count their drive once")
+
     wait_until(copied, SECONDS, "the copy")
     cluster.s3(copy).put_object(Bucket="photos", Key="stray", Body=b"b")
     status = copied()[0]["copy"]
