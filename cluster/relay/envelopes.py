@@ -23,7 +23,9 @@ class Notice:
 
     @classmethod
     def from_message(cls, message: Any) -> Self:
-        return cls(message.level, str(message.message), isinstance(message.message, SafeData))
+        # `str` would return a `SafeString` as it is, and the codec takes no subclass of `str`.
+        text = "".join(str(message.message))
+        return cls(message.level, text, isinstance(message.message, SafeData))
 
     @property
     def content(self) -> str:

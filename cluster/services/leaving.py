@@ -189,8 +189,8 @@ def remove(node_id: str, *, is_forced: bool = False, removed_by: str = "") -> No
     if row.liveness != Liveness.FAILED and selectors.node_info_from_row(row).awaits is None:
         raise ClusterConflict(
             f"{node_id} is {row.liveness}: only a failed node can be removed. If it has just "
-            "stopped, try again in a minute. If it runs, use `rs3gw leave` there, or its own "
-            f"admin at {row.admin_url or row.address}."
+            "stopped, try again in a minute. If it runs, drain it on the page Nodes, or run "
+            "`rs3gw leave` on its machine."
         )
     if not is_forced and not selectors.is_quorum_available():
         raise ClusterConflict(

@@ -1,5 +1,6 @@
-"""The page "Events": failed deliveries grouped by cause, and the log of all changes."""
+"""The page "Events": the failed deliveries of every node, grouped by cause."""
 
+from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
@@ -12,30 +13,28 @@ from django.urls import reverse
 from django.utils.http import urlencode
 from django.views.decorators.http import require_POST
 
-from replication.core.events import EventKind
+from cluster import relay
+from cluster import selectors as cluster
+from cluster.region_pages import (
+    NodeValues,
+    is_for_one_node,
+    needs_named_node,
+    with_node_values,
+    with_own_node,
+)
+from replication.admin.log_page import log_page
 from replication.core.failure_causes import Page
-from replication.core.local_only_changes import local_only_reason
 from replication.log.sending import operator_actions, stopped_lanes
-from replication.log.status import failures, recent_events
+from replication.log.status import failures
 from replication.log.status.failures import Failure
-from replication.log.status.recent_events import LogFilter
 from replication.models import Delivery
-from replication.regions.tracing.core.timeline import KINDS
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import page, respond
 from rs3gw.common.web.results import passed_over, show_result
-from rs3gw.storage.selectors import bucket_names
 
 PAGE_ROWS = 50
-BUCKETS_MAX = 500
 # Changes with the same values failed for the same reason.
 GROUP_FIELDS = ("cause", "kind", "destination", "state")
-STATES = {
-    "parked": ("Needs you", "bad"),
-    "retry": ("Retrying", "warn"),
-    "waiting": ("Waiting", "info"),
-    "done": ("Copied", "ok"),
-}
 # Label and target of the link to the page where an operator can fix a cause.
 PAGES: Mapping[str, tuple[str, str]] = {
     Page.RULES: ("Open rules", "admin:replication_bucketreplicationconfig_changelist"),
@@ -58,29 +57,37 @@ class GroupForm(forms.Form):
     reason = forms.CharField(max_length=200, required=False)
 
 
-class LogForm(forms.Form):
-    """Filters and page position of the log view."""
-
-    bucket = forms.CharField(max_length=63, required=False)
-    key = forms.CharField(max_length=1024, strip=False, required=False)
-    kind = forms.CharField(max_length=32, required=False)
-    node = forms.CharField(max_length=63, required=False)
-    before = forms.IntegerField(min_value=1, max_value=2**62, required=False)
-
-
 @page("events/", "events")
 def events_page(request: HttpRequest) -> HttpResponse:
-    """Show failures grouped by cause, the changes that failed for one cause, or the log."""
+    """Show failures grouped by cause, a node's changes that failed for one cause, or the log."""
     if "log" in request.GET:
-        return _log_page(request)
-    if "cause" in request.GET or "delivery" in request.GET:
+        return log_page(request)
+    if ("cause" in request.GET or "delivery" in request.GET) and is_for_one_node(request):
         return _failed_changes_page(request)
-    groups = []
-    for failure in failures.failures():
-        query = urlencode({name: getattr(failure, name) for name in GROUP_FIELDS})
-        groups.append({"failure": failure, "page": _fix_link(failure), "query": query})
-    context = {"title": "Events", "groups": groups, "view": "failures"}
+    return _failures_page(request)
+
+
+@with_node_values(list[Failure], lambda request: failures.failures())
+def _failures_page(request: HttpRequest, nodes: NodeValues[list[Failure]]) -> HttpResponse:
+    found = [(node_id, failure) for node_id, own in nodes.known.items() for failure in own]
+    found.sort(key=lambda one: not one[1].needs_person)
+    node_counts = Counter(_group_query(failure) for _, failure in found)
+    groups = [
+        {
+            "node_id": node_id,
+            "failure": failure,
+            "page": _fix_link(failure),
+            "query": _group_query(failure),
+            "is_on_several_nodes": node_counts[_group_query(failure)] > 1,
+        }
+        for node_id, failure in found
+    ]
+    context = {"title": "Events", "nodes": nodes, "groups": groups, "view": "failures"}
     return respond(request, "replication/events.html", context, live=("failures",))
+
+
+def _group_query(failure: Failure) -> str:
+    return urlencode({name: getattr(failure, name) for name in GROUP_FIELDS})
 
 
 def _fix_link(failure: Failure) -> dict[str, str]:
@@ -102,7 +109,7 @@ def _failed_changes_page(request: HttpRequest) -> HttpResponse:
     shown = list(rows.select_related("lane", "event")[:PAGE_ROWS])
     failure = failures.failure_from_delivery(shown[0]) if shown else None
     context = {
-        "title": "Changes that do not arrive",
+        "title": f"Changes{with_own_node('of')} that do not arrive",
         "asked": asked,
         "rows": shown,
         "count": rows.count() if shown else 0,
@@ -114,55 +121,20 @@ def _failed_changes_page(request: HttpRequest) -> HttpResponse:
     return respond(request, "replication/changes.html", context)
 
 
-def _log_page(request: HttpRequest) -> HttpResponse:
-    form = LogForm(request.GET)
-    asked = form.cleaned_data if form.is_valid() else {}
-    wanted = LogFilter(**{name: value for name, value in asked.items() if value})
-    result = recent_events.read_page(wanted)
-    given = {name: value for name, value in asked.items() if value and name != "before"}
-    context = {
-        "title": "Events",
-        "view": "log",
-        "wanted": wanted,
-        "filters": [
-            _dropdown_filter("Bucket", "bucket", bucket_names(limit=BUCKETS_MAX), given),
-            _dropdown_filter("Kind", "kind", [kind.value for kind in EventKind], given),
-            _dropdown_filter("Written on", "node", recent_events.recent_origin_nodes(), given),
-        ],
-        "changes": [
-            {
-                "event": change.event,
-                "what": KINDS[change.event.kind],
-                "state": STATES[change.state],
-                "why_not_sent": local_only_reason(change.event.kind, change.event.payload),
-            }
-            for change in result.changes
-        ],
-        "older": _query_string(given | {"before": result.before}) if result.before else "",
-        "looked_through": recent_events.SCAN_ROWS_MAX if wanted.is_bounded else 0,
-    }
-    return respond(request, "replication/log.html", context)
+@page("events/retry-on-all/", "events-retry-on-all")
+@require_POST
+def retry_on_all_nodes(request: HttpRequest) -> HttpResponse:
+    """Let every node retry its changes that failed for one cause."""
+    if not request.user.has_perm("replication.change_delivery"):
+        raise PermissionDenied
+    fields = {name: request.GET.get(name, "") for name in GROUP_FIELDS} | {"retry": "all"}
+    node_ids = [node.node_id for node in cluster.members()]
+    relay.post_to_all(request, reverse("admin:events-settle"), dict.fromkeys(node_ids, fields))
+    return redirect("admin:events")
 
 
-def _dropdown_filter(
-    title: str, name: str, choices: list[str], given: Mapping[str, Any]
-) -> dict[str, object]:
-    """Return a drop-down filter whose choices keep the other filters."""
-    others = {key: value for key, value in given.items() if key != name}
-    chosen = given.get(name, "")
-    shown = [("All", _query_string(others), not chosen)]
-    for choice in choices:
-        label = KINDS[choice] if name == "kind" else choice
-        shown.append((label, _query_string(others | {name: choice}), choice == chosen))
-    label = KINDS.get(chosen, chosen) if name == "kind" else chosen
-    return {"title": title, "choices": shown, "chosen": label}
-
-
-def _query_string(values: Mapping[str, Any]) -> str:
-    return f"?{urlencode({'log': 1, **values})}"
-
-
-@page("events/settle/", "events-settle")
+@page("events/settle/", "events-settle", of_node=True)
+@needs_named_node
 @require_POST
 def retry_or_skip_failures(request: HttpRequest) -> HttpResponse:
     """Retry or skip all changes that failed for one cause, or a single one."""
@@ -190,7 +162,9 @@ def _retry_or_skip(request: HttpRequest, data: dict[str, Any]) -> None:
             count = operator_actions.retry_failures(**data)
             stopped = stopped_lanes.reasons_for(data["kind"], data["destination"])
         waits = data["state"] == failures.WAITING
-        message = "Retrying the link now." if waits else f"Changes to be retried now: {count:,}."
+        message = f"Changes{with_own_node('of')} to be retried now: {count:,}."
+        if waits:
+            message = f"Retrying the link{with_own_node('of')} now."
         show_result(request, message, passed_over(count, 1, operator_actions.ONLY_PARKED) + stopped)
         return
     author = request.user.get_username()
@@ -199,5 +173,5 @@ def _retry_or_skip(request: HttpRequest, data: dict[str, Any]) -> None:
         count = operator_actions.skip_delivery(delivery, reason=reason, author=author)
     else:
         count = operator_actions.skip_failures(**data, reason=reason, author=author)
-    done = f"Changes given up: {count:,}. The destination will not get them."
+    done = f"Changes{with_own_node('of')} given up: {count:,}. The destination will not get them."
     show_result(request, done, passed_over(count, 1, operator_actions.ONLY_PARKED))

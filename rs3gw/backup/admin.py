@@ -1,10 +1,21 @@
 """The admin pages of a restored or copied node: its confirmation, and its unknown files."""
 
+from dataclasses import dataclass
+
 from django.contrib import messages
+from django.contrib.auth.decorators import permission_required
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import redirect
 
+from cluster.region_pages import (
+    NodeValues,
+    is_for_one_node,
+    needs_named_node,
+    page_url,
+    with_node_values,
+    with_own_node,
+)
 from rs3gw.backup import (
     confirming,
     restore_page,  # noqa: F401  (it registers its page)
@@ -12,6 +23,8 @@ from rs3gw.backup import (
     unknown_report,
 )
 from rs3gw.backup.rehearsal import rehearsal_page  # noqa: F401  (it registers its page)
+from rs3gw.backup.unknown_report import UnknownFiles
+from rs3gw.common import identity, node_confirmation
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.people.core.roles import CONFIRM_NODE
@@ -19,36 +32,68 @@ from rs3gw.people.core.roles import CONFIRM_NODE
 
 @page("confirmation/", "confirmation")
 def confirmation(request: HttpRequest) -> HttpResponse:
-    """Show what a confirmation would start; POST confirms."""
-    may_confirm = request.user.has_perm(CONFIRM_NODE)
-    if request.method == "POST":
-        if not may_confirm:
-            raise PermissionDenied
-        with errors_as_messages(request):
-            confirming.confirm(author=request.user.get_username())
-            messages.success(request, "This node is confirmed. Its background work starts now.")
-            return redirect("admin:index")
-        return redirect("admin:confirmation")
+    """Show what the confirmation of a node would start; POST confirms."""
+    if request.method != "POST":
+        return _confirmation_page(request)
+    return _confirm(request)
+
+
+@needs_named_node
+def _confirm(request: HttpRequest) -> HttpResponse:
+    if not request.user.has_perm(CONFIRM_NODE):
+        raise PermissionDenied
+    with errors_as_messages(request):
+        confirming.confirm(author=request.user.get_username())
+        node_id = identity.load().node_id
+        messages.success(request, f"Confirmed {node_id}. Its background work starts now.")
+        return redirect("admin:index")
+    return redirect(page_url("admin:confirmation"))
+
+
+@dataclass(frozen=True, slots=True)
+class NodeConfirmation:
+    """What the confirmation of a node would start, and whether its settings allow one."""
+
+    status: confirming.Status
+    is_confirmable: bool
+
+
+def _own_confirmation(request: HttpRequest) -> NodeConfirmation:
+    return NodeConfirmation(confirming.status(), not node_confirmation.why_not_confirmable())
+
+
+@with_node_values(NodeConfirmation, _own_confirmation)
+def _confirmation_page(request: HttpRequest, nodes: NodeValues[NodeConfirmation]) -> HttpResponse:
     context = {
-        "title": "Confirm this node",
-        "status": confirming.status(),
-        "may_confirm": may_confirm,
+        "title": "Confirm this node" if is_for_one_node(request) else "Confirm a node",
+        "nodes": nodes,
+        "may_confirm": request.user.has_perm(CONFIRM_NODE),
     }
     return respond(request, "console/confirmation.html", context)
 
 
 @page("unknown-files/", "unknown_files")
 def unknown_files(request: HttpRequest) -> HttpResponse:
-    """Show the files that the index does not know; POST deletes them."""
-    may_delete = request.user.has_perm(CONFIRM_NODE)
-    if request.method == "POST":
-        if not may_delete:
-            raise PermissionDenied
-        with errors_as_messages(request):
-            found = unknown_report.delete(files=parse_count(request.POST.get("files", "")) or 0)
-            messages.success(request, f"The node deletes {found.amount()} in the background.")
-        return redirect("admin:unknown_files")
-    if not request.user.has_perm("cluster.view_node"):
+    """Show the files that the index of each node does not know; POST deletes those of one node."""
+    if request.method != "POST":
+        return _unknown_files_page(request)
+    return _delete_unknown_files(request)
+
+
+@needs_named_node
+def _delete_unknown_files(request: HttpRequest) -> HttpResponse:
+    if not request.user.has_perm(CONFIRM_NODE):
         raise PermissionDenied
-    context = {"title": "Unknown files", "found": unknown_report.report(), "may_delete": may_delete}
+    with errors_as_messages(request):
+        found = unknown_report.delete(files=parse_count(request.POST.get("files", "")) or 0)
+        amount = found.amount() + with_own_node("on")
+        messages.success(request, f"The node deletes {amount} in the background.")
+    return redirect("admin:unknown_files")
+
+
+@permission_required("cluster.view_node", raise_exception=True)
+@with_node_values(UnknownFiles, lambda request: unknown_report.report())
+def _unknown_files_page(request: HttpRequest, nodes: NodeValues[UnknownFiles]) -> HttpResponse:
+    may_delete = request.user.has_perm(CONFIRM_NODE)
+    context = {"title": "Unknown files", "nodes": nodes, "may_delete": may_delete}
     return respond(request, "console/unknown_files.html", context)

@@ -243,13 +243,13 @@ def remove_page(request: HttpRequest, name: str) -> HttpResponse:
 @page("backups/now/", "backup-now")
 @require_POST
 def back_up_now(request: HttpRequest) -> HttpResponse:
-    return _order(request, "The backup begins in a few seconds.", is_stop=False)
+    return _order(request, "The backup{} begins in a few seconds.", is_stop=False)
 
 
 @page("backups/stop/", "backup-stop")
 @require_POST
 def stop(request: HttpRequest) -> HttpResponse:
-    return _order(request, "The backup stops. The next one comes as scheduled.", is_stop=True)
+    return _order(request, "The backup{} stops. The next one comes as scheduled.", is_stop=True)
 
 
 def _order(request: HttpRequest, success: str, *, is_stop: bool) -> HttpResponse:
@@ -257,5 +257,5 @@ def _order(request: HttpRequest, success: str, *, is_stop: bool) -> HttpResponse
     name, _, node = request.POST.get("backup", "").partition("/")
     with errors_as_messages(request):
         scheduling.order(is_stop=is_stop, name=name, node=node)
-        messages.success(request, success)
+        messages.success(request, success.format(f" of {node}" if node else ""))
     return redirect_back(request, "admin:backups")

@@ -7,8 +7,8 @@ from rs3gw.console import (  # noqa: F401
     navigation,
     nodes,
     overview_buttons,
-    running_work,
     search,
     task_page,
+    work_page,
 )
 from rs3gw.console.checklist import checklist_buttons  # noqa: F401

@@ -6,12 +6,10 @@ from dataclasses import replace
 from django.conf import settings
 
 from cluster import selectors as cluster
-from cluster.core.node import NodeInfo
 from replication.bodies import body_holders, region_bodies
 from replication.repair.core.disk_advice import PARTLY_READABLE, DiskProblem
 from replication.repair.healing import disk_reports
 from replication.repair.healing.disk_reports import DATA_DIRECTORY_FULL, SHARED
-from rs3gw.common import identity
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
@@ -31,14 +29,6 @@ _STATES = {
 }
 
 
-def disks_button(node: NodeInfo | None, label: str) -> list[Button]:
-    """Return the link to a node's disks, which only its own admin shows; None is this node."""
-    if node is None or node.is_self:
-        return [Button(label, "admin:disks")]
-    has_admin = node.admin_url.startswith(("http://", "https://"))
-    return [Button(label, url=f"{node.admin_url}disks/")] if has_admin else []
-
-
 def failed_disk_counts() -> dict[str, int]:
     """Return how many disks of each node have failed."""
     problems = disk_reports.problems_by_node()
@@ -46,13 +36,10 @@ def failed_disk_counts() -> dict[str, int]:
 
 
 def disk_findings() -> Iterator[Finding]:
-    own = identity.load().node_id
     for node_id, problems in disk_reports.problems_by_node().items():
         for problem in (one for one in problems if not one.get("is_being_read")):
-            # The page of every node has the steps for a failed disk.
-            node = None if node_id == own or problem["has_failed"] else cluster.member(node_id)
             finding = _disk_finding(node_id, problem).found_by(node_id)
-            yield replace(finding, buttons=disks_button(node, "Open disks"))
+            yield replace(finding, buttons=[Button("Open disks", "admin:disks")])
 
 
 def bare_disk_findings() -> Iterator[Finding]:

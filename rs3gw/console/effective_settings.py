@@ -1,7 +1,7 @@
-"""The page "Settings": the effective settings of this node, without secrets."""
+"""The page "Settings": the effective settings of every node, without secrets."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from itertools import groupby
@@ -12,6 +12,7 @@ from django.conf import settings
 from django.contrib.auth.decorators import permission_required
 from django.http import HttpRequest, HttpResponse
 
+from cluster.region_pages import NodeValues, with_node_values
 from replication.core.bandwidth_schedule_text import format_window
 from replication.log import registers
 from replication.log.sending import limit_overview
@@ -48,12 +49,44 @@ class Setting:
     meaning: str
 
 
+@dataclass(frozen=True, slots=True)
+class ComparedSetting:
+    """A setting on all nodes that a page shows.
+
+    `nodes` has the IDs of the nodes for each pair of a value and its origin.
+    """
+
+    name: str
+    section: str
+    meaning: str
+    nodes: dict[tuple[str, str], list[str]]
+
+    @property
+    def differs(self) -> bool:
+        return len({value for value, _ in self.nodes}) > 1
+
+
+def compare_settings(by_node: Mapping[str, Sequence[Setting]]) -> list[ComparedSetting]:
+    """Return each setting once, with the nodes that have each of its values, by section."""
+    sections: dict[str, dict[str, ComparedSetting]] = {}
+    for node_id, own in by_node.items():
+        for one in own:
+            new = ComparedSetting(one.name, one.section, one.meaning, {})
+            compared = sections.setdefault(one.section, {}).setdefault(one.name, new)
+            compared.nodes.setdefault((one.value, one.origin), []).append(node_id)
+    return [compared for section in sections.values() for compared in section.values()]
+
+
 @page("settings/", "settings")
 @permission_required("cluster.view_node", raise_exception=True)
-def settings_page(request: HttpRequest) -> HttpResponse:
-    sections = groupby(effective_settings(), key=lambda setting: setting.section)
+@with_node_values(list[Setting], lambda request: effective_settings())
+def settings_page(request: HttpRequest, nodes: NodeValues[list[Setting]]) -> HttpResponse:
+    compared = compare_settings(nodes.known)
+    sections = groupby(compared, key=lambda setting: setting.section)
     context = {
         "title": "Settings",
+        "nodes": nodes,
+        "differing": [setting.name for setting in compared if setting.differs],
         "sections": [(title, list(group)) for title, group in sections],
         "limits": [_describe_limit(one.row) for one in limit_overview.list_limits()],
         "backpressure": member_backlog.default_limits(),

@@ -7,7 +7,7 @@ from urllib.parse import urlencode
 from replication.core.failure_causes import Cause
 from replication.log.status import failures, link_samples
 from replication.models import LinkState, RefusedBucket
-from rs3gw.common import clock
+from rs3gw.common import clock, identity
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button, changelist_button, retry_parked
@@ -66,7 +66,8 @@ def _parked_finding(failure: failures.Failure) -> Finding:
     waiting = format_waiting_count(failure.count, "change")
     detail = f"{waiting} since {since}.{reason} {failure.advice.fix}"
     retry = retry_parked("Retry", ":".join(names.values()))
-    show = Button("Show them", "admin:events", query=f"?{urlencode({**names, 'state': 'parked'})}")
+    query = f"?{urlencode({**names, 'state': 'parked'})}"
+    show = Button("Show them", "admin:events", query=query, node=identity.load().node_id)
     return declared.PARKED.finding(
         failure.title,
         advice=detail,

@@ -10,7 +10,7 @@ from django.conf import settings
 from cluster import certificates
 from cluster.services import reachability
 from replication.repair.healing import body_health
-from rs3gw.common import clock, node_confirmation, unchanged_files
+from rs3gw.common import clock, identity, node_confirmation, unchanged_files
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.crypto import named_keys
 from rs3gw.common.environment import held_certificate
@@ -51,7 +51,7 @@ def machine_findings() -> list[Finding]:
 
 def _unconfirmed_findings() -> Iterator[Finding]:
     if (mark := node_confirmation.unconfirmed_mark()) is not None:
-        button = Button("Show what would start", "admin:confirmation")
+        button = Button("Show what would start", "admin:confirmation", node=identity.load().node_id)
         yield declared.NODE_UNCONFIRMED.finding(advice=mark.obstacle or None, buttons=[button])
 
 

@@ -46,7 +46,7 @@ from rs3gw.common.web import row_ids
 from rs3gw.common.web.buttons import Button, changelist_button
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.conditions.core import declared
-from rs3gw.console.disk_findings import disks_button, failed_disk_counts
+from rs3gw.console.disk_findings import failed_disk_counts
 from rs3gw.console.tiles import Tile
 from rs3gw.monitoring.core.state_facts import NodeFacts
 from rs3gw.monitoring.link_and_node_states import node_facts
@@ -213,7 +213,8 @@ def _node_rows() -> list[NodeRow]:
             buttons=_node_buttons(node),
         )
         rows.append(row)
-    return rows
+    # Behind a balancer another node draws each refresh, which must not move the buttons.
+    return sorted(rows, key=lambda row: row.node.node_id)
 
 
 def node_disk_space(node: NodeInfo) -> Disk | None:
@@ -284,8 +285,10 @@ def _node_buttons(node: NodeInfo) -> list[Button]:
             "admin:node-step",
             args=(node.node_id, step.value),
             permission=PERMISSIONS[step],
+            # Another node removes a node. All other steps are its own.
+            node="" if step is Step.REMOVE else node.node_id,
         )
-        for step in node_removal.available_steps(node)
+        for step in node_removal.offered_steps(node)
     ]
     if selectors.peers():
         buttons.append(
@@ -296,11 +299,8 @@ def _node_buttons(node: NodeInfo) -> list[Button]:
                 permission="cluster.change_node",
             )
         )
-    is_up = not node.is_self and node.liveness != Liveness.FAILED
-    if is_up or node.is_self:
-        buttons += disks_button(node, "Disks")
-    if is_up and node.admin_url.startswith(("http://", "https://")):
-        buttons.append(Button("Open its admin", url=f"{node.admin_url}nodes/"))
+    if node.liveness != Liveness.FAILED:
+        buttons.append(Button("Disks", "admin:disks", node=node.node_id))
     return buttons
 
 

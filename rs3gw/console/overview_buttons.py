@@ -6,9 +6,12 @@ from functools import partial
 from django.contrib import messages
 from django.contrib.auth.decorators import permission_required
 from django.http import HttpRequest, HttpResponse
+from django.shortcuts import redirect
 from django.urls import reverse
 from django.views.decorators.http import require_POST
 
+from cluster import relay
+from cluster.region_pages import NO_NODE_NAMED, is_for_one_node, needs_named_node, with_own_node
 from replication.log.sending import operator_actions, stopped_lanes
 from replication.log.status import failures
 from replication.log.writes import bandwidth_limits
@@ -16,12 +19,13 @@ from replication.models import Delivery, Lane
 from rs3gw.common.web.pages import errors_as_messages, page, redirect_back
 from rs3gw.common.web.results import passed_over, show_result
 from rs3gw.common.web.undo import Undo, show_success
+from rs3gw.console import overview
 
 # For each action: the function applied to each lane, the success message, and the undo action.
 LINK_ACTIONS: dict[str, tuple[Callable[[Lane], None], str, str]] = {
-    "pause": (operator_actions.pause_lane, "Paused the link to {}.", "resume"),
-    "resume": (operator_actions.resume_lane, "Resumed the link to {}.", "pause"),
-    "retry": (operator_actions.retry_lane, "Trying the link to {} now.", ""),
+    "pause": (operator_actions.pause_lane, "Paused the link{source} to {destination}.", "resume"),
+    "resume": (operator_actions.resume_lane, "Resumed the link{source} to {destination}.", "pause"),
+    "retry": (operator_actions.retry_lane, "Trying the link{source} to {destination} now.", ""),
 }
 LIMIT_ACTIONS = {
     "lift": (bandwidth_limits.LIFT_SECONDS_DEFAULT, "Lifted the limit for an hour.", "restore"),
@@ -30,7 +34,14 @@ LIMIT_ACTIONS = {
 PARKED_MAX = 10_000
 
 
-@page("links/<str:action>/", "link")
+@page("overview/", "node-overview", of_node=True)
+def overview_of_node(request: HttpRequest) -> HttpResponse:
+    """Show the overview as one node sees it, with the buttons of that node's own findings."""
+    return overview.overview_page(request) if relay.is_relayed(request) else redirect("admin:index")
+
+
+@page("links/<str:action>/", "link", of_node=True)
+@needs_named_node
 @require_POST
 @permission_required("replication.change_lane", raise_exception=True)
 def change_link(request: HttpRequest, action: str) -> HttpResponse:
@@ -47,7 +58,8 @@ def change_link(request: HttpRequest, action: str) -> HttpResponse:
         change(lane)
     undo = Undo(reverse("admin:link", args=[undo_action]), "link", link) if undo_action else None
     obstacles = stopped_lanes.jobs_that_go_on if action == "pause" else stopped_lanes.reasons
-    show_result(request, success.format(destination), obstacles(lanes), undo)
+    done = success.format(source=with_own_node("from"), destination=destination)
+    show_result(request, done, obstacles(lanes), undo)
     return redirect_back(request)
 
 
@@ -73,7 +85,13 @@ def change_limit(request: HttpRequest, action: str) -> HttpResponse:
 @require_POST
 @permission_required("replication.change_delivery", raise_exception=True)
 def retry_or_skip_parked(request: HttpRequest, action: str) -> HttpResponse:
-    """Send refused changes again, or skip them."""
+    """Send refused changes again, or skip them. A retry that names no node is for all nodes."""
+    if not is_for_one_node(request):
+        if action == "retry":
+            relay.post_to_all(request, request.path)
+        else:
+            messages.error(request, NO_NODE_NAMED)
+        return redirect_back(request)
     parked = _parked_deliveries(request.POST.get("delivery", ""))
     if action == "retry":
         count = operator_actions.retry_parked(parked)

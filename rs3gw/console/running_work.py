@@ -1,4 +1,4 @@
-"""The page "Running work": all long-running jobs in one list, with buttons to control them.
+"""Lists all long-running jobs that this node knows, and controls them.
 
 Copy jobs, healing jobs, leaves and comparisons have tables and services of their own.
 """
@@ -9,13 +9,8 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Any
 
-from django.contrib import messages
 from django.contrib.auth.models import AbstractBaseUser, AnonymousUser
-from django.core.exceptions import PermissionDenied
 from django.db.models import Case, Model, Q, QuerySet, When
-from django.http import HttpRequest, HttpResponse
-from django.urls import reverse
-from django.views.decorators.http import require_POST
 
 from cluster.models import LeaveRun
 from cluster.services import leaving
@@ -24,26 +19,18 @@ from replication.models import OPEN_STATES, Comparison, CopyJob, CopyKind, Heali
 from replication.models.jobs import STATE_TONES, JobOutcome
 from replication.regions.importing import import_jobs
 from replication.repair.healing import disk_reports, scrub_budget
+from rs3gw.common import identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.common.web import row_ids
 from rs3gw.common.web.buttons import Button
-from rs3gw.common.web.pages import page, redirect_back, respond
-from rs3gw.common.web.undo import Undo, show_success
 from rs3gw.storage.disks import disk_list
 
 ENDED_MAX = 10
 OPEN_MAX = 200
 # A mirror starts a job for each of its buckets.
 RULE_JOBS_MAX = 5
-# The success message of each action, and the action that undoes it.
-ACTION_MESSAGES = {
-    "pause": ("Paused: {}.", "resume"),
-    "resume": ("Resumed: {}.", "pause"),
-    "finish": ("Copying the last differences: {}.", ""),
-    "cancel": ("Cancelled: {}. Completed work is kept.", ""),
-}
 
 
 class WorkState(StrEnum):
@@ -73,6 +60,7 @@ class JobSummary:
         started_by: "" when the node started it by itself.
         actions: What can be done now: `pause`, `resume`, `finish`, `cancel`.
         page: Name of its admin page, and `pk` its row there.
+        node: The node that the job belongs to; "" for a job of the region.
     """
 
     work_id: str
@@ -96,6 +84,7 @@ class JobSummary:
     failures: int = 0
     problem: str = ""
     actions: tuple[str, ...] = ()
+    node: str = ""
 
     @property
     def buttons(self) -> list[Button]:
@@ -107,6 +96,7 @@ class JobSummary:
                 field="work",
                 value=self.work_id,
                 permission=self.permission,
+                node=self.node,
             )
             for action in self.actions
         ]
@@ -286,6 +276,7 @@ def _summarize_job(kind_name: str, row: Model) -> JobSummary:
         pk=row_ids.id_of(row),
         page=f"admin:{row._meta.app_label}_{row._meta.model_name}_change",
         permission=kind.permission,
+        node="" if kind.model is CopyJob else identity.load().node_id,
         **kind.describe(row),
     )
 
@@ -339,6 +330,11 @@ def ended_jobs() -> list[JobSummary]:
     return sorted(jobs, key=lambda job: str(job.ended_at), reverse=True)[:ENDED_MAX]
 
 
+def is_of_region(work_id: str) -> bool:
+    """Return whether an id means the same job on every node."""
+    return work_id.startswith("copy-")
+
+
 def apply_job_action(
     work_id: str, action: str, *, user: AbstractBaseUser | AnonymousUser
 ) -> JobSummary:
@@ -354,26 +350,3 @@ def apply_job_action(
     kind.actions[action](row, author=user.get_username())
     row.refresh_from_db()
     return _summarize_job(name, row)
-
-
-@page("work/", "work")
-def work_page(request: HttpRequest) -> HttpResponse:
-    context = {"title": "Running work", "under_way": unfinished_jobs(), "ended": ended_jobs()}
-    return respond(request, "console/work.html", context, live=("under_way", "ended"))
-
-
-@page("work/<str:action>/", "work-action")
-@require_POST
-def job_action_view(request: HttpRequest, action: str) -> HttpResponse:
-    work_id = request.POST.get("work", "")
-    try:
-        changed = apply_job_action(work_id, action, user=request.user)
-    except NotPermitted:
-        raise PermissionDenied from None
-    except Rs3gwError as error:
-        messages.error(request, error.message)
-        return redirect_back(request, "admin:work")
-    success, undo_action = ACTION_MESSAGES[action]
-    undo = Undo(reverse("admin:work-action", args=[undo_action or action]), "work", work_id)
-    show_success(request, success.format(changed.title), undo if undo_action else None)
-    return redirect_back(request, "admin:work")

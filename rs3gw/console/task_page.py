@@ -1,12 +1,16 @@
 """The page "Background tasks"."""
 
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
 from django.contrib.auth.decorators import permission_required
 from django.http import HttpRequest, HttpResponse
 
 from cluster import selectors as cluster
+from cluster.region_pages import VALUE_PARAMETER, NodeValues, is_for_one_node, with_node_values
 from rs3gw.common import identity
 from rs3gw.common.background_tasks import task_states
-from rs3gw.common.background_tasks.task_states import PROBLEM_STATES, TaskState
+from rs3gw.common.background_tasks.task_states import PROBLEM_STATES, TaskState, TaskStatus
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_exact_duration
 from rs3gw.common.web.pages import page, respond
@@ -19,26 +23,76 @@ TONES: dict[str, str] = {
 }
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TaskSummary:
+    """How many background tasks a node has, and those that hang, fail or do not run."""
+
+    count: int
+    problems: list[TaskStatus]
+    is_worker_stopped: bool
+
+
 @page("tasks/", "tasks")
 @permission_required("cluster.view_node", raise_exception=True)
 def tasks_page(request: HttpRequest) -> HttpResponse:
-    node_id = request.GET.get("node") or identity.load().node_id
+    """Show all tasks of one node, or the tasks of every node that have a problem."""
+    if node_id := request.GET.get("node"):
+        return _node_tasks_page(request, node_id)
+    if is_for_one_node(request) and VALUE_PARAMETER not in request.GET:
+        return _node_tasks_page(request, identity.load().node_id)
+    return _region_tasks_page(request)
+
+
+def _own_summary(request: HttpRequest) -> TaskSummary:
+    tasks = task_states.local_statuses()
+    return TaskSummary(
+        count=len(tasks),
+        problems=[task for task in tasks if task.state in PROBLEM_STATES],
+        is_worker_stopped=task_states.is_scheduler_stopped(tasks),
+    )
+
+
+@with_node_values(TaskSummary, _own_summary)
+def _region_tasks_page(request: HttpRequest, nodes: NodeValues[TaskSummary]) -> HttpResponse:
+    cards = [
+        {
+            "node_id": node_id,
+            "count": summary.count,
+            "is_worker_stopped": summary.is_worker_stopped,
+            # Without a worker every task has the same problem, which one sentence states.
+            "rows": [] if summary.is_worker_stopped else _rows(summary.problems),
+        }
+        for node_id, summary in nodes.known.items()
+    ]
+    return _respond(request, {"nodes": nodes, "cards": cards})
+
+
+def _node_tasks_page(request: HttpRequest, node_id: str) -> HttpResponse:
     try:
         tasks, problem = task_list.tasks_of_node(node_id), ""
     except Rs3gwError as error:
         tasks, problem = [], error.message
-    context = {
-        "title": "Background tasks",
-        "node_ids": sorted(node.node_id for node in cluster.members()),
-        "shown_node_id": node_id,
+    card = {
+        "node_id": node_id,
         "problem": problem,
         "is_worker_stopped": task_states.is_scheduler_stopped(tasks),
-        "rows": [
-            (task, TONES.get(task.state, "off"), _interval_text(task.interval_seconds))
-            for task in sorted(tasks, key=lambda task: task.state not in PROBLEM_STATES)
-        ],
+        "rows": _rows(tasks),
     }
+    return _respond(request, {"shown_node_id": node_id, "cards": [card]})
+
+
+def _respond(request: HttpRequest, context: Mapping[str, object]) -> HttpResponse:
+    node_ids = sorted(node.node_id for node in cluster.members())
+    context = {"title": "Background tasks", "node_ids": node_ids, **context}
     return respond(request, "console/tasks.html", context, live=("tasks",))
+
+
+def _rows(tasks: Sequence[TaskStatus]) -> list[tuple[TaskStatus, str, str]]:
+    """Return each task with its tone and its interval, those with a problem first."""
+    return [
+        (task, TONES.get(task.state, "off"), _interval_text(task.interval_seconds))
+        for task in sorted(tasks, key=lambda task: task.state not in PROBLEM_STATES)
+    ]
 
 
 def _interval_text(seconds: float | None) -> str:

@@ -9,6 +9,7 @@ from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
 from rest_framework.fields import empty
 
+from cluster.region_pages import VALUE_PARAMETER, NodeValues, is_for_one_node, with_node_values
 from replication.models import CopyJob, CopyKind
 from replication.regions.importing.drives import takeover_status
 from replication.regions.importing.drives.takeover_status import Stage
@@ -98,13 +99,25 @@ class ImportForm(forms.Form):
         return secretbox.seal_for_cluster(json.dumps(self.kept).encode(), purpose=PURPOSE)
 
 
+def _own_takeover_headline(request: HttpRequest) -> str:
+    takeover = takeover_status.current()
+    return takeover.headline if takeover else ""
+
+
 @page("move-from-minio/", "minio")
 def migration_page(request: HttpRequest) -> HttpResponse:
-    takeover = takeover_status.current()
+    """Show the takeover of MinIO's drives on one node, or else the form of an import over S3."""
+    is_shown = is_for_one_node(request) and VALUE_PARAMETER not in request.GET
+    takeover = takeover_status.current() if is_shown else None
     # After MinIO's files are removed, the node can move another MinIO over S3.
     wants_form = "over-s3" in request.GET and takeover and takeover.stage is Stage.REMOVED
     if takeover and not wants_form:
         return takeover_page.show(request, takeover)
+    return _import_page(request)
+
+
+@with_node_values(str, _own_takeover_headline)
+def _import_page(request: HttpRequest, nodes: NodeValues[str]) -> HttpResponse:
     may_import = request.user.has_perm(ADMIN_ONLY)
     if request.method == "POST" and not may_import:
         raise PermissionDenied
@@ -118,6 +131,7 @@ def migration_page(request: HttpRequest) -> HttpResponse:
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT).order_by("bucket")
     context = {
         "title": "Move from MinIO",
+        "nodes": nodes,
         "form": form,
         "may_import": may_import,
         "report": report,

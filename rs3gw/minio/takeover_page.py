@@ -4,9 +4,9 @@ from collections.abc import Iterable
 
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
-from django.urls import reverse
 from django.views.decorators.http import require_POST
 
+from cluster.region_pages import needs_named_node, page_url, with_own_node
 from replication.models import CopyJob, JobKind, TakenState
 from replication.regions.importing import import_jobs
 from replication.regions.importing.drives import takeover_status
@@ -29,7 +29,7 @@ def show(request: HttpRequest, takeover: takeover_status.Takeover) -> HttpRespon
     is_admin = request.user.has_perm(ADMIN_ONLY)
     report = volume_import.last_report() if is_admin else None
     context = {
-        "title": "Move from MinIO",
+        "title": f"Move from MinIO{with_own_node('on')}",
         "takeover": takeover,
         "is_admin": is_admin,
         "removal": takeover_status.open_job(JobKind.REMOVAL),
@@ -45,7 +45,8 @@ def show(request: HttpRequest, takeover: takeover_status.Takeover) -> HttpRespon
     return respond(request, "minio/takeover.html", context, live=("takeover",))
 
 
-@page("move-from-minio/check/", "minio_check")
+@page("move-from-minio/check/", "minio_check", of_node=True)
+@needs_named_node
 @require_POST
 def check(request: HttpRequest) -> HttpResponse:
     """Start a new check of the versions that were taken over, and return to the page."""
@@ -54,21 +55,25 @@ def check(request: HttpRequest) -> HttpResponse:
     with errors_as_messages(request):
         takeover_report.start_check(unexplained=decision, author=request.user.get_username())
         show_result(request, "The check has started.", [])
-    return HttpResponseRedirect(reverse("admin:minio"))
+    return HttpResponseRedirect(page_url("admin:minio"))
 
 
-@page("move-from-minio/remove-files/", "minio_remove_files")
+@page("move-from-minio/remove-files/", "minio_remove_files", of_node=True)
+@needs_named_node
 def remove_files(request: HttpRequest) -> HttpResponse:
     """Show what a removal of MinIO's files would delete (GET), or start the removal (POST)."""
     _require_admin(request)
     if takeover_status.current() is None:
-        return HttpResponseRedirect(reverse("admin:minio"))
+        return HttpResponseRedirect(page_url("admin:minio"))
     if request.method == "POST":
         with errors_as_messages(request):
             file_removal.start(request.user.get_username())
             show_result(request, "The removal of MinIO's files has started.", [])
-        return HttpResponseRedirect(reverse("admin:minio"))
-    context = {"title": "Remove MinIO's files", "plan": removal_plan.current()}
+        return HttpResponseRedirect(page_url("admin:minio"))
+    context = {
+        "title": "Remove MinIO's files" + with_own_node("on"),
+        "plan": removal_plan.current(),
+    }
     return respond(request, "minio/remove_files.html", context)
 
 

@@ -88,11 +88,11 @@ def _link_from_lanes(
 
 def reported_links(reports: Sequence[LinkReport], nodes: Sequence[NodeFacts]) -> list[LinkFacts]:
     """Return the links of this region's other nodes, as those nodes reported them."""
-    urls = {node.node_id: node.admin_url for node in nodes if not node.is_self and node.is_up}
+    others = {node.node_id for node in nodes if not node.is_self and node.is_up}
     return [
-        replace(link_from_report(reported), node=report.name, node_url=urls[report.name])
+        replace(link_from_report(reported), node=report.name)
         for report in reports
-        if report.kind == "member" and report.name in urls
+        if report.kind == "member" and report.name in others
         for reported in report.links
     ]
 
@@ -143,5 +143,4 @@ def _facts_from_node(node: NodeInfo, *, is_evicted: bool) -> NodeFacts:
         last_seen_at=cluster_selectors.last_seen(node),
         address=node.address,
         version=format_release(node.version, node.commit),
-        admin_url=node.admin_url,
     )

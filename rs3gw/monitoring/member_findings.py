@@ -131,10 +131,9 @@ def _finding_of(node: NodeInfo, reported: ReportedFinding) -> Finding:
     condition = CONDITIONS.get(reported["id"]) or Condition(
         id=reported["id"], tone="info", sentence="", advice=""
     )
-    has_admin = node.admin_url.startswith(("http://", "https://"))
     finding = condition.finding(
         headline if name in headline.split() else f"{name} reports: {headline}",
         advice=reported["detail"],
-        buttons=[Button(f"Open {name}", url=node.admin_url)] if has_admin else [],
+        buttons=[Button(f"Open {name}", "admin:node-overview", node=name)],
     )
     return replace(finding, tone=reported["tone"], values=reported["values"], node=name)

@@ -11,15 +11,24 @@ from django.shortcuts import redirect
 from django.urls import reverse
 from django.views.decorators.http import require_POST, require_safe
 
+from cluster.region_pages import (
+    NodeValues,
+    gather,
+    needs_named_node,
+    with_node_values,
+    with_own_node,
+)
 from rs3gw.common import pasted_text
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import secret_page
 from rs3gw.common.web.form_fields import CountField, DaysField
 from rs3gw.common.web.pages import page, respond
 from rs3gw.common.web.results import show_result
-from rs3gw.notifications import status, targets
+from rs3gw.notifications import region_status, status, targets
 from rs3gw.notifications.core.target_settings import DEFAULTS, FORMATS, HELP, S3
 from rs3gw.notifications.models import NotificationTarget
+from rs3gw.notifications.region_status import RegionTarget
+from rs3gw.notifications.status import TargetStatus
 
 CHANGE_PERMISSION = "notifications.change_notificationtarget"
 STATES = {
@@ -84,22 +93,33 @@ class TargetForm(forms.Form):
         return str(self.cleaned_data["accounts"]).replace(",", " ").split()
 
 
-def _row(target: status.TargetStatus, last_error: str) -> tuple[status.TargetStatus, str, str]:
-    """Return a target with the label and tone of its state."""
-    if target.state == "ok" and last_error:
-        return replace(target, error=last_error), "Test failed", "bad"
-    if target.state == "ok" and not target.delivered:
-        return target, "No event sent yet", "off"
-    return target, *STATES[target.state]
+def _own_targets(request: HttpRequest) -> list[TargetStatus]:
+    """Return the targets on this node; one without waiting events has the error of its test."""
+    errors = dict(NotificationTarget.objects.values_list("name", "error"))
+    return [
+        replace(one, error=errors.get(one.name, "")) if one.state == "ok" else one
+        for one in status.all_target_statuses()
+    ]
+
+
+def _row(target: RegionTarget) -> tuple[TargetStatus, str, str, str]:
+    """Return a target with the label and tone of its state, and the node that has its error."""
+    shown = target.status
+    label, tone = STATES[shown.state]
+    if shown.state == "ok" and shown.error:
+        label, tone = "Test failed", "bad"
+    elif shown.state == "ok" and not shown.delivered:
+        label, tone = "No event sent yet", "off"
+    return shown, label, tone, target.failing_node
 
 
 @page("notifications/", "notifications")
 @require_safe
 @permission_required("notifications.view_notificationtarget", raise_exception=True)
-def targets_page(request: HttpRequest) -> HttpResponse:
-    errors = dict(NotificationTarget.objects.values_list("name", "error"))
-    rows = [_row(one, errors.get(one.name, "")) for one in status.all_target_statuses()]
-    context = {"title": "Notifications", "rows": rows}
+@with_node_values(list[TargetStatus], _own_targets)
+def targets_page(request: HttpRequest, nodes: NodeValues[list[TargetStatus]]) -> HttpResponse:
+    rows = list(map(_row, region_status.combine(nodes.known)))
+    context = {"title": "Notifications", "nodes": nodes, "rows": rows}
     return respond(request, "notifications/targets.html", context, live=["targets"])
 
 
@@ -120,8 +140,16 @@ def edit_target(request: HttpRequest) -> HttpResponse:
         else:
             return _response_after_save(request, targets.get(name), secret)
     title = f"Target {target}" if target else "New notification target"
-    context = {"title": title, "form": form, "target": target and status.target_status(target)}
+    context = {"title": title, "form": form, **(_queue_context(request, target) if target else {})}
     return respond(request, "notifications/target.html", context)
+
+
+def _queue_context(request: HttpRequest, target: NotificationTarget) -> dict[str, object]:
+    """Return what the page of a target says about its queue in the region."""
+    nodes = gather(request, reverse("admin:notifications"), list[TargetStatus], _own_targets)
+    found = (one for one in region_status.combine(nodes.known) if one.status.name == target.name)
+    shown = next(found, None) or RegionTarget(status.target_status(target), "")
+    return {"nodes": nodes, "target": shown.status, "failing_node": shown.failing_node}
 
 
 def _response_after_save(
@@ -160,14 +188,15 @@ def _try_out(target: NotificationTarget) -> str:
     return ""
 
 
-@page("notifications/target/<str:name>/<str:action>/", "notification-target-action")
+@page("notifications/target/<str:name>/<str:action>/", "notification-target-action", of_node=True)
+@needs_named_node
 @require_POST
 @permission_required(CHANGE_PERMISSION, raise_exception=True)
 def target_action(request: HttpRequest, name: str, action: str) -> HttpResponse:
     try:
         if action == "test":
             targets.send_test(targets.get(name))
-            messages.success(request, f"{name} accepted the test.")
+            messages.success(request, f"{name} accepted the test{with_own_node('from')}.")
         elif action == "skip":
             targets.skip_oldest_event(targets.get(name))
             messages.success(request, f"Skipped the oldest event of {name}.")

@@ -90,7 +90,7 @@ def test_other_node_names_the_drive_and_counts_down(coded):
     ):
         text = "\n".join(lines)
         assert "one more disk may fail" in text and drive_at(dead).describe() in text
-        assert f"On {second.name}: `rs3gw disks replace {dead}`" in text
+        assert f"On {second.name}: `rs3gw disks replace {dead} --node {second.name}`" in text
 
     with second.entered():
         [problem] = disk_reports.SECTION.produce()
@@ -98,7 +98,7 @@ def test_other_node_names_the_drive_and_counts_down(coded):
     with first.entered():
         disk_reports.SECTION.receive(second.name, [as_released])
     region.stop(second)
-    assert guide(first)["steps"][0]["command"] == f"rs3gw disks replace {dead}"
+    assert guide(first)["steps"][0]["command"] == f"rs3gw disks replace {dead} --node {second.name}"
     assert boxes(first)[2:] == [("", True), (str(dead), False)]
     region.start(second)
 

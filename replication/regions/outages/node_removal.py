@@ -57,6 +57,15 @@ def available_steps(node: NodeInfo) -> tuple[Step, ...]:
     if not node.is_self:
         is_removable = node.liveness == Liveness.FAILED or node.awaits is not None
         return (Step.REMOVE,) if is_removable else ()
+    return _own_steps(node)
+
+
+def offered_steps(node: NodeInfo) -> tuple[Step, ...]:
+    """Return the steps that a person can take for a node, whichever node carries them out."""
+    return available_steps(node) or (() if node.is_self else _own_steps(node))
+
+
+def _own_steps(node: NodeInfo) -> tuple[Step, ...]:
     if node.lifecycle == Lifecycle.LEAVING:
         return (Step.RESUME,)
     return (Step.LEAVE, Step.REBUILD) if node.lifecycle == Lifecycle.ACTIVE else ()
@@ -116,8 +125,8 @@ def _unavailable_reason(node: NodeInfo, step: Step) -> str:
             "cluster instead."
         )
     return (
-        f"Only {node.node_id} itself can do that: open its admin at "
-        f"{node.admin_url or node.address}."
+        f"Only {node.node_id} itself can do that. Use its button on the page Nodes, or add "
+        f"`?node={node.node_id}` to a REST request."
     )
 
 

@@ -11,6 +11,8 @@ from django.shortcuts import redirect
 from django.utils.http import urlencode
 from django.views.decorators.http import require_POST
 
+from cluster import relay
+from cluster.region_pages import NO_NODE_NAMED, is_for_one_node
 from replication.log.sending import operator_actions, stopped_lanes
 from replication.log.status import failures, selectors
 from replication.models import DestinationKind
@@ -18,7 +20,6 @@ from replication.regions.copying import single_object
 from replication.regions.tracing.core.timeline import build_timeline
 from replication.regions.tracing.core.trace_summary import newest_local_version, summarise
 from replication.regions.tracing.key_trace import TraceQuery, trace
-from rs3gw.common import identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web import row_ids
 from rs3gw.common.web.admin import trace_url
@@ -86,7 +87,6 @@ def _trace_context(data: dict[str, str]) -> dict[str, Any]:
         "newest": newest,
         "steps": build_timeline(report["events"], rules, newest.dot if newest else (0, 0)),
         "versions": report["versions"][:VERSIONS_MAX],
-        "own_node": identity.load().node_id,
     }
 
 
@@ -115,6 +115,12 @@ def _run_action(request: HttpRequest, data: dict[str, Any]) -> None:
         single_object.copy_once(bucket=bucket, key=data["key"], region=region, author=author)
         stopped = stopped_lanes.reasons_for_jobs(region)
         show_result(request, f"The object is being copied to {region}.", stopped)
+    elif not is_for_one_node(request):
+        # Any node may have changes that wait for a region, but a delivery belongs to one node.
+        if data["hurry"]:
+            relay.post_to_all(request, request.path)
+        else:
+            messages.error(request, NO_NODE_NAMED)
     elif region := data["hurry"]:
         operator_actions.retry_failures(
             cause="", kind=DestinationKind.REGION, destination=region, state=failures.WAITING

@@ -1,4 +1,4 @@
-"""The page "Disks": their states, and adding, draining, replacing and removing them."""
+"""The page "Disks": those of every node, and adding, draining, replacing and removing them."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -11,13 +11,13 @@ from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import redirect
 
-from cluster import selectors as cluster
+from cluster.region_pages import NodeValues, needs_named_node, with_node_values, with_own_node
 from cluster.services import disk_space
 from replication.bodies import copy_counts
-from replication.models import HealingJob
-from replication.repair.core.disk_advice import DiskStep
+from replication.models import HealingJob, JobKind, JobState
 from replication.repair.healing import disk_jobs, disk_reports, lost_objects
 from replication.repair.healing.disk_reports import DiskReport
+from replication.repair.healing.lost_objects import LostObjects
 from replication.repair.protection import (
     degraded_objects,
     disk_guide,
@@ -25,7 +25,6 @@ from replication.repair.protection import (
     protection_status,
     region_answers,
 )
-from rs3gw.common import identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.buttons import Button
@@ -86,7 +85,7 @@ class PathForm(LimitForm):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Step:
-    """Something to do with a disk; `{}` in the texts stands for the disk."""
+    """Something to do with a disk. In the texts, `{}` stands for the disk and its node."""
 
     title: str
     intro: str
@@ -102,17 +101,17 @@ def _remove(name: str, **_: Any) -> None:
 
 STEPS = {
     "add": Step(
-        title="Add a disk",
+        title="Add a disk{}",
         intro="Mount the disk first, and let the node's user write there. The node then moves "
         "objects to it until all disks are equally full.",
-        success="Added the disk. Objects are moving to it.",
+        success="Added a disk{}. Objects are moving to it.",
         form=PathForm,
         permission=ADMIN_ONLY,
         run=lambda _, **values: disk_jobs.add(**values),
     ),
     "drain": Step(
         title="Drain {}",
-        intro="It gets no new objects, and its objects move to the other disks of this node. "
+        intro="It gets no new objects, and its objects move to the other disks of its node. "
         "Applications can read them all the time. To undo it, cancel the job.",
         success="Draining {}.",
         form=LimitForm,
@@ -141,59 +140,111 @@ STEPS = {
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class DiskJob:
+    """A job that fills, drains or refills a disk."""
+
+    title: str
+    percent: int
+    is_paused: bool
+    seconds_left: float | None
+    problem: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeDisks:
+    """The disks and the data directory of one node.
+
+    Attributes:
+        jobs: The open jobs, by the ID of their disk.
+        has_files_in_data_directory: Whether large objects are stored there.
+    """
+
+    disks: list[DiskReport]
+    jobs: dict[str, DiskJob]
+    data_directory: str
+    data_free_bytes: int
+    data_total_bytes: int
+    has_files_in_data_directory: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class DiskRow:
     disk: DiskReport
     label: str
     tone: str
     used_percent: int
-    job: HealingJob | None
+    job: DiskJob | None
     buttons: list[Button]
+
+
+def _own_disks(request: HttpRequest) -> NodeDisks:
+    free_bytes, total_bytes = disk_space.measure_data_directory()
+    return NodeDisks(
+        disks=disk_reports.local_reports(),
+        jobs={job.disk: _describe_job(job) for job in disk_jobs.open_jobs()},
+        data_directory=str(data_folder().root),
+        data_free_bytes=free_bytes,
+        data_total_bytes=total_bytes,
+        has_files_in_data_directory=bool(body_locations.bodies_on(DATA_DIRECTORY_ID, limit=1)),
+    )
+
+
+def _describe_job(job: HealingJob) -> DiskJob:
+    return DiskJob(
+        title=job.get_kind_display(),
+        percent=job.percent,
+        is_paused=job.state == JobState.PAUSED,
+        seconds_left=disk_reports.seconds_left(job),
+        # The step for a failed disk says what holds its refill up.
+        problem="" if job.kind == JobKind.REFILL else job.last_error,
+    )
 
 
 @page("disks/", "disks")
 @permission_required("cluster.view_node", raise_exception=True)
-def disks_page(request: HttpRequest) -> HttpResponse:
-    jobs = {job.disk: job for job in disk_jobs.open_jobs()}
-    rows = [_row(report, jobs.get(report.id)) for report in disk_reports.local_reports()]
-    free_bytes, total_bytes = disk_space.measure_data_directory()
-    has_files = bool(body_locations.bodies_on(DATA_DIRECTORY_ID, limit=1))
-    can_drain = rows and DATA_DIRECTORY_ID not in jobs and has_files
+@with_node_values(NodeDisks, _own_disks)
+def disks_page(request: HttpRequest, nodes: NodeValues[NodeDisks]) -> HttpResponse:
     protection = protection_status.current()
     answers = region_answers.current(protection)
     guide = disk_guide.current(protection, answers["may_fail"])
     context = {
         "title": "Disks",
-        "node_id": identity.load().node_id,
         **answers,
         "guide": guide,
         "repair": disk_guide.repair_text(protection, guide.steps),
         "is_coded": goal_status.current_plan().scheme is not None,
-        "steps": [(step, _button_for(step)) for step in guide.steps],
+        "steps": [
+            (step, _button("Use the new disk", "replace", step.disk_id, step.node_id))
+            for step in guide.steps
+        ],
         "unreadable": degraded_objects.unreadable(copy_counts.tally(), UNREADABLE_SHOWN),
-        "rows": rows,
-        "add": _button("Add a disk", "add", "new"),
-        "data_directory": {
-            "path": data_folder().root,
-            "free_bytes": free_bytes,
-            "used_percent": int(100 * disk_space.used_fraction(free_bytes, total_bytes)),
-            "job": jobs.get(DATA_DIRECTORY_ID),
-            "buttons": [_button("Drain", "drain", DATA_DIRECTORY_ID)] if can_drain else [],
-        },
+        "nodes": nodes,
+        "cards": [_card(node_id, disks) for node_id, disks in nodes.known.items()],
+        "has_disks": any(node.disks for node in nodes.known.values()),
     }
     return respond(request, "replication/disks.html", context, live=("disk_guide", "disks"))
 
 
-def _button_for(step: DiskStep) -> Button | None:
-    """Only its own node can replace a disk, so the button may lead to the admin of that node."""
-    if step.node_id == identity.load().node_id:
-        return _button("Use the new disk", "replace", step.disk_id)
-    node = cluster.member(step.node_id)
-    if node is None or not node.admin_url.startswith(("http://", "https://")):
-        return None
-    return Button(f"Continue on {step.node_id}", url=f"{node.admin_url}disks/")
+def _card(node_id: str, node: NodeDisks) -> dict[str, object]:
+    """Return what the page shows of one node."""
+    job = node.jobs.get(DATA_DIRECTORY_ID)
+    can_drain = node.disks and node.has_files_in_data_directory and job is None
+    used = disk_space.used_fraction(node.data_free_bytes, node.data_total_bytes)
+    return {
+        "node_id": node_id,
+        "rows": [_row(node_id, disk, node.jobs.get(disk.id)) for disk in node.disks],
+        "add": _button("Add a disk", "add", "new", node_id),
+        "data_directory": {
+            "path": node.data_directory,
+            "free_bytes": node.data_free_bytes,
+            "used_percent": int(100 * used),
+            "job": job,
+            "buttons": [_button("Drain", "drain", DATA_DIRECTORY_ID, node_id)] if can_drain else [],
+        },
+    }
 
 
-def _row(disk: DiskReport, job: HealingJob | None) -> DiskRow:
+def _row(node_id: str, disk: DiskReport, job: DiskJob | None) -> DiskRow:
     label, tone = STATE_LABELS[disk.state]
     if disk.use in USE_LABELS and not (disk.use == DiskUse.DRAINING and disk.has_failed):
         label, tone = USE_LABELS[disk.use]
@@ -211,15 +262,17 @@ def _row(disk: DiskReport, job: HealingJob | None) -> DiskRow:
         tone=tone,
         used_percent=int(100 * disk_space.used_fraction(disk.free_bytes, disk.total_bytes)),
         job=job,
-        buttons=[_button(step.capitalize(), step, disk.id) for step in steps],
+        buttons=[_button(step.capitalize(), step, disk.id, node_id) for step in steps],
     )
 
 
-def _button(label: str, step: str, disk_id: str) -> Button:
-    return Button(label, "admin:disk-step", args=(disk_id, step), permission=STEPS[step].permission)
+def _button(label: str, step: str, disk_id: str, node_id: str) -> Button:
+    needs = STEPS[step].permission
+    return Button(label, "admin:disk-step", args=(disk_id, step), permission=needs, node=node_id)
 
 
-@page("disks/<str:disk_id>/<str:name>/", "disk-step")
+@page("disks/<str:disk_id>/<str:name>/", "disk-step", of_node=True)
+@needs_named_node
 def disk_step_page(request: HttpRequest, disk_id: str, name: str) -> HttpResponse:
     if name not in STEPS:
         raise Http404("There is no such step.")
@@ -227,6 +280,7 @@ def disk_step_page(request: HttpRequest, disk_id: str, name: str) -> HttpRespons
     if not request.user.has_perm(step.permission):
         raise PermissionDenied
     path = "" if name == "add" else _path_of(disk_id)
+    subject = path + with_own_node("to" if name == "add" else "of")
     form = step.form(request.POST if request.method == "POST" else None, initial={"path": path})
     if form.is_valid():
         try:
@@ -236,11 +290,11 @@ def disk_step_page(request: HttpRequest, disk_id: str, name: str) -> HttpRespons
             if isinstance(error, DiskNotMounted):
                 form.fields["allow_shared"].widget = forms.CheckboxInput()
         else:
-            messages.success(request, step.success.format(path))
+            messages.success(request, step.success.format(subject))
             return redirect("admin:disks")
     check = disk_jobs.preview_drain(disk_id) if name == "drain" and not form.errors else None
     context = {
-        "title": step.title.format(path),
+        "title": step.title.format(subject),
         "intro": f"{step.intro} {check.sentence}" if check else step.intro,
         "form": form,
         "button": name.capitalize(),
@@ -258,9 +312,13 @@ def _path_of(disk_id: str) -> str:
         raise Http404(error.message) from None
 
 
+def _own_lost_objects(request: HttpRequest) -> LostObjects:
+    return lost_objects.page(parse_count(request.GET.get("after", "")) or 0)
+
+
 @page("disks/lost-objects/", "lost-objects")
 @permission_required("cluster.view_node", raise_exception=True)
-def lost_objects_page(request: HttpRequest) -> HttpResponse:
-    found = lost_objects.page(parse_count(request.GET.get("after", "")) or 0)
-    context = {"title": "Objects that are lost, or were on failed disks", "found": found}
+@with_node_values(LostObjects, _own_lost_objects)
+def lost_objects_page(request: HttpRequest, nodes: NodeValues[LostObjects]) -> HttpResponse:
+    context = {"title": "Objects that are lost, or were on failed disks", "nodes": nodes}
     return respond(request, "replication/lost_objects.html", context)

@@ -49,8 +49,15 @@ class DiskStep:
     obstacle: str
 
 
-def step_for(node_id: str, disk: DiskProblem, *, has_unreadable: bool) -> DiskStep:
-    """Advise on a disk; `has_unreadable` says whether some objects of the region cannot be read."""
+def step_for(
+    node_id: str, disk: DiskProblem, *, has_unreadable: bool, can_be_named: bool = True
+) -> DiskStep:
+    """Advise on a disk.
+
+    Args:
+        has_unreadable: Whether some objects of the region cannot be read.
+        can_be_named: Whether the node's release takes `--node`.
+    """
     name = f"{disk['path']} of {node_id}"
     step = DiskStep(
         node_id=node_id,
@@ -70,6 +77,7 @@ def step_for(node_id: str, disk: DiskProblem, *, has_unreadable: bool) -> DiskSt
         return _after_replacing(step, name, may_be_needed=may_be_needed)
     if disk["kind"] == DiskState.REFUSED or disk.get("was_never_used"):
         return replace(step, title=f"Check what is mounted at {name}")
+    node_flag = f" --node {shlex.quote(node_id)}" if can_be_named else ""
     return replace(
         step,
         title=f"Try to save the disk {name}" if may_be_needed else step.title,
@@ -79,7 +87,7 @@ def step_for(node_id: str, disk: DiskProblem, *, has_unreadable: bool) -> DiskSt
             f"Mount a new disk at {step.path}, and let the node's user write there.",
             "Tell the node to use the new disk. It then rebuilds what it can.",
         ],
-        command=f"rs3gw disks replace {shlex.quote(step.path)}",
+        command=f"rs3gw disks replace {shlex.quote(step.path)}{node_flag}",
     )
 
 

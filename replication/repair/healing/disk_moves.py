@@ -165,7 +165,8 @@ def _problem_with_goal(job: HealingJob, plan: PiecePlan, left: int) -> str:
         return f"{check.sentence} {plan_texts.CURE}"
     down = ", ".join(n.node_id for n in cluster.absent_peers() if n.node_id in plan.working_disks)
     if not down and 0 < left <= body_queue.lost_items()[:left].count():
-        return f"Files that cannot be rebuilt: {left:,}. `rs3gw disks lost` names their objects."
+        command = f"rs3gw disks lost --node {identity.load().node_id}"
+        return f"Files that cannot be rebuilt: {left:,}. `{command}` names their objects."
     return down and f"Files that wait for {down}: {left:,}."
 
 

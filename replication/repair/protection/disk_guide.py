@@ -3,11 +3,13 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from cluster import selectors as cluster
 from replication.repair.core import disk_advice
 from replication.repair.core.disk_advice import DiskStep
 from replication.repair.core.may_fail_answer import MayFail
 from replication.repair.healing import disk_reports
 from replication.repair.protection.protection_status import Protection
+from rs3gw.common.releases import Level
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,8 +42,14 @@ def repair_text(protection: Protection, found: Sequence[DiskStep]) -> str:
 
 def steps(protection: Protection) -> list[DiskStep]:
     """Return the steps for the disks of all nodes; those that need a person come first."""
+    older = cluster.nodes_below(Level.V0_6_0)
     found = (
-        disk_advice.step_for(node_id, disk, has_unreadable=bool(protection.unreadable_objects))
+        disk_advice.step_for(
+            node_id,
+            disk,
+            has_unreadable=bool(protection.unreadable_objects),
+            can_be_named=node_id not in older,
+        )
         for node_id, problems in disk_reports.problems_by_node().items()
         for disk in problems
         if disk["has_failed"] or disk.get("is_being_read")

@@ -33,7 +33,7 @@ from replication.repair.core import goal_words
 from replication.repair.healing import disk_reports
 from replication.repair.placement import scheme_changes
 from replication.repair.protection import goal_status, protection_goal, repair_progress
-from rs3gw.common import clock, json_codec
+from rs3gw.common import clock, identity, json_codec
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import disk_list
 
@@ -167,11 +167,14 @@ def _left_in_jobs() -> Load:
 
 
 def _own_obstacles() -> Iterator[str]:
+    """Yield what holds this node up. Any node may show it, so commands name this one."""
+    flag = f"--node {identity.load().node_id}"
     if body_queue.lost_items().exists():
-        yield "some objects cannot be rebuilt. `rs3gw disks lost` names them."
+        yield f"some objects cannot be rebuilt. `rs3gw disks lost {flag}` names them."
     for disk in (one for one in disk_list.all_disks() if one.use != DiskUse.REPLACED):
         if disk_reports.has_failed(disk):
-            yield f"the disk {disk.path} does not work. Replace or remove it; see `rs3gw disks`."
+            advice = f"Replace or remove it; see `rs3gw disks {flag}`."
+            yield f"the disk {disk.path} does not work. {advice}"
         elif not member_room.room_on(disk).rebuild_bytes:
             yield f"the disk {disk.path} is full. Add a disk, or delete objects."
     if not disk_list.all_disks() and not member_room.own_room().rebuild_bytes:

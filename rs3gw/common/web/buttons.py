@@ -13,7 +13,6 @@ class Button:
         field: Name of the form field that a button sends, with `value`; "" for a link.
         permission: The permission needed to see it; "" for none.
         node: The node that the page or the action belongs to, if any.
-        url: Address of a link to another node, instead of `page`.
     """
 
     label: str
@@ -25,7 +24,6 @@ class Button:
     value: str = ""
     permission: str = ""
     node: str = ""
-    url: str = ""
 
 
 OPEN_NODES = Button("Open nodes", "admin:nodes")
@@ -36,10 +34,14 @@ def changelist_button(label: str, model: str, query: str = "") -> Button:
     return Button(label, f"admin:{model}_changelist", query=query)
 
 
-def link_action_button(label: str, action: str, kind: str, destination: str) -> Button:
-    """Return the button that pauses, resumes or retries a link."""
+def link_action_button(
+    label: str, action: str, kind: str, destination: str, *, node: str = ""
+) -> Button:
+    """Return the button that pauses, resumes or retries a link of a node, by default this one."""
     link, needs = f"{kind}:{destination}", "replication.change_lane"
-    return Button(label, "admin:link", args=(action,), field="link", value=link, permission=needs)
+    return Button(
+        label, "admin:link", args=(action,), field="link", value=link, permission=needs, node=node
+    )
 
 
 def resume_regions(*names: str) -> Button:
@@ -48,7 +50,11 @@ def resume_regions(*names: str) -> Button:
 
 
 def retry_parked(label: str, which: str) -> Button:
-    """Return the button that sends refused changes again: "all", or a `kind:destination:cause`."""
+    """Return the button that retries refused changes on all nodes.
+
+    Args:
+        which: "all", or a `kind:destination:cause`.
+    """
     return Button(
         label,
         "admin:parked",

@@ -46,6 +46,12 @@ def page(
     return register
 
 
+def is_of_node(url_name: str) -> bool:
+    """Return whether a page, such as `admin:link`, was registered as belonging to one node."""
+    path, _ = registered.get(url_name.removeprefix("admin:"), ("", None))
+    return path in node_owned_routes
+
+
 def respond(
     request: HttpRequest,
     template: str,

@@ -156,7 +156,7 @@ LEFT_ALONE = Condition(
     id="left_alone",
     tone="bad",
     sentence="{node} has stopped sending to {about}",
-    advice="Links on that node shows the cause, and when the next probe is.",
+    advice="The page Links shows the cause, and when the next probe is.",
     title="Sending to a failing destination has stopped",
     subject=Subject.DESTINATION,
     waits_for_alert=True,
@@ -726,7 +726,7 @@ BODIES_MISSING = Condition(
     id="bodies_missing",
     tone="warn",
     sentence="Objects that {node} still lacks: {value}",
-    advice="Running work on that node shows the repair.",
+    advice="Running work shows the repair.",
     unit=Unit.COUNT,
     alerts=[Alert("Rs3gwRepairSlow", "A node has lacked objects for hours", for_seconds=6 * _HOUR)],
 )

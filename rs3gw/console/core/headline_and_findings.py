@@ -10,7 +10,6 @@ from rs3gw.common.web.buttons import (
     OPEN_NODES,
     Button,
     changelist_button,
-    link_action_button,
     retry_parked,
 )
 from rs3gw.conditions.core import declared
@@ -165,7 +164,7 @@ def _link_findings(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> It
         finding = _slow_link_finding(link)
         if link.node:
             detail = f"{link.node} reports this about its own link. {finding.detail}".strip()
-            finding = replace(finding, detail=detail, buttons=link.buttons, node=link.node)
+            finding = replace(finding, detail=detail, node=link.node)
         yield finding
 
 
@@ -186,11 +185,10 @@ def _slow_link_finding(link: LinkFacts) -> Finding:
         )
     headline = f"{name} is {format_duration(link.lag_seconds)} behind: {waiting}{size} waiting"
     if link.state is LinkState.FAILING:
-        retry = link_action_button("Try now", "retry", *link.key)
         return declared.OLDEST_WAITING.finding(
             headline,
             advice=f"Last attempt: {link.error}",
-            buttons=[retry, show],
+            buttons=[link.retry_button, show],
             about=name,
             value=link.lag_seconds,
         )

@@ -9,8 +9,10 @@ from django.urls import NoReverseMatch, reverse
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
-from rs3gw.common import clock
+from cluster.region_pages import page_url
+from rs3gw.common import clock, identity
 from rs3gw.common.units import format_bytes, format_duration, format_rate
+from rs3gw.common.web import pages
 from rs3gw.common.web.admin import badge, trace_url
 from rs3gw.common.web.buttons import Button
 from rs3gw.common.web.node_addresses import at_node
@@ -37,15 +39,24 @@ def button(context: Context, button: Button | None, css: str = "button quietly s
     if button is None or (button.permission and not user.has_perm(button.permission)):
         return ""
     try:
-        url = (
-            button.url
-            or at_node(reverse(button.page, args=button.args), button.node) + button.query
-        )
+        url = _address_of(button) + button.query
     except NoReverseMatch:
         return ""
     if not button.field:
         return format_html('<a class="{}" href="{}">{}</a>', css, url, button.label)
     return format_html(BUTTON_HTML, css, url, button.field, button.value, button.label)
+
+
+def _address_of(button: Button) -> str:
+    """Return where a button leads. A node-owned page is this node's, unless it names another."""
+    default_node = identity.load().node_id if pages.is_of_node(button.page) else ""
+    return at_node(reverse(button.page, args=button.args), button.node or default_node)
+
+
+@register.simple_tag
+def node_url(node_id: str, name: str, *args: object) -> str:
+    """Return the address of an admin page at a node; at this one if `node_id` is empty."""
+    return page_url(name, *args, node_id=node_id)
 
 
 @register.filter

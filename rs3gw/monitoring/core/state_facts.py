@@ -83,7 +83,6 @@ class LinkFacts:
     p50_seconds: float | None = None
     p95_seconds: float | None = None
     node: str = ""
-    node_url: str = ""
     is_cut: bool = False
     stale: str = ""
 
@@ -122,19 +121,21 @@ class LinkFacts:
 
     @property
     def buttons(self) -> list[Button]:
-        """Return the operator's actions; a link of another node is changed in its admin."""
-        if self.node and not self.is_region_paused:
-            return [Button(f"Open {self.node}", url=self.node_url)] if self.node_url else []
+        """Return the operator's actions."""
         if self.lanes_paused or self.is_region_paused:
             return [self.resume_button]
-        pause = link_action_button("Pause", "pause", *self.key)
-        return [link_action_button("Try now", "retry", *self.key), pause] if self.error else [pause]
+        pause = link_action_button("Pause", "pause", *self.key, node=self.node)
+        return [self.retry_button, pause] if self.error else [pause]
+
+    @property
+    def retry_button(self) -> Button:
+        return link_action_button("Try now", "retry", *self.key, node=self.node)
 
     @property
     def resume_button(self) -> Button:
         if self.is_region_paused:
             return resume_regions(self.destination)
-        return link_action_button("Resume", "resume", *self.key)
+        return link_action_button("Resume", "resume", *self.key, node=self.node)
 
     @property
     def lag_text(self) -> str:
@@ -165,7 +166,6 @@ class NodeFacts:
     last_seen_at: datetime | None = None
     address: str = ""
     version: str = ""
-    admin_url: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

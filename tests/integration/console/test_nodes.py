@@ -86,7 +86,8 @@ def test_nodes_page_shows_free_space_data_share_and_failure_impact(members, cons
     assert "No majority" in page
     assert "by node-1" in page
     assert "Its copies are being rebuilt on the other nodes" in page
-    assert 'href="https://node-2.example/admin/nodes/"' in page
+    assert 'href="/admin/node/node-2/nodes/node-2/leave/"' in page
+    assert "node-2.example/admin" not in page
     told = {n["node_id"]: n for n in console.get("/api/cluster/nodes").json()["nodes"]}
     assert told["node-2"]["disk_free_bytes"] == 5 * GIB
     assert told["node-3"]["disk_free_bytes"] is None

@@ -264,7 +264,8 @@ def test_overview_shows_links_of_other_nodes_and_regions(console, region, settin
     link_reports.SECTION.receive("node-2", "nonsense")
     parts = live(console)
     assert "eu-west-1 is 60 s behind: 7 changes waiting" in parts["verdict"]
-    assert 'href="https://node-2.example/admin/">Open node-2' in parts["verdict"]
+    assert 'formaction="/admin/node/node-2/links/pause/"' in parts["links"]
+    assert "node-2.example" not in str(parts)
     assert "<bdi>node-2</bdi>" in parts["links"]
     answer = {"links": [replace(late, destination="us-east-1").to_json()], "nodes": [2, 3]}
     topology.LINKS_SECTION.receive("eu-west-1", answer | {"read_through": []})

@@ -157,9 +157,10 @@ def test_link_at_bandwidth_limit_offers_to_lift_it():
     assert [button.label for button in quick.buttons] == ["Show link"]
 
 
-def test_problem_on_another_node_links_to_its_admin():
-    there = {"node": "node-2", "node_url": "https://node-2/admin/"}
-    found = sentence([node("a")], [link("eu", waiting=4, lag_seconds=60.0, **there)])
+def test_buttons_of_a_link_on_another_node_act_on_that_node():
+    failing = link("eu", waiting=4, lag_seconds=60.0, error="Refused", node="node-2")
+    found = sentence([node("a")], [failing])
 
     assert found.detail.startswith("node-2 reports this")
-    assert found.buttons[0].url == "https://node-2/admin/"
+    assert (found.buttons[0].label, found.buttons[0].node) == ("Try now", "node-2")
+    assert [button.node for button in failing.buttons] == ["node-2", "node-2"]

@@ -116,8 +116,8 @@ def loss_sentences(facts: Facts) -> list[str]:
     return [
         loss,
         f"Keep the disks of {name}. If they are healthy, mount them in another node and run "
-        "`rs3gw disks add PATH` there for each, before or after the removal: their objects can "
-        "then be read again.",
+        "`rs3gw disks add PATH --node NAME` for each, before or after the removal: their objects "
+        "can then be read again.",
     ]
 
 

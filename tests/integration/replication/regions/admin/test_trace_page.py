@@ -74,13 +74,13 @@ def test_changes_are_found_by_request_id(console, make_events):
     row = ReplicationEventRecord.objects.order_by("-pk").first()
     ReplicationEventRecord.objects.filter(pk=row.pk).update(event_id=request_ids.new_event_id())
     request_ids.end()
-    found = console.get("/admin/events/", {"log": 1, "key": request_id}).context["changes"]
-    assert [change["event"].pk for change in found] == [row.pk]
+    found = console.get("/admin/events/", {"log": 1, "key": request_id}).context["lines"]
+    assert [line.pk for _, line in found] == [row.pk]
     address = f"/admin/replication/replicationeventrecord/{row.pk}/change/"
     assert request_id in console.get(address).content.decode()
     # A key may look like one.
     ReplicationEventRecord.objects.exclude(pk=row.pk).update(key=request_id)
-    assert len(console.get("/admin/events/", {"log": 1, "key": request_id}).context["changes"]) == 2
+    assert len(console.get("/admin/events/", {"log": 1, "key": request_id}).context["lines"]) == 2
 
 
 def queries_of(client, url):
@@ -99,6 +99,8 @@ def test_query_count_does_not_grow_with_events(console, make_events, park, monke
     )
     park(make_events(2))
     Lane.objects.update(cursor=10_000)
+    # The list of members is read once, and then cached.
+    queries_of(console, addresses[0])
     first = [queries_of(console, address)[0] for address in addresses]
     park(make_events(200, start=5000))
     found = [queries_of(console, address) for address in addresses]

@@ -1,0 +1,92 @@
+"""The page "Running work": the jobs of the region and of every node, with their buttons."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from django.contrib import messages
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse
+from django.urls import reverse
+from django.views.decorators.http import require_POST
+
+from cluster.region_pages import (
+    NO_NODE_NAMED,
+    NodeValues,
+    is_for_one_node,
+    with_node_values,
+    with_own_node,
+)
+from rs3gw.common import identity
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.web.node_addresses import at_node
+from rs3gw.common.web.pages import page, redirect_back, respond
+from rs3gw.common.web.undo import Undo, show_success
+from rs3gw.console import running_work
+from rs3gw.console.running_work import ENDED_MAX, JobSummary, NotPermitted, WorkState
+
+# The success message of each action, and the action that undoes it.
+ACTION_MESSAGES = {
+    "pause": ("Paused{node}: {title}.", "resume"),
+    "resume": ("Resumed{node}: {title}.", "pause"),
+    "finish": ("Copying the last differences{node}: {title}.", ""),
+    "cancel": ("Cancelled{node}: {title}. Completed work is kept.", ""),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class NodeWork:
+    """The jobs that one node knows: its own, and those of the region."""
+
+    unfinished: list[JobSummary]
+    ended: list[JobSummary]
+
+
+def _own_work(request: HttpRequest) -> NodeWork:
+    return NodeWork(running_work.unfinished_jobs(), running_work.ended_jobs())
+
+
+@page("work/", "work")
+@with_node_values(NodeWork, _own_work)
+def work_page(request: HttpRequest, nodes: NodeValues[NodeWork]) -> HttpResponse:
+    unfinished = _jobs_of_all(nodes, lambda work: work.unfinished)
+    ended = _jobs_of_all(nodes, lambda work: work.ended)
+    context = {
+        "title": "Running work",
+        "nodes": nodes,
+        "under_way": sorted(unfinished, key=lambda job: job.state is not WorkState.RUNNING),
+        "ended": sorted(ended, key=lambda job: str(job.ended_at), reverse=True)[:ENDED_MAX],
+    }
+    return respond(request, "console/work.html", context, live=("under_way", "ended"))
+
+
+def _jobs_of_all(
+    nodes: NodeValues[NodeWork], select: Callable[[NodeWork], list[JobSummary]]
+) -> list[JobSummary]:
+    """Return the region's jobs once, as this node knows them, and then the jobs of each node."""
+    own = nodes.known.get(identity.load().node_id)
+    jobs = [job for job in select(own) if not job.node] if own else []
+    for work in nodes.known.values():
+        jobs += [job for job in select(work) if job.node]
+    return jobs
+
+
+@page("work/<str:action>/", "work-action")
+@require_POST
+def job_action_view(request: HttpRequest, action: str) -> HttpResponse:
+    work_id = request.POST.get("work", "")
+    if not (running_work.is_of_region(work_id) or is_for_one_node(request)):
+        messages.error(request, NO_NODE_NAMED)
+        return redirect_back(request, "admin:work")
+    try:
+        changed = running_work.apply_job_action(work_id, action, user=request.user)
+    except NotPermitted:
+        raise PermissionDenied from None
+    except Rs3gwError as error:
+        messages.error(request, error.message)
+        return redirect_back(request, "admin:work")
+    success, undo_action = ACTION_MESSAGES[action]
+    text = success.format(node=with_own_node("on") if changed.node else "", title=changed.title)
+    undo_url = at_node(reverse("admin:work-action", args=[undo_action or action]), changed.node)
+    undo = Undo(undo_url, "work", work_id)
+    show_success(request, text, undo if undo_action else None)
+    return redirect_back(request, "admin:work")
