@@ -34,11 +34,11 @@ class _Measured:
 
 
 def _measure(_reports_version: bytes) -> _Measured:
-    # Sending commits to those tables, which ends the quiet in which the result is cached.
-    traffic_tables.record_use()
     limits = throttling.all_limits()
     if not limits:
         return _Measured()
+    # Sending commits to those tables, which ends the quiet in which the result is cached.
+    traffic_tables.record_use()
     rates = {name: rate for name, rate in recent_rates.rates().items() if name in limits}
     others = member_limits.fresh_reports()
     demands = _own_demands(limits, rates)

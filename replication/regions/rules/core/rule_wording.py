@@ -172,6 +172,10 @@ def options_from_register(value: Mapping[str, Any]) -> dict[str, Any]:
 
 def options_etag(content: Mapping[str, Any]) -> str:
     """Return a short hash of a rule's options, to detect concurrent edits."""
+    older = {name: value for name, value in content.items() if name != "limit_per_node"}
+    # A rule that means what it meant in 0.5.0 keeps the ETag that programs have read there.
+    if is_limit_per_node(older) == is_limit_per_node(content):
+        content = older
     text = json.dumps(content, sort_keys=True, separators=(",", ":"))
     return hashlib.sha256(text.encode()).hexdigest()[:32]
 

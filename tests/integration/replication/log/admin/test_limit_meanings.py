@@ -1,5 +1,8 @@
 """A new limit is shared, and one that 0.5.0 has stored remains for each node until converted."""
 
+import hashlib
+import json
+
 import pytest
 from django.urls import reverse
 
@@ -8,7 +11,7 @@ from replication.log.writes.register_writes import write_register
 from replication.manager import AdvancedReplicationManager
 from replication.models import BandwidthLimit, BucketReplicationConfig
 from replication.regions.agreed import definitions
-from replication.regions.rules import rule_writes
+from replication.regions.rules import rule_revisions, rule_writes
 from rs3gw.config import services as config
 from tests.integration.admin_messages import said_after
 
@@ -99,3 +102,14 @@ def test_admin_offers_to_convert_stored_limits(console):
     assert BucketReplicationConfig.objects.get().bandwidth_bytes_per_second == RATE
     assert "Convert" not in console.get(url).content.decode()
     assert "There is no rule" in said_after(console, f"{url}share/", {"limit": "rule/gone"})
+
+
+@pytest.mark.usefixtures("_stored")
+def test_etag_of_a_stored_rule_is_that_of_the_last_release_until_its_limit_is_converted(console):
+    options = rule_revisions.options_from_row(BucketReplicationConfig.objects.get())
+    del options["limit_per_node"]
+    text = json.dumps(options, sort_keys=True, separators=(",", ":"))
+    released = f'"{hashlib.sha256(text.encode()).hexdigest()[:32]}"'
+    assert console.get("/api/rules/out/")["ETag"] == released
+    bandwidth_limits.share_limit(scope="rule", name="out")
+    assert console.get("/api/rules/out/")["ETag"] != released
