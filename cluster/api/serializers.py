@@ -65,6 +65,9 @@ class NodesSerializer(serializers.Serializer[object]):
     """All nodes that have not left."""
 
     nodes = NodeSerializer(many=True)
+    is_proxied = serializers.BooleanField(
+        help_text="Whether the request has passed an HTTP proxy, which may lead to any node."
+    )
 
 
 class PeerViewSerializer(serializers.ModelSerializer[PeerView]):

@@ -29,6 +29,8 @@ from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import operation
 from rs3gw.common.rest.public_status import PublicStatus, is_public
 
+PROXY_HEADERS = ("Forwarded", "X-Forwarded-For")
+
 
 class NodesView(PublicStatus, APIView):
     access = Access(read=ANY_LOGIN)
@@ -37,7 +39,10 @@ class NodesView(PublicStatus, APIView):
     def get(self, request: Request) -> object:
         """Return the nodes that have not left, as the answering node knows them."""
         nodes = selectors.with_last_seen(selectors.members())
-        return {"nodes": list(map(_without_fingerprints, nodes)) if is_public(request) else nodes}
+        return {
+            "nodes": list(map(_without_fingerprints, nodes)) if is_public(request) else nodes,
+            "is_proxied": any(name in request.headers for name in PROXY_HEADERS),
+        }
 
 
 def _without_fingerprints(node: NodeInfo) -> NodeInfo:

@@ -20,6 +20,7 @@ CHUNK_BYTES = 2**16
 ACCEPT = "application/json, */*;q=0.5"
 HINT = "Is this the address of the node's S3 port?"
 NO_SUCH_PATH = "NotFound"
+NO_SUCH_NODE = "NoSuchNode"
 
 
 class RemoteError(Rs3gwError):
@@ -100,7 +101,8 @@ class Client:
         `path` must be quoted. A `body` of bytes is sent unchanged. With `allows_bytes`, a response
         that is not JSON is returned as bytes.
         """
-        target = f"{self.url}{path}" + (f"?{urlencode(query)}" if query else "")
+        separator = "&" if "?" in path else "?"
+        target = f"{self.url}{path}" + (f"{separator}{urlencode(query)}" if query else "")
         headers = {"Accept": ACCEPT, "User-Agent": "rs3gw"}
         if self._token:
             headers["Authorization"] = f"Token {self._token}"

@@ -6,6 +6,7 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from enum import Enum, auto
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any, BinaryIO, NoReturn
 from urllib.parse import parse_qsl, urlsplit
@@ -16,7 +17,8 @@ from rs3gw.common import clock, terminal
 from rs3gw.common.environment import env
 from rs3gw.common.text_files import UnreadableFile, decode_text, read_text
 from rs3gw.remote import catalog, node_formats
-from rs3gw.remote.client import Api, Client, LocalNode, RemoteError
+from rs3gw.remote.client import NO_SUCH_NODE, Api, Client, LocalNode, RemoteError
+from rs3gw.remote.node_routes import naming_node
 from rs3gw.remote.outcomes import outcome_table
 from rs3gw.remote.printing import format_cell
 from rs3gw.remote.routing import URL, is_on_node
@@ -28,6 +30,8 @@ SILENCE_SECONDS = 30
 SPECIFY_NODE = f"Specify the node: --url https://node:9000, or set {URL}."
 # In `options()`: the function that opens the API of this machine's node for a named command.
 OPEN_LOCAL = "open_local"
+# In `options()`: wraps an API so that it names the node which the command is about.
+AT_NODE = "at_node"
 Lines = Callable[[Any], Iterable[str]]
 _PROGRESS = ("step", "steps", "phase", "done", "done_objects", "done_bytes")
 
@@ -87,7 +91,14 @@ def reader() -> Reader:
 
 
 def api(*, seconds: float = 60) -> Api:
-    """Return the API of the node that the options name, or else of this machine's node."""
+    """Return the API, which names the command's node once `node_choice` has chosen one."""
+    unnamed = unnamed_api(seconds=seconds)
+    at_node: Callable[[Api], Api] | None = options().get(AT_NODE)
+    return at_node(unnamed) if at_node else unnamed
+
+
+def unnamed_api(*, seconds: float = 60) -> Api:
+    """Return the API at the address that the options give, or else of this machine's node."""
     return local_node() if is_local() else client(seconds=seconds)
 
 
@@ -123,15 +134,20 @@ def _token_in_file() -> str:
 
 def all_pages(path: str, filters: Mapping[str, Any], *, seconds: float = 60) -> Any:
     """Return the rows of a list; with a `limit`, only that many."""
-    node = api(seconds=seconds)
-    query: Mapping[str, Any] = {"limit": ROWS, **filters}
-    response = node.send("GET", path, query=query)
+    first = api(seconds=seconds).send("GET", path, query={"limit": ROWS, **filters})
+    return rest_of_list(first, path, filters, seconds=seconds)
+
+
+def rest_of_list(
+    response: Any, path: str, filters: Mapping[str, Any], *, seconds: float = 60
+) -> Any:
+    """Return the rows of a list whose first page is `response`."""
     if not isinstance(response, Mapping) or "next" not in response:
         return response
     rows, limit = response["results"], filters.get("limit")
     while response["next"] and (limit is None or len(rows) < limit):
         query = dict(parse_qsl(urlsplit(response["next"]).query))
-        response = node.send("GET", path, query=query)
+        response = api(seconds=seconds).send("GET", path, query=query)
         rows += response["results"]
     return rows[:limit]
 
@@ -173,7 +189,10 @@ def poll(path: str, query: Mapping[str, Any] | None) -> Any:
         try:
             return api().send("GET", path, query=query)
         except RemoteError as error:
-            if is_local() or clock.monotonic() > deadline:
+            if error.code == NO_SUCH_NODE:
+                raise
+            is_in_this_process = is_local() and error.status != HTTPStatus.SERVICE_UNAVAILABLE
+            if is_in_this_process or clock.monotonic() > deadline:
                 raise RemoteError(
                     f"{error.message}\nThe work goes on without this command."
                 ) from None
@@ -194,14 +213,30 @@ def show(response: Any, lines: Lines, for_people: Lines | None = None) -> None:
     if who is Reader.SCRIPT_ON_NODE and (own := node_formats.FORMATS.get(command_name())):
         response = api().send("GET", own.instead) if own.instead else response
         response, lines = own.value(response) if is_json() else response, own.lines or lines
-    if is_json():
-        click.echo(json.dumps(response, indent=2, ensure_ascii=False))
-    elif who is Reader.PERSON:
+    if who is Reader.PERSON:
         given = {**click.get_current_context().params, "node": options().get("node", "The node")}
         outcome = outcome_table.lines(command_name(), given, response)
-        tell(outcome or (for_people or lines)(response))
+        text = outcome or (for_people or lines)(response)
+        # The advice of `disks` is about the whole region, and names its nodes itself.
+        if options().get("advises_node") and command_name() != "disks":
+            text = [naming_node(line, given["node"]) for line in text]
+        tell(text)
+    else:
+        show_plain(response, lines)
+
+
+def show_plain(response: Any, lines: Lines) -> None:
+    """Print a response as JSON or as text, in one format for all readers."""
+    if is_json():
+        click.echo(json.dumps(response, indent=2, ensure_ascii=False))
     elif response is not None:
         tell(lines(response))
+
+
+def warn(lines: Iterable[str]) -> None:
+    """Print lines to standard error, also beside JSON."""
+    for line in lines:
+        click.echo(line, err=True)
 
 
 def tell(lines: Iterable[str], *, is_warning: bool = False) -> None:

@@ -4,14 +4,15 @@ import base64
 import sys
 from collections.abc import Callable, Mapping
 from contextlib import nullcontext
+from dataclasses import replace
 from typing import Any, BinaryIO, cast
 from urllib.parse import quote
 
 import click
 
 from rs3gw.common import terminal
-from rs3gw.common.environment import minio_drives
 from rs3gw.common.json_text import read_json
+from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.text_files import BOM
 from rs3gw.remote import (
     disk_guides,
@@ -23,6 +24,8 @@ from rs3gw.remote import (
 from rs3gw.remote.client import RemoteError
 from rs3gw.remote.command_aliases import NO_VALUE, Switch
 from rs3gw.remote.declaring import YES, flag
+from rs3gw.remote.node_owned import node_answers, node_choice, owners, region_sync
+from rs3gw.remote.node_routes import is_node_owned
 from rs3gw.remote.operations import OPERATIONS, Operation
 from rs3gw.remote.routing import OPTIONS
 
@@ -53,6 +56,7 @@ def params_of(operation: Operation) -> list[click.Parameter]:
             if "force" in operation.switches or operation.command in _NEW_DISK_COMMANDS
             else []
         ),
+        *([node_choice.NODE] if is_node_owned(operation.method, operation.path) else []),
         *([_CHECK] if operation.command in CHECKS else []),
         *(described(click.Option, name, type=click.File("rb")) for name in operation.files.split()),
     ]
@@ -67,15 +71,17 @@ def run(operation: Operation, /, **params: Any) -> None:
         invocation.ask("Writes may be lost. Force it?")
     # Files are read first: on a node, root then becomes the node's user.
     fields = _request_fields(operation, given)
-    if operation.command in _NEW_DISK_COMMANDS:
+    if operation.command == "sync":
+        response = region_sync.read()
+    elif _choose_nodes(operation, fields):
+        _show_region(operation, fields)
+        return
+    elif operation.command in _NEW_DISK_COMMANDS:
         response = _send_new_disk(operation, fields, is_confirmed=is_confirmed)
     else:
         response = _send(operation, fields)
     invocation.show(response, _piped_view(operation), terminal_views.of(operation))
-    if operation.command in _WARNINGS and invocation.reader() is not invocation.Reader.PERSON:
-        # Programs read the columns of this table, so its warnings go elsewhere.
-        for line in () if invocation.is_json() else _WARNINGS[operation.command](response):
-            click.echo(line, err=True)
+    _warn_scripts(operation, response)
     if operation.command == "regions pair" and invocation.reader() is not invocation.Reader.PERSON:
         add_rule = f"rs3gw rules create NAME BUCKET {response['name']}"
         invocation.tell([f"Next: add a rule with `{add_rule}`."], is_warning=True)
@@ -83,6 +89,52 @@ def run(operation: Operation, /, **params: Any) -> None:
     is_checked |= operation.command in CHECKS and invocation.command_name() != operation.command
     if is_checked and not CHECKS[operation.command](response):
         ctx.exit(1)
+
+
+def _choose_nodes(operation: Operation, fields: dict[str, Any]) -> bool:
+    """Choose the node of a request that needs one; return whether it is for all nodes instead."""
+    if not is_node_owned(operation.method, operation.path):
+        return False
+    if operation.command == "tasks" and _asks_older_node_for_another():
+        fields["node"] = node_choice.given_node()
+    elif operation.method == "GET":
+        return node_choice.lists_region() if operation.columns else node_answers.shows_each()
+    elif operation.path.startswith("/api/disks/{id}"):
+        owners.choose_for_disk(fields["id"])
+    else:
+        node_choice.choose()
+    return False
+
+
+@fallback_for(Level.V0_5_0)
+def _asks_older_node_for_another() -> bool:
+    """Return whether `--node` goes to a release that passes on only a request for tasks."""
+    is_named = node_choice.given_node() not in ("", node_choice.ALL)
+    return is_named and not node_choice.region().has_relay
+
+
+def _show_region(operation: Operation, fields: dict[str, Any]) -> None:
+    path, _ = _fill_path(operation, fields)
+    if not operation.columns:
+        answers = node_answers.ask(path, fields)
+        node_answers.show_each(answers, _piped_view(operation), terminal_views.of(operation))
+        return
+    answers = node_answers.all_pages(path, fields)
+    response = node_answers.merged(answers, operation.rows)
+    with_node = replace(operation, columns=f"{operation.columns} node")
+    if invocation.reader() is invocation.Reader.PERSON:
+        invocation.show(response, terminal_views.of(with_node))
+    else:
+        invocation.show_plain(response, _piped_view(with_node))
+    _warn_scripts(operation, response)
+    node_answers.tell_unknown(answers)
+
+
+def _warn_scripts(operation: Operation, response: Any) -> None:
+    """Programs read the columns of some tables, so their warnings go to standard error."""
+    is_text_for_script = invocation.reader() is not invocation.Reader.PERSON
+    if operation.command in _WARNINGS and is_text_for_script and not invocation.is_json():
+        invocation.warn(_WARNINGS[operation.command](response))
 
 
 def _send_new_disk(operation: Operation, fields: dict[str, Any], *, is_confirmed: bool) -> Any:
@@ -105,12 +157,10 @@ def _send_new_disk(operation: Operation, fields: dict[str, Any], *, is_confirmed
 
 
 def _send(operation: Operation, fields: dict[str, Any]) -> Any:
-    api, path, names = invocation.api(seconds=operation.seconds), operation.path, []
-    if path.startswith("/api/disks/{id}") and "/" in fields["id"]:
-        fields["id"] = find_disk(fields["id"])["id"]
-    for field in operation.in_path():
-        names.append(fields.pop(field))
-        path = path.replace(f"{{{field}}}", quote(names[-1], safe=""))
+    api = invocation.api(seconds=operation.seconds)
+    if operation.path.startswith("/api/disks/{id}") and "/" in fields["id"]:
+        fields["id"] = owners.find_disk(fields["id"])["id"]
+    path, names = _fill_path(operation, fields)
     listing = _listing_of(operation) if names else ""
     with invocation.looking_for(" ".join(names), listed_by=listing) if listing else nullcontext():
         if operation.columns:
@@ -120,21 +170,20 @@ def _send(operation: Operation, fields: dict[str, Any]) -> Any:
         return api.send(operation.method, path, body=fields)
 
 
+def _fill_path(operation: Operation, fields: dict[str, Any]) -> tuple[str, list[str]]:
+    """Move the fields that are part of the path there; return the path and their values."""
+    path, names = operation.path, []
+    for field in operation.in_path():
+        names.append(fields.pop(field))
+        path = path.replace(f"{{{field}}}", quote(names[-1], safe=""))
+    return path, names
+
+
 def _listing_of(operation: Operation) -> str:
     """Return the command that lists what an operation's path names; "" if there is none."""
     folder = operation.path.partition("{")[0].rstrip("/")
     listings = (one for one in OPERATIONS if one.method == "GET" and one.path.rstrip("/") == folder)
     return next((one.command for one in listings), "")
-
-
-def find_disk(name: str) -> Any:
-    """Return the disk with this ID or path, or in `.rs3gw` on the drive with this path."""
-    disks = invocation.api().send("GET", "/api/disks/")["results"]
-    paths = minio_drives.disk_paths_for(name)
-    found = [one for path in paths for one in disks if name == one["id"] or path == one["path"]]
-    if not found:
-        raise RemoteError(f"The node has no disk {name}. `rs3gw disks` lists them.")
-    return found[0]
 
 
 def _piped_view(operation: Operation) -> invocation.Lines:

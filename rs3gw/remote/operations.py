@@ -115,7 +115,7 @@ OPERATIONS: Sequence[Operation] = (
     Operation("cluster-secret status", "GET", _ROTATION, "Show which secret each node uses."),
     Operation("cluster-secret rotate", "POST", _ROTATION, "Switch all nodes to a new secret."),
     Operation(
-        "disks", "GET", "/api/disks/", "List the disks of the node.",
+        "disks", "GET", "/api/disks/", "List the disks of each node.",
         columns="id path use state free_bytes total_bytes objects_at_risk job_percent problem",
     ),
     Operation(
@@ -136,7 +136,7 @@ OPERATIONS: Sequence[Operation] = (
         "unknown-files delete", "POST", "/api/unknown-files/delete",
         "Delete the unknown files; FILES is their number.", needs="files",
     ),
-    Operation("confirmation", "GET", "/api/confirmation", "Show whether the node is confirmed."),
+    Operation("confirmation", "GET", "/api/confirmation", "Show whether a node is confirmed."),
     Operation(
         "confirmation confirm", "POST", "/api/confirmation", "Confirm a restored or copied node.",
         switches="force",
@@ -427,7 +427,6 @@ OPERATIONS: Sequence[Operation] = (
     ),
     Operation(
         "tasks", "GET", "/api/tasks", "List background tasks with their last run and error.",
-        takes="node",
         columns="name state interval_seconds last_run_at last_duration_seconds last_error",
     ),
     Operation(

@@ -233,7 +233,7 @@ def scrub(job: Report) -> Iterator[str]:
         yield budget
 
 
-def audit_entries(entries: Iterable[Report]) -> Iterator[str]:
+def audit_entries(entries: Sequence[Report], *, has_nodes: bool = False) -> Iterator[str]:
     rows = (
         (
             str(e["number"]),
@@ -244,7 +244,11 @@ def audit_entries(entries: Iterable[Report]) -> Iterator[str]:
         )
         for e in entries
     )
-    return terminal.table_for_reader(("NUMBER", "WHEN", "WHO", "OUTCOME", "ACTION"), rows)
+    head = ("NUMBER", "WHEN", "WHO", "OUTCOME", "ACTION")
+    if not has_nodes:
+        return terminal.table_for_reader(head, rows)
+    named = ((*row, entry["node"]) for row, entry in zip(rows, entries, strict=True))
+    return terminal.table_for_reader((*head, "NODE"), named)
 
 
 def broken_audit_log(number: int) -> str:

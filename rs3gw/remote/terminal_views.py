@@ -16,6 +16,7 @@ from rs3gw.remote import (
     takeover_views,
 )
 from rs3gw.remote.for_people import cell, details, table
+from rs3gw.remote.node_routes import naming_node
 from rs3gw.remote.operations import Operation
 from rs3gw.remote.printing import format_cell, rows_in
 
@@ -43,11 +44,13 @@ def _one(fields: str) -> View:
 
 def _disks(response: Response) -> Iterator[str]:
     fields = (
-        "id path drive use state free_bytes size=total_bytes at_risk=objects_at_risk job_percent "
-        "problem job_problem"
+        "id node path drive use state free_bytes size=total_bytes at_risk=objects_at_risk "
+        "job_percent problem job_problem"
     )
     rows = list(map(disk_guides.row_for_people, response["results"]))
-    yield from _list(fields, shared_reports.NO_DISKS)({"results": rows})
+    is_of_region = "unknown_nodes" in response
+    none = naming_node(shared_reports.NO_DISKS, "NAME") if is_of_region else shared_reports.NO_DISKS
+    yield from _list(fields, none)({"results": rows})
     yield from disk_guides.summary(response)
 
 
@@ -69,8 +72,15 @@ def _status(status: Response) -> Iterator[str]:
 
 
 def _overview(overview: Response) -> Iterator[str]:
-    yield from printing.overview(overview)
+    findings = list(map(_with_named_advice, overview["findings"]))
+    yield from printing.overview({**_with_named_advice(overview), "findings": findings})
     yield from shared_reports.answers(overview)
+
+
+def _with_named_advice(finding: Response) -> Response:
+    """Return a finding whose advised commands are for the node that has found it."""
+    node = finding.get("node")
+    return {**finding, "detail": naming_node(finding["detail"], node)} if node else finding
 
 
 def _nodes(response: Response) -> Iterator[str]:
@@ -225,20 +235,33 @@ def _job(job: Response) -> Iterable[str]:
 
 
 def _jobs(response: Any) -> Iterable[str]:
-    fields = "job=name state percent seconds_left sent_bytes differing last_error"
+    fields = "job=name node state percent seconds_left sent_bytes differing last_error"
     rows = [_with_outcome(job) for job in rows_in(response, "results")]
     return _list(fields, "There are no jobs.")(rows)
 
 
 def _work(response: Any) -> Iterable[str]:
-    rows = [{**_with_outcome(job), "done": _progress(job)} for job in rows_in(response, "results")]
-    return _list("title state done seconds_left problem", "Nothing is under way.")(rows)
+    jobs: dict[object, Response] = {}
+    for position, job in enumerate(rows_in(response, "results")):
+        # Each node lists the copies, which belong to the region.
+        if job["work_id"].startswith("copy-"):
+            jobs.setdefault(job["work_id"], {**job, "node": ""})
+        else:
+            jobs[position] = job
+    rows = [{**_with_outcome(job), "done": _progress(job)} for job in jobs.values()]
+    return _list("title node state done seconds_left problem", "Nothing is under way.")(rows)
 
 
 def _progress(job: Response) -> str:
     unit = job["unit"]
     amounts = f"{cell(unit, job['done'])} of {cell(unit, job['total'])}"
     return amounts if unit == "bytes" else f"{amounts} {unit}"
+
+
+def _failures(response: Response) -> Iterable[str]:
+    is_whole = not response.get("unknown_nodes")
+    none = "Nothing has failed." if is_whole else "Nothing has failed on the nodes that answer."
+    return _list("destination from=node count since title fix", none, rows="failures")(response)
 
 
 def _minio(report: Response) -> Iterator[str]:
@@ -262,7 +285,7 @@ VIEWS: Mapping[str, View] = {
     "alerts channels": _list("name place format is_enabled same_as sent_at error"),
     "disks": _disks,
     "disks lost": _list(
-        "bucket key version_id size_bytes other_copy=has_other_copy other_region",
+        "bucket key node version_id size_bytes other_copy=has_other_copy other_region",
         shared_reports.NOTHING_LOST,
     ),
     "instances": _instances,
@@ -301,8 +324,8 @@ VIEWS: Mapping[str, View] = {
     "takeover": takeover_views.report,
     "takeover keys": takeover_key_view.lines,
     "work": _work,
-    "tasks": _list("name state every=interval_seconds took=last_duration_seconds last_error"),
-    "failures": _list("destination count since title fix", "Nothing has failed.", rows="failures"),
+    "tasks": _list("name node state every=interval_seconds took=last_duration_seconds last_error"),
+    "failures": _failures,
     "conflicts": _list("conflict=identity state detected_at bucket key", "There are no conflicts."),
     "conflicts show": _conflict,
     "policies show": _policy,

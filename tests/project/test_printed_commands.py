@@ -43,7 +43,7 @@ def parser_of(name):
 
 def unknown_words(line):
     words = line.split()
-    if words[0] == "server":
+    if words[0] == "server" or routing.asks_for_all_commands(words):
         return set()
     if words[0] != "setup" and not routing.uses_api(words):
         name, *rest = routing.management_words(words)

@@ -4,6 +4,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from cluster.relay.node_views import NodeOwnedView
 from replication.regions.sync_status import sync_report, topology
 from replication.regions.sync_status.core.in_sync import Evidence
 from replication.regions.sync_status.core.rule_loops import Place
@@ -40,13 +41,23 @@ class LinkTruthSerializer(Serializer):
     evidence = EvidenceSerializer()
 
 
+class OlderNodeSerializer(Serializer):
+    """The links that a node of 0.5.0 has last reported, which omit healthy ones to members."""
+
+    node = serializers.CharField()
+    links = LinkTruthSerializer(many=True)
+
+
 class SyncSerializer(Serializer):
     """All destinations of this node."""
 
     links = LinkTruthSerializer(many=True)
+    older_nodes = OlderNodeSerializer(
+        many=True, help_text="The nodes that are up, but cannot be asked with `node`."
+    )
 
 
-class SyncView(APIView):
+class SyncView(NodeOwnedView):
     access = Access(read=ANY_LOGIN)
 
     @operation("cluster_sync", answer=SyncSerializer)
@@ -55,7 +66,7 @@ class SyncView(APIView):
 
         Changes that were made just now get up to 4 seconds to arrive.
         """
-        return {"links": sync_report.links()}
+        return {"links": sync_report.links(), "older_nodes": sync_report.older_nodes()}
 
 
 PlaceSerializer = serializer_of(Place)

@@ -6,7 +6,7 @@ import platform
 import sys
 from pathlib import Path
 from typing import Any, BinaryIO
-from urllib.parse import quote
+from urllib.parse import parse_qs, quote, urlsplit
 
 import click
 from click.shell_completion import get_completion_class
@@ -20,6 +20,8 @@ from rs3gw.remote import (
 )
 from rs3gw.remote.client import RemoteError
 from rs3gw.remote.declaring import procedure
+from rs3gw.remote.node_owned import node_choice
+from rs3gw.remote.node_routes import is_node_owned
 from rs3gw.remote.routing import COMPLETION_VARIABLE
 
 LABEL_CHARS_MAX = 100
@@ -63,15 +65,20 @@ def _read_secret(what: str) -> str:
     click.Argument(["path"]),
     click.Argument(["fields"], nargs=-1, metavar="[FIELD=TEXT | FIELD:=JSON]..."),
     click.Option(["--data"], type=click.File("rb"), help="A file to send as it is."),
+    node_choice.NODE,
 )
 def api(method: str, path: str, fields: tuple[str, ...], data: BinaryIO | None) -> None:
     """Send any request; `rs3gw routes` lists them. Fields of a GET become its query."""
     values = dict(_parse_field(field) for field in fields)
     is_query = method == "GET" or data is not None
+    target = quote(path if path.startswith("/") else f"/api/{path}", safe="/%?&=+,:;@~")
+    query = values if is_query else {}
+    if "node" not in query and "node" not in parse_qs(urlsplit(target).query):
+        query = query | _choose_node(method, target)
     response = invocation.api().send(
         method,
-        quote(path if path.startswith("/") else f"/api/{path}", safe="/%?&=+,:;@~"),
-        query=values if is_query else None,
+        target,
+        query=query,
         body=data.read() if data else None if is_query else values,
         allows_bytes=True,
     )
@@ -79,6 +86,19 @@ def api(method: str, path: str, fields: tuple[str, ...], data: BinaryIO | None) 
         click.echo(response, nl=False)
     elif response is not None:
         click.echo(json.dumps(response, indent=2, ensure_ascii=False))
+
+
+def _choose_node(method: str, path: str) -> dict[str, str]:
+    """Choose the node of a request for a node's things; return the query that asks all nodes."""
+    name = node_choice.given_node()
+    if not is_node_owned(method, path):
+        if name:
+            raise click.UsageError(f"{path} does not belong to one node. Leave --node out.")
+    elif method != "GET":
+        node_choice.choose()
+    elif name and node_choice.lists_region():
+        return {"node": node_choice.ALL}
+    return {}
 
 
 @procedure("routes", click.Argument(["word"], default=""))

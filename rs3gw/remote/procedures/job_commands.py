@@ -12,6 +12,9 @@ from rs3gw.remote.client import RemoteError
 from rs3gw.remote.command_aliases import STEP_AS_OPTION
 from rs3gw.remote.declaring import Procedure, procedure
 from rs3gw.remote.invocation import Reader
+from rs3gw.remote.node_owned import node_answers, node_choice, owners
+from rs3gw.remote.node_owned.node_answers import Answer
+from rs3gw.remote.node_owned.node_choice import NODE
 from rs3gw.remote.procedures.repair_commands import COMPARISONS, HEALING_JOBS
 from rs3gw.remote.terminal_views import VIEWS
 
@@ -19,14 +22,48 @@ JOBS = "/api/jobs/"
 COLUMNS = "name state percent seconds_left sent_objects sent_bytes differing last_error"
 
 
-@procedure("jobs")
+@procedure("jobs", NODE)
 def list_jobs() -> None:
     """List copying and comparing jobs."""
     jobs = invocation.all_pages(JOBS, {})
+    answers = []
     # Scripts with --url rely on the fields of the region's jobs.
-    if invocation.reader() is not Reader.SCRIPT_WITH_URL:
-        jobs += [job for _, job in _jobs_of_node()]
+    if invocation.reader() is not Reader.SCRIPT_WITH_URL or node_choice.given_node():
+        if node_choice.lists_region():
+            answers = _jobs_of_each_node()
+            jobs += node_answers.rows_of(answers)
+        else:
+            jobs += [job for _, job in _jobs_of_node()]
     invocation.show(jobs, lambda rows: printing.table(rows, COLUMNS.split()), VIEWS["jobs"])
+    node_answers.tell_unknown(answers)
+
+
+def _jobs_of_each_node() -> list[Answer]:
+    """Return the open repairs and comparisons of each node."""
+    try:
+        lists = [node_answers.all_pages(path, {}) for path in (HEALING_JOBS, COMPARISONS)]
+    except RemoteError as error:
+        # Members of teams see only the jobs of their buckets.
+        if error.status != HTTPStatus.FORBIDDEN:
+            raise
+        return []
+    jobs = [_named(job) for one in lists for job in node_answers.rows_of(one) if _is_open(job)]
+    unknown = {one.node: one.unknown for answers in lists for one in answers if one.unknown}
+    return [
+        Answer(node, [job for job in jobs if job["node"] == node], unknown.get(node, ""))
+        for node in (one.node for one in lists[0])
+    ]
+
+
+def _is_open(job: dict[str, Any]) -> bool:
+    return job["state"] in ("waiting", "running", "paused")
+
+
+def _nodes_with_job(name: str) -> list[str]:
+    answers = _jobs_of_each_node()
+    nodes = owners.possible_owners(answers, lambda jobs: any(j["name"] == name for j in jobs))
+    # A job of the region may have such a name too, and any node can act on that.
+    return nodes or [node_choice.region().answering]
 
 
 def _jobs_of_node() -> Iterator[tuple[str, dict[str, Any]]]:
@@ -34,7 +71,7 @@ def _jobs_of_node() -> Iterator[tuple[str, dict[str, Any]]]:
     try:
         for path in (HEALING_JOBS, COMPARISONS):
             for job in invocation.all_pages(path, {}):
-                if job["state"] in ("waiting", "running", "paused"):
+                if _is_open(job):
                     yield f"{path}{job['id']}/", _named(job)
     except RemoteError as error:
         # Members of teams see only the jobs of their buckets.
@@ -49,7 +86,10 @@ def _named(job: dict[str, Any]) -> dict[str, Any]:
 
 def _step(step: str, text: str) -> Procedure:
     def run(name: str) -> None:
-        own = _jobs_of_node() if name.partition(":")[2].isdigit() else ()
+        is_of_node = name.partition(":")[2].isdigit()
+        if is_of_node:
+            node_choice.choose(lambda: _nodes_with_job(name))
+        own = _jobs_of_node() if is_of_node else ()
         own_path = next((path for path, job in own if job["name"] == name), "")
         path = own_path or f"{JOBS}{quote(name, safe='')}/"
         with invocation.looking_for(name, listed_by="jobs"):
@@ -65,7 +105,7 @@ def _step(step: str, text: str) -> Procedure:
             invocation.show(shown, printing.field_lines, VIEWS["jobs show"])
 
     run.__doc__ = text
-    return procedure(f"jobs {step}", click.Argument(["name"]))(run)
+    return procedure(f"jobs {step}", click.Argument(["name"]), NODE)(run)
 
 
 COMMANDS = (

@@ -3,6 +3,7 @@
 import json
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Any
 from urllib.parse import quote
 
@@ -10,14 +11,17 @@ import click
 
 from rs3gw.common import clock, typed_fields
 from rs3gw.remote import invocation, node_formats, shared_reports
-from rs3gw.remote.client import RemoteError
+from rs3gw.remote.client import NO_SUCH_NODE, RemoteError
 from rs3gw.remote.declaring import YES, flag, option, procedure
 from rs3gw.remote.for_people import cell
 from rs3gw.remote.invocation import Reader
+from rs3gw.remote.node_owned import node_answers, node_choice
+from rs3gw.remote.node_owned.node_choice import NODE
 from rs3gw.remote.printing import format_cell
 
 # A leave that no worker has begun by then is carried out by a command on the node.
 WORKER_SECONDS = 10.0
+AUDIT = "/api/audit/"
 UNCONFIRMED = (
     "It serves reads, but does not replicate, expire or move objects, or send notifications."
 )
@@ -49,13 +53,13 @@ def create_join_token(expires: str, *, approved: bool) -> None:
     "leave",
     flag("--no-wait", "Do not wait until the node has left."),
     flag("--cancel", "Cancel a leave."),
+    NODE,
 )
 def leave(*, no_wait: bool, cancel: bool) -> None:
-    """Remove the node from its region. A node that you only stop stays a member."""
+    """Remove a node from its region. A node that you only stop stays a member."""
     invocation.refuse_both("no_wait", "cancel")
-    api = invocation.api()
-    node_id = api.send("GET", "/api/cluster/status")["node_id"]
-    invocation.options()["node"] = node_id
+    node_choice.choose()
+    api, node_id = invocation.api(), node_choice.chosen_name()
     path = f"/api/cluster/nodes/{quote(node_id, safe='')}/leave"
     if not cancel and invocation.reader() is Reader.PERSON:
         # If the step is not possible, its own request says why.
@@ -69,7 +73,7 @@ def leave(*, no_wait: bool, cancel: bool) -> None:
         outcome = "is leaving. `rs3gw nodes` shows when it has left"
         on_node = node_formats.LEAVING
     else:
-        run, outcome = _wait_for_leave(path), "has left"
+        run, outcome = _wait_for_leave(path, run), "has left"
         if run["state"] != "done":
             raise RemoteError(f"{node_id} has not left: {run['error']}")
         told = ", ".join(sorted(run["told"])) or "none, there is no other node"
@@ -88,7 +92,18 @@ def _effect_lines(node_id: str, step: str) -> Iterator[str]:
         yield room["sentence"]
 
 
-def _wait_for_leave(path: str) -> Any:
+def _wait_for_leave(path: str, started: Mapping[str, Any]) -> Any:
+    try:
+        return _follow_leave(path)
+    except RemoteError as error:
+        if error.code != NO_SUCH_NODE:
+            raise
+    # The other nodes pass no request on to a node that has left.
+    others = [name for name in node_choice.region().names if name != node_choice.chosen_name()]
+    return {**started, "state": "done", "told": others}
+
+
+def _follow_leave(path: str) -> Any:
     runs, shown, deadline = invocation.follow(path), "", clock.monotonic() + WORKER_SECONDS
     while not (run := next(runs))["finished_at"]:
         is_waiting = run["state"] == "waiting"
@@ -96,7 +111,7 @@ def _wait_for_leave(path: str) -> Any:
         text = f"{'Waiting for the worker' if is_waiting else 'Running'}: {run['step']}, {amounts}"
         if run["step"] and text != shown:
             invocation.progress([shown := text])
-        if is_waiting and invocation.is_local() and clock.monotonic() >= deadline:
+        if is_waiting and node_choice.is_this_machine() and clock.monotonic() >= deadline:
             invocation.progress(["No worker is running, so this command removes the node itself."])
             invocation.local_node().work("leave")
     return run
@@ -110,10 +125,13 @@ def _wait_for_leave(path: str) -> Any:
 )
 def remove_node(name: str, *, force: bool, yes: bool) -> None:
     """Remove a failed node that will not come back."""
+    # The same request would make the node itself leave, so it must stay with another one.
+    node_choice.choose_answering()
+    if name == node_choice.chosen_name():
+        raise RemoteError(
+            f"{name} is the node that answers. Take it out with `rs3gw leave --node {name}`."
+        )
     api = invocation.api()
-    # The same request would make the answering node leave.
-    if name == api.send("GET", "/api/cluster/status")["node_id"]:
-        raise RemoteError(f"{name} is the node that answers. Take it out with `rs3gw leave`.")
     path = f"/api/cluster/nodes/{quote(name, safe='')}"
     if not yes:
         invocation.tell(_effect_lines(name, "remove"), is_warning=True)
@@ -129,12 +147,18 @@ def remove_node(name: str, *, force: bool, yes: bool) -> None:
     flag("--dry-run", "Only show what would start."),
     flag("--force", "Confirm although the original still answers."),
     YES,
+    NODE,
 )
 def confirm(*, dry_run: bool, force: bool, yes: bool) -> None:
     """Confirm that a restored or copied node replaces the original.
 
     It then deletes, replicates and notifies again.
     """
+    if not dry_run:
+        node_choice.choose()
+    elif _lists_confirmations():
+        node_answers.show_each(node_answers.ask("/api/confirmation"), _confirmation_lines)
+        return
     api = invocation.api()
     status = api.send("GET", "/api/confirmation")
     if undone := status.get("undone"):
@@ -151,6 +175,14 @@ def confirm(*, dry_run: bool, force: bool, yes: bool) -> None:
         is_on_node = invocation.reader() is Reader.SCRIPT_ON_NODE
         status = {**status, "is_confirmed": True} if is_on_node else confirmed
     invocation.show(status, _confirmation_lines)
+
+
+def _lists_confirmations() -> bool:
+    """Return whether to show all nodes. A node's own address gets the preview of that node."""
+    if node_choice.given_node() or node_choice.region().is_balanced:
+        return node_answers.shows_each()
+    node_choice.choose_answering()
+    return False
 
 
 def _confirmation_lines(status: Mapping[str, Any]) -> Iterator[str]:
@@ -187,30 +219,59 @@ def outage(node: tuple[str, ...], region: tuple[str, ...], minutes: float) -> No
         metavar="NUMBER",
         type=typed_fields.COUNT.whole_number,
     ),
+    NODE,
 )
 def list_audit_entries(limit: int) -> None:
     """List the newest entries of the audit log."""
-    entries = invocation.all_pages("/api/audit/", {"limit": limit})
+    if node_choice.lists_region():
+        answers = node_answers.all_pages(AUDIT, {"limit": limit})
+        newest = sorted(node_answers.rows_of(answers), key=lambda one: one["at"], reverse=True)
+        invocation.show(newest[:limit], partial(shared_reports.audit_entries, has_nodes=True))
+        node_answers.tell_unknown(answers)
+        return
+    entries = invocation.all_pages(AUDIT, {"limit": limit})
     invocation.show(entries, shared_reports.audit_entries)
 
 
-@procedure("audit check")
+@procedure("audit check", NODE)
 def check_audit_log() -> None:
     """Check the log; the exit status is 1 if entries were changed or are missing."""
-    finding = invocation.api().send("GET", "/api/audit/check/")
+    # A script that reads JSON knows the form of one node's finding.
+    if node_answers.shows_each() if invocation.is_json() else node_choice.lists_region():
+        _check_audit_logs()
+        return
+    finding = invocation.api().send("GET", f"{AUDIT}check/")
     if finding["broken_at"] is None or invocation.is_json():
-        invocation.show(finding, lambda _: [f"All {finding['entries']} entries are unchanged."])
+        invocation.show(finding, _audit_finding)
     if finding["broken_at"] is not None:
         raise RemoteError(shared_reports.broken_audit_log(finding["broken_at"]))
 
 
-@procedure("audit export")
+def _check_audit_logs() -> None:
+    answers = node_answers.ask(f"{AUDIT}check/")
+    node_answers.show_each(answers, _audit_finding)
+    if bad := [one.node for one in answers if one.unknown or one.answer["broken_at"] is not None]:
+        raise RemoteError(f"The log of {', '.join(bad)} is not known to be unchanged.")
+
+
+def _audit_finding(finding: Mapping[str, Any]) -> Iterator[str]:
+    if finding["broken_at"] is None:
+        yield f"All {finding['entries']} entries are unchanged."
+    else:
+        yield shared_reports.broken_audit_log(finding["broken_at"])
+
+
+@procedure("audit export", NODE)
 def export_audit_log() -> None:
-    """Print all entries, oldest first, one JSON object per line."""
+    """Print all entries, oldest first, one JSON object per line; node by node for a region."""
+    answers = node_answers.all_pages(AUDIT, {}) if node_choice.lists_region() else []
+    rows = node_answers.rows_of(answers) if answers else invocation.all_pages(AUDIT, {})
     # An entry that is written meanwhile shifts the pages, and repeats another.
-    entries = {entry["number"]: entry for entry in invocation.all_pages("/api/audit/", {})}
-    for number in sorted(entries):
-        click.echo(json.dumps(entries[number]))
+    entries = {(entry.get("node", ""), entry["number"]): entry for entry in rows}
+    for key in sorted(entries):
+        click.echo(json.dumps(entries[key]))
+    if unknown := [one.unknown for one in answers if one.unknown]:
+        raise RemoteError(" ".join(["The export is incomplete.", *unknown]))
 
 
 COMMANDS = (

@@ -8,13 +8,16 @@ from urllib.parse import quote
 import click
 
 from rs3gw.common import clock
-from rs3gw.remote import invocation, operation_commands, printing, shared_reports
+from rs3gw.remote import invocation, printing, shared_reports
 from rs3gw.remote.client import RemoteError
 from rs3gw.remote.declaring import flag, option, procedure
+from rs3gw.remote.node_owned import node_answers, node_choice, owners
+from rs3gw.remote.node_owned.node_choice import NODE
 from rs3gw.remote.terminal_views import VIEWS
 
 HEALING_JOBS = "/api/cluster/healing/jobs/"
 COMPARISONS = "/api/comparisons/"
+LOST_OBJECTS = "/api/disks/lost-objects/"
 
 
 @procedure(
@@ -25,14 +28,17 @@ COMPARISONS = "/api/comparisons/"
     option("--bucket", "Only this bucket."),
     flag("--repair", "Copy what is missing to each side."),
     flag("--dry-run", "Repair nothing (default)."),
+    NODE,
 )
 def compare(peer: str, region: str, bucket: str, *, repair: bool, **_: bool) -> None:
-    """Compare the node's index with other nodes', or its buckets with their copies in a region.
+    """Compare a node's index with other nodes', or its buckets with their copies in a region.
 
     The exit status is 1 if something differs and was not repaired.
     """
     invocation.refuse_both("repair", "dry_run", invocation.wrong_line)
     invocation.refuse_both("peer", "region", invocation.wrong_line)
+    if not region:
+        node_choice.choose()
     api, wanted = invocation.api(), {"bucket": bucket, "is_dry_run": not repair}
     if region:
         job = api.send("POST", "/api/jobs/", body={**wanted, "kind": "verify", "region": region})
@@ -48,7 +54,7 @@ def compare(peer: str, region: str, bucket: str, *, repair: bool, **_: bool) -> 
 
 
 def _finish_comparison(job_id: int) -> Any:
-    if invocation.is_local():
+    if node_choice.is_this_machine():
         # So it needs no worker. One that is faster keeps the job.
         invocation.local_node().work("compare", job_id)
     return invocation.wait(f"{COMPARISONS}{job_id}/", _has_stopped)
@@ -82,11 +88,15 @@ def _with_outcome(run: Mapping[str, Any]) -> dict[str, Any]:
         "Remove damaged index entries that have no good copy on any node, so that "
         "their objects can be written again. Each entry is kept in quarantine.",
     ),
+    NODE,
 )
 def scrub(*, now: bool, give_up_entries: bool) -> None:
-    """Have the worker check all objects of the node for damage."""
+    """Have the worker check all objects of a node for damage."""
     if now and not invocation.is_local():
         invocation.refuse_elsewhere("scrub --now")
+    node_choice.choose()
+    if now and not node_choice.is_this_machine():
+        raise click.UsageError("--now checks only this machine's node. Leave it out for another.")
     api = invocation.api(seconds=invocation.STALL_SECONDS if give_up_entries else 60)
     if give_up_entries:
         result = api.send("POST", "/api/cluster/healing/damaged/give-up-entries/", body={})
@@ -112,6 +122,7 @@ def scrub(*, now: bool, give_up_entries: bool) -> None:
     option("--leaving", "Preview as if this node had left.", metavar="NODE"),
     option("--weight", "Preview as if a node had this weight.", metavar="NODE=WEIGHT"),
     flag("--by-size", "Place objects by the present sizes of the nodes, as new regions do."),
+    NODE,
 )
 def rebalance(leaving: str, weight: str, *, dry_run: bool, by_size: bool) -> None:
     """Start a job that moves large objects to the nodes where they belong."""
@@ -124,6 +135,8 @@ def rebalance(leaving: str, weight: str, *, dry_run: bool, by_size: bool) -> Non
         return
     if (leaving or weight) and not dry_run:
         raise RemoteError("--leaving and --weight are for --dry-run: nothing is changed here.")
+    if not dry_run:
+        node_choice.choose()
     node, _, number = (f"{leaving}=0" if leaving else weight).partition("=")
     api, change = invocation.api(), {"node": node, "weight": number} if leaving or weight else {}
     preview = api.send("GET", "/api/cluster/placement", query=change)
@@ -134,25 +147,43 @@ def rebalance(leaving: str, weight: str, *, dry_run: bool, by_size: bool) -> Non
     invocation.show(preview, lambda _: lines)
 
 
-@procedure("disks remove", click.Argument(["name"], metavar="ID"))
+@procedure("disks remove", click.Argument(["name"], metavar="ID"), NODE)
 def remove_disk(name: str) -> None:
     """Give up a drained or failed disk."""
-    disk = operation_commands.find_disk(name)
+    owners.choose_for_disk(name)
+    disk = owners.find_disk(name)
     invocation.api().send("DELETE", f"/api/disks/{quote(disk['id'], safe='')}/", body={})
     invocation.show({"removed": disk["id"]}, lambda _: [f"Removed {disk['path'] or disk['id']}."])
 
 
-@procedure("disks lost", option("--after", "Skip to this position.", default="0", metavar="NUMBER"))
+@procedure(
+    "disks lost", option("--after", "Skip to this position.", default="0", metavar="NUMBER"), NODE
+)
 def list_lost_objects(after: str) -> None:
     """List the objects of failed disks."""
-    lost: dict[str, Any] = {"results": [], "next_after": after}
+    columns = ["bucket", "key", "version_id", "size_bytes", "has_other_copy"]
+    answers = []
+    if node_choice.lists_region():
+        answers = node_answers.ask(LOST_OBJECTS, {"after": after})
+        for one in answers:
+            if not one.unknown:
+                _read_further_losses(one.answer, {"node": one.node})
+        lost = node_answers.merged(answers)
+        columns.append("node")
+    else:
+        lost = {"results": [], "next_after": after}
+        _read_further_losses(lost, {})
+    invocation.show(lost, lambda _: printing.table(lost["results"], columns), VIEWS["disks lost"])
+    node_answers.tell_unknown(answers)
+
+
+def _read_further_losses(lost: dict[str, Any], query: Mapping[str, str]) -> None:
     while lost["next_after"] is not None:
-        query = {"after": lost["next_after"]}
-        page = invocation.api().send("GET", "/api/disks/lost-objects/", query=query)
+        page = invocation.api().send(
+            "GET", LOST_OBJECTS, query={**query, "after": lost["next_after"]}
+        )
         lost["results"] += page["results"]
         lost["next_after"] = page["next_after"]
-    columns = ("bucket", "key", "version_id", "size_bytes", "has_other_copy")
-    invocation.show(lost, lambda _: printing.table(lost["results"], columns), VIEWS["disks lost"])
 
 
 COMMANDS = (compare, scrub, rebalance, remove_disk, list_lost_objects)

@@ -6,18 +6,25 @@ from typing import Any
 from rs3gw.remote import invocation, takeover_views
 from rs3gw.remote.client import RemoteError
 from rs3gw.remote.declaring import YES, flag, procedure
+from rs3gw.remote.node_owned import node_choice
 from rs3gw.remote.procedures.repair_commands import HEALING_JOBS
 
 REMOVAL = "/api/takeover/remove-files/"
 
 
-@procedure("takeover remove-files", flag("--dry-run", "Only show what would be removed."), YES)
+@procedure(
+    "takeover remove-files",
+    flag("--dry-run", "Only show what would be removed."),
+    YES,
+    node_choice.NODE,
+)
 def remove_files(*, dry_run: bool, yes: bool) -> None:
     """Remove the files of MinIO whose objects are verified and protected here.
 
     The command first shows what it will remove, and at its end names what it has left. Ctrl-C
     pauses the removal, and the same command resumes it. MinIO cannot be used afterwards.
     """
+    node_choice.choose()
     api = invocation.api(seconds=invocation.STALL_SECONDS)
     plan = api.send("GET", REMOVAL)
     if dry_run:
@@ -54,7 +61,7 @@ def _follow(path: str) -> Mapping[str, Any]:
             invocation.progress([shown := line])
         if job["state"] != "running":
             break
-        if invocation.is_local():
+        if node_choice.is_this_machine():
             invocation.local_node().work("removal", job["id"])
     return job
 

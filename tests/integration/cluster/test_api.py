@@ -24,7 +24,10 @@ def test_node_list_has_specified_fields(seeded, administrator):
     answer = administrator.get("/api/cluster/nodes")
 
     assert answer.status_code == 200
-    assert set(answer.json()) == {"nodes"}
+    assert set(answer.json()) == {"nodes", "is_proxied"}
+    assert answer.json()["is_proxied"] is False
+    proxied = administrator.get("/api/cluster/nodes", headers={"X-Forwarded-For": "192.0.2.1"})
+    assert proxied.json()["is_proxied"] is True
     first, second = answer.json()["nodes"]
     assert first["node_id"] == "node-1"
     assert first["is_self"] is True

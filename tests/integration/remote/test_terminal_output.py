@@ -9,6 +9,8 @@ from drf_spectacular.generators import SchemaGenerator
 from rs3gw.common import terminal
 from rs3gw.remote import catalog, routing
 from rs3gw.remote.commands import PROCEDURES
+from rs3gw.remote.node_owned.node_choice import NODES
+from rs3gw.remote.node_routes import is_node_owned
 from rs3gw.remote.operations import OPERATIONS
 from rs3gw.remote.outcomes.outcome_table import OUTCOMES
 from tests.command_lines import described, listed_commands, management_commands, run, too_wide
@@ -95,12 +97,28 @@ def schema():
     return SchemaGenerator().get_schema(request=None, public=True)
 
 
+def test_commands_know_the_routes_that_take_a_node(schema):
+    takes_node = {
+        path
+        for path, methods in schema["paths"].items()
+        for one in methods.values()
+        for parameter in one.get("parameters", ())
+        if parameter.get("description", "").startswith("The node that answers")
+    }
+    assert {path for path in schema["paths"] if is_node_owned("GET", path)} == takes_node
+
+
 @pytest.mark.parametrize("operation", OPERATIONS, ids=lambda operation: operation.command)
 def test_full_response_is_printed_for_people_within_100_columns(schema, operation):
     _, answer = min(described(schema, operation)["responses"].items())
     content = answer.get("content", {}).get("application/json")
     response = content and example(schema, content["schema"])
-    node = SimpleNamespace(send=lambda *_, **__: response)
+    is_about_nodes = operation.path == NODES
+
+    def send(method, path, **_):
+        return response if path != NODES or is_about_nodes else {"nodes": []}
+
+    node = SimpleNamespace(send=send)
     arguments = " {}" * len([*operation.in_path(), *operation.needs.split()])
 
     status, text = run(operation.command + arguments, api=lambda _: node)

@@ -9,13 +9,18 @@ from click.testing import CliRunner
 
 from rs3gw.remote.commands import remote
 
+LONE_NODE_OF_0_5_0 = {"node_id": "a", "is_self": True, "level": 7}
+
 
 class _Handler(BaseHTTPRequestHandler):
     def _answer(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        self.server.asked.append((self.command, self.path, json.loads(body or "null")))
-        self.server.tokens.append(self.headers.get("Authorization"))
-        status, headers, said = self.server.answers.pop(0)
+        if self.path == "/api/cluster/nodes":
+            status, headers, said = answer({"nodes": [LONE_NODE_OF_0_5_0]})
+        else:
+            self.server.asked.append((self.command, self.path, json.loads(body or "null")))
+            self.server.tokens.append(self.headers.get("Authorization"))
+            status, headers, said = self.server.answers.pop(0)
         text = said if isinstance(said, bytes) else json.dumps(said).encode()
         self.send_response(status)
         for name, value in {"Content-Type": "application/json", **headers}.items():
@@ -215,7 +220,7 @@ def test_leave_waits_and_reports_a_failure(node, run):
     failed = {"finished_at": "now", "state": "failed", "error": "No room."}
     running = {"finished_at": None, "state": "running", "step": "copying"}
     running |= {"done": 1, "total": 2, "rate_per_second": 1}
-    node.answers = list(map(answer, [{"node_id": "a"}, {}, running, failed]))
+    node.answers = list(map(answer, [{}, running, failed]))
     done = run("leave")
     assert (done.exit_code, done.stderr) == (1, "Error: a has not left: No room.\n")
 
