@@ -125,7 +125,7 @@ def _limit(rule: Response) -> str:
     return format_exact_rate(rate) + (" for each node" if rule.get("limit_per_node", True) else "")
 
 
-def _progress(progress: Response) -> str:
+def _rule_progress(progress: Response) -> str:
     """Describe what all nodes still have to send for a rule; "" if that is known to be nothing."""
     parts = []
     if progress.get("is_copying"):
@@ -151,7 +151,7 @@ def _rule(rule: Response) -> Iterator[str]:
         "priority delete_markers version_deletes read_through storage_class limit progress "
         "filter schedule transforms"
     )
-    shown = {**rule, "limit": _limit(rule), "progress": _progress(rule.get("progress", {}))}
+    shown = {**rule, "limit": _limit(rule), "progress": _rule_progress(rule.get("progress", {}))}
     yield from details(shown, fields.split())
     yield from (f"Warning: {format_cell(text)}" for text in rule.get("warnings", ()))
 

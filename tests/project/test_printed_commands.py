@@ -30,7 +30,7 @@ def proposed_lines():
             if "rs3gw " in (source := path.read_text("utf-8")):
                 texts += texts_in(ast.parse(source))
     for text in texts:
-        for found in PROPOSED.finditer(re.sub("{{.*?}}", "X", text)):
+        for found in PROPOSED.finditer(re.sub("{%.*?%}", "", re.sub("{{.*?}}", "X", text))):
             # A sentence may begin with the product's name too.
             if found[0].startswith("`") or found[1].split()[0] in routing.COMMANDS:
                 yield found[1].removesuffix(".")

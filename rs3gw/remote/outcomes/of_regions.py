@@ -32,7 +32,9 @@ def _rule(rule: Facts) -> Outcome:
         if prefix and len(rule["filter"]) == 1:
             which = " under {prefix}"
         place = "{region}/{destination_bucket}" if rule["destination_bucket"] else "{region}"
-        limit = ", at up to {rate}" if rate else ""
+        # A node of 0.5.0 does not send the field, and has only limits for each node.
+        whose = " for each node" if rule.get("limit_per_node", True) else ""
+        limit = f", at up to {{rate}}{whose}" if rate else ""
         sentence = f"The rule {{name}} copies the objects of {{bucket}}{which} to {place}{limit}."
     return Outcome(
         sentence,
