@@ -7,7 +7,8 @@ from django.db.models import Q
 
 from cluster import selectors as cluster_selectors
 from replication.log.bucket_owners import is_limit_for_former_owner
-from replication.log.sending import limit_reports, region_traffic
+from replication.log.sending import region_traffic
+from replication.log.status import recent_rates
 from replication.models import BandwidthLimit, BucketReplicationConfig, LimitScope
 from rs3gw.common import clock
 from rs3gw.common.releases import Level, fallback_for
@@ -47,7 +48,7 @@ def read() -> LimitOverview:
     limits = list_limits()
     if not limits:
         return LimitOverview(limits=[], warnings=[])
-    traffic, peaks = region_traffic.read(), limit_reports.peaks()
+    traffic, peaks = region_traffic.read(), recent_rates.peaks()
     measured = []
     for one in limits:
         rate = traffic.rates.get(one.row.key, 0.0)

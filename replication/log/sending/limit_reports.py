@@ -15,13 +15,12 @@ from replication.log.core.link_report_format import LIMITS_MAX, ReportedLimit
 from replication.log.sending import throttling
 from replication.log.status import link_reports, member_limits, recent_rates
 from replication.log.status.member_limits import Limits
-from rs3gw.common import clock, live_columns, process_state, traffic_tables, version_files
+from rs3gw.common import clock, process_state, traffic_tables, version_files
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.releases import Level, fallback_for
 
 MEASURE_SECONDS = 0.5
-_PEAKS = "bandwidth-peaks"
 _readings: dict[str, tuple[Reading, ...]] = process_state.resettable({})
 
 
@@ -42,8 +41,8 @@ def _measure(_reports_version: bytes) -> _Measured:
     rates = {name: rate for name, rate in recent_rates.rates().items() if name in limits}
     others = member_limits.fresh_reports()
     demands = _own_demands(limits, rates)
-    _record_peaks(_region_rates(rates, others), others, limits)
     names = limits.keys() & {*rates, *demands}.union(*others.values())
+    recent_rates.raise_peaks({n: _highest_rate(n, rates.get(n, 0.0), others) for n in names})
     reported = {
         name: _report(name, rates.get(name, 0.0), demands.get(name, Demand()), others)
         for name in sorted(names)
@@ -103,7 +102,7 @@ def _report(name: str, rate: float, demand: Demand, others: Mapping[str, Limits]
     loans = limit_lending.lend(own_id, {**demands, own_id: demand}, member_limits.sharing_nodes())
     return ReportedLimit(
         rate_bytes_per_second=round(rate),
-        peak_bytes_per_second=round(peaks().get(name, 0.0)),
+        peak_bytes_per_second=round(recent_rates.peaks().get(name, 0.0)),
         used=_rounded_down(demand.used),
         need=_rounded_down(demand.need),
         loans={node_id: _rounded_down(loan) for node_id, loan in loans.items()},
@@ -121,25 +120,8 @@ def _is_noteworthy(limit: ReportedLimit) -> bool:
     return bool(limit.loans) or is_busy or limit.rate_bytes_per_second >= RATE_MIN
 
 
-def _region_rates(own: Mapping[str, float], others: Mapping[str, Limits]) -> dict[str, float]:
-    """Return the bytes per second that this node and the others send together, by limit."""
-    rates = dict(own)
-    for limits in others.values():
-        for name, limit in limits.items():
-            rates[name] = rates.get(name, 0.0) + limit.rate_bytes_per_second
-    return rates
-
-
-def peaks() -> Mapping[str, float]:
-    """Return the region's highest rate under each limit that this node has seen or heard of."""
-    return live_columns.find_value(_PEAKS) or {}
-
-
-def _record_peaks(
-    rates: Mapping[str, float], others: Mapping[str, Limits], limits: Mapping[str, Limit]
-) -> None:
-    highest = dict(peaks())
-    for name, rate in rates.items():
-        told = (one[name].peak_bytes_per_second for one in others.values() if name in one)
-        highest[name] = max(highest.get(name, 0.0), rate, *told)
-    live_columns.keep_value(_PEAKS, {name: highest[name] for name in highest.keys() & limits})
+def _highest_rate(name: str, own_rate: float, others: Mapping[str, Limits]) -> float:
+    """Return what all nodes send under a limit now, or a higher peak that one of them reports."""
+    told = [limits[name] for limits in others.values() if name in limits]
+    together = own_rate + sum(one.rate_bytes_per_second for one in told)
+    return max([together, *(one.peak_bytes_per_second for one in told)])

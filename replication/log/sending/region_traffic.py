@@ -29,12 +29,13 @@ class TrafficQuery(TypedDict):
 class NodeTraffic(TypedDict):
     rates: dict[str, float]
     backlog: dict[str, tuple[int, int]]
+    parked: dict[str, int]
     runs: dict[str, tuple[float, int]]
 
 
 #: Answers this node's `rates` to other regions by limit or rule, and with `backlog_of` a bucket or
-#: `*`, the changes and bytes in the `backlog` of each rule, and the start and bytes of its last
-#: run of sending in `runs`.
+#: `*`, the changes and bytes in the `backlog` of each rule, its `parked` changes, and the start
+#: and bytes of its last run of sending in `runs`.
 TRAFFIC = Endpoint(
     "GET",
     "/_cluster/traffic",
@@ -52,12 +53,14 @@ class RegionTraffic:
     Attributes:
         rates: Bytes per second by the name of a limit, such as `rule/photos`, set or not.
         backlog: What waits, by the name of its rule.
+        parked: How many changes need an operator, by the name of their rule.
         runs: By rule, when each node began to send without a long pause, and its bytes since.
         unknown: A sentence for each node that is missing from the sums.
     """
 
     rates: Mapping[str, float]
     backlog: Mapping[str, RuleBacklog]
+    parked: Mapping[str, int]
     runs: Mapping[str, Sequence[tuple[float, int]]]
     unknown: Sequence[str]
 
@@ -68,17 +71,22 @@ def read(*, backlog_of: str = "") -> RegionTraffic:
     peers = cluster_selectors.registered_peers()
     asked = (node for node in peers if node.is_routable and not _is_too_old(node))
     answers = call_many(link_breakers.usable_members(asked), TRAFFIC, query).answers
-    rates: Counter[str] = Counter()
+    rates: dict[str, float] = defaultdict(float)
     backlog: dict[str, RuleBacklog] = defaultdict(RuleBacklog)
+    parked: Counter[str] = Counter()
     runs = defaultdict(list)
     for answer in (_local_traffic(query), *answers.values()):
-        rates.update(answer["rates"])
+        parked.update(answer["parked"])
+        for name, rate in answer["rates"].items():
+            rates[name] += rate
         for name, (changes, size_bytes) in answer["backlog"].items():
             backlog[name] += RuleBacklog(changes, size_bytes)
         for name, run in answer["runs"].items():
             runs[name].append(run)
     unknown = [_why_unknown(node) for node in peers if node.node_id not in answers]
-    return RegionTraffic(rates=dict(rates), backlog=dict(backlog), runs=dict(runs), unknown=unknown)
+    return RegionTraffic(
+        rates=dict(rates), backlog=dict(backlog), parked=parked, runs=dict(runs), unknown=unknown
+    )
 
 
 @fallback_for(Level.V0_5_0)
@@ -102,6 +110,7 @@ def _local_traffic(query: TrafficQuery) -> NodeTraffic:
     return {
         "rates": recent_rates.rates(),
         "backlog": {name: (one.changes, one.size_bytes) for name, one in backlog.items()},
+        "parked": {} if bucket is None else _local_parked(),
         "runs": {} if bucket is None else unfinished_sending.runs_by_rule(),
     }
 
@@ -116,9 +125,24 @@ def _local_backlog(bucket: str) -> dict[str, RuleBacklog]:
     for lane_id, region, of_bucket, stream, changes, size_bytes in groups.annotate(
         Count("pk"), Sum("event__body_size_bytes")
     ):
-        # A retry outside the streams does not name its rule.
-        rules = rule_index.rules_to_region(region).by_bucket.get(of_bucket, ())
-        name = rule_name_of_stream(stream) or next((rule.name for rule in rules), "")
+        name = _rule_name(region, of_bucket, stream)
         left_bytes = (size_bytes or 0) - unfinished_sending.part_bytes(lane_id, stream)
         backlog[name] += RuleBacklog(changes, max(0, left_bytes))
     return backlog
+
+
+def _local_parked() -> dict[str, int]:
+    rows = Delivery.objects.filter(
+        state=DeliveryState.PARKED, lane__destination_kind=DestinationKind.REGION
+    )
+    groups = rows.values_list("lane__destination", "event__bucket", "stream").order_by()
+    parked: Counter[str] = Counter()
+    for region, bucket, stream, changes in groups.annotate(Count("pk")):
+        parked[_rule_name(region, bucket, stream)] += changes
+    return dict(parked)
+
+
+def _rule_name(region: str, bucket: str, stream: str) -> str:
+    """Return the rule of a delivery. Only a stream names it; otherwise take the bucket's first."""
+    rules = rule_index.rules_to_region(region).by_bucket.get(bucket, ())
+    return rule_name_of_stream(stream) or next((rule.name for rule in rules), "")

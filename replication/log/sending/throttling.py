@@ -188,6 +188,7 @@ class Meter:
             )
 
         names = [bound.name for bound in bounds]
+        recent_rates.raise_own_peaks(names if size_bytes else ())
         with self._lock:
             shared = self._in_store(lambda store: store.change(names, change))
             if shared is not None:
@@ -458,8 +459,8 @@ def charge_rule_limits(parcels: Sequence[OutgoingEvent], sent_bytes: int) -> Non
             sizes[rule.name] = sizes.get(rule.name, 0) + size_bytes + EVENT_BYTES
     for name, size_bytes in sizes.items():
         part_bytes = sent_bytes * size_bytes // sum(sizes.values())
-        meter.take(rule_limits(rules[name]), Traffic.CHANGES, part_bytes)
         _count_for_rule(rules[name], part_bytes)
+        meter.take(rule_limits(rules[name]), Traffic.CHANGES, part_bytes)
 
 
 def _chunk_size_bytes(bounds: Sequence[ActiveLimit]) -> int:

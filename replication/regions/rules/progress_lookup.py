@@ -36,6 +36,7 @@ def by_rule_name(rules: Sequence[BucketReplicationConfig]) -> dict[str, RuleProg
         backlog = traffic.backlog.get(rule.name, RuleBacklog())
         found[rule.name] = progress_of(
             changes=backlog.changes,
+            parked=traffic.parked.get(rule.name, 0),
             waiting_bytes=backlog.size_bytes,
             job_bytes=in_jobs.get(rule.name),
             bucket_bytes=sizes.get(rule.bucket, 0),

@@ -55,7 +55,11 @@ def summarize(rules: Iterable[BucketReplicationConfig]) -> list[RuleSummary]:
     for row, rule in parsed.items():
         state, effect = states[row.pk], effects[rule.name]
         # The chip counts what waits on all nodes, so it is the same at each of them.
-        state = replace(state, waiting=max(state.waiting, progress[rule.name].changes_waiting))
+        state = replace(
+            state,
+            waiting=max(state.waiting, progress[rule.name].changes_waiting),
+            parked=max(state.parked, progress[rule.name].changes_parked),
+        )
         lag_seconds = 0.0 if effect.is_none else lags[rule.region].get(rule.target_bucket)
         stop = stopped.get(rule.region, "") if state.waiting else ""
         coverage = incomplete.get(rule.name)

@@ -14,6 +14,7 @@ class RuleProgress:
     Attributes:
         percent: How much of the bucket's bytes needs no more sending; None if that is unknown.
         changes_waiting: Changes in the logs of the nodes; `bytes_left` also counts a copy job.
+        changes_parked: Changes that are not sent until an operator decides.
         seconds_left: At the current rate; None while nothing waits or nothing is sent.
         unknown: A sentence for each node whose figures are missing.
     """
@@ -21,15 +22,17 @@ class RuleProgress:
     is_copying: bool = False
     percent: int | None = 100
     changes_waiting: int = 0
+    changes_parked: int = 0
     bytes_left: int = 0
     rate_bytes_per_second: float = 0.0
     seconds_left: float | None = None
     unknown: Sequence[str] = ()
 
 
-def progress_of(
+def progress_of(  # noqa: PLR0913  (its figures come from as many places)
     *,
     changes: int,
+    parked: int,
     waiting_bytes: int,
     job_bytes: int | None,
     bucket_bytes: int,
@@ -41,11 +44,14 @@ def progress_of(
     size_bytes = max(waiting_bytes, job_bytes or 0)
     is_copying = bool(changes) or job_bytes is not None
     total_bytes = max(bucket_bytes, size_bytes)
-    percent = percent_done(total_bytes - size_bytes, total_bytes, is_over=not is_copying)
+    percent = percent_done(
+        total_bytes - size_bytes, total_bytes, is_over=not (is_copying or parked)
+    )
     return RuleProgress(
         is_copying=is_copying,
         percent=None if unknown else percent,
         changes_waiting=changes,
+        changes_parked=parked,
         bytes_left=size_bytes,
         rate_bytes_per_second=round(rate),
         seconds_left=round(size_bytes / rate, 1) if size_bytes and rate >= 1 else None,
@@ -56,6 +62,8 @@ def progress_of(
 def describe_progress(progress: RuleProgress) -> str:
     """Describe a progress, such as `40 % done; 12.0 MiB to send at 1.0 MiB/s, about 12 s left`."""
     rate = format_rate(progress.rate_bytes_per_second)
+    if not progress.is_copying and progress.changes_parked:
+        return f"Changes that need an operator: {progress.changes_parked:,}"
     if not progress.is_copying:
         idle = "Nothing waits on the nodes that answer" if progress.unknown else "Nothing waits"
         return f"{idle}; sending {rate}" if progress.rate_bytes_per_second else idle

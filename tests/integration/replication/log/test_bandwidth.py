@@ -9,7 +9,7 @@ from replication.bodies.errors import TransferInterrupted
 from replication.core.rules import PriorityClass
 from replication.log.core.bandwidth_shares import ActiveLimit, Traffic
 from replication.log.errors import ControlError
-from replication.log.sending import throttling
+from replication.log.sending import limit_overview, throttling
 from replication.log.sending.throttling import Meter
 from replication.log.status import lane_counters
 from replication.log.writes import bandwidth_limits
@@ -160,3 +160,13 @@ def test_processes_share_a_limit_through_redis_and_survive_its_loss(db, settings
     # The 100 s of the other process are forgotten, and this one still keeps the limit.
     tickets = other.take(bounds, Traffic.NORMAL, 30_000)
     assert 0 < other.wait_seconds(bounds, Traffic.NORMAL, tickets) <= 30
+
+
+def test_lone_node_remembers_the_peak_rate_of_a_limit(lane, rule, monkeypatch):
+    wanted = rule(bandwidth_bytes_per_second=100 * KIB)
+    time = Clock(monkeypatch)
+    seconds_for(lane, wanted, 2000 * KIB)
+    time.now += 60
+    (limit,) = limit_overview.read().limits
+    assert limit.current_bytes_per_second == 0
+    assert limit.peak_bytes_per_second == pytest.approx(100 * KIB, rel=0.05)
