@@ -12,9 +12,13 @@ CHUNK_BYTES = 64 * 1024
 
 
 class Balancer:
-    """Passes each connection on to the next ready node; what fails there fails for the client."""
+    """Passes each connection on to the next ready node; what fails there fails for the client.
 
-    def __init__(self, nodes, host="127.0.0.1", port=0, *, port_offset=0):
+    With `is_per_request`, it asks the node to close a browser's connection after one request.
+    """
+
+    def __init__(self, nodes, host="127.0.0.1", port=0, *, port_offset=0, is_per_request=False):
+        self._is_per_request = is_per_request
         self._port_offset = port_offset
         self._nodes = nodes
         self._ready = []
@@ -76,10 +80,11 @@ class Balancer:
                 self._copy(server, client)
                 up.join()
 
-    @staticmethod
-    def _copy(source, target):
+    def _copy(self, source, target):
         with contextlib.suppress(OSError):
             while chunk := source.recv(CHUNK_BYTES):
+                if self._is_per_request:
+                    chunk = chunk.replace(b"Connection: keep-alive", b"Connection: close", 1)
                 target.sendall(chunk)
         for sock in (source, target):
             with contextlib.suppress(OSError):
