@@ -84,13 +84,12 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
     ) -> HttpResponse:
         if not self.has_view_permission(request):
             raise PermissionDenied
-        is_for_region = bool(selectors.peers()) and not sending.is_relayed(request)
         if request.method == "POST":
             return self._act(request, extra_context)
         if PAGES_PARAMETER in request.GET:
             return self._first_rows(request)
         context = {"node_tabs": _node_tabs(request), **(extra_context or {})}
-        if is_for_region:
+        if _is_for_region(request):
             return self._region_list(request, context)
         for text in self.list_warnings():
             messages.warning(request, text)
@@ -102,12 +101,14 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
 
     def _act(self, request: HttpRequest, context: dict[str, Any] | None) -> HttpResponse:
         """Carry out an action at the nodes of the ticked rows."""
-        own_id = identity.load().node_id
+        own_id, values = identity.load().node_id, request.POST.getlist(ACTION_CHECKBOX_NAME)
         ticked: dict[str, list[str]] = defaultdict(list)
-        for value in request.POST.getlist(ACTION_CHECKBOX_NAME):
+        for value in values:
             node_id, _, row_id = value.rpartition("/")
             ticked[node_id or own_id].append(row_id)
-        if set(ticked) <= {own_id}:
+        # In the region's list the result names its node, also if that is the node that was reached.
+        names_nodes = _is_for_region(request) and any("/" in value for value in values)
+        if set(ticked) <= {own_id} and not names_nodes:
             request.POST = _with(request.POST, {ACTION_CHECKBOX_NAME: ticked[own_id]})  # type: ignore[assignment]
             return super().changelist_view(request, context)
         fields = dict(request.POST.lists())
@@ -185,6 +186,10 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
             cells.insert(position, format_html(node_cell, self.node_label, node_id))
             rows.append(cells)
         return headers, rows
+
+
+def _is_for_region(request: HttpRequest) -> bool:
+    return bool(selectors.peers()) and not sending.is_relayed(request)
 
 
 def _node_tabs(request: HttpRequest) -> list[_NodeTab]:

@@ -78,6 +78,12 @@ def paused_links(east):
     ]
 
 
+def disks_in_use(east, node):
+    """Return the ID of each disk by its path, by asking the node itself."""
+    disks = east.api(node, "GET", "/api/disks/")["results"]
+    return {disk["path"]: disk["id"] for disk in disks if disk["use"] == "in_use"}
+
+
 def test_region_is_connected_and_a_limited_rule_copies(admin, east, west):
     s3, there = east.s3(east.nodes[1]), west.s3(west.nodes[0])
     s3.create_bucket(Bucket="photos")
@@ -100,7 +106,7 @@ def test_region_is_connected_and_a_limited_rule_copies(admin, east, west):
     wait_until(lambda: admin.reload() and " left" in progress.inner_text(), SECONDS, "a time left")
     shoot(admin, "balancer-rules")
     admin.get_by_role("link", name="Bandwidth").click()
-    expect(admin.locator("main")).to_contain_text("200 KB/s")
+    expect(admin.locator("main")).to_contain_text("200.0 KiB/s")
     for key, body in bodies.items():
         assert wait_until(lambda key=key: read(there, "photos", key), SECONDS, key) == body
 
@@ -123,7 +129,8 @@ def test_link_of_one_node_is_paused_and_resumed(admin, east):
 
 def test_dead_disk_of_one_node_is_replaced_while_another_restarts(admin, east):
     restarted, _, owner = east.nodes
-    dead = Path(east.api(owner, "GET", "/api/disks/")["results"][0]["path"])
+    before = [disks_in_use(east, node) for node in east.nodes]
+    dead = Path(min(before[2]))
     unmount(dead)
     admin.goto("/admin/disks/")
     step = admin.locator(".disk-step", has_text=str(dead))
@@ -139,12 +146,9 @@ def test_dead_disk_of_one_node_is_replaced_while_another_restarts(admin, east):
         expect(admin.locator(".messagelist").first).to_contain_text(owner["node_id"])
         restart.result()
 
-    uses = [
-        sorted(disk["use"] for disk in east.api(node, "GET", "/api/disks/")["results"])
-        for node in east.nodes
-    ]
-    assert uses[:2] == [["in_use", "in_use"]] * 2
-    assert uses[2].count("in_use") == 2 and len(uses[2]) == 3
+    after = [disks_in_use(east, node) for node in east.nodes]
+    assert after[:2] == before[:2]
+    assert [path for path in before[2] if after[2][path] != before[2][path]] == [str(dead)]
 
 
 def test_pages_of_the_region_are_accessible_and_fit_a_phone(chromium, admin, balancer):
