@@ -161,7 +161,7 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
             "rows": rows[(number - 1) * per_page : number * per_page],
             "count": count,
             "is_capped": any(part["is_capped"] for part in known.values()),
-            "unknown": [answer.unknown for answer in answers if answer.unknown],
+            "nodes": {"unknown": {one.node_id: one.unknown for one in answers if one.unknown}},
             "page_number": number,
             "page_urls": {n: own_page.get_query_string({PAGE_VAR: n}) for n in numbers},
             "has_more_pages": count > PAGES_MAX * per_page,

@@ -14,6 +14,8 @@ log = logging.getLogger(__name__)
 
 READS = frozenset({"GET", "HEAD", "OPTIONS", "TRACE"})
 LOGIN = "/admin/login/"
+# The field with the ticked rows of a list in Django's admin, which is not imported at the start.
+TICKED_ROWS = "_selected_action"
 # Requests to these paths are recorded only if they report a change.
 QUERY_PATHS = (
     "/config/plan",
@@ -90,7 +92,7 @@ class AuditMiddleware:
             who=name or (request.POST.get("username", "") if is_login else ""),
             via=_way_in(request),
             address=request.META.get("REMOTE_ADDR", ""),
-            action=f"{request.method} {request.path_info}",
+            action=_action_of(request),
             outcome="refused" if is_refused else _outcome(response),
             status=status,
             changes=changes,
@@ -100,6 +102,13 @@ class AuditMiddleware:
         except DatabaseError:
             # The change is already made, so record it in the node's log instead.
             log.exception("No entry in the audit log for %s %r", request.method, request.path)
+
+
+def _action_of(request: HttpRequest) -> str:
+    """Return the method and the path, and after the path of a list, the action that was chosen."""
+    is_on_list = request.path.startswith("/admin/") and TICKED_ROWS in request.POST
+    chosen = request.POST.get("action", "") if is_on_list else ""
+    return f"{request.method} {request.path_info}{chosen}"
 
 
 def _way_in(request: HttpRequest) -> str:

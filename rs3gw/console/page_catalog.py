@@ -169,7 +169,7 @@ CHAPTERS = {
         Page(
             "Links",
             "admin:replication_peerlink_changelist",
-            "Round trip and time left of each link, or why nothing is sent. Force it on or off.",
+            "Round trip and time left of each link, or why nothing is sent. Pause or force it.",
             keywords="circuit breakers latency backlog",
         ),
         Page(

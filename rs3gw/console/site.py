@@ -1,6 +1,7 @@
 """The admin site: Django's own, with the overview as its first page.
 
-Every page shows its node and region, because operators have the admins of several nodes open.
+Every page shows its region, because operators have the admins of several regions open, and the
+node that has answered.
 """
 
 from functools import wraps

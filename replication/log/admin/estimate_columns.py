@@ -17,6 +17,8 @@ from rs3gw.common.units import format_duration
 class AdminWithEstimates(NodeOwnedAdmin):
     """Offers the columns `round_trip`, `backlog_left` and `first_copy` of a row's destination."""
 
+    node_label = "From"
+
     def get_changelist_instance(self, request: HttpRequest) -> Any:
         changes = super().get_changelist_instance(request)
         _attach_estimates(changes.result_list)

@@ -1,5 +1,6 @@
-"""Links in the admin: which destinations fail, why, and when they are tried next."""
+"""Links in the admin: their state, and the actions that pause, probe or force them."""
 
+from collections.abc import Iterable
 from typing import Any
 
 from django import forms
@@ -12,7 +13,8 @@ from django.utils.safestring import SafeString
 from replication.log.admin.estimate_columns import AdminWithEstimates
 from replication.log.core.circuit_breaker import BreakerState, Outcome
 from replication.log.sending import link_breakers, operator_actions, stopped_lanes
-from replication.models import LinkState, PeerLink
+from replication.log.status import failures
+from replication.models import Lane, LaneState, LinkState, LinkTraffic, PeerLink
 from rs3gw.common import clock
 from rs3gw.common.web.admin import badge, state_badge, truncated_cell
 from rs3gw.common.web.results import show_result
@@ -56,7 +58,7 @@ class PeerLinkAdmin(AdminWithEstimates):
     search_fields = ["destination"]
     search_help_text = "Search by node or region"
     action_form = ForceForm
-    actions = ["probe_now", "force_open", "force_closed", "free"]
+    actions = ["pause", "resume", "probe_now", "force_open", "force_closed", "free"]
     fields = [
         "destination",
         "kind",
@@ -77,11 +79,17 @@ class PeerLinkAdmin(AdminWithEstimates):
     def has_operate_permission(self, request: HttpRequest) -> bool:
         return request.user.has_perm("replication.change_peerlink")
 
+    def has_pause_permission(self, request: HttpRequest) -> bool:
+        return request.user.has_perm("replication.change_lane")
+
     @admin.display(description="State", ordering="state")
     def status(self, link: PeerLink) -> SafeString:
         wanted = link_breakers.breaker_from_row(link).forced(clock.now())
         if wanted is not None:
             return badge("Forced off" if wanted is BreakerState.OPEN else "Forced on", "info")
+        lanes = _lanes_of([link]) if link.traffic == LinkTraffic.DATA else []
+        if any(lane.state == LaneState.PAUSED for lane in lanes):
+            return badge("Paused", "info")
         return state_badge(link, "state", TONES)
 
     @admin.display(description="Why")
@@ -99,6 +107,22 @@ class PeerLinkAdmin(AdminWithEstimates):
             return "–"
         assert link.force_until is not None
         return f"until {link.force_until:%Y-%m-%d %H:%M} UTC by {link.force_by}"
+
+    @admin.action(description="Pause copying", permissions=["pause"])
+    def pause(self, request: HttpRequest, queryset: QuerySet[PeerLink]) -> None:
+        lanes = _lanes_of(queryset)
+        for lane in lanes:
+            operator_actions.pause_lane(lane, request.user.get_username())
+        done = f"Paused copying to {_destinations(queryset)}. Waiting changes are kept."
+        show_result(request, done, stopped_lanes.jobs_that_go_on(lanes))
+
+    @admin.action(description="Resume copying", permissions=["pause"])
+    def resume(self, request: HttpRequest, queryset: QuerySet[PeerLink]) -> None:
+        lanes = _lanes_of(queryset)
+        for lane in lanes:
+            operator_actions.resume_lane(lane)
+        done = f"Resumed copying to {_destinations(queryset)}."
+        show_result(request, done, stopped_lanes.reasons(lanes))
 
     @admin.action(description="Probe now", permissions=["operate"])
     def probe_now(self, request: HttpRequest, queryset: QuerySet[PeerLink]) -> None:
@@ -133,6 +157,18 @@ class PeerLinkAdmin(AdminWithEstimates):
         show_result(request, done, [] if is_open else _why_stopped(queryset))
 
 
-def _why_stopped(links: QuerySet[PeerLink]) -> list[str]:
-    ends = sorted({(link.kind, link.destination) for link in links})
-    return [reason for end in ends for reason in stopped_lanes.reasons_for(*end)]
+def _ends(links: Iterable[PeerLink]) -> list[tuple[str, str]]:
+    """Return the kind and the name of each destination, once."""
+    return sorted({(link.kind, link.destination) for link in links})
+
+
+def _destinations(links: Iterable[PeerLink]) -> str:
+    return ", ".join(destination for _, destination in _ends(links))
+
+
+def _lanes_of(links: Iterable[PeerLink]) -> list[Lane]:
+    return [lane for end in _ends(links) for lane in failures.lanes_to_destination(*end)]
+
+
+def _why_stopped(links: Iterable[PeerLink]) -> list[str]:
+    return [reason for end in _ends(links) for reason in stopped_lanes.reasons_for(*end)]

@@ -16,6 +16,7 @@ _NAMES = {
     "bandwidthlimit": "bandwidth limit",
     "conflictrecord": "conflict",
     "storageclass": "storage class",
+    "peerlink": "link",
     "jointoken": "join token",
     "accesskey": "access key",
     "2fa": "second factor",

@@ -9,9 +9,14 @@ _RANKS = {name: rank for rank, name in enumerate(CONDITIONS)}
 
 
 def worst_first(findings: Iterable[Finding]) -> list[Finding]:
-    """Return the findings that the overview lists: by tone, then as they are declared."""
+    """Return the findings that the overview lists: by tone, as they are declared, and by node.
+
+    So every node puts the same finding first.
+    """
     listed = (one for one in findings if one.tone != "ok")
-    return sorted(listed, key=lambda one: (_tone_rank(one), _RANKS.get(one.id, len(_RANKS))))
+    return sorted(
+        listed, key=lambda one: (_tone_rank(one), _RANKS.get(one.id, len(_RANKS)), one.node)
+    )
 
 
 def _tone_rank(finding: Finding) -> int:

@@ -44,7 +44,7 @@ HINTS = {
     "replication.lane": (
         "A lane appears for each other node, and for each region that a rule copies to."
     ),
-    "replication.peerlink": "Links that failed, or that you forced on or off, are listed here.",
+    "replication.peerlink": "A link appears for each other node, and each region with a rule.",
     "replication.quarantinedversion": (
         "Objects found only on a returning node wait here for your decision."
     ),

@@ -21,7 +21,7 @@ SECONDS = 120
 PAGES = {
     "overview": "",
     "disks": "disks/",
-    "lanes": "replication/lane/",
+    "links": "replication/peerlink/",
     "audit": "audit/auditentry/",
     "events": "events/",
     "work": "work/",
@@ -114,15 +114,18 @@ def test_region_is_connected_and_a_limited_rule_copies(admin, east, west):
 def test_link_of_one_node_is_paused_and_resumed(admin, east):
     owner = east.nodes[1]["node_id"]
     for action, paused in (("pause", [owner]), ("resume", [])):
-        admin.goto("/admin/replication/lane/?q=eu-west-1")
-        admin.locator("#result_list tbody tr", has_text=owner).get_by_role("checkbox").check()
+        admin.goto("/admin/replication/peerlink/?q=eu-west-1")
+        link = admin.locator("#result_list tbody tr", has_text=owner)
+        link.get_by_role("checkbox").check()
         admin.select_option("select[name=action]", action)
         admin.get_by_role("button", name="Apply").click()
         expect(admin.locator(".messagelist")).to_contain_text(owner)
+        expect(link).to_contain_text("Paused" if paused else "Sending")
         assert paused_links(east) == paused
 
     admin.goto("/admin/audit/auditentry/")
     newest = admin.locator("#result_list tbody tr").first
+    expect(newest).to_contain_text("resume")
     expect(newest).to_contain_text(owner)
     expect(newest).to_contain_text(east.report["admin_user"])
 

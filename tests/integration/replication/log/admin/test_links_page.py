@@ -6,6 +6,7 @@ from django.urls import reverse
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.sending import link_breakers
 from replication.models import Lane, LinkTraffic, PeerLink
+from rs3gw.audit.models import AuditEntry
 from rs3gw.monitoring import prometheus_metrics
 
 KEY = link_breakers.member_key("node-2", LinkTraffic.DATA)
@@ -79,3 +80,13 @@ def test_bucket_backpressure_is_set_by_rest_and_on_its_page(console, bucket):
     assert "or 30 s behind: delay writes" in shown.content.decode()
     assert console.delete(url).status_code == 204
     assert console.get(url).json() == {}
+
+
+def test_link_is_paused_and_resumed_in_its_list(console, refused):
+    page = act(console, refused, "pause").text
+    assert "Paused copying to node-2." in page and ">Paused<" in page
+    assert Lane.objects.get().state == "paused"
+
+    assert ">Paused<" not in act(console, refused, "resume").text
+    assert Lane.objects.get().state == "running"
+    assert [str(entry) for entry in AuditEntry.objects.all()] == ["Link › resume", "Link › pause"]
