@@ -116,7 +116,7 @@ class NodeRow:
     """A node on the page.
 
     Attributes:
-        pk: Its row in the database; None before the first start.
+        row_id: How the admin addresses its row; None before the first start.
         disk: None until the node has reported it.
         neighbours: The other nodes that draw on the same free space, in words.
         share_percent: Share of all objects that it stores; None if it stores none.
@@ -124,7 +124,7 @@ class NodeRow:
     """
 
     node: NodeFacts
-    pk: str | None
+    row_id: str | None
     disk: Disk | None
     neighbours: str
     failed_disks: int
@@ -199,7 +199,7 @@ def _node_rows() -> list[NodeRow]:
         node, share = by_name[facts.node_id], shares.get(facts.node_id, 0.0)
         row = NodeRow(
             node=facts,
-            pk=row_ids.id_from([node.node_id]) if node.node_id in db_rows else None,
+            row_id=row_ids.id_from([node.node_id]) if node.node_id in db_rows else None,
             disk=node_disk_space(node),
             neighbours=format_nodes(sharing.neighbours_of(node.node_id)),
             failed_disks=failed_disks.get(node.node_id, 0),

@@ -59,12 +59,12 @@ class JobSummary:
         unit: `bytes`, or what is counted; "" if that differs from step to step.
         started_by: "" when the node started it by itself.
         actions: What can be done now: `pause`, `resume`, `finish`, `cancel`.
-        page: Name of its admin page, and `pk` its row there.
+        page: Name of its admin page, and `row_id` its row there.
         node: The node that the job belongs to; "" for a job of the region.
     """
 
     work_id: str
-    pk: str
+    row_id: str
     page: str
     permission: str
     title: str
@@ -273,7 +273,7 @@ def _summarize_job(kind_name: str, row: Model) -> JobSummary:
     kind = JOB_TYPES[kind_name]
     return JobSummary(
         work_id=f"{kind_name}-{row_ids.id_of(row)}",
-        pk=row_ids.id_of(row),
+        row_id=row_ids.id_of(row),
         page=f"admin:{row._meta.app_label}_{row._meta.model_name}_change",
         permission=kind.permission,
         node="" if kind.model is CopyJob else identity.load().node_id,
