@@ -39,7 +39,7 @@ def assert_ends_as(console, job, outcome, chip, why=""):
         text = console.get(f"/admin/{page}").text
         assert chip in text and why in text, page
     state = "done" if outcome == "complete" else outcome.replace("_", " ")
-    for view, answer in (("jobs", [told]), ("jobs start", told), ("work", work)):
+    for view, answer in (("jobs", [told]), ("jobs show", told), ("work", work)):
         assert state in " ".join(VIEWS[view](answer)), view
 
 
