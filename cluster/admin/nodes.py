@@ -103,8 +103,8 @@ class NodeAdmin(ReadOnlyModelAdmin):
         "is_self",
         "region",
         "address",
-        "s3_link",
-        "admin_link",
+        "s3_url",
+        "admin_url",
         "release",
         "metadata",
         "shown_last_seen",
@@ -130,14 +130,6 @@ class NodeAdmin(ReadOnlyModelAdmin):
     @admin.display(description="Why it has not joined yet")
     def waits_because(self, row: Node) -> str:
         return selectors.node_info_from_row(row).waits_because or "–"
-
-    @admin.display(description="S3 endpoint")
-    def s3_link(self, row: Node) -> SafeString:
-        return _link(row.s3_url)
-
-    @admin.display(description="admin")
-    def admin_link(self, row: Node) -> SafeString:
-        return _link(row.admin_url)
 
     def has_manage_permission(self, request: HttpRequest) -> bool:
         return request.user.has_perm("cluster.change_node")
@@ -257,9 +249,3 @@ def find_nodes(text: str) -> Iterator[Hit]:
     for node in selectors.members():
         if wanted in node.node_id.casefold() or wanted in node.address.casefold():
             yield Hit(title=node.node_id, url=f"{page}?q={node.node_id}", note=node.state.value)
-
-
-def _link(url: str) -> SafeString:
-    if not url.startswith(("http://", "https://")):
-        return format_html("{}", url or "–")
-    return format_html('<a href="{}" rel="noreferrer">{}</a>', url, url)

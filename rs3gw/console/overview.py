@@ -107,6 +107,7 @@ def overview_page(request: HttpRequest) -> HttpResponse:
         "span_seconds": span_seconds,
         "lag": lag,
         "lag_empty": lag_empty,
+        "has_peers": len(nodes) > 1,
         "work": jobs[:WORK_SHOWN],
         "work_left_out": max(0, len(jobs) - WORK_SHOWN),
         "links": _link_rows(links[:links_shown], last_hour),
