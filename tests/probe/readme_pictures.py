@@ -40,6 +40,7 @@ def take_pictures(directory):
         page.fill("[name=password]", cluster["admin_password"])
         page.press("[name=password]", "Enter")
         page.locator(".verdict.tone-ok", has_text="Everything").wait_for()
+        page.reload()  # A link that was late at the start has left its section open.
         save(page, "demo", "light", "dark")
         for name in ("mirrors", "failover"):
             page.goto(f"{admin_url}{name}/")
