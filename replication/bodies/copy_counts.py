@@ -155,6 +155,7 @@ def _read_tally(
         live=up & known.trusted,
         unknown=up.intersection(known.incomplete),
         doubtful=known.doubtful,
+        has_unread=bool(known.unread),
     )
     return found if own in found.unknown else _with_new_bodies_apart(found, down)
 

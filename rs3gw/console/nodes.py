@@ -34,7 +34,6 @@ from replication.log.writes import durability_report
 from replication.regions.outages import node_removal
 from replication.regions.outages.core.removal_effects import Step
 from replication.repair.core import plan_texts
-from replication.repair.core.repair_outlook import format_nodes
 from replication.repair.healing import audits
 from replication.repair.placement import move_previews, node_maintenance, scheme_notices
 from replication.repair.protection import member_drives, region_answers
@@ -118,7 +117,7 @@ class NodeRow:
     Attributes:
         row_id: How the admin addresses its row; None before the first start.
         disk: None until the node has reported it.
-        neighbours: The other nodes that draw on the same free space, in words.
+        neighbour_count: The other nodes that draw on the same free space.
         share_percent: Share of all objects that it stores; None if it stores none.
         note: What it is doing now, "" for nothing special.
     """
@@ -126,7 +125,7 @@ class NodeRow:
     node: NodeFacts
     row_id: str | None
     disk: Disk | None
-    neighbours: str
+    neighbour_count: int
     failed_disks: int
     share_percent: float | None
     share_bytes: int
@@ -201,7 +200,7 @@ def _node_rows() -> list[NodeRow]:
             node=facts,
             row_id=row_ids.id_from([node.node_id]) if node.node_id in db_rows else None,
             disk=node_disk_space(node),
-            neighbours=format_nodes(sharing.neighbours_of(node.node_id)),
+            neighbour_count=len(sharing.neighbours_of(node.node_id)),
             failed_disks=failed_disks.get(node.node_id, 0),
             share_percent=100 * min(1, share) if share else None,
             share_bytes=int(share * total_bytes),

@@ -60,9 +60,14 @@ def start(region_with_disks, monkeypatch):
         region.wait(2)
         region.put_some(2)
         region.wait(4)
+        region.wait_for(lambda: all(map(has_counted_all, region.up)))
         return region
 
     return start_region
+
+
+def has_counted_all(node):
+    return "latest writes" not in node.api("GET", "protection")["may_fail"]["unknown"]
 
 
 def page_text(node, path):
@@ -171,6 +176,13 @@ def test_separate_disks_hold_what_is_wanted_until_a_disk_dies_or_a_node_is_silen
     may_fail, room = one_answer(region)
     assert may_fail["headline"].endswith("no further disk or node may fail")
     assert silent.name in may_fail["unknown"] and silent.name in room["unknown"]
+
+
+def test_write_that_the_census_has_not_seen_is_named_as_unknown(start):
+    region = start([2], disks=1)
+    region.put()
+    unknown = region.nodes[0].api("GET", "protection")["may_fail"]["unknown"]
+    assert unknown == "The latest writes are not counted yet."
 
 
 def test_node_of_an_older_release_is_said_to_have_unknown_drives(start, monkeypatch):

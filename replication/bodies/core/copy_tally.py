@@ -23,6 +23,7 @@ class Tally:
             whole bodies may be missing there.
         doubtful: How many copies each member may have lost that `groups` still has.
         under_way: Bodies of the last moments, whose copies or reports have not all arrived.
+        has_unread: Whether changes of files wait to be counted.
         asked: The nodes of those bodies in `groups` for which the members were asked directly.
     """
 
@@ -34,6 +35,7 @@ class Tally:
     unknown: Nodes = frozenset()
     doubtful: Mapping[str, int] = field(default_factory=dict)
     under_way: Groups = field(default_factory=dict)
+    has_unread: bool = False
     asked: Mapping[str, Nodes] = field(default_factory=dict)
 
     @property

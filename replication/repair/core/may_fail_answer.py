@@ -136,7 +136,7 @@ def _unknowns(facts: FailureFacts) -> Iterator[str]:
     elif facts.tally.doubtful:
         names = format_nodes(frozenset(facts.tally.doubtful))
         yield f"Files that may be lost or damaged are still being counted on {names}."
-    if facts.tally.under_way:
+    if facts.tally.under_way or facts.tally.has_unread:
         yield "The latest writes are not counted yet."
     yield from filter(None, [drive_sharing.unknown(facts.sharing)])
 
@@ -169,7 +169,7 @@ def _promise_text(promise: Promise, durability: Durability, margin: Margin | Non
     going_on = f"writes stop if one{more} node is down"
     if spare:
         zone = _zone_text(may_fail=promise.zone_without_refusing_writes) if has_zones else ""
-        going_on = f"writes go on without {_amount(spare, 'node', more)}{zone}"
+        going_on = f"writes go on after the loss of {_amount(spare, 'node', more)}{zone}"
     if losable is None:
         return going_on
     if not losable:

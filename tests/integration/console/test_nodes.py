@@ -67,7 +67,7 @@ def test_page_and_status_say_what_the_region_and_its_buckets_can_lose(bucket, me
     assert (own["buckets"], own["nodes_without_data_loss"]) == ([bucket.name], 1)
     page = console.get(reverse("admin:nodes")).text
     for text in (
-        "In async mode, writes go on without one more node",
+        "In async mode, writes go on after the loss of one more node",
         f"In {bucket.name} (quorum mode), writes stop if one more node is down",
         "No answer from node-3",
         "Use quorum",
