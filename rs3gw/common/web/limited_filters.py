@@ -26,7 +26,8 @@ class LimitedRelatedFilter(admin.RelatedFieldListFilter):
         """Filter by the related rows that the address names by `row_ids`."""
         if not self.lookup_val:
             return super().queryset(request, queryset)
-        related = self.field.related_model.objects.all()
+        model: Any = self.field.related_model
+        related = model.objects.all()
         chosen = [row_ids.find(related, one, is_change=False) for one in self.lookup_val]
         return queryset.filter(**{f"{self.field_path}__in": [row for row in chosen if row]})
 
