@@ -5,7 +5,7 @@ from collections.abc import Callable
 from functools import lru_cache
 from http import HTTPStatus
 from importlib import import_module
-from typing import Any
+from typing import Any, cast
 
 from django.conf import settings
 from django.contrib import admin, messages
@@ -13,6 +13,7 @@ from django.contrib.auth.models import User
 from django.contrib.messages.middleware import MessageMiddleware
 from django.core.handlers.exception import convert_exception_to_response
 from django.http import Http404, HttpRequest, HttpResponse
+from django.template.response import SimpleTemplateResponse
 from django.urls import get_urlconf, include, path, resolve, set_urlconf
 
 from cluster.relay.envelopes import Notice, RelayedRequest, RequestEnvelope, ResponseEnvelope
@@ -82,21 +83,24 @@ def _call_view(request: HttpRequest) -> HttpResponse:
     match = request.resolver_match = resolve(request.path_info, settings.ROOT_URLCONF)
     if match.namespace == admin.site.name and not _may_name_a_node(match.route):
         raise Http404
-    response = match.func(request, *match.args, **match.kwargs)
+    response: HttpResponse = match.func(request, *match.args, **match.kwargs)
     if response.streaming:
         # A download may be larger than memory, and every node serves it by itself.
         raise Http404
-    return response.render() if hasattr(response, "render") else response  # type: ignore[no-any-return]
+    return response.render() if isinstance(response, SimpleTemplateResponse) else response
 
 
 _View = Callable[[HttpRequest], HttpResponse]
-_call_view_safely: _View = convert_exception_to_response(_call_view)
+_call_view_safely = cast("_View", convert_exception_to_response(_call_view))
 _respond_to_command: _View = AuditMiddleware(_call_view_safely)
 _respond: _View = AuditMiddleware(current_login.middleware(_call_view_safely))
 
 
 def _may_name_a_node(route: str) -> bool:
-    """Return whether an admin page works without a session: it is ours, or a node's list."""
+    """Return whether an admin page is one of ours, or belongs to a node's list.
+
+    The pages of Django and allauth need a session, which a relayed request does not have.
+    """
     route = route.removeprefix("admin/")
     is_ours = any(route == own for own, _ in pages.registered.values())
     return is_ours or route.startswith(tuple(pages.node_owned_routes))

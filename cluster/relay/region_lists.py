@@ -95,7 +95,7 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
             messages.warning(request, text)
         return super().changelist_view(request, context)
 
-    def get_paginator(self, request: Any, queryset: Any, per_page: int, *args: Any) -> Any:  # type: ignore[override]
+    def get_paginator(self, request: Any, queryset: Any, per_page: int, *args: Any) -> Any:
         rows = per_page * getattr(request, "first_pages", 1)
         return super().get_paginator(request, queryset, rows, *args)
 

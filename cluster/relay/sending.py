@@ -26,7 +26,7 @@ from cluster.relay.envelopes import (
 from cluster.rpc import call_many, recent_failures, start_calls
 from cluster.rpc.membership_endpoints import PING
 from rs3gw.audit import command_recording
-from rs3gw.audit.middleware import leave_entry_to_owner
+from rs3gw.audit.middleware import READS, leave_entry_to_owner
 from rs3gw.common import database
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.releases import Level, fallback_for
@@ -45,7 +45,6 @@ WORK_SECONDS = 24.0
 FORM_TYPE = "application/x-www-form-urlencoded"
 NOTHING_CHANGED = "Nothing was changed."
 _PASSED_HEADERS = ("Accept", "Content-Type", "Referer", "HX-Request")
-_READS = ("GET", "HEAD", "OPTIONS")
 
 
 class NoSuchNode(Rs3gwError):
@@ -203,7 +202,7 @@ def _exchange(
     # Imported here because an idle node does not load the admin.
     from cluster.relay import answering
 
-    is_change = any(envelope.method not in _READS for envelope in envelopes.values())
+    is_change = any(envelope.method not in READS for envelope in envelopes.values())
     peers = [node for node in nodes if not node.is_self]
     unasked = _older_nodes(peers)
     # A frozen node would carry out a change whenever it wakes, long after the person has given up.
@@ -241,7 +240,7 @@ def _older_nodes(peers: Iterable[NodeInfo]) -> dict[str, str]:
     """Return, for each node whose release has no relay, a sentence that says so."""
     return {
         node.node_id: (
-            f"{node.node_id} runs {node.version or 'an older release'}, and answers this only at "
+            f"{node.node_id} runs {node.version or Level.V0_5_0.release}, and answers this only at "
             "its own address until it is upgraded."
         )
         for node in peers

@@ -15,6 +15,7 @@ NOT_RESET = {
         hooks.gossip_sections hooks.on_leaving pages.registered process_state._resets
         registers._kinds search._finders auth.views_for_frames
         process_state.registered shared_state._objects turns.kinds pages.member_rules
+        pages.node_owned_routes
     """,
     "the same for every node": """
         background.prepare build_info.commit effective_settings._load_manual

@@ -7,8 +7,8 @@ import signal
 import pytest
 import requests
 
+from tests.probe.admin_sessions import AdminSession
 from tests.probe.cluster import wait_until
-from tests.probe.shared_cluster.test_admin import AdminSession
 
 LANES = "replication/lane/"
 PASSWORD = "a long enough password"

@@ -114,7 +114,7 @@ OPERATED_BY_STAFF = re.compile(
     | backups | bandwidth | checklist | cluster | comparisons | config | confirmation | conflicts
     | deliveries | disks | drills | events | evictions | failover | failures | files | grants
     | held-changes | held-deletes | imports | lanes | limits | links | login | mail-server | minio
-    | mirrors | move-from-minio | newcomers | nodes | notification-targets | notifications
+    | mirrors | move-from-minio | newcomers | nodes? | notification-targets | notifications
     | openings | outage | parked | pause | people | protection | quarantine | r | refusals | regions
     | replication | resume | s3 | s3-groups | s3-policies | s3-sessions | s3-users | storage
     | storage-classes | teams/new | test-object | token | trace | unknown-files | week | work
