@@ -8,7 +8,7 @@ from django.contrib.auth.decorators import permission_required
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import redirect
 from django.urls import reverse
-from django.views.decorators.http import require_POST
+from django.views.decorators.http import require_POST, require_safe
 
 from cluster import relay
 from cluster.region_pages import NO_NODE_NAMED, is_for_one_node, needs_named_node, with_own_node
@@ -35,6 +35,7 @@ PARKED_MAX = 10_000
 
 
 @page("overview/", "node-overview", of_node=True)
+@require_safe
 def overview_of_node(request: HttpRequest) -> HttpResponse:
     """Show the overview as one node sees it, with the buttons of that node's own findings."""
     return overview.overview_page(request) if relay.is_relayed(request) else redirect("admin:index")

@@ -104,7 +104,7 @@ STEPS = {
         title="Add a disk{}",
         intro="Mount the disk first, and let the node's user write there. The node then moves "
         "objects to it until all disks are equally full.",
-        success="Added a disk{}. Objects are moving to it.",
+        success="Added the disk{}. Objects are moving to it.",
         form=PathForm,
         permission=ADMIN_ONLY,
         run=lambda _, **values: disk_jobs.add(**values),

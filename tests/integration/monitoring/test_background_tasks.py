@@ -245,8 +245,10 @@ def test_task_status_of_another_node_is_fetched_from_that_node(console, worker, 
 
     monkeypatch.setattr(transport, "client", lambda node: Client())
 
-    listed = console.get("/api/tasks?node=node-2").json()
-    assert [task["name"] for task in listed if task["last_run_at"]] == [END_PAUSES]
+    [card] = console.get("/admin/tasks/?node=node-2").context["cards"]
+    assert [task.name for task, *_ in card["rows"] if task.last_run_at] == [END_PAUSES]
+    # The second answer is malformed, and then the node is silent.
+    for _ in range(2):
+        assert "did not report its tasks" in console.get("/admin/tasks/?node=node-2").text
     assert console.get("/api/tasks?node=node-2").status_code == 503
-    assert "did not report its tasks" in console.get("/admin/tasks/?node=node-2").text
     assert console.get("/api/tasks?node=nobody").status_code == 404
