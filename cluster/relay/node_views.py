@@ -54,13 +54,16 @@ class NodeOwnedView(APIView):
     def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
         """Check the login and its rights here, and then pass the request on to its node."""
         super().initial(request, *args, **kwargs)
-        own_id = identity.load().node_id
-        node_id = request.query_params.get(NODE_PARAMETER) or own_id
+        node_id = request.query_params.get(NODE_PARAMETER) or identity.load().node_id
         if node_id == ALL_NODES and not sending.is_relayed(self._http_request):
             raise _Answered(self._answers_of_all(request))
-        if node_id != own_id:
+        if not self.is_answered_here(node_id):
             raise _Answered(sending.forward(self._http_request, node_id))
-        self.headers[NODE_HEADER] = own_id
+        self.headers[NODE_HEADER] = node_id
+
+    def is_answered_here(self, node_id: str) -> bool:
+        """Return whether this node's view runs for a request that names a node."""
+        return node_id == identity.load().node_id
 
     def handle_exception(self, exc: Exception) -> Any:
         return exc.response if isinstance(exc, _Answered) else super().handle_exception(exc)

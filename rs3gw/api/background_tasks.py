@@ -4,11 +4,13 @@ from drf_spectacular.utils import extend_schema
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from cluster import selectors
 from cluster.relay.node_views import NodeOwnedView
-from rs3gw.common.background_tasks import task_states
 from rs3gw.common.background_tasks.task_states import TaskState, TaskStatus
+from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.rest.api_access import Access
 from rs3gw.common.rest.api_operations import serializer_of
+from rs3gw.monitoring import task_list
 
 TaskSerializer = serializer_of(
     TaskStatus,
@@ -33,4 +35,10 @@ class TaskListView(NodeOwnedView):
     )
     def get(self, request: Request) -> Response:
         """Return each background task with its interval, last run, duration and error."""
-        return Response(TaskSerializer(task_states.local_statuses(), many=True).data)
+        tasks = task_list.tasks_of_node(request.query_params.get("node", ""))
+        return Response(TaskSerializer(tasks, many=True).data)
+
+    @fallback_for(Level.V0_5_0)
+    def is_answered_here(self, node_id: str) -> bool:
+        """Also answer for a member of 0.5.0, which has no relay but reports its tasks."""
+        return super().is_answered_here(node_id) or node_id in selectors.nodes_below(Level.V0_6_0)

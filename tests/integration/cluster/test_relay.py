@@ -106,6 +106,12 @@ def test_change_never_falls_back_to_the_node_that_got_it(peer, olga, node, statu
     assert logged_in(olga).get("/api/cluster/nodes/node-1").json()["state"] == "active"
 
 
+def test_tasks_of_an_older_node_are_read_as_before(peer, network, olga):
+    network.peers["node-3:9001"].on_tasks = lambda _: []
+
+    assert logged_in(olga).get("/api/tasks?node=node-3").json() == []
+
+
 def test_member_of_a_team_reaches_no_node(peer):
     client = logged_in(make_member("ada"))
 
