@@ -17,7 +17,7 @@ from django.urls import reverse
 
 from cluster import relay, selectors
 from rs3gw.common import identity, json_codec
-from rs3gw.common.web.node_addresses import at_node
+from rs3gw.common.web.node_urls import at_node
 from rs3gw.common.web.pages import View
 
 T = TypeVar("T")

@@ -6,7 +6,7 @@ a request. So such a request names its node, and is never answered by another on
 - **REST.** A view that derives from `node_views.NodeOwnedView` takes `?node=NAME`, and for GET also
   `?node=all`.
 - **An admin page or button of one node** is registered with `@page(..., of_node=True)`. Link to it
-  with `node_addresses.at_node(url, node_id)`, the template filter `at_node`, or `Button(node=...)`.
+  with `node_urls.at_node(url, node_id)`, the template filter `at_node`, or `Button(node=...)`.
   While a node answers such an address, `reverse()` and `{% url %}` name that node in the addresses
   of all node-owned pages. Messages and redirects work as usual. There is no session.
 - **A list of node-owned rows** derives from `region_lists.NodeOwnedAdmin`.

@@ -19,7 +19,7 @@ from django.urls import get_urlconf, include, path, resolve, set_urlconf
 from cluster.relay.envelopes import Notice, RelayedRequest, RequestEnvelope, ResponseEnvelope
 from rs3gw.audit.middleware import AuditMiddleware
 from rs3gw.common import identity
-from rs3gw.common.web import node_addresses, pages
+from rs3gw.common.web import node_urls, pages
 from rs3gw.people import current_login, relayed_logins
 
 
@@ -34,7 +34,7 @@ def answer(envelope: RequestEnvelope) -> ResponseEnvelope:
     except relayed_logins.LoginUnknown as error:
         return ResponseEnvelope(status=HTTPStatus.FORBIDDEN, refusal=error.message)
     former_urlconf = get_urlconf()
-    is_page = request.path.startswith(node_addresses.ADMIN)
+    is_page = request.path.startswith(node_urls.ADMIN)
     set_urlconf(_urlconf_at_node(settings.ROOT_URLCONF, node_id) if is_page else None)
     try:
         response = (_respond_to_command if envelope.login.is_command else _respond)(request)
@@ -66,7 +66,7 @@ def _build_request(envelope: RequestEnvelope) -> RelayedRequest:
     )
     request.envelope = envelope
     # Links on the page are made from `path`, and the view is chosen by `path_info`.
-    request.path_info = node_addresses.without_node(request.path)
+    request.path_info = node_urls.without_node(request.path)
     if envelope.login.is_command:
         request.user = User(username=envelope.login.name, is_staff=True, is_superuser=True)
     else:

@@ -24,7 +24,7 @@ from cluster import selectors
 from cluster.relay import sending
 from rs3gw.common import identity
 from rs3gw.common.units import parse_count
-from rs3gw.common.web import list_cells, node_addresses, pages
+from rs3gw.common.web import list_cells, node_urls, pages
 from rs3gw.common.web.admin import ReadOnlyModelAdmin
 
 # Asks a node for its first rows as JSON; the value is the number of pages that they fill.
@@ -197,7 +197,7 @@ def _node_tabs(request: HttpRequest) -> list[_NodeTab]:
     if not selectors.peers():
         return []
     path, names = request.path_info, sorted(node.node_id for node in selectors.members())
-    urls = {"All nodes": path, **{name: node_addresses.at_node(path, name) for name in names}}
+    urls = {"All nodes": path, **{name: node_urls.at_node(path, name) for name in names}}
     return [_NodeTab(label, url, url == request.path) for label, url in urls.items()]
 
 

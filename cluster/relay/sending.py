@@ -30,7 +30,7 @@ from rs3gw.audit.middleware import READS, leave_entry_to_owner
 from rs3gw.common import database
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.releases import Level, fallback_for
-from rs3gw.common.web import node_addresses
+from rs3gw.common.web import node_urls
 from rs3gw.people import relayed_logins
 from rs3gw.people.relayed_logins import RelayedLogin
 
@@ -149,7 +149,7 @@ def post_to_all(
 
 def _new_envelope(request: HttpRequest, method: str, path: str, **fields: Any) -> RequestEnvelope:
     """Return a request of the person of `request`, which names no node yet."""
-    is_page = path.startswith(node_addresses.ADMIN)
+    is_page = path.startswith(node_urls.ADMIN)
     return RequestEnvelope(
         node_id="",
         login=_login_of(request),
@@ -190,8 +190,8 @@ def _query_for(node_id: str, query: Mapping[str, Any]) -> str:
 
 
 def _addressed(envelope: RequestEnvelope, node_id: str) -> RequestEnvelope:
-    is_page = envelope.path.startswith(node_addresses.ADMIN)
-    path = node_addresses.at_node(envelope.path, node_id) if is_page else envelope.path
+    is_page = envelope.path.startswith(node_urls.ADMIN)
+    path = node_urls.at_node(envelope.path, node_id) if is_page else envelope.path
     return replace(envelope, node_id=node_id, path=path)
 
 

@@ -5,7 +5,7 @@ Behind a load balancer, the next request may reach another node than the one tha
 
 from dataclasses import replace
 
-from rs3gw.common.web import node_addresses, pages
+from rs3gw.common.web import node_urls, pages
 from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core.condition import Finding
 from rs3gw.console.page_catalog import url_of
@@ -30,6 +30,6 @@ def with_node_links(finding: Finding) -> Finding:
 
 
 def _lacks_node(button: Button) -> bool:
-    route = url_of(button.page).removeprefix(node_addresses.ADMIN)
+    route = url_of(button.page).removeprefix(node_urls.ADMIN)
     is_owned = button.page in PAGES_WITH_A_NODE_VIEW or route in pages.node_owned_routes
     return is_owned and not button.node

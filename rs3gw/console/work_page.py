@@ -18,7 +18,7 @@ from cluster.region_pages import (
 )
 from rs3gw.common import identity
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.web.node_addresses import at_node
+from rs3gw.common.web.node_urls import at_node
 from rs3gw.common.web.pages import page, redirect_back, respond
 from rs3gw.common.web.undo import Undo, show_success
 from rs3gw.console import running_work

@@ -15,7 +15,7 @@ from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.common.web import pages
 from rs3gw.common.web.admin import badge, trace_url
 from rs3gw.common.web.buttons import Button
-from rs3gw.common.web.node_addresses import at_node
+from rs3gw.common.web.node_urls import at_node
 from rs3gw.console.visible_text import mark_invisible_characters
 
 BUTTON_HTML = (

@@ -13,7 +13,7 @@ from rs3gw.audit import services as audit
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common import json_codec
 from rs3gw.common.releases import Level
-from rs3gw.common.web.node_addresses import at_node, without_node
+from rs3gw.common.web.node_urls import at_node, without_node
 from rs3gw.people import services, sources
 from rs3gw.people.core.roles import Role
 from rs3gw.people.relayed_logins import RelayedLogin, RelayedToken
