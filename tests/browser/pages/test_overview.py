@@ -185,7 +185,7 @@ def test_replication_link_is_paused_and_resumed_without_page_reload(busy_node, o
     page = open_page()
     row = page.locator("[data-fragment=links] tr", has_text="node-2")
     row.get_by_role("button", name="Pause").click()
-    toast = page.locator("#toasts li", has_text="Paused the link to node-2")
+    toast = page.locator("#toasts li", has_text="Paused the link from node-1 to node-2")
     toast.hover()  # It stays while the pointer is on it.
     row.get_by_role("button", name="Resume").wait_for()
     assert Lane.objects.get(destination="node-2").state == "paused"

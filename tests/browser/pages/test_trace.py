@@ -91,7 +91,7 @@ def test_skipping_failed_deliveries_requires_reason(busy_node, open_page):
     assert page.locator("input[name=reason]:invalid").count() == 1
     page.fill("input[name=reason]", "copied by hand")
     page.get_by_role("button", name="Give up all 2").click()
-    page.locator(".messagelist", has_text="Changes given up: 2").wait_for()
+    page.locator(".messagelist", has_text="Changes of node-1 given up: 2").wait_for()
     assert set(Delivery.objects.values_list("reason", flat=True)) == {"olga: copied by hand"}
 
 
