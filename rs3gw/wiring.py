@@ -507,6 +507,7 @@ def _connect_shared_settings() -> None:
     login_records.update_in_region.connect(login_registers.update)
     login_records.end_in_region.connect(login_registers.end)
     row_ids.has_other_nodes.connect(token_registers.has_neighbours)
+    row_ids.sole_node_of.connect(people.sole_node_of)
     sources.is_blocked.connect(sign_on_registers.is_blocked)
     sources.has_lapsed.connect(sign_on_registers.has_lapsed)
     sources.is_end_replicated.connect(token_registers.is_revoked)

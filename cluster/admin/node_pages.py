@@ -7,6 +7,7 @@ from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
 
 from cluster import relay
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.rest.api_errors import status_of
 from rs3gw.common.web import pages
 
@@ -16,7 +17,7 @@ def page_at_node(request: HttpRequest, node_id: str, rest: str) -> HttpResponse:
     """Return the page of a node, or say why that node has not answered."""
     try:
         return relay.forward(request, node_id)
-    except (relay.NoSuchNode, relay.NodeUnavailable) as error:
+    except Rs3gwError as error:
         is_from_other_page = request.path not in request.headers.get("Referer", request.path)
         if request.method == "POST" and is_from_other_page:
             messages.error(request, error.message)

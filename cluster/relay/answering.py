@@ -103,7 +103,10 @@ def _may_name_a_node(route: str) -> bool:
     """
     route = route.removeprefix("admin/")
     is_ours = any(route == own for own, _ in pages.registered.values())
-    return is_ours or route.startswith(tuple(pages.node_owned_routes))
+    # An address that names two nodes would be relayed for ever.
+    return (is_ours and not route.startswith("node/")) or route.startswith(
+        tuple(pages.node_owned_routes)
+    )
 
 
 class _UrlConf:

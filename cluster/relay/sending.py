@@ -59,6 +59,11 @@ class NodeUnavailable(Rs3gwError):
     retryable = True
 
 
+class FilesNotRelayed(Rs3gwError):
+    code = "InvalidRequest"
+    default_message = "An address that names a node takes no files. Open the page from the menu."
+
+
 @dataclass(frozen=True, slots=True)
 class NodeAnswer:
     """What one member has answered; without an answer, `unknown` says why in a sentence."""
@@ -177,6 +182,8 @@ def _copy_of(request: HttpRequest) -> RequestEnvelope:
         body = request.body
     except RawPostDataException:
         # The check of the CSRF token has parsed a multipart form.
+        if request.FILES:
+            raise FilesNotRelayed from None
         body, headers["Content-Type"] = request.POST.urlencode().encode(), FORM_TYPE
     query = request.META.get("QUERY_STRING", "")
     method = request.method or ""

@@ -9,6 +9,7 @@ import json
 import secrets
 import zlib
 from dataclasses import asdict, dataclass, replace
+from http import HTTPStatus
 from typing import Any
 
 from django.conf import settings
@@ -30,6 +31,7 @@ from rs3gw.people import login_records, session_contents
 from rs3gw.people.login_records import LoginRecord
 
 PURPOSE = "browser-session"
+LOGOUT_PATH = "/admin/logout/"
 # Both cookies and the other headers must fit into the 4 KiB that nginx allows for a response's.
 COOKIE_CHARS_MAX = 1400
 
@@ -70,6 +72,7 @@ class SessionStore(SessionBase):
         self._text = session_key or None
         self._cookie = _Cookie()
         self._login: _Login | None = None
+        self._unknown_record = ""
         self.is_for_region = False
         self.other_node_id = ""
 
@@ -102,6 +105,8 @@ class SessionStore(SessionBase):
             is_local = not login_records.is_in_region(cookie.record_name)
             if is_local and cookie.node_id != identity.load().node_id:
                 self.other_node_id = cookie.node_id
+            if record is None:
+                self._unknown_record = cookie.record_name
             return {}
         self._cookie, self._login = cookie, _Login(user, record)
         data = _overflow_of(record, cookie.secret) if cookie.data is None else cookie.data
@@ -148,6 +153,12 @@ class SessionStore(SessionBase):
         self.delete()
         self.clear()
 
+    def log_out(self) -> None:
+        """End the browser's login, also if this node has not heard of the login yet."""
+        self.flush()
+        if self._unknown_record:
+            login_records.end(self._unknown_record)
+
     def cycle_key(self) -> None:
         self.delete()
 
@@ -190,6 +201,10 @@ class SessionMiddleware(middleware.SessionMiddleware):
         session = getattr(request, "session", None)
         if isinstance(session, SessionStore):
             session.is_for_region = True
+            # Django's admin only redirects a logout of somebody whom it does not know.
+            is_logout = request.method == "POST" and request.path == LOGOUT_PATH
+            if is_logout and response.status_code == HTTPStatus.FOUND:
+                session.log_out()
         return super().process_response(request, response)
 
 

@@ -36,13 +36,14 @@ class RelayedLogin:
 
     Attributes:
         name: The person's user name; for a command, the user of the operating system.
-        role: Empty for a person with individual permissions.
+        role: Empty for a person with individual `permissions`.
         is_shared: Whether a paired region knows the login. A standby allows such a login less.
         is_command: Commands on a node need no login, and have all rights.
     """
 
     name: str
     role: str = ""
+    permissions: list[str] = field(default_factory=list)
     is_shared: bool = False
     is_command: bool = False
     token: RelayedToken | None = None
@@ -64,9 +65,14 @@ def describe(request: HttpRequest) -> RelayedLogin:
     return RelayedLogin(
         name=user.get_username(),
         role=services.role_of(user) or "",
+        permissions=_individual_permissions(user),
         is_shared=services.is_shared_with_regions(user),
         token=token,
     )
+
+
+def _individual_permissions(user: User) -> list[str]:
+    return [] if services.role_of(user) else sorted(user.get_all_permissions())
 
 
 def admit(login: RelayedLogin) -> tuple[User, ApiToken | None]:
@@ -83,7 +89,8 @@ def admit(login: RelayedLogin) -> tuple[User, ApiToken | None]:
     if user is None or (token and sources.has_ended([token.digest, *token.sources])):
         raise LoginUnknown(f"does not know the login of {login.name}, or has seen it end")
     is_protected_here = login.is_shared and not services.is_shared_with_regions(user)
-    if (services.role_of(user) or "") != login.role or is_protected_here:
+    rights = (services.role_of(user) or "", _individual_permissions(user))
+    if rights != (login.role, login.permissions) or is_protected_here:
         raise LoginUnknown(f"knows the login of {login.name} with other rights")
     if token is None:
         return user, None

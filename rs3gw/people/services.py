@@ -14,12 +14,13 @@ from django.core.exceptions import ValidationError
 from django.db import connection
 from django.http import HttpRequest
 
-from rs3gw.common import clock
+from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.slots import Slot
+from rs3gw.common.web import row_ids
 from rs3gw.people import members, passwords, sources
 from rs3gw.people.core.roles import Role, TeamRole, permissions_of
 from rs3gw.people.models import ApiToken, Person
@@ -133,6 +134,15 @@ def can_be_shared(user: Any) -> bool:
 def is_shared_with_regions(user: Any) -> bool:
     """Return whether another region knows a person's login, and may change it."""
     return person_for_user(user).is_shared_with_regions is True
+
+
+def sole_node_of(row: object) -> str:
+    """Return this node's name if a row is a person whom the region's other nodes do not have."""
+    if not isinstance(row, User):
+        return ""
+    person = getattr(row, "person", None)
+    is_everywhere = person is not None and (person.shared_name or person.sign_on_id)
+    return "" if is_everywhere or not row_ids.has_other_nodes() else identity.load().node_id
 
 
 def is_local_to_region(user: Any) -> bool:

@@ -13,6 +13,7 @@ _NODE_OWNED = re.compile(
     r"/api/(audit|comparisons|confirmation|deliveries|disks|events|evictions|failures|lanes"
     r"|notification-targets|quarantine|refusals|settings|tasks|unknown-files|work"
     r"|cluster/(healing|history|links|sync|nodes/[^/]+/leave))(/|$)"
+    r"|/api/storage-classes/[^/]+/confirm-restore/?$"
     r"|/api/takeover(/check|/remove-files)?/?$"
 )
 # Every node does the same for these, because targets belong to the region.

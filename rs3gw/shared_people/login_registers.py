@@ -18,7 +18,7 @@ from replication.log import registers
 from replication.log.errors import WriteRefused
 from replication.log.writes import write_modes
 from replication.log.writes.register_writes import write_register
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.releases import Level
 from rs3gw.people import sources
@@ -81,9 +81,15 @@ def _valid_record(value: LoginValue) -> LoginRecord | None:
 
 def read(name: str) -> LoginRecord | None:
     _, value = _find(name)
-    if value is None or sources.has_ended([_source_of(name)]):
+    if value is None or value["turn"] < _restored_ms() or sources.has_ended([_source_of(name)]):
         return None
     return _valid_record(value)
+
+
+def _restored_ms() -> float:
+    """Return when this node or its region was restored: a backup lacks the later logouts."""
+    mark = node_confirmation.unconfirmed_mark()
+    return max(cluster.snapshot().removals.restored_ms, 1000 * mark.since if mark else 0)
 
 
 def update(name: str, record: LoginRecord) -> None:
@@ -95,13 +101,14 @@ def update(name: str, record: LoginRecord) -> None:
 
 def end(name: str) -> None:
     register, value = _find(name)
-    if value is None:
-        return
-    try:
-        _write(register, {**value, "record": None})
-    except WriteRefused:
-        # The other nodes hear of an ended source as soon as this node takes writes again.
-        sources.end(_source_of(name))
+    if value is not None:
+        with suppress(WriteRefused):
+            if value["record"]:
+                _write(register, {**value, "record": None})
+            return
+    # This node has not heard of the login, or takes no writes. The other nodes hear of an ended
+    # source as soon as this node reaches them.
+    sources.end(_source_of(name))
 
 
 def _find(name: str) -> tuple[str, LoginValue | None]:

@@ -12,6 +12,7 @@ import json
 import secrets
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
+from itertools import chain
 from typing import Any, NamedTuple, NotRequired, TypedDict
 
 from django.conf import settings
@@ -35,7 +36,7 @@ from rs3gw.people import members, services, sources
 from rs3gw.people.core import login_merging
 from rs3gw.people.core.roles import Role
 from rs3gw.people.models import Person
-from rs3gw.shared_people import sign_on_registers, token_registers
+from rs3gw.shared_people import sign_on_people, sign_on_registers, token_registers
 from rs3gw.storage.clock_shards import CONTROL_SHARD
 from rs3gw.storage.rows import lock_shard
 
@@ -85,7 +86,7 @@ def publish_changes() -> list[ReplicationEvent]:
     """Replicate local changes of people and tokens to the other nodes; return their events."""
     if cluster.write_refusal_reason():
         return []
-    for step in sign_on_registers.pending_changes():
+    for step in chain(sign_on_registers.pending_changes(), sign_on_people.pending_changes()):
         step()
     has_others = settings.RS3GW_CLUSTER_ENABLED or pairing_keys.partners(Share.PEOPLE)
     if not has_others or not any(_pending_changes()):

@@ -4,6 +4,7 @@ So their login and their API tokens work at nodes that the provider has never se
 registers stay in the region: a paired region can take rights away, but never give any.
 """
 
+from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import chain, count
 from typing import TypedDict
@@ -58,6 +59,21 @@ def publish(user: User) -> None:
     )
     if value != SIGN_ON_PEOPLE.read(sign_on_id):
         _write(sign_on_id, value)
+
+
+def pending_changes() -> Iterator[Callable[[], None]]:
+    """Yield the steps that publish what had to wait, such as for an upgrade of the other nodes.
+
+    These are people whom the region does not know, and roles that were lowered only here.
+    """
+    if not settings.RS3GW_OIDC_ISSUER or not login_registers.can_share():
+        return
+    ranks = ["", *Role]
+    for account in SocialAccount.objects.select_related("user"):
+        known = SIGN_ON_PEOPLE.read(sso_roles.id_of(account.uid))
+        role = services.role_of(account.user) or ""
+        if known is None or ranks.index(role) < ranks.index(known["role"]):
+            yield partial(publish, account.user)
 
 
 def publish_removal(sign_on_id: str) -> None:

@@ -51,6 +51,8 @@ _SEPARATOR, _ESCAPE = ",", "~"
 # addresses.
 _TO_ESCAPE = re.compile(r"[^A-Za-z0-9_.:@-]|_(?=[0-9A-F]{2})|^\.")
 has_other_nodes: Slot[[], bool] = Slot()
+# Returns this node's name for a row of a shared model that only this node has, and otherwise "".
+sole_node_of: Slot[[Model], str] = Slot()
 
 
 def is_shared(model: type[Model]) -> bool:
@@ -62,10 +64,12 @@ def id_of(row: Model) -> str:
     fields = ID_FIELDS.get(row._meta.label_lower)
     if fields is None:
         return str(row.pk)
-    return id_from(
+    values = [
         str(reduce(getattr, name.split("__"), row))[: _SHORTENED_FIELDS.get(name)]
         for name in fields
-    )
+    ]
+    # Another node may have a different row with the same values.
+    return id_from([*values, node_id] if (node_id := sole_node_of(row)) else values)
 
 
 def id_from(values: Iterable[str]) -> str:
@@ -91,14 +95,15 @@ def find(rows: QuerySet[Row], row_id: str, *, is_change: bool) -> Row | None:
             return None
         return rows.filter(pk=parse_count(row_id) or 0).first()
     values = [unquote(part.replace(_ESCAPE, "%")) for part in row_id.split(_SEPARATOR)]
-    if len(values) != len(fields) or any("\0" in value for value in values):
+    if len(values) < len(fields) or any("\0" in value for value in values):
         return None
     lookups: dict[str, Any] = {
         f"{name}__startswith" if name in _SHORTENED_FIELDS else name: value
-        for name, value in zip(fields, values, strict=True)
+        for name, value in zip(fields, values, strict=False)
     }
     # A text that the field's type cannot hold names no row.
     with suppress(ValueError, ValidationError):
         for row in rows.filter(**lookups)[:1]:
-            return row if id_of(row) == id_from(values) else None
+            is_only_shown = not is_change and len(values) == len(fields) and sole_node_of(row)
+            return row if is_only_shown or id_of(row) == id_from(values) else None
     return None

@@ -29,8 +29,11 @@ def kind_of(url: str, nodes: Sequence[Node], *, is_proxied: bool) -> Address:
     host, port = _place(url)
     by_url = [node["is_self"] for node in nodes if _place(node["s3_url"]) == (host, port)]
     by_host = [node["is_self"] for node in nodes if _place(f"//{node['address']}")[0] == host]
-    if by_url == [True] or (by_host == [True] and not by_url):
+    if by_url == [True]:
         return Address.OWN
+    if by_host == [True] and not by_url:
+        # A node's machine may also run the balancer, on another port.
+        return Address.UNKNOWN
     # Nodes on several machines may each listen on their machine's loopback address.
     is_public_url = len(by_url) > 1 and (host != _LOOPBACK or len(by_host) > 1)
     is_other_port = not by_url and sum(_place(node["s3_url"])[0] == host for node in nodes) > 1

@@ -9,6 +9,7 @@ from django.urls import reverse
 from django.utils.html import format_html
 
 from replication.models import StorageClass
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, truncated_cell
 from rs3gw.s3.tiers import classes, job_run
@@ -87,6 +88,11 @@ class StorageClassAdmin(ServiceModelAdmin):
             self.adopt(obj, classes.create(values, author=author))
         elif form.cleaned_data["is_confirmed"]:
             classes.confirm_restore(obj)
+        elif "is_confirmed" in request.POST:
+            raise Rs3gwError(
+                "Nothing was changed, because the form has reached another node than the restored "
+                "one. Confirm that node on its page Confirmation, and use its own address here."
+            )
         else:
             classes.change(
                 obj, brings_back=obj.brings_back, endpoint_class=obj.endpoint_class, author=author

@@ -7,6 +7,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from cluster.relay.node_views import NodeOwnedView
 from replication.models import StorageClass
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import (
@@ -104,7 +105,7 @@ class ClassView(APIView):
         classes.remove(classes.get(name), author=request.user.get_username())
 
 
-class ConfirmView(APIView):
+class ConfirmView(NodeOwnedView):
     access = Access(change="replication.change_storageclass")
 
     @operation("storage_classes_confirm_restore", status=204)

@@ -4,6 +4,7 @@ import json
 from dataclasses import replace
 
 import pytest
+from django.contrib.auth.models import Permission, User
 from django.test import Client
 
 from cluster.core import announced_levels
@@ -166,6 +167,14 @@ def test_node_admits_only_a_person_whom_it_knows_alike(olga, login, refusal):
     assert refusal in answering.answer(request_of(login)).refusal
 
 
+def test_individual_permissions_must_be_the_same_at_both_nodes():
+    bob = User.objects.create_user("bob", is_staff=True)
+    bob.user_permissions.add(Permission.objects.get(codename="view_auditentry"))
+    logins = [RelayedLogin(name="bob", permissions=one) for one in ([], ["audit.view_auditentry"])]
+
+    assert [answering.answer(request_of(login)).status for login in logins] == [403, 200]
+
+
 def test_role_of_a_token_holds_at_the_named_node(olga):
     login = RelayedLogin(name="olga", role="admin")
     limited = replace(login, token=RelayedToken(digest="a" * 64, role="viewer"))
@@ -179,9 +188,11 @@ def test_node_that_has_taken_over_an_address_does_not_answer_for_the_former_one(
     assert "where node-1 answers" in answering.answer(request).refusal
 
 
-@pytest.mark.parametrize("path", ["/admin/password_change/", "/admin/auth/user/", "/admin/logout/"])
-def test_pages_that_need_a_session_name_no_node(olga, path):
-    assert logged_in(olga).get(at_node(path, "node-1")).status_code == 404
+@pytest.mark.parametrize(
+    "path", ["password_change/", "auth/user/", "logout/", "node/node-1/tasks/"]
+)
+def test_pages_that_need_a_session_and_second_nodes_are_not_relayed(olga, path):
+    assert logged_in(olga).get(f"/admin/node/node-1/{path}").status_code == 404
 
 
 @pytest.mark.parametrize(

@@ -249,7 +249,8 @@ def test_admin_search_finds_objects_rules_regions_users_and_pages_by_name(
 
 def test_empty_list_shows_explanation(console):
     labels = {model._meta.label_lower for model in admin.site._registry}
-    assert labels == set(HINTS)
+    # The page of bandwidth limits is no plain list, and has its own text.
+    assert labels - {"replication.bandwidthlimit"} == set(HINTS)
     url = reverse("admin:replication_comparison_changelist")
     page = console.get(url).content.decode()
     assert HINTS["replication.comparison"] in page

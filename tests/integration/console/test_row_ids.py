@@ -96,6 +96,15 @@ def test_primary_key_opens_a_page_but_changes_nothing_beside_other_nodes(console
     assert [is_paused_by(rule.pk), is_paused_by("copy")] == [False, True]
 
 
+def test_person_of_one_node_is_changed_only_by_a_form_that_names_this_node(console, in_region):
+    ada = User.objects.create_user("ada", is_staff=True)
+    assert row_ids.id_of(ada) == "ada,node-1"
+
+    for row_id, is_kept in (("ada", True), ("ada,node-2", True), ("ada,node-1", False)):
+        console.post(f"/admin/auth/user/{row_id}/delete/", {"post": "yes"})
+        assert User.objects.filter(username="ada").exists() == is_kept
+
+
 def test_filter_takes_the_name_of_a_region(console, region, in_region):
     rule_writes.save_rule(name="more", bucket="logs", region=region)
     lists = [console.get(f"{RULES}?region__id__exact={name}") for name in (region.name, "other")]

@@ -13,7 +13,7 @@ from django.test import Client
 from cluster import selectors as cluster
 from replication.models import ReplicationEventRecord
 from replication.models.register import Register
-from rs3gw.common import clock
+from rs3gw.common import clock, node_confirmation
 from rs3gw.django_settings import cookie_suffix
 from rs3gw.people import browser_sessions, passwords, services
 from rs3gw.shared_people import login_registers
@@ -99,6 +99,26 @@ def test_own_password_change_keeps_only_that_browser(visit, vera):
     assert browser.post("/admin/password_change/", {"old_password": PASSWORD, **new}).url
     visit("c")
     assert (who(browser), who(other)) == ("vera", "")
+
+
+def test_logout_at_a_node_that_has_not_heard_of_the_login_ends_it(visit, vera):
+    visit("b")
+    visit("a")
+    browser = log_in()
+    replayed = copy_of(browser)
+    visit("b", hears=False)
+    browser.post("/admin/logout/")
+    assert cookie_of(browser) == ""
+    for name in "ba":
+        visit(name)
+        assert who(copy_of(replayed)) == ""
+
+
+def test_restored_node_knows_no_earlier_login(visit, vera):
+    browser = log_in()
+    node_confirmation.mark_unconfirmed(cause="restore", reason="It was restored.")
+    assert who(browser) == ""
+    assert who(log_in()) == "vera"
 
 
 def test_node_that_has_not_heard_of_a_login_leaves_its_cookie(visit, vera):

@@ -18,6 +18,7 @@ from rs3gw.people.core.roles import Role
 from rs3gw.people.services import change_person, find_valid_token, remove_person, role_of
 from rs3gw.s3.accounts import cached_users, users
 from rs3gw.s3.models import AccessKey
+from rs3gw.shared_people import login_registers
 from rs3gw.shared_people.people_registers import publish_changes
 from tests.integration.admin_messages import said_after
 from tests.integration.rest_requests import send
@@ -237,6 +238,15 @@ def test_access_lapses_after_a_warning_and_returns_with_a_login(ada, api, settin
     assert "Lapsed" in ada.get("/admin/teams/").text
     log_in_via_provider("2")
     assert warning_key_and_token_on(32) == (False, True, True)
+
+
+def test_person_of_single_sign_on_reaches_other_nodes_once_they_are_upgraded(signed_on, visit):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(login_registers, "can_share", lambda: False)
+        log_in_via_provider("1")
+    publish_changes()
+    visit("b")
+    assert role_of(User.objects.get()) == Role.OPERATOR
 
 
 def test_login_and_token_of_single_sign_on_work_and_end_at_every_node(signed_on, visit):

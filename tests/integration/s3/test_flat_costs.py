@@ -440,8 +440,8 @@ def test_filter_of_many_buckets_offers_those_with_rows(s3, admin_client, monkeyp
     address = "/admin/storage/objectversion/?bucket__id__exact="
     page = admin_client.get(f"{address}{used.pk}").content.decode()
     assert "only-key" in page
-    assert f"bucket__id__exact={used.pk}" in page
-    assert f"bucket__id__exact={empty.pk}" not in page
+    assert f"bucket__id__exact={used.incarnation}" in page
+    assert f"bucket__id__exact={empty.incarnation}" not in page
     assert b"only-key" not in admin_client.get(f"{address}{empty.pk}").content
 
 

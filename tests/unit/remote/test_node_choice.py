@@ -187,7 +187,8 @@ def test_script_gets_the_lines_of_sync_that_it_knows(region):
     [
         ("http://a:9000", "http://{}:9000", "{}", False, Address.OWN),
         ("https://a.example", "https://{}.example:443", "{}", True, Address.OWN),
-        ("http://a:9000", "https://s3.example", "{}", False, Address.OWN),
+        ("http://a:9000", "https://s3.example", "{}", False, Address.UNKNOWN),
+        ("http://a:8080", "http://{}:9000", "{}", True, Address.UNKNOWN),
         ("https://s3.example", "https://s3.example", "{}", False, Address.SHARED),
         ("https://s3.example", "http://{}:9000", "{}", True, Address.SHARED),
         ("http://localhost:9100", "http://{}:9000", "{}", False, Address.UNKNOWN),
