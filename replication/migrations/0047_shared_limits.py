@@ -3,18 +3,29 @@
 from django.db import migrations, models
 
 
+def shared_by_upgraded_nodes(apps, alias, field, **which):
+    """Return the names of the registers in which a node that was upgraded earlier shares a limit."""
+    registers = apps.get_model("replication", "Register").objects.using(alias).filter(**which)
+    return [name for name, value in registers.values_list("name", "value") if (value or {}).get(field) is False]
+
+
 def keep_limits_per_node(apps, schema_editor):
-    limits = apps.get_model("replication", "BandwidthLimit").objects
-    limits.using(schema_editor.connection.alias).exclude(bytes_per_second=0, schedule=[]).update(
-        per_node=True
-    )
+    alias = schema_editor.connection.alias
+    limits = apps.get_model("replication", "BandwidthLimit").objects.using(alias)
+    limits.exclude(bytes_per_second=0, schedule=[]).update(per_node=True)
+    for register in shared_by_upgraded_nodes(apps, alias, "per_node", scope="bandwidth"):
+        scope, _, name = register.partition("/")
+        limits.filter(scope=scope, name=name).update(per_node=False)
 
 
 def keep_rule_limits_per_node(apps, schema_editor):
-    rules = apps.get_model("replication", "BucketReplicationConfig").objects
-    rules.using(schema_editor.connection.alias).exclude(
-        bandwidth_bytes_per_second=0, schedule=[]
-    ).update(limit_per_node=True)
+    alias = schema_editor.connection.alias
+    rules = apps.get_model("replication", "BucketReplicationConfig").objects.using(alias)
+    rules.exclude(bandwidth_bytes_per_second=0, schedule=[]).update(limit_per_node=True)
+    # The rules that a paired region shares are in registers named `shared:REGION/rule/NAME`.
+    for which in ({"scope": "rule"}, {"scope__startswith": "shared:", "name__startswith": "rule/"}):
+        for register in shared_by_upgraded_nodes(apps, alias, "limit_per_node", **which):
+            rules.filter(name=register.rpartition("/")[2]).update(limit_per_node=False)
 
 
 class Migration(migrations.Migration):

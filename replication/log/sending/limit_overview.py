@@ -80,5 +80,6 @@ def sharing_warnings() -> list[str]:
         return []
     return [
         f"A shared limit can be exceeded until you upgrade {', '.join(older)}: a node of 0.5.0 may "
-        "send as much as the whole limit. Meanwhile each upgraded node keeps to its equal part."
+        "send as much as the whole limit. Meanwhile each upgraded node keeps to its equal part. "
+        "A limit that is saved or lifted at a node of 0.5.0 becomes a limit for each node."
     ]

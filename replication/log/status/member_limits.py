@@ -36,7 +36,7 @@ def fresh_reports() -> dict[str, Limits]:
 
 def sharing_nodes() -> int:
     """Return among how many nodes a limit is divided. One that is down may only be cut off."""
-    return len(cluster_selectors.peers()) + 1
+    return 1 + sum(peer.is_counted for peer in cluster_selectors.peers())
 
 
 def _read_loans() -> dict[str, list[float]]:

@@ -6,6 +6,7 @@ from replication.log.sending import region_traffic
 from replication.log.status.rule_backlog import RuleBacklog
 from replication.models import BucketReplicationConfig, CopyJob, CopyKind
 from replication.models.jobs import OPEN_STATES
+from replication.regions.copying import coverage
 from replication.regions.rules.core.rule_progress import RuleProgress, progress_of
 from rs3gw.storage import usage
 from rs3gw.storage.models import Bucket
@@ -31,6 +32,7 @@ def by_rule_name(rules: Sequence[BucketReplicationConfig]) -> dict[str, RuleProg
         job.rule: _left_of_job(job, sizes.get(job.bucket, 0), traffic.runs.get(job.rule, ()))
         for job in jobs
     }
+    incomplete = {rule.name for rule, _ in coverage.incomplete_rules()}
     found = {}
     for rule in rules:
         backlog = traffic.backlog.get(rule.name, RuleBacklog())
@@ -42,6 +44,7 @@ def by_rule_name(rules: Sequence[BucketReplicationConfig]) -> dict[str, RuleProg
             bucket_bytes=sizes.get(rule.bucket, 0),
             rate=traffic.rates.get(f"rule/{rule.name}", 0.0),
             unknown=traffic.unknown,
+            is_covered=rule.is_enabled and rule.name not in incomplete,
         )
     return found
 

@@ -172,6 +172,8 @@ def _promise_text(promise: Promise, durability: Durability, margin: Margin | Non
         going_on = f"writes go on after the loss of {_amount(spare, 'node', more)}{zone}"
     if losable is None:
         return going_on
+    if not losable and promise.nodes_without_data_loss:
+        return f"{going_on}, but objects that lack copies now can be lost with one{more} node"
     if not losable:
         return f"{going_on}, and a write that was just confirmed can be lost with its node"
     zone = _zone_text(may_fail=promise.zone_without_data_loss) if has_zones else ""

@@ -10,7 +10,7 @@ from django.conf import settings
 from cluster import selectors as cluster
 from cluster.core import drive_labels
 from cluster.core.drive_labels import Hardware, NodeHardware
-from cluster.core.node import LABEL_DRIVES, NodeInfo
+from cluster.core.node import LABEL_DRIVES, Liveness, NodeInfo
 from replication.repair.core.drive_sharing import Sharing, find_sharing
 from rs3gw.common import clock, process_state
 from rs3gw.common.releases import Level, fallback_for
@@ -28,7 +28,9 @@ def current() -> Sharing:
     known = {name: hardware for name, hardware in named.items() if hardware is not None}
     for node in sorted(members, key=lambda one: one.node_id):
         if node.node_id in assumed:
-            known[node.node_id] = _assumed_hardware(node, members, known)
+            known[node.node_id] = _hardware_of_twin(node, members, known) or _own_machine(node)
+        elif node.liveness == Liveness.FAILED:
+            known[node.node_id] = _hardware_while_down(node, members, known)
     return find_sharing(tuple(sorted(known.items())), assumed)
 
 
@@ -45,15 +47,30 @@ def _announced_hardware(node: NodeInfo) -> NodeHardware | None:
     return drive_labels.parse(node.metadata.get(LABEL_DRIVES, ""))
 
 
-@fallback_for(Level.V0_5_0)
-def _assumed_hardware(
+def _hardware_while_down(
     node: NodeInfo, members: Sequence[NodeInfo], known: dict[str, NodeHardware]
 ) -> NodeHardware:
-    """Take a node without the label to share the disks of one with the same host and size."""
+    """Return a failed node's hardware. If its machine has restarted since, its label is stale."""
+    announced = known[node.node_id]
+    running = [one for one in members if one.liveness != Liveness.FAILED and one.node_id in known]
+    if any(known[one.node_id].machine == announced.machine for one in running):
+        return announced
+    return _hardware_of_twin(node, running, known) or announced
+
+
+def _hardware_of_twin(
+    node: NodeInfo, members: Sequence[NodeInfo], known: dict[str, NodeHardware]
+) -> NodeHardware | None:
+    """Return the hardware of a member with the same host and size, which a node then shares."""
     for other in sorted(members, key=lambda one: one.node_id):
         is_alike = _host_of(other) == _host_of(node) and other.size_bytes == node.size_bytes
         if is_alike and node.size_bytes and other.node_id in known:
             return known[other.node_id]
+    return None
+
+
+@fallback_for(Level.V0_5_0)
+def _own_machine(node: NodeInfo) -> NodeHardware:
     disk = Hardware(frozenset({"assumed"}))
     return NodeHardware(f"machine of {node.node_id}", disk, (disk,))
 

@@ -166,7 +166,7 @@ def test_concurrent_rule_edit_shows_both_versions(rule, open_page):
     page.locator("summary", has_text="State").click()
     page.check("#id_is_paused")
     page.click("input[name=_save]")
-    page.locator(".messagelist .success").wait_for()
+    page.locator(".messagelist", has_text="Saved the rule").wait_for()
     stored = BucketReplicationConfig.objects.get()
     assert (stored.is_paused, stored.rpo_seconds) == (True, 900)
 

@@ -13,6 +13,7 @@ class RuleProgress:
 
     Attributes:
         percent: How much of the bucket's bytes needs no more sending; None if that is unknown.
+        has_gaps: The other region lacks objects that nothing is sending, as after a cancelled job.
         changes_waiting: Changes in the logs of the nodes; `bytes_left` also counts a copy job.
         changes_parked: Changes that are not sent until an operator decides.
         seconds_left: At the current rate; None while nothing waits or nothing is sent.
@@ -21,6 +22,7 @@ class RuleProgress:
 
     is_copying: bool = False
     percent: int | None = 100
+    has_gaps: bool = False
     changes_waiting: int = 0
     changes_parked: int = 0
     bytes_left: int = 0
@@ -38,8 +40,14 @@ def progress_of(  # noqa: PLR0913  (its figures come from as many places)
     bucket_bytes: int,
     rate: float,
     unknown: Sequence[str] = (),
+    is_covered: bool = True,
 ) -> RuleProgress:
-    """Return a rule's progress; `job_bytes` is None unless a job copies its existing objects."""
+    """Return a rule's progress; `job_bytes` is None unless a job copies its existing objects.
+
+    Args:
+        is_covered: Whether the objects from before the rule are known to be in the other region.
+    """
+    has_gaps = not is_covered and job_bytes is None
     # A new rule's lanes and its job begin with the same recent objects, so these do not add up.
     size_bytes = max(waiting_bytes, job_bytes or 0)
     is_copying = bool(changes) or job_bytes is not None
@@ -49,7 +57,8 @@ def progress_of(  # noqa: PLR0913  (its figures come from as many places)
     )
     return RuleProgress(
         is_copying=is_copying,
-        percent=None if unknown else percent,
+        percent=None if unknown or has_gaps else percent,
+        has_gaps=has_gaps,
         changes_waiting=changes,
         changes_parked=parked,
         bytes_left=size_bytes,
@@ -64,6 +73,8 @@ def describe_progress(progress: RuleProgress) -> str:
     rate = format_rate(progress.rate_bytes_per_second)
     if not progress.is_copying and progress.changes_parked:
         return f"Changes that need an operator: {progress.changes_parked:,}"
+    if not progress.is_copying and progress.has_gaps:
+        return "Nothing is being sent, and the copy is not known to be complete"
     if not progress.is_copying:
         idle = "Nothing waits on the nodes that answer" if progress.unknown else "Nothing waits"
         return f"{idle}; sending {rate}" if progress.rate_bytes_per_second else idle

@@ -127,6 +127,22 @@ def test_limits_of_the_last_release_remain_for_each_node_after_migration():
         rules.objects.create(name="rate", bucket="a", region=eu, bandwidth_bytes_per_second=LIMIT)
         rules.objects.create(name="hours", bucket="b", region=eu, schedule=[{"days": ["mon"]}])
         rules.objects.create(name="free", bucket="c", region=eu)
+        # A node that was upgraded earlier has made these two.
+        limits.objects.create(scope="bucket", name="d", bytes_per_second=LIMIT)
+        rules.objects.create(name="new", bucket="d", region=eu, bandwidth_bytes_per_second=LIMIT)
+        for scope, name, field in (
+            ("bandwidth", "bucket/d", "per_node"),
+            ("rule", "new", "limit_per_node"),
+        ):
+            model("replication", "Register").objects.create(
+                scope=scope,
+                name=name,
+                value={field: False, "bucket": "d"},
+                hlc=1,
+                actor=1,
+                seq=1,
+                updated_at=clock.utcnow(),
+            )
     finally:
         call_command("migrate", verbosity=0)
     assert [row.scope for row in BandwidthLimit.objects.filter(per_node=True)] == ["node"]

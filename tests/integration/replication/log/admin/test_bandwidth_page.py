@@ -77,6 +77,13 @@ def test_rule_shows_its_progress_rate_and_time_left(console, bucket, region):
     assert console.get("/api/rules/out/").json()["progress"]["seconds_left"] == 30
 
 
+def test_rule_whose_first_copy_was_cancelled_is_not_shown_as_done(console, bucket, region):
+    rule_writes.save_rule(name="out", bucket="photos", region=region)
+    console.post(f"/api/jobs/{CopyJob.objects.get().name}/cancel/")
+    progress = console.get("/api/rules/out/").json()["progress"]
+    assert (progress["percent"], progress["has_gaps"]) == (None, True)
+
+
 def test_page_shows_limits_and_their_schedules(console, limit):
     page = console.get(reverse("admin:replication_bandwidthlimit_changelist")).content.decode()
     assert "eu-west-1" in page
