@@ -1,6 +1,7 @@
 """The settings page and the outage simulator."""
 
 import os
+import re
 
 import pytest
 from django.contrib.auth import get_user_model
@@ -68,3 +69,12 @@ def test_backup_commands_name_places_that_the_service_can_use(console, monkeypat
     systemd_node.SETTINGS.touch()
     line = f"create /var/backups/rs3gw --with-bodies --key-file {tmp_path}/backup.key"
     assert line in console.get("/admin/nodes/maintenance/").text
+
+
+@pytest.mark.parametrize("name", ["nodes", "disks", "events", "work", "tasks", "notifications"])
+def test_live_parts_of_a_page_are_those_that_it_shows(console, name):
+    url = reverse(f"admin:{name}")
+
+    parts = console.get(url, {"live": 1}).json()["fragments"]
+
+    assert set(parts) == set(re.findall(r'data-fragment="(\w+)"', console.get(url).text))
