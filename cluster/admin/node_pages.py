@@ -2,11 +2,12 @@
 
 from http import HTTPStatus
 
-from django.contrib import admin, messages
+from django.contrib import admin
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
 
 from cluster import relay
+from cluster.relay import sending
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.rest.api_errors import status_of
 from rs3gw.common.web import pages
@@ -19,8 +20,9 @@ def page_at_node(request: HttpRequest, node_id: str, rest: str) -> HttpResponse:
         return relay.forward(request, node_id)
     except Rs3gwError as error:
         is_from_other_page = request.path not in request.headers.get("Referer", request.path)
-        if request.method == "POST" and is_from_other_page:
-            messages.error(request, error.message)
+        is_button = request.method == "POST" and is_from_other_page
+        if is_button and isinstance(error, relay.NodeUnavailable):
+            sending.show_problem(request, error.message)
             return pages.redirect_back(request)
         status = status_of(error)
         is_missing = status == HTTPStatus.NOT_FOUND

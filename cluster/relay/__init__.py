@@ -10,7 +10,8 @@ a request. So such a request names its node, and is never answered by another on
   While a node answers such an address, `reverse()` and `{% url %}` name that node in the addresses
   of all node-owned pages. Messages and redirects work as usual. There is no session.
 - **A list of node-owned rows** derives from `region_lists.NodeOwnedAdmin`.
-- **A page for the whole region** gathers with `ask_all`, and acts on each node with `post_to_all`.
+- **A page for the whole region** gathers with `cluster.region_pages` or `ask_all`, and acts on each
+  node with `post_to_all`.
 """
 
 from cluster.relay.sending import (

@@ -143,13 +143,18 @@ def post_to_all(
     for node_id in sorted(forms):
         reply = replies.get(node_id, f"{node_id} is no member of this region. {NOTHING_CHANGED}")
         if isinstance(reply, str) or reply.status >= HTTPStatus.BAD_REQUEST:
-            messages.error(request, _as_answer(node_id, reply).unknown)
+            show_problem(request, _as_answer(node_id, reply).unknown)
             continue
         for notice in reply.notices:
             named = format_html("On {}: {}", node_id, notice.content)
             messages.add_message(request, notice.level, named)
     if all(isinstance(reply, ResponseEnvelope) for reply in replies.values()):
         leave_entry_to_owner(request)
+
+
+def show_problem(request: HttpRequest, sentence: str) -> None:
+    """Show a sentence that begins with a node's name, which the admin would capitalise."""
+    messages.error(request, f"The node {sentence}")
 
 
 def _new_envelope(request: HttpRequest, method: str, path: str, **fields: Any) -> RequestEnvelope:

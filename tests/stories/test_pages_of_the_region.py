@@ -151,7 +151,7 @@ def test_failed_changes_are_listed_and_retried_by_node(region):
     region.stop(second)
     said = admin.post(addresses(page, "Try again on all nodes")[0])
     assert f"On {first.name}: Changes" in said
-    assert f"{second.name} does not answer. nothing was changed." in said.lower()
+    assert f"The node {second.name} does not answer. Nothing was changed." in said
     assert count(first, parked) == 0
 
 
