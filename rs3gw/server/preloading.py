@@ -26,6 +26,8 @@ WORKER_MODULES = (
 )
 # The admin and the API take a second and 25 MiB to import. More processes than this share them.
 LAZY_PROCESSES_MAX = 2
+# In a cluster every process imports them sooner or later, because the admin of any node asks all.
+LAZY_PROCESSES_MAX_IN_CLUSTER = 1
 
 
 def preload(*, has_worker: bool) -> None:
@@ -33,7 +35,9 @@ def preload(*, has_worker: bool) -> None:
         preload_for_worker()
     import_module("awscrt.checksums")
     import_module("encodings.idna")
-    if settings.RS3GW_WEB_PROCESSES > LAZY_PROCESSES_MAX:
+    is_in_cluster = settings.RS3GW_CLUSTER_ENABLED
+    lazy_max = LAZY_PROCESSES_MAX_IN_CLUSTER if is_in_cluster else LAZY_PROCESSES_MAX
+    if lazy_max < settings.RS3GW_WEB_PROCESSES:
         import_module(settings.ROOT_URLCONF)
     for model in apps.get_models():
         model._meta.get_fields()
