@@ -17,6 +17,7 @@ LINT_ENV := env RS3GW_DATA_DIR=$(CURDIR)/.mypy_cache/data RS3GW_SECRET_KEY=for-s
 IN_PROCESS := $(addprefix tests/,simulation mutants project fuzz integration property/cluster property/replication) \
 	$(addprefix tests/stories/test_,day_costs_its_changes.py many_buckets.py power_lost_in_coding.py trickle.py team_life.py) \
 	$(addprefix tests/stories/test_,bytes_written_once.py bodies_without_a_client.py stored_copies_are_coded_once.py wrong_parity.py) \
+	$(addprefix tests/stories/test_,one_answer.py pages_of_the_region.py) \
 	--ignore-glob="tests/integration/s3/test_*.py"
 CI_SUITES := $(addprefix tests/,probe/one_node probe/shared_cluster probe/two_sites browser/short clients/from_pypi clients/from_elsewhere)
 # CI repeats these on PostgreSQL.

@@ -29,7 +29,7 @@ from rs3gw.audit import command_recording
 from rs3gw.audit.middleware import READS, leave_entry_to_owner
 from rs3gw.common import database
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.releases import Level, fallback_for
+from rs3gw.common.releases import OLDEST_NEIGHBOUR, Level, fallback_for
 from rs3gw.common.web import node_urls
 from rs3gw.people import relayed_logins
 from rs3gw.people.relayed_logins import RelayedLogin
@@ -252,7 +252,7 @@ def _older_nodes(peers: Iterable[NodeInfo]) -> dict[str, str]:
     """Return, for each node whose release has no relay, a sentence that says so."""
     return {
         node.node_id: (
-            f"{node.node_id} runs {node.version or Level.V0_5_0.release}, and answers this only at "
+            f"{node.node_id} runs {node.version or OLDEST_NEIGHBOUR.release}, and answers this only at "
             "its own address until it is upgraded."
         )
         for node in peers

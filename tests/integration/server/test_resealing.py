@@ -47,8 +47,15 @@ from tests.integration.s3.in_process import client_of_views
 
 ROOT = Path(__file__).resolve().parents[3]
 SEALED = re.compile(r"\bv1\.[\w-]{38,}=*|(?<=\")[\w+/]{80}(?=\")")
-# Sealed for minutes only, or in the data directory; the rest belongs to the cluster secret.
-ELSEWHERE = {"region-draft", "minio-order", "join-token", "rotated-cluster-secret"}
+# Sealed for minutes only, in a cookie, or in the data directory; the rest belongs to the cluster
+# secret.
+ELSEWHERE = {
+    "browser-session",
+    "region-draft",
+    "minio-order",
+    "join-token",
+    "rotated-cluster-secret",
+}
 
 
 @pytest.fixture

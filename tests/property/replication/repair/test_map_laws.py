@@ -142,8 +142,8 @@ def test_writable_bytes_are_what_clients_then_write(thousands, is_by_size):
     assert promised == pytest.approx(written, rel=0.06)
 
 
-def test_writable_bytes_of_shared_and_unlimited_space():
+def test_writable_bytes_of_equal_and_unlimited_space():
     plan, _ = step(nodes_of([48] * 3))
     rooms = dict.fromkeys(["n0", "n1", "n2"], Room(1000, 2000))
-    assert writable_bytes(plan, rooms, 2, dict.fromkeys(rooms, "one disk")) == 500
+    assert writable_bytes(plan, rooms, 2) == pytest.approx(1500, rel=0.05)
     assert writable_bytes(plan, rooms | {"n0": UNLIMITED, "n1": UNLIMITED}, 2) is None
