@@ -252,8 +252,8 @@ def _older_nodes(peers: Iterable[NodeInfo]) -> dict[str, str]:
     """Return, for each node whose release has no relay, a sentence that says so."""
     return {
         node.node_id: (
-            f"{node.node_id} runs {node.version or OLDEST_NEIGHBOUR.release}, and answers this only at "
-            "its own address until it is upgraded."
+            f"{node.node_id} runs {node.version or OLDEST_NEIGHBOUR.release}, and answers this "
+            "only at its own address until it is upgraded."
         )
         for node in peers
         if node.level < Level.V0_6_0
