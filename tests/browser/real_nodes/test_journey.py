@@ -156,11 +156,11 @@ def test_first_day_walkthrough_with_two_regions(world, admin):
 
 def test_node_is_drained_and_leaves(chromium, world):
     stays, _, leaves = world.in_region("us-east-1")
-    with logged_in(chromium, world, leaves) as page:
+    with logged_in(chromium, world, stays) as page:
         page.goto("/admin/nodes/")
-        page.get_by_role("link", name="Drain").click()
+        page.locator(f"#{leaves['node_id']}").get_by_role("link", name="Drain").click()
         page.get_by_role("button", name=f"Drain {leaves['node_id']}").click()
-        page.get_by_text("is leaving the cluster").wait_for()
+        page.get_by_text("is leaving the cluster").first.wait_for()
         page.goto("/admin/work/")
         page.get_by_text(leaves["node_id"]).first.wait_for()
     wait_until(
