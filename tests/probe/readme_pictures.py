@@ -39,7 +39,7 @@ def take_pictures(directory):
         page.fill("[name=username]", cluster["admin_user"])
         page.fill("[name=password]", cluster["admin_password"])
         page.press("[name=password]", "Enter")
-        page.locator(".verdict.tone-ok", has_text="Everything").wait_for()
+        page.locator(".verdict.tone-ok", has_text="has been copied").wait_for()
         page.reload()  # A link that was late at the start has left its section open.
         save(page, "demo", "light", "dark")
         for name in ("mirrors", "failover"):
