@@ -103,7 +103,7 @@ def gather(
     known: dict[str, T] = {}
     unknown: dict[str, str] = {}
     answers = relay.ask_all(request, path, {**request.GET.dict(), VALUE_PARAMETER: "1"})
-    for answer in sorted(answers, key=lambda answer: answer.node_id):
+    for answer in answers:
         if answer.unknown:
             unknown[answer.node_id] = answer.unknown
             continue

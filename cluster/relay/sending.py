@@ -112,7 +112,7 @@ def ask_all(
 
     The members are asked at once, as the person of `request`, and for at most `LIST_SECONDS`.
     """
-    nodes = sorted(selectors.members(), key=lambda node: node.node_id)
+    nodes = selectors.members()
     common = _new_envelope(request, "GET", path, headers={"Accept": "application/json"})
     envelopes = {
         node.node_id: replace(common, query=_query_for(node.node_id, query or {})) for node in nodes

@@ -7,20 +7,11 @@ from typing import Any, get_type_hints
 from cluster import selectors as cluster
 from cluster.errors import PeerError
 from cluster.peer.serving import Caller, serve
+from cluster.relay import NodeUnavailable, NoSuchNode
 from cluster.rpc import EMPTY, Endpoint, call, json_of
 from rs3gw.common import identity, json_codec
 from rs3gw.common.background_tasks import task_states
 from rs3gw.common.background_tasks.task_states import TaskStatus
-from rs3gw.common.errors import Rs3gwError
-
-
-class NoSuchNode(Rs3gwError):
-    code = "NoSuchNode"
-
-
-class TasksUnavailable(Rs3gwError):
-    code = "ServiceUnavailable"
-    retryable = True
 
 
 def _parse_task_status(row: dict[str, Any]) -> TaskStatus:
@@ -54,17 +45,17 @@ def tasks_of_node(node_id: str = "") -> list[TaskStatus]:
     """Return the tasks of a member; those of this node by default.
 
     Raises:
-        NoSuchNode, TasksUnavailable: The node is no member, or does not report its tasks.
+        NoSuchNode, NodeUnavailable: The node is no member, or does not report its tasks.
     """
     if node_id in ("", identity.load().node_id):
         return task_states.local_statuses()
     node = cluster.member(node_id)
     if node is None:
-        raise NoSuchNode("This region has no node of that name. The page Nodes lists all.")
+        raise NoSuchNode
     try:
         return call(node, TASKS, None)
     except PeerError as error:
-        raise TasksUnavailable(
+        raise NodeUnavailable(
             f"{node_id} did not report its tasks. Check that it is running. {error.message}"
         ) from None
 
@@ -73,5 +64,5 @@ def is_worker_down(node_id: str) -> bool:
     """Return whether a member answers, and reports that nothing runs its scheduled tasks."""
     try:
         return task_states.is_scheduler_stopped(tasks_of_node(node_id))
-    except (NoSuchNode, TasksUnavailable):
+    except (NoSuchNode, NodeUnavailable):
         return False
