@@ -31,7 +31,7 @@ NO_NODE_NAMED = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeValues(Generic[T]):
-    """The values of the nodes that a page shows.
+    """What each node has reported for one admin page, such as its disks or its settings.
 
     Attributes:
         known: The value of each node that has answered, in the order of the node IDs.
@@ -50,7 +50,7 @@ def is_for_one_node(request: HttpRequest) -> bool:
 
 
 def needs_named_node(view: View) -> View:
-    """Refuse a request that does not say which node it means, and so may have reached any."""
+    """Make a view refuse a request whose address names no node, unless this node is alone."""
 
     @wraps(view)
     def admit(request: HttpRequest, **arguments: str) -> HttpResponse:

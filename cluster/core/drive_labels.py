@@ -28,7 +28,10 @@ class Hardware:
 
     @property
     def parts(self) -> frozenset[str]:
-        """Two disks of a machine fail together if they have one of these in common."""
+        """The names of all file systems and drives beneath the disk.
+
+        Two disks of a machine fail together if they have one of these names in common.
+        """
         return self.file_systems | self.drives
 
 
@@ -55,7 +58,10 @@ def drive_name(key: str) -> str:
 
 
 def to_label(hardware: NodeHardware) -> str:
-    """Return the label. It has room for about 23 disks, and leaves out the others."""
+    """Encode a node's hardware as a label for the membership table.
+
+    The label has room for about 23 disks, and leaves out the others.
+    """
     label = f"{hardware.machine} {_to_word(hardware.data_directory)[:_WORD_CHARS_MAX]}"
     for word in sorted(_to_word(disk)[:_WORD_CHARS_MAX] for disk in hardware.disks):
         if len(label) + 1 + len(word) <= TEXT_CHARS_MAX:

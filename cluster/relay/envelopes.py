@@ -35,7 +35,7 @@ class Notice:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RequestEnvelope:
-    """A request, whose sender has checked the login and the CSRF token.
+    """A relayed request. The node that sends it has checked the login and the CSRF token.
 
     Attributes:
         node_id: The only node that may answer.
@@ -60,7 +60,11 @@ class RequestEnvelope:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ResponseEnvelope:
-    """A response. If the node has not admitted the request, `refusal` says why, after its name."""
+    """The response to a relayed request.
+
+    If the node has not admitted the request, `refusal` says why, in words that follow the node's
+    name.
+    """
 
     status: int
     headers: dict[str, str] = field(default_factory=dict)

@@ -196,7 +196,10 @@ def _copy_of(request: HttpRequest) -> RequestEnvelope:
 
 
 def _query_for(node_id: str, query: Mapping[str, Any]) -> str:
-    """Encode a query, in which "all nodes" becomes one, so that links to further pages name it."""
+    """Encode a query for one node, with the node's name in place of `node=all`.
+
+    The links to further pages of the answer then name that node.
+    """
     named = {NODE_PARAMETER: node_id} if NODE_PARAMETER in query else {}
     return urlencode({**query, **named}, doseq=True)
 

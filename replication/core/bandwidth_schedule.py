@@ -73,7 +73,7 @@ class Limit:
 
     @property
     def is_set(self) -> bool:
-        """Whether it has a rate or a schedule."""
+        """Whether the limit has a rate or a schedule."""
         return bool(self.bytes_per_second or self.schedule)
 
     def rate_at(self, now: float) -> int:

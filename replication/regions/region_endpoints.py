@@ -112,7 +112,7 @@ class LinkList(TypedDict):
 
 
 class ContactQuery(TypedDict, total=False):
-    """The names of sections of the report, separated by commas."""
+    """The query of a paired region's probe: the wanted sections, separated by commas."""
 
     sections: str
 

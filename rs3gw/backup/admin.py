@@ -74,7 +74,7 @@ def _confirmation_page(request: HttpRequest, nodes: NodeValues[NodeConfirmation]
 
 @page("unknown-files/", "unknown_files")
 def unknown_files(request: HttpRequest) -> HttpResponse:
-    """Show the files that the index of each node does not know; POST deletes those of one node."""
+    """Show the files that the index of each node does not know; POST deletes one node's files."""
     if request.method != "POST":
         return _unknown_files_page(request)
     return _delete_unknown_files(request)

@@ -145,7 +145,7 @@ def edit_target(request: HttpRequest) -> HttpResponse:
 
 
 def _queue_context(request: HttpRequest, target: NotificationTarget) -> dict[str, object]:
-    """Return what the page of a target says about its queue in the region."""
+    """Return the template context about a notification target's queues on all nodes."""
     nodes = gather(request, reverse("admin:notifications"), list[TargetStatus], _own_targets)
     found = (one for one in region_status.combine(nodes.known) if one.status.name == target.name)
     shown = next(found, None) or RegionTarget(status.target_status(target), "")

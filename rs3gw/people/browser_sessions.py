@@ -38,7 +38,10 @@ COOKIE_CHARS_MAX = 1400
 
 @dataclass(frozen=True, slots=True)
 class _Cookie:
-    """The contents of a cookie. `data` is None if they are the `overflow` of the record."""
+    """The decrypted contents of a browser's session cookie.
+
+    `data` is None if the session was too large for the cookie, and is in the login's record.
+    """
 
     data: dict[str, Any] | None = None
     record_name: str = ""

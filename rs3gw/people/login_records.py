@@ -78,7 +78,7 @@ def create(record: LoginRecord, *, for_region: bool) -> str:
 
 
 def read(name: str) -> LoginRecord | None:
-    """Return a record; None if it has ended or expired, or if this node does not have it."""
+    """Return the record of a login; None if the login has ended, or is unknown at this node."""
     if is_in_region(name):
         return read_in_region(name)
     stored = LocalRow(name).load()

@@ -130,7 +130,10 @@ def _write(register: str, value: LoginValue) -> None:
 
 
 def _keeps(current: LoginValue | None, other: LoginValue | None) -> bool:
-    """A logout stays, whatever the clocks say, until the next login takes the register."""
+    """Return whether the stored value of a login's register wins over a concurrent one.
+
+    A logout wins whatever the clocks say, until the next login takes the register.
+    """
     if current is None or other is None:
         return False
     return (current["turn"], not current["record"]) > (other["turn"], not other["record"])

@@ -124,7 +124,7 @@ def _save_user(user: User | None, sign_on_id: str, value: SignOnPerson) -> User:
 
 
 def _free_name(wanted: str, user: User) -> str:
-    """Return the wanted name, or one with a number if somebody else has it on this node."""
+    """Return the wanted user name, with a number added if another person of this node has it."""
     others = User.objects.exclude(pk=user.pk)
     names = chain([wanted], (f"{wanted[:140]}{number}" for number in count(2)))
     return next(name for name in names if not others.filter(username=name).exists())

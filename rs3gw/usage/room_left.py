@@ -31,7 +31,10 @@ GROWTH_FRESH_SECONDS = 60.0
 
 
 def current() -> RoomLeft:
-    """Return the room left. It asks the members, so that every node gives the same answer."""
+    """Return how much clients can still write in the region.
+
+    The members are asked for their space, so that every node gives the same answer.
+    """
     return room_answer.answer(_facts(member_figures.latest_peer_figures(cluster.peers())))
 
 

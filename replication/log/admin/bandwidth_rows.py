@@ -22,7 +22,7 @@ CHANGE_RULE = "replication.change_bucketreplicationconfig"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LimitRow:
-    """A limit in words; `key` names it on every node."""
+    """A row of the page Bandwidth. `key` identifies the row's limit on every node."""
 
     key: str
     title: str

@@ -4,7 +4,11 @@ from django import forms
 
 
 class PerNodeField(forms.TypedChoiceField):
-    """A list, because a form that lacks a checkbox would change a stored limit; it gives None."""
+    """A form field that chooses between a shared bandwidth limit and one for each node.
+
+    The field is a list, and gives None if a form lacks it. A missing checkbox would change the
+    meaning of a stored limit.
+    """
 
     def __init__(self) -> None:
         super().__init__(

@@ -81,7 +81,7 @@ class NodeLinks:
     renewed_ms: int = 0
 
     def to_json(self) -> list[object]:
-        """Return the links, and after them an object with the limits if there are any."""
+        """Encode the report as a JSON list: the links, and then the limits in use, if any."""
         items: list[object] = [link.to_json() for link in self.links]
         if self.limits:
             limits = {name: limit.to_json() for name, limit in self.limits.items()}
@@ -90,7 +90,10 @@ class NodeLinks:
 
 
 def node_links_from_json(value: object) -> NodeLinks:
-    """Read the report of a member; raise `ValueError` if it has another form."""
+    """Parse the JSON in which a member reports its links and its use of bandwidth limits.
+
+    Raises `ValueError` if the JSON has another form.
+    """
     if isinstance(value, list) and value and isinstance(value[-1], dict):
         *links, last = value
         renewed_ms = int(_parse_number(last.get("renewed_ms")))

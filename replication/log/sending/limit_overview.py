@@ -44,7 +44,7 @@ class LimitOverview:
 
 
 def read() -> LimitOverview:
-    """Return all limits with their rates. If there are any, it asks the other nodes."""
+    """Return all bandwidth limits with their rates, for which the other nodes are asked."""
     limits = list_limits()
     if not limits:
         return LimitOverview(limits=[], warnings=[])

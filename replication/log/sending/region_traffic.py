@@ -48,7 +48,7 @@ ALL_BUCKETS = "*"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RegionTraffic:
-    """The sums over the nodes that have answered.
+    """The rates and backlogs of replication, summed over the nodes that have answered.
 
     Attributes:
         rates: Bytes per second by the name of a limit, such as `rule/photos`, set or not.

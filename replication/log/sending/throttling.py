@@ -103,7 +103,7 @@ def limit_of_rule(rule: Rule) -> Limit:
 
 
 def all_limits() -> dict[str, Limit]:
-    """Return the limits that are set, those of enabled rules too, by `scope/name`."""
+    """Return all bandwidth limits by `scope/name`, including the limits of enabled rules."""
     stored = {"/".join(key): limit for key, limit in cached_limits.get().items() if limit.is_set}
     return stored | {
         f"rule/{rule.name}": limit_of_rule(rule)

@@ -65,7 +65,10 @@ def raise_peaks(seen: Mapping[str, float]) -> None:
 
 
 def raise_own_peaks(names: Iterable[str]) -> None:
-    """Record the rates of this process under these limits. A lone node learns of no others."""
+    """Raise the peak rates of these limits to the rates that this process sends at now.
+
+    A lone node gets no reports of other nodes to take its peaks from.
+    """
     with _lock:
         window = [(_weight(second), sizes) for second, sizes in _by_second.items()]
     raise_peaks(

@@ -111,7 +111,7 @@ def update(*, recount_rows: int = 0) -> bool:
 
 
 def is_current() -> bool:
-    """Return whether the sums match the index, without working on them."""
+    """Return whether the stored checksums of the index are up to date, without updating them."""
     return _state_row().is_complete and not fetch_all(_CHANGES, (1,))
 
 

@@ -47,7 +47,7 @@ class Sharing:
 
 @lru_cache(maxsize=8)
 def find_sharing(nodes: tuple[tuple[str, NodeHardware], ...], assumed: Nodes) -> Sharing:
-    """Return what these nodes share, given the name and the hardware of each."""
+    """Return which machines and drives nodes share, given the name and the hardware of each."""
     users: dict[tuple[str, str], set[str]] = defaultdict(set)
     index_users: dict[tuple[str, str], set[str]] = defaultdict(set)
     machines: dict[str, set[str]] = defaultdict(set)

@@ -86,6 +86,6 @@ def _next_bodies(plan: PiecePlan, sharing: Sharing, live: Collection[str]) -> It
 
 
 def _in_turns(seats: Mapping[str, int], files: int) -> Counter[str]:
-    """Give each node a file in turn, as long as it has a seat left."""
+    """Deal the files of an object to the nodes in turn, while a node can take another file."""
     turns = zip_longest(*([name] * count for name, count in seats.items()))
     return Counter([name for turn in turns for name in turn if name][:files])

@@ -36,7 +36,10 @@ def current(protection: Protection, may_fail: MayFail) -> DiskGuide:
 
 
 def repair_text(protection: Protection, found: Sequence[DiskStep]) -> str:
-    """Say how the repair stands, unless each step has its own time left."""
+    """Return a sentence on the progress of the repair after a disk has failed.
+
+    The sentence is left out if each step of the guide shows its own time left.
+    """
     return "" if found and protection.repaired_at else protection.detail
 
 

@@ -11,7 +11,7 @@ DISKS_FOR_TWO_FAILURES = 4
 
 
 class Advice(NamedTuple):
-    """What stands in the way, if anything does, and the command to run; "" if there is none."""
+    """Advice on setting a protection: the obstacle and the command to run, each "" if none."""
 
     obstacle: str
     command: str

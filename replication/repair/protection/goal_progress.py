@@ -167,7 +167,10 @@ def _left_in_jobs() -> Load:
 
 
 def _own_obstacles() -> Iterator[str]:
-    """Yield what holds this node up. Any node may show it, so commands name this one."""
+    """Yield a sentence for each problem that keeps this node from reaching the protection.
+
+    Any node may show the sentences, so the commands in them name this node.
+    """
     flag = f"--node {identity.load().node_id}"
     if body_queue.lost_items().exists():
         yield f"some objects cannot be rebuilt. `rs3gw disks lost {flag}` names them."

@@ -20,7 +20,7 @@ from rs3gw.storage.disks.shared_space import Space, space_at
 
 
 def current() -> Sharing:
-    """Return what the members share. It asks none of them, and reads no disk."""
+    """Return which machines and drives the members share, without a request or a disk read."""
     own = _own_hardware()
     members = (cluster.self_info(), *cluster.peers())
     named = {node.node_id: own if node.is_self else _announced_hardware(node) for node in members}
@@ -92,7 +92,10 @@ def _unshortened_hardware() -> NodeHardware:
 @process_state.resettable
 @lru_cache(maxsize=8)
 def _machine_and_data_directory(path: str) -> tuple[str, Hardware]:
-    """Neither of the two changes while the node runs."""
+    """Return the name of this machine, and the hardware beneath the data directory.
+
+    The result is cached, because neither changes while the node runs.
+    """
     machine = drive_labels.machine_name(clock.boot_id() or socket.gethostname())
     with suppress(OSError):
         return machine, _hardware_of([space_at(path)])

@@ -67,7 +67,10 @@ class Protection:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CountedProtection(Protection):
-    """Also has the count that it was made from, so that what may fail rests on the same one."""
+    """The state of the protection, together with the count of copies that it was made from.
+
+    The answer to what may fail uses the same count.
+    """
 
     tally: Tally
 

@@ -20,14 +20,17 @@ room_left: Slot[[], RoomLeft] = Slot()
 
 
 class Answers(TypedDict):
-    """The two answers, under the names that they have in pages and REST responses."""
+    """What may fail and how much room is left, under their names in pages and REST responses."""
 
     may_fail: MayFail
     room_left: RoomLeft
 
 
 def current(protection: CountedProtection | None = None) -> Answers:
-    """Return both answers. A caller that has counted the `protection` already passes it."""
+    """Return what may fail and how much room is left.
+
+    A caller that has already counted the `protection` passes it, so that it is not counted again.
+    """
     return {"may_fail": may_fail(protection), "room_left": room_left()}
 
 

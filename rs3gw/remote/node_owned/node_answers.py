@@ -76,7 +76,10 @@ def merged(answers: Sequence[Answer], field: str = "results") -> Any:
 
 
 def tell_unknown(answers: Sequence[Answer]) -> None:
-    """Say which nodes are missing from the output. A script gets that on standard error."""
+    """Print which nodes have not answered, and so are missing from a command's output.
+
+    A script gets these lines on standard error.
+    """
     lines = [f"Unknown: {printing.format_cell(one.unknown)}" for one in answers if one.unknown]
     if invocation.reader() is Reader.PERSON:
         invocation.tell(lines)
@@ -85,7 +88,7 @@ def tell_unknown(answers: Sequence[Answer]) -> None:
 
 
 def show_each(answers: Sequence[Answer], lines: Lines, for_people: Lines | None = None) -> None:
-    """Print a response that is no list once for each node, under the node's name."""
+    """Print each node's REST response under the node's name; for responses that are no lists."""
     is_person = invocation.reader() is Reader.PERSON
     view = for_people if is_person and for_people else lines
 

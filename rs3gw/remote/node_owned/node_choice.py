@@ -68,7 +68,7 @@ class Region:
 
     @cached_property
     def is_balanced(self) -> bool:
-        """Whether the command's address may lead to any node."""
+        """Whether the command's `--url` is a load balancer, and so may lead to any node."""
         if invocation.is_local() or not self.has_peers:
             return False
         kind = address_kinds.kind_of(invocation.api().url, self.nodes, is_proxied=self.is_proxied)

@@ -55,7 +55,7 @@ def _nodes_with_path(path: str) -> list[str]:
 
 
 def possible_owners(answers: Sequence[Answer], has_it: Callable[[Any], object]) -> list[str]:
-    """Return the nodes that have something, and those of which that is unknown."""
+    """Return the nodes that have the item that a command names, and the nodes that may have it."""
     return [one.node for one in answers if one.unknown or has_it(one.answer)]
 
 

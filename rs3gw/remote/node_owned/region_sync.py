@@ -37,7 +37,10 @@ def read() -> Any:
 
 
 def _ask_again(one: Answer, older: Sequence[str]) -> Answer:
-    """Give a node more time than a list does: it waits some seconds for its newest changes."""
+    """Ask one node by itself, with more time than a request for all nodes allows.
+
+    The node waits some seconds for its newest changes to arrive.
+    """
     if not one.unknown or older:
         return one
     try:
@@ -90,7 +93,7 @@ def _joined(by_node: Mapping[str, Link]) -> Link:
 
 
 def _texts(by_node: Mapping[str, Link], field: str) -> Iterator[str]:
-    """Yield each text once. It names its senders, unless it is true of all of them."""
+    """Yield each distinct sentence once, with the names of its nodes unless all have sent it."""
     senders = {node for node, link in by_node.items() if node != link["destination"]}
     said_by: dict[str, list[str]] = defaultdict(list)
     for node, link in by_node.items():
