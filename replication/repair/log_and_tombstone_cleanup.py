@@ -1,8 +1,8 @@
 """Deletes events, tombstones and related rows that no node needs any more.
 
 A tombstone is deleted once it is settled (`core.applied_by_all`), so the object cannot
-come back. Attributes of deleted versions, deleted buckets, old register values and gaps in the
-applied ranges are cleaned up too.
+come back. Writes that have lost to a tombstone, attributes of deleted versions, deleted buckets,
+old register values and gaps in the applied ranges are cleaned up too.
 
 An event is deleted when every lane of its shard has passed it, none of its deliveries is open, no
 paused rule and no search for missed notifications needs it, every registered member has applied
@@ -29,6 +29,7 @@ from replication.core.setting_table import LASTING_SETTINGS
 from replication.log import (
     bucket_owners,
     bucket_state,
+    event_log,
     notification_hooks,
     register_store,
     registers,
@@ -39,6 +40,7 @@ from replication.log.core.applied_by_all import (
     collectable_siblings,
     exceeded_limit,
     remote_writers,
+    writes_that_lost_to_a_delete,
 )
 from replication.log.receiving.applied_events import close_gap
 from replication.log.registers import REVISIONS_KEPT
@@ -69,6 +71,7 @@ from rs3gw.storage import (
     commit,
     conflict_strategies,
     conflicts,
+    key_heads,
     rows,
     short_transactions,
     versions,
@@ -93,6 +96,12 @@ _TOMBSTONES = (
     f"WHERE state = 'tombstone' AND hlc < %s AND \"placing\" %% {STAND_IN} / 2 < %s "
     "AND hlc >= %s AND (hlc > %s OR id > %s) "
     "ORDER BY hlc, id LIMIT %s"
+)
+# The versions of some tombstones, given by their row ids, that also have a value of another kind.
+_BESIDE_A_WRITE = (
+    "SELECT bucket_id, key, version_id FROM storage_objectversion t WHERE EXISTS ("
+    "SELECT 1 FROM storage_objectversion v WHERE v.bucket_id = t.bucket_id AND v.key = t.key "
+    "AND v.version_id = t.version_id AND v.state <> 'tombstone') AND id IN"
 )
 # The plus makes SQLite use the index of the times, and so leave the young events unread.
 _LAST_OLD = (
@@ -143,6 +152,7 @@ def _purge_stable_tombstones(common: CommonProgress, before: int) -> int:
         ]
         places = sorted({(row[1], row[2], row[3]) for row in settled})
         removed += _purge_versions(places, common, before)
+        _purge_losing_writes([row[0] for row in page], common, before)
         checked += len(page)
         _cursor[0] = (page[-1][6], page[-1][0]) if len(page) == BATCH_ROWS else (-1, 0)
         if len(page) < BATCH_ROWS:
@@ -171,9 +181,7 @@ def _purge_versions(
     places: Sequence[tuple[int, str, str]], common: CommonProgress, before: int
 ) -> int:
     def may_go(sibling: Sibling) -> bool:
-        # The age of a copy that was removed counts from that decision.
-        age = max(sibling.stamp.hlc, decided_hlc(sibling.placing))
-        return age < before and common.is_settled(sibling)
+        return _is_older(sibling, before) and common.is_settled(sibling)
 
     def forget(place: tuple[int, str, str]) -> int:
         bucket_id, key, version_id = place
@@ -189,6 +197,31 @@ def _purge_versions(
         return 0
 
     return sum(short_transactions.run_each(places, forget))
+
+
+def _is_older(sibling: Sibling, before: int) -> bool:
+    """Return whether a value is older than a time; a removed copy counts from its removal."""
+    return max(sibling.stamp.hlc, decided_hlc(sibling.placing)) < before
+
+
+def _purge_losing_writes(tombstone_ids: Sequence[int], common: CommonProgress, before: int) -> None:
+    """Remove the writes that have lost to these tombstones, which ends their conflicts."""
+
+    def choose(bucket_id: int, values: Sequence[Sibling]) -> Sequence[Sibling]:
+        logged = event_log.logged_dots(value.row_dot for value in values)
+        return writes_that_lost_to_a_delete(
+            values,
+            lambda value: _is_older(value, before) and common.has_spread(value.row_dot, logged),
+            conflict_strategies.winner_picker(bucket_id),
+        )
+
+    for bucket_id, key, version_id in database.fetch_where_in(_BESIDE_A_WRITE, (), tombstone_ids):
+        losers_among = partial(choose, bucket_id)
+        # A damaged row keeps its own key from being cleaned up, but not the other keys.
+        with suppress(EntryDamaged):
+            # Look before committing, because a commit without changes also writes to the disk.
+            if losers_among(key_heads.read_version(bucket_id, key, version_id)):
+                commit.run(partial(versions.purge_values, bucket_id, key, version_id, losers_among))
 
 
 def purge_obsolete_rows() -> None:

@@ -8,15 +8,17 @@ events is left in its log.
 - A tombstone keeps older values of its key from coming back. It can go once no such value can
   arrive: everyone has applied all that it follows, no log has any of that, and every change that a
   member made before it knew the tombstone is here.
+- A write that has lost to a tombstone can go earlier, because the tombstone stays and beats the
+  write again if it arrives once more.
 
 Age alone never decides; it only delays.
 """
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage.core.siblings import PickWinner, Sibling, last_write, winner
+from rs3gw.storage.core.siblings import Dot, PickWinner, Sibling, last_write, winner
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -45,12 +47,14 @@ class CommonProgress:
             has no log any more, because its disk is gone.
         silent: Members that have not reported anything. While there are any, nothing is stable.
         ahead: Members with changes that have not arrived here.
+        writers: The writer ids that the members use now.
     """
 
     stable: VectorClock
     settled: Mapping[int, int]
     silent: tuple[str, ...] = ()
     ahead: tuple[str, ...] = ()
+    writers: frozenset[int] = frozenset()
 
     def is_settled(self, value: Sibling) -> bool:
         """Return whether no change that precedes a value, or is concurrent with it, can arrive.
@@ -62,6 +66,17 @@ class CommonProgress:
             return False
         context = value.context.items()
         return all(self._is_stable_and_trimmed(a, seq) for a, seq in context if a in self.settled)
+
+    def has_spread(self, dot: Dot, logged_here: Container[Dot]) -> bool:
+        """Return whether a change has been passed on to all members, as far as this node can tell.
+
+        Frontiers show that only for the members' own writers. Nobody reports any more on the writer
+        of a site that was restored or unpaired, and a copied change counts in no frontier. A change
+        of any other writer has therefore spread once this node's log no longer has to forward it.
+        """
+        if dot[0] in self.writers:
+            return self._is_stable_and_trimmed(*dot)
+        return dot not in logged_here
 
     def _is_stable_and_trimmed(self, actor: int, seq: int) -> bool:
         return seq <= self.stable.get(actor, 0) and seq <= self.settled.get(actor, seq)
@@ -91,7 +106,11 @@ def common_progress(
     stable = VectorClock() if silent else _min_frontiers([report.frontiers for report in everyone])
     ahead = tuple(sorted(name for name, report in reported.items() if _is_peer_ahead(report, own)))
     return CommonProgress(
-        stable=stable, settled=_trimmed_frontiers(everyone), silent=silent, ahead=ahead
+        stable=stable,
+        settled=_trimmed_frontiers(everyone),
+        silent=silent,
+        ahead=ahead,
+        writers=frozenset(actor for report in everyone for actor in report.writers),
     )
 
 
@@ -144,6 +163,28 @@ def collectable_siblings(
     if not best.is_tombstone:
         return tuple(s for s in settled if s.is_tombstone)
     return settled if len(settled) == len(siblings) else ()
+
+
+def writes_that_lost_to_a_delete(
+    siblings: Sequence[Sibling],
+    has_spread: Callable[[Sibling], bool],
+    pick: PickWinner = last_write,
+) -> tuple[Sibling, ...]:
+    """Return the writes of one version that can be removed while the winning tombstone stays.
+
+    Removing them ends their conflict, which would otherwise keep their bodies for as long as any
+    value is not settled, and that may be for ever. The writes go at once or not at all, because a
+    resolver might prefer a remaining write to the delete.
+
+    Args:
+        siblings: All values of one version of a key.
+        has_spread: Returns whether a value is old enough, and was passed on to all members.
+        pick: Chooses among concurrent values.
+    """
+    best = winner(siblings, pick)
+    if best is None or not best.is_tombstone or not all(map(has_spread, siblings)):
+        return ()
+    return tuple(s for s in siblings if not s.is_tombstone)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

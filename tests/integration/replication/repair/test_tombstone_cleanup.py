@@ -18,8 +18,10 @@ from replication.models import (
     UpkeepCount,
 )
 from replication.models.register import Register, RegisterRevision
+from replication.regions.conflicts.resolving import save_strategy
 from replication.repair import eviction, log_and_tombstone_cleanup
 from rs3gw.common import clock
+from rs3gw.storage import commit, conflicts
 from rs3gw.storage import selectors as storage_selectors
 from rs3gw.storage.clock_shards import shard_of
 from rs3gw.storage.core.attribute_merging import TAGGING, Attribute
@@ -27,6 +29,8 @@ from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import (
     Bucket,
     ClockShard,
+    ConflictRecord,
+    KeptBody,
     ObjectState,
     ObjectVersion,
     VersionAttribute,
@@ -312,3 +316,53 @@ def test_skipped_event_is_gossiped_until_member_closes_gap(region, bucket):
     region.say("node-2")
     trim()
     assert "skipped" not in eviction.SECTION.produce()
+
+
+def delete_beside_a_write_of_a_lost_writer(region, bucket):
+    """Let a delete meet a write whose writer is gone, and whose earlier changes never arrive."""
+    put_and_delete(region, bucket)
+    assert region.arrive(bucket, "k", THIRD, 73, ms=clock.now_ms() - 5000) == "applied"
+    assert ConflictRecord.objects.get().is_standing
+
+
+@pytest.mark.parametrize("strategy", ["last_write_wins", "vector_clock_merge"])
+def test_write_of_a_lost_writer_goes_after_it_lost_to_a_delete(region, bucket, strategy):
+    save_strategy(bucket=bucket, kind=strategy)
+    delete_beside_a_write_of_a_lost_writer(region, bucket)
+    upkeep()
+    assert not ConflictRecord.objects.get().is_standing
+    upkeep()
+    assert not ObjectVersion.objects.exists()
+
+
+@pytest.mark.parametrize("strategy", [("first_write_wins", ""), ("custom", "newest")])
+def test_write_of_a_lost_writer_stays_if_it_won_over_a_delete(region, bucket, strategy):
+    save_strategy(bucket=bucket, kind=strategy[0], resolver=strategy[1])
+    delete_beside_a_write_of_a_lost_writer(region, bucket)
+    upkeep()
+    assert storage_selectors.find_entry(bucket, "k").actor == THIRD
+    assert not ConflictRecord.objects.get().is_standing
+
+
+def test_body_that_lost_to_the_delete_of_a_lost_writer_is_released(region, bucket, settings):
+    settings.RS3GW_CONFLICT_RETENTION_SECONDS = 0
+    region.put(bucket, "k")
+    region.arrive(bucket, "k", THIRD, 73, is_delete=True, ms=clock.now_ms() + 1)
+    assert KeptBody.objects.exists()
+    upkeep()
+    commit.run(conflicts.delete_expired)
+    assert not KeptBody.objects.exists()
+    # The tombstone is not settled, so it stays and beats the write if that arrives again.
+    assert [row.state for row in ObjectVersion.objects.all()] == [ObjectState.TOMBSTONE]
+
+
+def test_losing_write_stays_until_every_member_has_the_delete(region, bucket):
+    region.add("node-2", PEER)
+    delete_beside_a_write_of_a_lost_writer(region, bucket)
+    finish_lanes()
+    region.say("node-2", frontiers={})
+    upkeep()
+    assert ConflictRecord.objects.get().is_standing
+    region.say("node-2")
+    upkeep()
+    assert not ConflictRecord.objects.get().is_standing
