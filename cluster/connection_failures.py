@@ -4,11 +4,11 @@ import socket
 import ssl
 from http.client import BadStatusLine
 
-from cluster import cluster_port
+from cluster import cluster_port, member_sockets
 from cluster.connections import AddressRefused, TlsMissing
 from cluster.core import diagnoses
 from cluster.core.diagnoses import Cause, Diagnosis, Link
-from cluster.errors import PeerTimeout, PeerUnreachable
+from cluster.errors import ConnectionLost, PeerTimeout, PeerUnreachable
 from rs3gw.common.errors import SettingError
 
 _CLOSED = (ssl.SSLEOFError, ssl.SSLZeroReturnError, ssl.SSLSyscallError)
@@ -16,6 +16,8 @@ _CLOSED = (ssl.SSLEOFError, ssl.SSLZeroReturnError, ssl.SSLSyscallError)
 
 def unreachable(address: str, error: Exception, link: Link) -> PeerUnreachable:
     kind = PeerTimeout if isinstance(error, TimeoutError) else PeerUnreachable
+    if member_sockets.is_lost(error):
+        kind = ConnectionLost
     return kind.at(address, _tls_failure(error, link) or _network_failure(address, error, link))
 
 

@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 
 from django.conf import settings
 
-from cluster import certificate_proofs, certificates
+from cluster import certificate_proofs, certificates, member_sockets
 from cluster.core import certificate_names
 from cluster.core.tls_policy import Plain, TlsMode
 from rs3gw.common import clock, process_state
@@ -96,6 +96,14 @@ class AddressRefused(OSError):
     """RS3GW_LOCAL_TARGETS does not allow the address of a peer."""
 
 
+class MemberConnection(http.client.HTTPConnection):
+    """A connection without TLS to a node of this region."""
+
+    def connect(self) -> None:
+        assert self.timeout is not None
+        self.sock = member_sockets.connect(self.host, self.port, self.timeout)
+
+
 class RegionConnection(http.client.HTTPConnection):
     """A connection to another region. An admin entered its address, so some are forbidden."""
 
@@ -124,13 +132,23 @@ class TlsConnection(http.client.HTTPSConnection):
     checks_address = False
 
     def __init__(
-        self, host: str, port: int, *, timeout_seconds: float, context: ssl.SSLContext
+        self,
+        host: str,
+        port: int,
+        *,
+        timeout_seconds: float,
+        context: ssl.SSLContext,
+        is_member: bool,
     ) -> None:
         super().__init__(host, port, timeout=timeout_seconds, context=context)
-        self._tls = context
+        self._tls, self._is_member = context, is_member
 
     def connect(self) -> None:
-        plain = socket.create_connection((self.host, self.port), self.timeout)
+        assert self.timeout is not None
+        if self._is_member:
+            plain = member_sockets.connect(self.host, self.port, self.timeout)
+        else:
+            plain = socket.create_connection((self.host, self.port), self.timeout)
         if self.checks_address:
             _require_allowed_address(plain)
         plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -179,7 +197,7 @@ def connect_plain(
     address: str, timeout_seconds: float, *, is_member: bool
 ) -> http.client.HTTPConnection:
     _tls_addresses.discard(address)
-    kind = http.client.HTTPConnection if is_member else RegionConnection
+    kind = MemberConnection if is_member else RegionConnection
     return kind(*_host_and_port(address), timeout=timeout_seconds)
 
 
@@ -207,7 +225,10 @@ def _host_and_port(address: str) -> tuple[str, int]:
 def _connect_https(address: str, timeout_seconds: float, *, is_member: bool) -> TlsConnection:
     context = certificates.region_tls_context().get()
     connection = TlsConnection(
-        *_host_and_port(address), timeout_seconds=timeout_seconds, context=context
+        *_host_and_port(address),
+        timeout_seconds=timeout_seconds,
+        context=context,
+        is_member=is_member,
     )
     try:
         connection.connect()
@@ -226,7 +247,10 @@ def _connect_for_proof(
     """Return a connection with an unchecked certificate, None if the peer is called without TLS."""
     context = certificate_proofs.client_context()
     connection = TlsConnection(
-        *_host_and_port(address), timeout_seconds=timeout_seconds, context=context
+        *_host_and_port(address),
+        timeout_seconds=timeout_seconds,
+        context=context,
+        is_member=is_member,
     )
     connection.checks_address = not is_member
     try:
@@ -250,7 +274,9 @@ def _connect_tls_to_member(
     if mode is TlsMode.OFF or (mode is TlsMode.OPTIONAL and has_failed_lately):
         return None
     context = certificates.node_tls().get().calling
-    connection = TlsConnection(host, port, timeout_seconds=timeout_seconds, context=context)
+    connection = TlsConnection(
+        host, port, timeout_seconds=timeout_seconds, context=context, is_member=True
+    )
     try:
         connection.connect()
     except ssl.SSLError as error:

@@ -50,6 +50,10 @@ class PeerTimeout(PeerUnreachable):
     """Another node was silent for the whole timeout."""
 
 
+class ConnectionLost(PeerTimeout):
+    """The machine of a member has acknowledged nothing for seconds; a new connection may work."""
+
+
 class PeerTooOld(PeerUnreachable):
     """Another node runs a release that this one exchanges nothing with but the membership."""
 

@@ -16,7 +16,6 @@ import socket
 import ssl
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from functools import partial
 from http import HTTPStatus
 from typing import TypeVar
 
@@ -25,6 +24,7 @@ from cluster import (
     conf,
     connection_failures,
     connections,
+    member_sockets,
     node_affinity,
     round_trips,
 )
@@ -244,7 +244,14 @@ class PeerClient:
             length = {"Content-Length": str(size_bytes)}
         fields = {"Content-Type": content_type, **length}
         call = _Call(method=method, path=path, headers=fields, timeout_seconds=timeout_seconds)
-        exchange = partial(_send_body, chunks if size_bytes is not None else _as_chunked(chunks))
+        pieces = chunks if size_bytes is not None else _as_chunked(chunks)
+
+        def exchange(connection: http.client.HTTPConnection) -> tuple[PeerResponse, bool]:
+            if not self._is_in_region:
+                return _send_body(pieces, connection)
+            with member_sockets.allowing_pauses(connection.sock, timeout_seconds):
+                return _send_body(pieces, connection)
+
         with _as_unreachable(self.address, self._link):
             connection, (response, keeps_alive) = self._exchange(call, exchange, can_repeat=False)
         # A refusal may come before the whole body was sent.
@@ -351,8 +358,8 @@ class PeerClient:
                 if not can_repeat:
                     pool.close_idle(self.address)
                     raise ConnectionWasClosed(f"{self.address} closed the connection.") from None
-            except BaseException:
-                idle.close()
+            except BaseException as error:
+                self._close_failed(idle, error)
                 raise
         try:
             fresh = self._connect(call.timeout_seconds)
@@ -362,11 +369,16 @@ class PeerClient:
         try:
             return fresh, self._send(fresh, call, read)
         except BaseException as error:
-            fresh.close()
+            self._close_failed(fresh, error)
             # A peer that rejects this node's certificate reports it only after the handshake.
             if isinstance(error, ssl.SSLError) and self._is_in_region:
                 connections.fall_back_to_plain(self.address, error)
             raise
+
+    def _close_failed(self, connection: http.client.HTTPConnection, error: BaseException) -> None:
+        if self._is_in_region and isinstance(error, TimeoutError) and connection.sock is not None:
+            member_sockets.discard_unsent(connection.sock)
+        connection.close()
 
     def _send(
         self,

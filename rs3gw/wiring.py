@@ -47,7 +47,13 @@ from replication.jobs import job_registers
 from replication.jobs.turns import JobHandler, Turn, kinds
 from replication.log import handed_keys, notification_hooks, region_hooks, registers, write_holds
 from replication.log.receiving import applier, body_receivers, copy_on_join
-from replication.log.sending import drain, event_transport, lane_routes, limit_reports
+from replication.log.sending import (
+    drain,
+    event_transport,
+    lane_routes,
+    limit_reports,
+    link_breakers,
+)
 from replication.log.status import link_reports, member_progress
 from replication.log.writes import (
     bandwidth_limits,
@@ -243,6 +249,7 @@ def _connect_membership() -> None:
     hooks.describe_removal.connect(_describe_removal)
     hooks.may_shrink.connect(missing_events.is_handed_over)
     hooks.node_state_changed.connect(member_changes.on_state_changed)
+    hooks.member_answered.connect(link_breakers.on_member_answered)
     hooks.on_leaving.extend(
         [
             drain.flush_member_lanes,

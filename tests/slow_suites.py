@@ -103,6 +103,7 @@ GUARDED = {
         "cluster/certificate_proofs.py",
         "cluster/certificates.py",
         "cluster/connections.py",
+        "cluster/member_sockets.py",
         "cluster/signing_keys.py",
         "rs3gw/server/tls.py",
     ],

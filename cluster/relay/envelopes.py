@@ -96,4 +96,5 @@ RELAY = Endpoint(
     "/_cluster/relay",
     request=JSON_OBJECT.converted(partial(json_codec.decode, RequestEnvelope), json_codec.encode),
     answer=JSON_OBJECT.converted(partial(json_codec.decode, ResponseEnvelope), json_codec.encode),
+    is_idempotent=False,
 )

@@ -6,6 +6,9 @@ Every call ends in a response of the declared type, or in one of three errors:
   `recent_failures`. It may still have carried out the request.
 - `PeerRefused`: a status of 400 or more. So is an endpoint that its level lacks.
 - `BrokenAnswer`: the response does not have the declared format.
+
+Within its timeout, a request whose connection is lost is sent again over a new one. So it ends soon
+after a network cut does; see `cluster.member_sockets`.
 """
 
 import logging
@@ -20,7 +23,14 @@ from typing import Any, Generic, TypeVar
 from cluster import connection_failures, transport
 from cluster.core.diagnoses import NO_ANSWER_ADVICE, Cause, Diagnosis, Link
 from cluster.core.node import NodeInfo
-from cluster.errors import BrokenAnswer, PeerError, PeerRefused, PeerTimeout, PeerUnreachable
+from cluster.errors import (
+    BrokenAnswer,
+    ConnectionLost,
+    PeerError,
+    PeerRefused,
+    PeerTimeout,
+    PeerUnreachable,
+)
 from cluster.rpc import member_streams, recent_failures
 from cluster.rpc.body_formats import PARSE_ERRORS
 from cluster.rpc.endpoint import Endpoint
@@ -292,13 +302,7 @@ class _Exchange(Generic[Answer]):
 
     def finish(self) -> transport.PeerResponse:
         try:
-            response = self._finish_frame() or self._client.request(
-                self._endpoint.method,
-                self._target,
-                body=self._body,
-                content_type=self._content_type,
-                timeout_seconds=self._timeout,
-            )
+            response = self._send_until_answered()
         except PeerUnreachable as error:
             waited = self._timeout if isinstance(error, PeerTimeout) else math.inf
             recent_failures.record_failure(self._name, timeout_seconds=waited)
@@ -309,6 +313,24 @@ class _Exchange(Generic[Answer]):
         recent_failures.record_response(self._name)
         return response
 
+    def _send_until_answered(self) -> transport.PeerResponse:
+        """Return the response; replace each lost connection while the timeout has not passed."""
+        left_seconds = self._timeout
+        deadline = clock.monotonic() + left_seconds
+        while True:
+            try:
+                return self._finish_frame() or self._client.request(
+                    self._endpoint.method,
+                    self._target,
+                    body=self._body,
+                    content_type=self._content_type,
+                    timeout_seconds=left_seconds,
+                )
+            except ConnectionLost:
+                left_seconds = deadline - clock.monotonic()
+                if left_seconds <= 0 or not self._endpoint.is_idempotent:
+                    raise
+
     def _finish_frame(self) -> transport.PeerResponse | None:
         try:
             self._send_frame(self._timeout)
@@ -316,6 +338,7 @@ class _Exchange(Generic[Answer]):
         except TimeoutError as error:
             if self._stream is not None:
                 self._stream.fail()
+                self._stream = None
             raise connection_failures.unreachable(
                 self._client.address, error, Link.MEMBER
             ) from None

@@ -23,6 +23,8 @@ class Endpoint(Generic[Request, Answer]):
         timeout_seconds: How long a peer may stay silent, unless the caller says otherwise.
         scopes: Who may call it: "cluster" for members, "pair" for paired regions.
         is_frequent: Members get it as a frame; see `member_streams`. It must be a plain POST.
+        is_idempotent: False if a request that may have been carried out must not be sent again
+            after its connection was lost.
     """
 
     method: str
@@ -33,6 +35,7 @@ class Endpoint(Generic[Request, Answer]):
     timeout_seconds: float = REQUEST_TIMEOUT_SECONDS
     scopes: tuple[str, ...] = ("cluster",)
     is_frequent: bool = False
+    is_idempotent: bool = True
     path_argument: str = ""
 
     def at(self, argument: str) -> "Endpoint[Request, Answer]":

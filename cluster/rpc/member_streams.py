@@ -16,7 +16,7 @@ from weakref import WeakSet
 from django.db import OperationalError
 from prometheus_client import Counter
 
-from cluster import round_trips
+from cluster import member_sockets, round_trips
 from cluster.core.stream_frames import NONCE_BYTES, Frame, Frames
 from cluster.errors import PeerError
 from cluster.rpc.peer_threads import threads
@@ -85,6 +85,7 @@ class Stream:
 
     def fail(self) -> None:
         """Close this stream and the idle ones to its member, which are probably broken too."""
+        member_sockets.discard_unsent(self._socket)
         self.close()
         self._pool.close_idle()
 

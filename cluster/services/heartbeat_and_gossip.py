@@ -11,7 +11,7 @@ import random
 from collections.abc import Iterable, Mapping, Sequence
 
 from django.conf import settings
-from django.db import transaction
+from django.db import DatabaseError, transaction
 
 from cluster import conf, last_members, reports, selectors
 from cluster.core.gossip import GossipReply, build_follow_up, build_request, choose_peers
@@ -110,8 +110,18 @@ def _handle_heartbeat_response(
         return False
     incarnation = answer.get("incarnation", 0)
     last_seen.record_contact(peer.node_id, incarnation, before.rows.get(peer.node_id))
-    memory.observe(peer.node_id, now)
+    _record_answer(memory, peer.node_id, now)
     return bool(answer.get("agrees")) and incarnation == peer.incarnation
+
+
+def _record_answer(memory: WorkerMemory, node_id: str, now: float) -> None:
+    """Tell the failure detector, and all that avoid a silent member, that it has answered."""
+    memory.observe(node_id, now)
+    try:
+        hooks.member_answered(node_id)
+    except DatabaseError as error:
+        # Heartbeats go on when the database is busy or full. The next answer repeats the call.
+        logger.debug("the answer of %s was not recorded: %s", node_id, error)
 
 
 def _finish_membership_change(
@@ -256,7 +266,7 @@ def _merge_reply(memory: WorkerMemory, address: str, reply: GossipReply, now: fl
     snapshot = selectors.snapshot()
     if reply.node_id != snapshot.own.node_id:
         last_seen.record_contact(reply.node_id, reply.incarnation, snapshot.rows.get(reply.node_id))
-        memory.observe(reply.node_id, now)
+        _record_answer(memory, reply.node_id, now)
 
 
 def _send_missing_records(replies: Mapping[str, GossipReply]) -> None:

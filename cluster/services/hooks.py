@@ -42,6 +42,9 @@ describe_removal: Slot[[str], dict[str, str]] = Slot()
 # state: a `NodeState` value or "left".
 node_state_changed: Slot[[str, str], None] = Slot()
 
+# Called in the worker with the id of a member that has just answered a heartbeat or gossip.
+member_answered: Slot[[str], None] = Slot()
+
 # Called when a removed node turns out to be running.
 meet_removed_node: Slot[[Removal], None] = Slot()
 

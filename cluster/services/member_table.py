@@ -14,6 +14,7 @@ from django.conf import settings
 from django.db import IntegrityError, transaction
 
 from cluster import conf, selectors
+from cluster.core.config import ReplicationMode
 from cluster.core.failure_detector import SUSPECT_AFTER_INTERVALS
 from cluster.core.former_writers import founded_ms, founding_for_new_member
 from cluster.core.membership import (
@@ -398,5 +399,15 @@ def failure_count_fields(row: Node, verdict: Liveness) -> dict[str, Any]:
 
 
 def has_flap_penalty(row: Node) -> bool:
-    """Return whether a node stays unused for flapping although it responds."""
-    return row.held_until is not None and clock.utcnow() < row.held_until
+    """Return whether a node stays unused for flapping although it responds.
+
+    A node that writes cannot do without is used at once: holding it back would only prolong the
+    outage. A node that was cut off itself has seen all others fail, and needs some of them.
+    """
+    if row.held_until is None or clock.utcnow() >= row.held_until:
+        return False
+    if conf.default_write_mode() == ReplicationMode.SYNCHRONOUS:
+        return False
+    snapshot = selectors.read_fresh_snapshot()
+    others = [node.node_id for node in snapshot.routable if node.node_id != row.node_id]
+    return snapshot.electorate.is_reached(others)

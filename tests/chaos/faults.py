@@ -1,7 +1,6 @@
 """What can befall a region, each as a context manager: on entry it begins, on exit it is over."""
 
 import contextlib
-import time
 
 from tests.probe.cluster import wait_until
 
@@ -40,7 +39,6 @@ def _mended_network(cluster):
         yield
     finally:
         cluster.network.heal()
-        cluster.network.fault_ended_at = time.monotonic()
 
 
 @contextlib.contextmanager

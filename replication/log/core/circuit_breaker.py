@@ -56,6 +56,9 @@ FATAL = frozenset(
         Outcome.WRONG_CLOCK,
     }
 )
+# These end when the destination is heard again: the time in a message's signature was accepted too.
+# After any other error, the destination was known to be up anyway.
+ENDED_BY_CONTACT = frozenset({Outcome.UNREACHABLE, Outcome.WRONG_CLOCK})
 STATUS_OUTCOMES = {
     401: Outcome.CONFIG_ERROR,
     403: Outcome.CONFIG_ERROR,
@@ -208,12 +211,20 @@ def begin_probe(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Break
 def after_inbound_message(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Breaker:
     """Return the breaker after an inbound message from its destination: it is probed soon.
 
-    That holds if it did not answer, or if the clocks differed: the time in the message's signature
-    was accepted. After any other error, it was known to be up anyway.
+    The message does not show that requests get there, so it closes no breaker.
     """
-    if breaker.cause not in (Outcome.UNREACHABLE, Outcome.WRONG_CLOCK):
+    if breaker.cause not in ENDED_BY_CONTACT:
         return breaker
     return with_early_probe(breaker, now=now, limits=limits)
+
+
+def after_answered_heartbeat(breaker: Breaker, *, now: float) -> Breaker:
+    """Return the breaker after its destination has answered a heartbeat: closed, if it was silent.
+
+    The answer counts as a successful probe. So neither the wait that has grown during a long cut
+    matters, nor a probe that was sent into the cut and has yet to fail.
+    """
+    return _closed(breaker, now) if breaker.cause in ENDED_BY_CONTACT else breaker
 
 
 def with_early_probe(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Breaker:
@@ -247,6 +258,10 @@ def _after_success(breaker: Breaker, now: float, limits: BreakerLimits) -> Break
     if breaker.state is BreakerState.OPEN:
         # The request began before the breaker opened; the probe will decide.
         return breaker
+    return _closed(breaker, now)
+
+
+def _closed(breaker: Breaker, now: float) -> Breaker:
     return Breaker(since=now, force=breaker.force, force_until=breaker.force_until)
 
 

@@ -333,6 +333,22 @@ def on_member_message(node_id: str) -> None:
     _probe_member_early(node_id, core.after_inbound_message)
 
 
+def on_member_answered(node_id: str) -> None:
+    """End what a member's silence has caused, because it has answered a heartbeat or gossip.
+
+    Writers use the member again at once. Its lanes first probe it, so that they begin with small
+    batches. The failure detector's verdict is not enough for this: it does not change in a short
+    cut, nor while only the member's own requests get through.
+    """
+    recent_failures.record_response(node_id)
+    key = member_key(node_id)
+    if get(key).cause in core.ENDED_BY_CONTACT and _update_breaker(
+        key, partial(core.after_answered_heartbeat, now=clock.now())
+    ):
+        logger.info("the link to %s (%s) is closed: it answers", node_id, key.traffic)
+    on_member_message(node_id)
+
+
 def on_member_recovered(node_id: str) -> None:
     """Probe a member soon, because it is active again."""
     recent_failures.record_response(node_id)
@@ -356,6 +372,18 @@ def on_region_message(name: str) -> None:
     _probe_early(region_key(name), core.after_inbound_message)
 
 
+def on_region_answered(name: str) -> None:
+    """Take a region's answer as the probe of its link, if no lane has anything to probe it with.
+
+    Otherwise an idle node would report until its next write that it has stopped sending there.
+    """
+    key = region_key(name)
+    if get(key).state is not BreakerState.CLOSED and not lanes.has_pending_events():
+        on_region_message(name)
+        if send_permission(key) is Permission.PROBE:
+            record_outcome(key, Outcome.OK)
+
+
 def close_all() -> None:
     """Try every destination again, because this node itself was the cause of the failures."""
     PeerLink.objects.exclude(state=LinkState.CLOSED).update(
@@ -377,7 +405,8 @@ def probe_soon(key: LinkKey) -> None:
 
 def _probe_early(key: LinkKey, reschedule: Callable[..., Breaker]) -> bool:
     before = get(key)
-    if before.state is not BreakerState.OPEN:
+    # A breaker stays half open if its process ends during the probe, so it needs another one too.
+    if before.state is BreakerState.CLOSED:
         return False
 
     def change(breaker: Breaker) -> Breaker:

@@ -2,7 +2,6 @@
 
 import ctypes
 import json
-import math
 import os
 import subprocess
 import sys
@@ -37,7 +36,6 @@ class Network:
         self.nodes = nodes
         self.namespaces = [f"{tag}-n{i}" for i in range(nodes)]
         self.client = f"{tag}-cl"
-        self.fault_ended_at = -math.inf
         self._tag = tag
         self._switch = None
         self._usual = []

@@ -6,10 +6,9 @@ import random
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from replication.log.member_endpoints import EVENTS
 from tests.chaos.lab.network import enter
 from tests.chaos.one_store import evidence, stories
-from tests.chaos.one_store.visitor import SurpriseError, Visitor
+from tests.chaos.one_store.visitor import SIZES_BYTES, SurpriseError, Visitor
 from tests.chaos.workload import LINK_PROBE_SECONDS_MAX, make_buckets
 from tests.probe.cluster import wait_until
 
@@ -45,24 +44,23 @@ class Tour:
         return [sentence for one in found for sentence in one.result()]
 
     def _wait_for_writes(self):
-        """A node that has just returned counts for `sync` writes once its link was probed.
-
-        Each web process must also have ended the request that it had sent into a cut network.
-        """
-        timed_out_at = self._cluster.network.fault_ended_at + EVENTS.timeout_seconds
+        """A node that has just returned counts for `sync` writes once its link was probed."""
         for node in self._nodes:
             wait_until(
-                lambda node=node: self._accepts_writes(node),
-                LINK_PROBE_SECONDS_MAX + max(0, timed_out_at - time.monotonic()),
+                lambda node=node: self.accepts_writes(node),
+                LINK_PROBE_SECONDS_MAX,
                 f"node {node} accepts writes",
             )
 
-    def _accepts_writes(self, node):
-        """Writes that arrive together spread over the web processes."""
+    def accepts_writes(self, node):
+        """Return whether a node accepts small and large objects in each of its web processes.
+
+        Writes that arrive together spread over the web processes.
+        """
 
         def is_accepted(number):
-            key = f"{node}-{number}"
-            return self._cluster.send(node, "PUT", self.buckets[0], key).status == 200
+            key, body = f"{node}-{number}", os.urandom(SIZES_BYTES[number % len(SIZES_BYTES)])
+            return self._cluster.send(node, "PUT", self.buckets[0], key, body=body).status == 200
 
         with ThreadPoolExecutor(TRIAL_WRITES) as pool:
             return all(pool.map(is_accepted, range(TRIAL_WRITES)))

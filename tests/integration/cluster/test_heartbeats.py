@@ -72,6 +72,19 @@ def test_peer_that_answers_again_is_alive_at_once(seeded, ticker, state_of, told
     assert [t.new for t in words][-3:] == ["suspect", "failed", "active"]
 
 
+def test_answers_are_reported_also_after_a_cut_that_changed_no_state(seeded, ticker, monkeypatch):
+    (two,) = seeded("node-2")
+    answered = []
+    monkeypatch.setattr(service_hooks, "member_answered", answered.append)
+    two.is_down = True
+    ticker.run(3)
+    assert answered == []
+    two.is_down = False
+    ticker.run(5)
+
+    assert set(answered) == {"node-2"}
+
+
 def test_inbound_requests_keep_peer_alive(seeded, ticker, state_of, row_of):
     (two,) = seeded("node-2")
     two.is_down = True

@@ -4,7 +4,7 @@ import pytest
 from django.test import Client
 from django.urls import reverse
 
-from cluster import reports
+from cluster import reports, selectors
 from cluster.core.membership import Status
 from cluster.core.node import Liveness, NodeState
 from cluster.models import Node, PeerView
@@ -52,6 +52,21 @@ def test_flapping_node_stays_failed_during_hold_down(seeded, ticker, settings, r
     Node.objects.filter(node_id="node-2").update(held_until=None)
     ticker.run(5)
     assert row_of("node-2").liveness == Liveness.ALIVE
+
+
+@pytest.mark.parametrize(
+    ("mode", "cut_off", "used"), [("sync", 1, 3), ("quorum", 2, 2), ("async", 2, 2)]
+)
+def test_flapping_node_is_used_if_writes_need_it(seeded, ticker, settings, mode, cut_off, used):
+    settings.RS3GW_FLAP_LIMIT, settings.RS3GW_REPLICATION_MODE = 1, mode
+    peers = seeded("node-2", "node-3")[:cut_off]
+    for is_down, seconds in ((True, 25), (False, 5)):
+        for peer in peers:
+            peer.is_down = is_down
+        ticker.run(seconds)
+
+    assert Node.objects.exclude(held_until=None).count() == cut_off
+    assert len(selectors.routable()) == used
 
 
 def test_probe_returns_reachable_nodes(seeded):

@@ -232,3 +232,41 @@ def test_link_of_a_returning_member_is_probed_although_nothing_waits_for_it(monk
     link_breakers.on_member_failed("node-2")
     link_breakers.on_member_recovered("node-2")
     assert set(probed) == {KEY, CONTROL}
+
+
+@pytest.mark.parametrize("is_being_probed", [False, True])
+def test_answered_heartbeat_lets_writers_use_a_member_at_once(is_being_probed):
+    resting = lane(next_attempt_at=clock.utcnow() + timedelta(minutes=4))
+    link_breakers.on_member_failed("node-2")
+    move_probe(240)
+    move_probe(-1 if is_being_probed else 240, CONTROL)
+    link_breakers.send_permission(CONTROL)
+
+    hooks.member_answered("node-2")
+    # A request from the time of the cut may still fail.
+    fail(1, CONTROL)
+
+    link_breakers.clear_cache()
+    assert not link_breakers.should_skip_member("node-2")
+    resting.refresh_from_db()
+    assert resting.next_attempt_at is None
+    assert link_breakers.send_permission(KEY) is Permission.PROBE
+
+
+def test_answered_heartbeat_does_not_close_the_link_to_a_full_member():
+    fail(1, CONTROL, Outcome.PEER_FULL)
+    hooks.member_answered("node-2")
+    assert link_breakers.should_skip_member("node-2")
+
+
+def test_probe_that_a_restart_has_interrupted_is_repeated_without_traffic(monkeypatch):
+    probed = []
+    monkeypatch.setattr(link_breakers, "start_probe", probed.append)
+    fail(5)
+    move_probe(-1)
+    assert link_breakers.send_permission(KEY) is Permission.PROBE
+    hooks.member_answered("node-2")
+    assert probed == []
+    move_probe(-1)
+    hooks.member_answered("node-2")
+    assert probed == [KEY]
