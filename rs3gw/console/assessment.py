@@ -242,7 +242,12 @@ def _with_reachability(
         stale = f"no worker since {format_past_time(workers.down_since, clock.utcnow())}"
     elif contact is not None and watch.is_stale:
         stale = region_findings.last_check_text(watch)
-    return replace(link, is_cut=is_down or (contact is not None and contact.is_lost), stale=stale)
+    return replace(
+        link,
+        is_cut=is_down or (contact is not None and contact.is_lost),
+        stale=stale,
+        is_old_report=link.node in workers.silent_members,
+    )
 
 
 def _expects_worker() -> bool:

@@ -5,7 +5,7 @@ from dataclasses import replace
 from urllib.parse import urlencode
 
 from replication.core.failure_causes import Cause
-from replication.log.status import failures, link_samples
+from replication.log.status import failures, link_samples, rule_backlog
 from replication.models import LinkState, RefusedBucket
 from rs3gw.common import clock, identity
 from rs3gw.common.prepared_query import prepared
@@ -26,7 +26,7 @@ _refused_buckets = prepared(RefusedBucket.objects.all())
 
 
 def backlog_findings(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> list[Finding]:
-    return [*_refusal_findings(), *_late_rule_findings(), *_link_readings(nodes, links)]
+    return [*_refusal_findings(), *_late_rule_findings(links), *_link_readings(nodes, links)]
 
 
 def _link_readings(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> Iterator[Finding]:
@@ -77,9 +77,23 @@ def _parked_finding(failure: failures.Failure) -> Finding:
     )
 
 
-def _late_rule_findings() -> Iterator[Finding]:
-    """Yield one finding for all rules that miss their RPO target; it describes the worst."""
+def _has_changes_beside_lanes(links: Sequence[LinkFacts]) -> bool:
+    """Return whether refused or paused changes wait, which the lag of these links leaves out."""
+    is_refused = any(link.parked for link in links) or bool(_refused_buckets())
+    return is_refused or rule_backlog.has_rule_pauses()
+
+
+def _late_rule_findings(links: Sequence[LinkFacts]) -> Iterator[Finding]:
+    """Yield one finding for all rules that miss their RPO target; it describes the worst.
+
+    The sample that names the rules may be a minute old, or from before a restart. So a rule is
+    left out once no change that is older than its target can be waiting here.
+    """
     late = link_samples.rules_missing_rpo(link_samples.last_sample())
+    own = [link for link in links if link.kind == "region" and not link.node]
+    if late and not _has_changes_beside_lanes(own):
+        lag_seconds = max((link.lag_seconds for link in own), default=0.0)
+        late = [rule for rule in late if lag_seconds > rule.target_seconds]
     if not late:
         return
     worst = late[0]

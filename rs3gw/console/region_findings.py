@@ -148,6 +148,7 @@ def remote_link_facts(report: LinkReport, reported: ReportedLink, watch: WatchRe
         target_seconds=settings.RS3GW_LAG_TARGET_SECONDS,
         is_cut=is_lost and reported.destination == settings.RS3GW_REGION,
         stale=f"reported {format_duration(report.age_seconds)} ago" if is_old else "",
+        is_old_report=is_old,
     )
 
 
@@ -189,6 +190,12 @@ def _has_refusal_finding(region: str) -> bool:
 
 
 def _incoming_link_findings(report: LinkReport, watch: WatchReport) -> Iterator[Finding]:
+    if report.age_seconds > REPORT_STALE_SECONDS and any(one.waiting for one in report.links):
+        yield declared.REGION_UNCHECKED.finding(
+            f"Whether changes still wait in {report.name} is unknown",
+            f"It last reported its links {format_duration(report.age_seconds)} ago.",
+            about=report.name,
+        )
     for reported in report.links:
         link = remote_link_facts(report, reported, watch)
         is_late = link.state in (LinkState.FAILING, LinkState.HELD, LinkState.BEHIND)

@@ -11,6 +11,7 @@ from itertools import groupby
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
+from cluster.core.node import NodeState
 from cluster.reports import Codec, Section, always
 from replication.log.core.link_report_format import (
     PROBLEM_CHARS_MAX,
@@ -139,8 +140,15 @@ SECTION: Section[NodeLinks] = Section(
 
 
 def member_reports() -> list[LinkReport]:
-    """Return the reports of the other members, as far as they are known."""
-    received = {node.node_id: SECTION.received(node.node_id) for node in cluster_selectors.peers()}
+    """Return the reports of the other members, as far as they are known.
+
+    The links of a member that has failed or is starting are unknown, whatever it last reported.
+    """
+    received = {
+        node.node_id: SECTION.received(node.node_id)
+        for node in cluster_selectors.peers()
+        if node.state not in (NodeState.FAILED, NodeState.STARTING)
+    }
     return [
         LinkReport(
             kind=DestinationKind.MEMBER,

@@ -162,6 +162,11 @@ def _candidate_events_filter(rule: Rule) -> Q:
     return of_bucket & origin & (Q(key="") | objects)
 
 
+def has_rule_pauses() -> bool:
+    """Return whether a lane has passed changes of a paused rule, which its lag then leaves out."""
+    return bool(_pauses())
+
+
 def backlog_by_rule(bucket: str = "") -> dict[str, RuleBacklog]:
     """Return each rule's backlog on this node, without changes that have already failed."""
     paused_at: dict[int, dict[str, int]] = defaultdict(dict)

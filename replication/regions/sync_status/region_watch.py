@@ -131,7 +131,8 @@ def probe_regions() -> bool:
     if current != stored:
         contact_file.write_contacts(current)
         _react_to_changes(stored, current)
-    run_steps(*deliveries)
+    answering = (name for name, one in results.items() if one.state is not ContactState.SILENT)
+    run_steps(*deliveries, *(partial(link_breakers.on_region_answered, name) for name in answering))
     return bool(regions)
 
 

@@ -57,6 +57,8 @@ class LinkFacts:
         node: The other node that the link belongs to; "" for this node.
         is_cut: Whether the destination does not answer.
         stale: Why these facts may be out of date, with their age; "" if they are current.
+        is_old_report: Whether these facts are from a report that its sender no longer renews. Its
+            delay and its error may have ended long ago, so they say nothing about the state.
     """
 
     destination: str
@@ -85,6 +87,7 @@ class LinkFacts:
     node: str = ""
     is_cut: bool = False
     stale: str = ""
+    is_old_report: bool = False
 
     @property
     def key(self) -> tuple[str, str]:
@@ -105,6 +108,8 @@ class LinkFacts:
             return LinkState.PAUSED if is_every_lane else LinkState.PARTLY_PAUSED
         if self.lanes_held:
             return LinkState.HELD
+        if self.is_old_report:
+            return LinkState.NO_CONTACT if self.is_cut else LinkState.UNKNOWN
         if self.error and self.waiting:
             return LinkState.FAILING
         if self.is_cut:

@@ -8,7 +8,9 @@ import pytest
 from cluster import selectors as cluster
 from cluster.errors import PeerRefused, PeerUnreachable
 from cluster.transport import PeerClient, PeerResponse
+from replication.log.core.circuit_breaker import BreakerState, Outcome
 from replication.log.core.link_report_format import ReportedLink
+from replication.log.sending import link_breakers
 from replication.regions.pauses import region_pauses
 from replication.regions.region_endpoints import CONTACT
 from replication.regions.sync_status import canaries, contact_file, region_watch, topology
@@ -20,6 +22,7 @@ from rs3gw.alerts.core.decisions import AlertState
 from rs3gw.alerts.models import AlertMessage
 from rs3gw.common import clock, process_state
 from rs3gw.common.background_tasks import task_states
+from rs3gw.console import region_findings
 from rs3gw.monitoring import task_list
 from rs3gw.remote import printing
 
@@ -59,8 +62,8 @@ def probe(region, monkeypatch, settings):
     contact_file.write_contacts({})
 
 
-def receive_links():
-    link = ReportedLink(kind="region", destination="us-east-1")
+def receive_links(**figures):
+    link = ReportedLink(kind="region", destination="us-east-1", **figures)
     report = {"links": [link.to_json()], "nodes": [0, 0], "read_through": []}
     topology.LINKS_SECTION.receive("eu-west-1", report)
 
@@ -125,6 +128,24 @@ def test_response_of_region_decides_headline(probe, api, change, level, words):
     found = overview(api)
     assert found["level"] == level
     assert words in found["headline"]
+
+
+def test_delay_in_an_old_report_of_a_region_is_unknown(probe, api, monkeypatch):
+    probe({CONTACT.path: HEALTHY})
+    receive_links(waiting=7, lag_seconds=60)
+    assert [one["id"] for one in overview(api)["findings"]] == ["behind_region"]
+    monkeypatch.setattr(region_findings, "REPORT_STALE_SECONDS", -1)
+    assert [one["id"] for one in overview(api)["findings"]] == ["region_unchecked"]
+
+
+def test_idle_link_to_a_region_closes_when_the_region_answers(probe):
+    key = link_breakers.region_key("eu-west-1")
+    for _ in range(link_breakers.breaker_limits().failures_in_row):
+        link_breakers.record_outcome(key, Outcome.UNREACHABLE)
+    probe(None)
+    assert link_breakers.get(key).state is BreakerState.OPEN
+    probe({CONTACT.path: HEALTHY})
+    assert link_breakers.get(key).state is BreakerState.CLOSED
 
 
 def test_paused_region_is_not_critical(probe, api, region):

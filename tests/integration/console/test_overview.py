@@ -14,7 +14,9 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
+from cluster import selectors as cluster_selectors
 from cluster.models import Node
+from cluster.services import worker_signs
 from replication.log.core.link_report_format import ReportedLink
 from replication.log.sending import throttling
 from replication.log.sending.lanes import ensure_lanes
@@ -243,7 +245,9 @@ def test_query_count_does_not_grow_with_links(console, region, make_events, park
     assert many <= few <= 140
 
 
-def test_overview_shows_links_of_other_nodes_and_regions(console, region, settings, monkeypatch):
+@pytest.fixture
+def late(region, settings):
+    """Return a late link to the region, which the member node-2 has reported."""
     settings.RS3GW_CLUSTER_ENABLED = True
     now = clock.utcnow()
     for name, is_self in (("node-1", True), ("node-2", False)):
@@ -259,8 +263,12 @@ def test_overview_shows_links_of_other_nodes_and_regions(console, region, settin
             state_changed_at=now,
         )
     process_state.reset()
-    late = ReportedLink(kind="region", destination="eu-west-1", waiting=7, lag_seconds=60)
-    link_reports.SECTION.receive("node-2", [late.to_json()])
+    link = ReportedLink(kind="region", destination="eu-west-1", waiting=7, lag_seconds=60)
+    link_reports.SECTION.receive("node-2", [link.to_json()])
+    return link
+
+
+def test_overview_shows_links_of_other_nodes_and_regions(console, late):
     link_reports.SECTION.receive("node-2", "nonsense")
     parts = live(console)
     assert "eu-west-1 is 60 s behind: 7 changes waiting" in parts["verdict"]
@@ -274,6 +282,32 @@ def test_overview_shows_links_of_other_nodes_and_regions(console, region, settin
     assert "eu-west-1 to us-east-1: behind, 7 changes waiting" in picture
     link_samples.write_samples()
     assert NodeSample.objects.get().waiting >= 7
+
+
+def test_reported_delay_ends_with_the_next_report(console, late):
+    assert "60 s behind" in live(console)["verdict"]
+    link_reports.SECTION.receive("node-2", [])
+    assert "60 s behind" not in live(console)["verdict"]
+
+
+def test_reported_delay_is_unknown_after_a_restart_of_this_node(console, late):
+    process_state.reset()
+    assert "60 s behind" not in live(console)["verdict"]
+
+
+@pytest.mark.parametrize("change", [{"state": "starting"}, {"liveness": "failed"}])
+def test_delay_that_a_member_reported_before_it_went_down_is_not_passed_on(console, late, change):
+    Node.objects.filter(node_id="node-2").update(**change)
+    cluster_selectors.invalidate_cache()
+    assert "60 s behind" not in live(console)["verdict"]
+    assert topology.links_response("eu-west-1")["links"] == []
+
+
+def test_delay_that_a_stopped_worker_reported_is_unknown(console, late, monkeypatch):
+    monkeypatch.setattr(worker_signs, "members_without_worker", lambda: {"node-2": 40.0})
+    parts = live(console)
+    assert "60 s behind" not in parts["verdict"]
+    assert "Unknown" in parts["links"]
 
 
 def test_topology_report_for_region_includes_only_links_to_that_region(console, region, bucket):

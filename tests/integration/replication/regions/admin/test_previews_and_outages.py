@@ -188,6 +188,7 @@ def test_missed_rpo_target_is_reported_on_overview(console, objects, region):
     assert b"misses its RPO target" in console.get("/admin/").content
     Lane.objects.update(cursor=10_000)
     assert rpo_targets.missed_targets() == []
+    assert b"misses its RPO target" not in console.get("/admin/").content, "the sample is old"
 
 
 def test_sync_status_command_explains_why_region_is_not_in_sync(objects, region, capsys):
