@@ -2,30 +2,29 @@
 
 import secrets
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from functools import cached_property
-from operator import itemgetter
+from operator import itemgetter, sub
 from typing import Any
 
 from django.conf import settings
 
 from replication.bodies import body_queue, checked_codes
 from replication.bodies.body_queue import NO_JOB
-from replication.bodies.census import body_states, deleted_bodies, member_tables
-from replication.bodies.census.body_states import Count, Known, Reported, View
+from replication.bodies.census import body_rows, deleted_bodies, member_tables
+from replication.bodies.census.body_rows import Body, Count, Item, Reported
+from replication.bodies.census.body_states import View
+from replication.bodies.census.verdicts import STEPS_WITHOUT_WORK, Verdict, Verdicts
 from replication.bodies.core import holdings
 from replication.bodies.core.body_facts import (
     COUNTED_PLACES,
-    BodyState,
     Place,
-    RegionState,
     Step,
     Use,
 )
 from replication.bodies.core.body_placement import Load
 from replication.bodies.core.body_steps import Decision
-from replication.bodies.core.present_files import strength
 from replication.models import BodyReport, JobKind
 from rs3gw.common import clock, database
 from rs3gw.storage import commit
@@ -39,10 +38,11 @@ HEAD_START_SECONDS = 10.0
 # For so long a node leaves it to another to code a body, or to read its pieces back.
 OTHERS_TURN_SECONDS = 30.0
 
+_COUNT_COLUMNS = ("size_bytes", "since_ms", *Count._fields)
 _SAVE_COUNT = (
-    f"INSERT INTO replication_regionbody (sha256, {', '.join(Count._fields)}) "  # noqa: S608
+    f"INSERT INTO replication_regionbody (sha256, {', '.join(_COUNT_COLUMNS)}) "  # noqa: S608
     "VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, %s) ON CONFLICT (sha256) DO UPDATE SET "
-    + ", ".join(f"{name} = excluded.{name}" for name in Count._fields)
+    + ", ".join(f"{name} = excluded.{name}" for name in _COUNT_COLUMNS)
 )
 _DELETE_COUNT = "DELETE FROM replication_regionbody WHERE sha256 = %s"
 _ADD_TO_GROUP = (
@@ -94,34 +94,15 @@ def look_at(
         requested: What that job asks for; with `disk`, for the files there.
     """
     jobs = {pieces.hash_of(name): job for name, job in sorted(jobs.items(), key=itemgetter(1))}
+    verdicts = Verdicts(view, requested, disk)
     for names in body_queue.batches(list(jobs)):
         changes = _Changes(view)
-        for body in body_states.read(names, view, reported):
-            if wanted := _request_for(body, requested):
-                body.state.requested, body.state.requested_disk = wanted, disk
-            decision = _decide(body.state, view.region)
-            changes.count(body, decision)
-            changes.queue(body, decision, jobs[body.sha256])
+        for body in body_rows.read(names, reported):
+            verdict, job = verdicts.on(body), jobs[body.sha256]
+            changes.count(body, verdict)
+            if verdict.concerns_queue or job != NO_JOB:
+                changes.queue(body, verdict, job)
         changes.save()
-
-
-def _decide(state: BodyState, region: RegionState) -> Decision:
-    """Note in the state if the body is protected for the first time."""
-    decision = Decision(state, region)
-    if state.was_protected or not decision.wanted.is_protected:
-        return decision
-    state.was_protected = True
-    return decision if decision.is_settled else Decision(state, region)
-
-
-def _request_for(body: Known, by_job: Step | None) -> Step | None:
-    """Return a new request for a body; that of an error is never replaced."""
-    if by_job is Step.SEND and body.state.requested is not Step.CHECK:
-        return by_job
-    if body.item and body.item.kind == Step.DELETE and body.state.use is not Use.UNUSED:
-        # Its file may be in the trash already.
-        return Step.STAT
-    return None if body.state.requested else by_job
 
 
 class _Changes:
@@ -132,76 +113,47 @@ class _Changes:
         self._now, self._now_ms = clock.utcnow(), clock.now_ms()
         # An item is deleted before its successor is inserted.
         self._rows: dict[str, list[tuple[Any, ...]]] = defaultdict(list, {_DELETE_ITEM: []})
-        self._groups: dict[str, Load] = defaultdict(Load)
-        self._large: dict[str, Load] = defaultdict(Load)
+        # The sizes of the needed bodies that join, and that leave, each group of nodes.
+        self._joining: dict[str, list[int]] = defaultdict(list)
+        self._leaving: dict[str, list[int]] = defaultdict(list)
         self._done: dict[int, Load] = defaultdict(Load)
         self._report: dict[str, holdings.Report] = {}
         self._reports_loss = False
         self._deleted_ms: dict[str, int] = {}
 
-    def count(self, body: Known, decision: Decision) -> None:
-        old, new = body.count, self._new_count(body, decision)
-        if new == old:
+    def count(self, body: Body, verdict: Verdict) -> None:
+        """Note the changes of a body's row, of the totals, and of this node's next report."""
+        old, new = body.facts.count, verdict.count
+        if new == old and (new is None or body.size_bytes == body.counted_bytes):
             return
-        if new is None:
+        if new:
+            since_ms = body.since_ms if verdict.keeps_time else self._now_ms
+            self._rows[_SAVE_COUNT].append((body.sha256, body.size_bytes, since_ms, *new))
+        else:
             self._rows[_DELETE_COUNT].append((body.sha256,))
             if old and old.had_object:
-                self._deleted_ms[body.sha256] = self._now_ms if old.is_needed else old.since_ms
-        else:
-            self._rows[_SAVE_COUNT].append((body.sha256, *new))
-        for count, sign in ((old, -1), (new, 1)):
-            if count and count.is_needed:
-                change = Load(sign, sign * count.size_bytes)
-                self._groups[count.nodes] = self._groups[count.nodes].plus(change)
-                if count.size_bytes >= pieces.CODED_BYTES_MIN:
-                    self._large[count.nodes] = self._large[count.nodes].plus(change)
-        had, has = (one.held.get(self._region.own, ()) if one else () for one in (old, new))
-        if had != has:
-            self._report[body.sha256] = holdings.to_report(body.state.size_bytes, has)
-            if holdings.pieces_in(had) - holdings.pieces_in(has) and body.state.use is Use.NEEDED:
-                self._reports_loss |= not decision.wanted.is_protected
+                self._deleted_ms[body.sha256] = self._now_ms if old.is_needed else body.since_ms
+        if old and old.is_needed:
+            self._leaving[old.nodes].append(body.counted_bytes)
+        if new and new.is_needed:
+            self._joining[new.nodes].append(body.size_bytes)
+        if verdict.own_files is not None:
+            self._report[body.sha256] = holdings.to_report(body.size_bytes, verdict.own_files)
+            self._reports_loss |= verdict.is_loss
 
-    def _new_count(self, body: Known, decision: Decision) -> Count | None:
-        state, old = body.state, body.count
-        is_needed = state.use is Use.NEEDED
-        if (state.is_inline and state.nodes <= {self._region.own}) or not (is_needed or state.held):
-            return None
-        (nodes, files), since_ms = holdings.to_row(state.held, self._region.up), self._now_ms
-        is_same_need = old and old.is_needed == is_needed
-        if old and is_same_need and (nodes == old.nodes or self._was_short(old, decision)):
-            since_ms = old.since_ms
-        return Count(
-            size_bytes=state.size_bytes,
-            nodes=nodes,
-            is_needed=is_needed,
-            is_settled=decision.is_settled,
-            has_right_count=decision.has_right_count,
-            was_protected=state.was_protected,
-            since_ms=since_ms,
-            had_object=body.has_object or bool(old and old.had_object),
-            holdings=files,
-        )
-
-    def _was_short(self, old: Count, decision: Decision) -> bool:
-        wanted = decision.wanted
-        if wanted.is_plain:
-            return len(old.nodes.split()) < wanted.copy_count
-        if wanted.is_protected:
-            return not old.is_settled
-        return strength(old.held, self._region.up, self._region) < wanted.copy_count
-
-    def queue(self, body: Known, decision: Decision, for_job: int) -> None:
-        step, item = decision.step_with_mark() if body.is_marked else decision.step, body.item
-        if body.is_marked and not decision.present.here:
+    def queue(self, body: Body, verdict: Verdict, for_job: int) -> None:
+        """Note the changes of a body's item in the queue, and the progress of its jobs."""
+        decision, step, item = verdict.decision, verdict.step, body.facts.item
+        if body.facts.is_marked and not decision.present.here:
             self._rows[UNMARK].append((body.sha256, f"{body.sha256}z"))
         job = self._job(body, decision, step, for_job)
-        is_queued = step not in (Step.KEEP, Step.WATCH) and (step is not Step.WAIT or job != NO_JOB)
+        is_queued = step not in STEPS_WITHOUT_WORK and (step is not Step.WAIT or job != NO_JOB)
         for ended in {for_job, item.job if item else NO_JOB} - {NO_JOB, job if is_queued else 0}:
-            self._done[ended] = self._done[ended].plus(Load(1, body.state.size_bytes))
+            self._done[ended] = self._done[ended].plus(Load(1, body.size_bytes))
         if not item and not is_queued:
             return
         disk = _disk_for(decision, step) if step.value in body_queue.DISK_KINDS else ""
-        is_requested = step is body.state.requested
+        is_requested = step is decision.body.requested
         copies = min(body_queue.COPIES_MAX, decision.present.live_copies)
         if is_requested and step in (Step.FETCH, Step.CHECK):
             # Known damage comes before everything else.
@@ -211,51 +163,43 @@ class _Changes:
             self._update_item(body, decision, fields)
             return
         if item:
-            self._delete_item(body, step)
+            self._delete_item(body, decision, step)
         if is_queued:
             due_at = self._now + timedelta(seconds=_delay_seconds(body, decision, step, job))
-            what = body.sha256, body.state.size_bytes, step.value, is_requested
+            what = body.sha256, body.size_bytes, step.value, is_requested
             damaged = item.damaged_files if item and step is Step.CHECK else None
             self._rows[_INSERT_ITEM].append((*what, disk, job, copies, due_at, self._now, damaged))
 
-    def _job(self, body: Known, decision: Decision, step: Step, for_job: int) -> int:
-        before = body.item.job if body.item else NO_JOB
-        if body.item and body.item.kind == Step.MOVE and step is not Step.MOVE:
+    def _job(self, body: Body, decision: Decision, step: Step, for_job: int) -> int:
+        item = body.facts.item
+        before = item.job if item else NO_JOB
+        if item and item.kind == Step.MOVE and step is not Step.MOVE:
             # The job of a move may have been cancelled.
             before = NO_JOB
         if step in (Step.DELETE, Step.CHECK):
-            return before if body.item and body.item.kind == step else NO_JOB
-        if (
-            before
-            and before not in self._running_jobs
-            and self._is_other_work(body, decision, step)
-        ):
+            return before if item and item.kind == step else NO_JOB
+        is_stopped = before != NO_JOB and before not in self._running_jobs
+        if item and is_stopped and _is_other_work(item, decision, step):
             before = NO_JOB
-        if step is body.state.requested is Step.FETCH and body.state.place is Place.NOWHERE:
+        if step is decision.body.requested is Step.FETCH and decision.body.place is Place.NOWHERE:
             return before
         if step is Step.SEND:
             return self._view.jobs.get((JobKind.DRAIN, ""), before)
         kind = JobKind.UNLOAD if step is Step.MOVE else JobKind.REFILL
         return self._view.jobs.get((kind, _disk_for(decision, step))) or for_job or before
 
-    def _is_other_work(self, body: Known, decision: Decision, step: Step) -> bool:
-        """Return whether a step is not what a person has paused or cancelled with its job."""
-        assert body.item is not None
-        has_lost_copy = decision.present.live_copies < body.item.live_copies
-        is_at_risk = has_lost_copy and not decision.wanted.is_protected
-        return step is Step.FETCH and (body.item.kind != step or is_at_risk)
-
     @cached_property
     def _running_jobs(self) -> list[int]:
         return body_queue.running_jobs()
 
-    def _update_item(self, body: Known, decision: Decision, fields: tuple[str, int, int]) -> None:
-        item = body.item
+    def _update_item(self, body: Body, decision: Decision, fields: tuple[str, int, int]) -> None:
+        item = body.facts.item
         assert item is not None
         if fields != (item.disk, item.job, item.live_copies):
             self._rows[_UPDATE_ITEM].append((*fields, *item[:3]))
-        has_other_files = body.count and not body.state.held.items() <= body.count.held.items()
-        if has_other_files or (item.damaged_files and body.state.use is Use.UNUSED):
+        count = body.facts.count
+        has_other_files = count and not decision.body.held.items() <= count.held.items()
+        if has_other_files or (item.damaged_files and decision.body.use is Use.UNUSED):
             self._rows[_RETRY_ITEM].append((self._now, item.id))
         if item.kind != Step.FETCH or item.disk or decision.wanted.is_plain:
             return
@@ -264,18 +208,19 @@ class _Changes:
             soon = self._now + timedelta(seconds=HEAD_START_SECONDS)
             self._rows[_END_WAIT].append((self._now, item.id, soon))
 
-    def _delete_item(self, body: Known, step: Step) -> None:
-        assert body.item is not None
-        self._rows[_DELETE_ITEM].append(body.item[:3])
-        if body.item.kind == Step.FETCH and body.state.place in COUNTED_PLACES:
+    def _delete_item(self, body: Body, decision: Decision, step: Step) -> None:
+        item = body.facts.item
+        assert item is not None
+        self._rows[_DELETE_ITEM].append(item[:3])
+        if item.kind == Step.FETCH and decision.body.place in COUNTED_PLACES:
             self._rows[_REPAIRED].append((self._now, body.sha256))
-        elif body.item.kind == Step.FETCH and step is not Step.CHECK:
+        elif item.kind == Step.FETCH and step is not Step.CHECK:
             self._rows[_NOT_NEEDED].append((body.sha256,))
 
     def save(self) -> None:
-        for nodes, load in self._groups.items():
-            large = self._large[nodes].bodies, self._large[nodes].size_bytes
-            self._rows[_ADD_TO_GROUP].append((nodes, load.bodies, load.size_bytes, *large))
+        for nodes in sorted(self._joining.keys() | self._leaving.keys()):
+            change = map(sub, _totals(self._joining[nodes]), _totals(self._leaving[nodes]))
+            self._rows[_ADD_TO_GROUP].append((nodes, *change))
             self._rows[_DELETE_GROUP].append((nodes,))
         if self._done or any(self._rows.values()):
             commit.run(self._write)
@@ -300,22 +245,36 @@ class _Changes:
             database.execute(_TRIM_REPORTS, (position - kept,))
 
 
+def _is_other_work(item: Item, decision: Decision, step: Step) -> bool:
+    """Return whether a step is not what a person has paused or cancelled with its job."""
+    has_lost_copy = decision.present.live_copies < item.live_copies
+    is_at_risk = has_lost_copy and not decision.wanted.is_protected
+    return step is Step.FETCH and (item.kind != step or is_at_risk)
+
+
+def _totals(sizes: Sequence[int]) -> tuple[int, int, int, int]:
+    """Return the number and the bytes of all these bodies, and of those that can be coded."""
+    large = [size_bytes for size_bytes in sizes if size_bytes >= pieces.CODED_BYTES_MIN]
+    return len(sizes), sum(sizes), len(large), sum(large)
+
+
 def _disk_for(decision: Decision, step: Step) -> str:
     return decision.disk_for(step) or DATA_DIRECTORY_ID
 
 
-def _delay_seconds(body: Known, decision: Decision, step: Step, job: int) -> float:
-    state = body.state
+def _delay_seconds(body: Body, decision: Decision, step: Step, job: int) -> float:
+    state = decision.body
     if step is Step.DELETE:
         return min(HEAD_START_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
     if step is Step.FETCH and decision.wanted.is_stopgap:
         return float(settings.RS3GW_REBUILD_AFTER_SECONDS)
-    if decision.is_left_to_another and not body.is_marked:
+    if decision.is_left_to_another and not body.facts.is_marked:
         is_read_back = step is Step.DROP and checked_codes.among([body.sha256])
         return 0.0 if is_read_back else OTHERS_TURN_SECONDS
     is_new = not state.was_protected and state.place is Place.NOWHERE
     if not decision.wanted.is_plain and not state.requested:
-        is_new = not body.count or clock.now_ms() - body.count.since_ms < 1000 * HEAD_START_SECONDS
+        age_ms = clock.now_ms() - body.since_ms
+        is_new = not body.facts.count or age_ms < 1000 * HEAD_START_SECONDS
     if step is Step.FETCH and is_new and job == NO_JOB:
         return min(HEAD_START_SECONDS, settings.RS3GW_HEAL_INTERVAL_SECONDS)
     return 0.0
