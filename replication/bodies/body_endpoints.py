@@ -39,10 +39,15 @@ class WantedBodies(TypedDict):
 
 
 class SpanResults(TypedDict):
-    """The bodies that are complete now, and what the sender did wrong with others."""
+    """The bodies that are complete now, and what the sender did wrong with others.
+
+    Attributes:
+        batch_results: The encoded results of the batch that the request carried, if it was applied.
+    """
 
     stored: list[str]
     failed: dict[str, str]
+    batch_results: NotRequired[str]
 
 
 class HeldBodies(TypedDict):

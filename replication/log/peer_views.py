@@ -9,7 +9,8 @@ import collections
 import json
 import re
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterable, Sequence
+from contextlib import suppress
 from functools import lru_cache, partial
 
 from django.conf import settings
@@ -28,6 +29,7 @@ from replication.bodies.body_endpoints import (
     READ_BODY,
     WANTED_BODIES,
     OfferedBodies,
+    SpanResults,
     WantedBodies,
 )
 from replication.bodies.core import body_spans, encrypted_streams
@@ -35,9 +37,12 @@ from replication.bodies.core.encrypted_streams import BrokenStream
 from replication.bodies.placing import arriving_bodies, file_stream, own_files, stored_bodies
 from replication.bodies.transfers import span_streams
 from replication.bodies.transfers.stream_encoding import link_keys
+from replication.log import entry_conversion
+from replication.log.core import carried_batches
 from replication.log.core.batch_encoding import (
     DECODED_BYTES_MAX,
     Batch,
+    ItemResult,
     MalformedBatch,
     decode_batch,
     encode_results,
@@ -164,20 +169,22 @@ def _apply_batch_request(request: SignedRequest) -> HttpResponse:
     if is_member:
         headers |= _headers_for_member(sender.node_id, batch, frontiers)
     response = PlainResponse(encode_results(results), headers=headers)
-
-    def log() -> None:
-        deliveries.log_batch(
-            "arrived",
-            batch.events,
-            started,
-            sender=sender.node_id,
-            sender_region=sender.region,
-            outcomes=dict(collections.Counter([result.code for result in results])),
-        )
-
     # The log line is written after the response is sent, because a writer may wait for it.
-    response._resource_closers.append(log)
+    response._resource_closers.append(partial(_log_arrival, batch, sender, results, started))
     return response
+
+
+def _log_arrival(
+    batch: Batch, sender: applier.Sender, results: Sequence[ItemResult], started: float
+) -> None:
+    deliveries.log_batch(
+        "arrived",
+        batch.events,
+        started,
+        sender=sender.node_id,
+        sender_region=sender.region,
+        outcomes=dict(collections.Counter([result.code for result in results])),
+    )
 
 
 def _headers_for_member(node_id: str, batch: Batch, frontiers: dict[int, int]) -> dict[str, str]:
@@ -292,7 +299,8 @@ def _storing_response(store: Callable[[], object]) -> HttpResponse:
 
 
 #: Takes [spans](#spans), and answers which bodies are `stored` now, and why others have `failed`;
-#: 429 while one of them is being checked.
+#: 429 while one of them is being checked. From another region it may carry the `batch` of the
+#: bodies, and then answers its `batch_results` once the region has them all.
 #: Request: PUT bodies?spans=
 #: By: members, paired regions
 #:
@@ -308,18 +316,70 @@ def spans(request: SignedRequest) -> HttpResponseBase:
         return _error_response(400, "MalformedRequest", str(error))
     sender = sender_of(request)
     if request.method == "PUT":
-        if not sender.is_member() and (new := [one.length for one in named if not one.start]):
-            write_room.require_room(max(new))
-        keys = [] if sender.is_member() else list(link_keys(sender.region))
         chunks = iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
-        final = None if sender.is_member() else arriving_bodies.PUSHED_BY_REGION
-        return _storing_response(partial(span_streams.store, named, chunks, keys, final))
+        if sender.is_member():
+            return _storing_response(partial(span_streams.store, named, chunks, keys=()))
+        if new := [one.length for one in named if not one.start]:
+            write_room.require_room(max(new))
+        return _storing_response(partial(_store_spans_of_region, request, named, chunks))
     if sender.is_member() and request.method == "GET":
         content = span_streams.encode(named, span_streams.read_locally, None)
         # Only repairs read spans.
         content = disk_priority.read_behind_clients(content)
         return StreamingHttpResponse(content, content_type=event_transport.CONTENT_TYPE)
     return _error_response(403, "Forbidden", "Only members of this region may read bodies.")
+
+
+def _store_spans_of_region(
+    request: SignedRequest, named: Sequence[body_spans.Span], chunks: Iterable[bytes]
+) -> SpanResults:
+    """Store the spans of another region, and apply the batch that they carry if it is due."""
+    sender, sizes = sender_of(request), dict(span.body for span in named)
+    if "unoffered" in request.GET:
+        if not body_receivers.takes_bodies_itself(sum(sizes.values())):
+            # The sender now offers the bodies, and learns which members have room for them.
+            collections.deque(chunks, maxlen=0)
+            return SpanResults(stored=[], failed=dict.fromkeys(sizes, "must offer it first"))
+        # Pieces of a body that is here already are not written. An offer would have kept its file.
+        for sha256 in {span.sha256 for span in named if not span.start and not span.is_whole}:
+            blobs.reset_age(sha256)
+    keys = list(link_keys(sender.region))
+    results = span_streams.store(named, chunks, keys, arriving_bodies.PUSHED_BY_REGION)
+    if results["stored"] and (text := request.GET.get("batch")):
+        batch = _decode_carried_batch(text, sender.region)
+        if _has_all_bodies(batch, results["stored"]) and _apply_slots.acquire(blocking=False):
+            try:
+                # Without results, the sender posts the batch, and is then told the reason.
+                with suppress(WriteRefused):
+                    results["batch_results"] = _apply_carried_batch(batch, sender)
+            finally:
+                _apply_slots.release()
+    return results
+
+
+def _decode_carried_batch(text: str, region: str) -> Batch:
+    """Decode the batch in the query of a request; raise `BrokenStream` if it is none."""
+    try:
+        return decode_batch(_decode_batch_frames(carried_batches.from_text(text), region))
+    except MalformedBatch as error:
+        raise BrokenStream(str(error)) from None
+
+
+def _has_all_bodies(batch: Batch, just_stored: Collection[str]) -> bool:
+    """Return whether the region has the large bodies of a batch; others may still be under way."""
+    known = {*just_stored, *batch.inline_bodies, *batch.attached_bodies}
+    bodies = {body for event in batch.events for body in entry_conversion.event_bodies(event)}
+    others = [body for body in bodies if body[0] not in known]
+    return not others or not stored_bodies.absent_from_region(others, file_stream.OVERDUE_SECONDS)
+
+
+def _apply_carried_batch(batch: Batch, sender: applier.Sender) -> str:
+    """Apply a batch of another region, and return its encoded results."""
+    link_breakers.on_region_message(sender.region)
+    started = clock.monotonic()
+    results = applier.apply_batch(batch, sender)
+    _log_arrival(batch, sender, results, started)
+    return encode_results(results).decode()
 
 
 def _serve_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:

@@ -19,6 +19,9 @@ CONNECTIONS_MAX = 16
 ROUND_TRIP_SECONDS_PER_CONNECTION = 0.004
 REQUEST_BYTES_MIN = 256 * KIB
 REQUEST_BYTES_MAX = 8 * MIB
+# On an idle line, a transfer is divided into requests of this many bytes. One connection carries
+# about 3 MiB in a round trip, so even a request of half as much again crosses the line at once.
+SPREAD_BYTES = MIB
 ALL_CONNECTIONS_BYTES = CONNECTIONS_MAX * REQUEST_BYTES_MIN
 # A request is quick if it takes no more than this time and these round trips.
 QUICK_SECONDS = 0.4
@@ -63,6 +66,16 @@ class TransferWindow:
             return 0
         share_bytes = max(self.request_bytes_min, size_bytes // connections)
         return min(size_bytes, REQUEST_BYTES_MAX, share_bytes)
+
+    def request_bytes_max(self, transfer_bytes: int) -> int:
+        """Return the size of the largest request for a transfer that begins now.
+
+        A transfer that has the line to itself ends soonest on many connections. Beside others it
+        does not, and its receiver has less work with whole bodies.
+        """
+        if self.requests_in_flight:
+            return REQUEST_BYTES_MAX
+        return max(SPREAD_BYTES, transfer_bytes // self.connections_max)
 
     def begin(self, request_bytes: int) -> None:
         self.requests_in_flight += 1

@@ -1,10 +1,11 @@
-"""Asks another region which bodies it needs, and sends those."""
+"""Asks another region which bodies it needs, and sends those. New bodies are sent at once."""
 
 import contextlib
 import math
 from collections import defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
+from functools import partial
 
 from cluster.errors import PeerError
 from cluster.rpc import call, peer_threads
@@ -17,7 +18,7 @@ from replication.bodies.body_endpoints import (
 )
 from replication.bodies.errors import TransferInterrupted
 from replication.bodies.transfers import bodies_under_way, transfer_runs
-from replication.bodies.transfers.body_transfers import Push, SentBytes
+from replication.bodies.transfers.body_transfers import CarriedBatch, Push, SentBytes
 from replication.bodies.transfers.stream_encoding import StreamEncoding
 from replication.bodies.transfers.transfer_runs import Pacing
 from rs3gw.common import clock
@@ -27,6 +28,7 @@ OFFERED_MAX = 1000
 OFFER_SECONDS = 30.0
 # A nearly full node deletes a file that nothing refers to after a minute.
 RENEW_SECONDS = 20.0
+NewPush = Callable[[PeerClient, Sequence[Body], WantedBodies], Push]
 
 
 def send_bodies(
@@ -34,10 +36,18 @@ def send_bodies(
     offered: Sequence[Body],
     pacing: Pacing,
     coding: StreamEncoding | None = None,
+    *,
+    are_new: bool = False,
+    carried: CarriedBatch | None = None,
 ) -> SentBytes:
     """Send the bodies that a peer wants, many at once.
 
     A body that this region no longer has is left out: the peer will answer that it needs it.
+
+    Args:
+        are_new: The peer cannot have the bodies yet, so they are sent without an offer. Only those
+            that the peer has not stored then are offered.
+        carried: The batch of these bodies. It gets its results if the peer has applied it.
 
     Raises:
         PeerError: The peer does not answer, or refuses them.
@@ -45,9 +55,21 @@ def send_bodies(
     """
     files, sent = _distinct_files(offered), SentBytes()
     pacing = _renewing(client, files, pacing) if len(files) > 1 else pacing
+    new_push = partial(Push, coding=coding, carried=carried)
+    if are_new:
+        with bodies_under_way.claim(_peer_key(client, pacing), files) as ours:
+            push = new_push(client, ours, None)
+            sent = _run([push], pacing)
+        stored = set(push.take_stored())
+        files = [body for body in files if body not in stored]
     for group, other_bytes in _offers(files):
-        sent = sent.plus(_push(client, group, pacing, coding, other_bytes))
+        sent = sent.plus(_push(client, group, pacing, new_push, other_bytes))
     return sent
+
+
+def _peer_key(client: PeerClient, pacing: Pacing) -> tuple[str, bool]:
+    """Return under which name bodies are claimed: what has no limit never waits for a limit."""
+    return client.address, pacing.bytes_per_second() < math.inf
 
 
 def _renewing(client: PeerClient, files: Sequence[Body], pacing: Pacing) -> Pacing:
@@ -92,17 +114,16 @@ def _push(
     client: PeerClient,
     offered: Sequence[Body],
     pacing: Pacing,
-    coding: StreamEncoding | None,
+    new_push: NewPush,
     other_bytes: tuple[int, int],
 ) -> SentBytes:
-    # What has no limit does not wait for what has one.
-    peer, sent = (client.address, pacing.bytes_per_second() < math.inf), SentBytes()
+    peer, sent = _peer_key(client, pacing), SentBytes()
     while offered:
         peer_threads.release_database()
         with bodies_under_way.claim(peer, offered) as ours:
             if ours:
                 answer = _offer_group(client, ours, other_bytes)
-                sent = sent.plus(_run(_pushes(client, ours, answer, coding), pacing))
+                sent = sent.plus(_run(_pushes(client, ours, answer, new_push), pacing))
             elif pacing.must_end():
                 raise TransferInterrupted
         done = set(ours)
@@ -121,16 +142,16 @@ def _run(pushes: Sequence[Push], pacing: Pacing) -> SentBytes:
 
 
 def _pushes(
-    client: PeerClient, offered: Sequence[Body], answer: WantedBodies, coding: StreamEncoding | None
+    client: PeerClient, offered: Sequence[Body], answer: WantedBodies, new_push: NewPush
 ) -> list[Push]:
     """Return a transfer to the peer, and one to each other node that its answer names."""
     wanted, shares = set(answer["wanted"]), defaultdict[str, list[Body]](list)
     for body in (body for body in offered if body[0] in wanted):
         shares[answer.get("receivers", {}).get(body[0], "")].append(body)
-    pushes = [Push(client, shares.pop("", []), answer, coding)]
+    pushes = [new_push(client, shares.pop("", []), answer)]
     for node_id, bodies in shares.items():
         begun = WantedBodies(wanted=[], missing=answer.get("missing_at", {}).get(node_id, {}))
-        pushes.append(Push(client.for_receiver(node_id), bodies, begun, coding))
+        pushes.append(new_push(client.for_receiver(node_id), bodies, begun))
     return pushes
 
 

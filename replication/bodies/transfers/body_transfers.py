@@ -34,6 +34,8 @@ from rs3gw.storage.errors import StorageError
 
 # Passes chunks on within a bandwidth limit.
 Paced = Callable[[Iterable[bytes]], Iterable[bytes]]
+# The most characters of a request's path and query: proxies allow 8 KiB for the request line.
+TARGET_BYTES_MAX = 8000
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,12 +49,26 @@ class SentBytes:
         return SentBytes(self.wire_bytes + other.wire_bytes, self.plain_bytes + other.plain_bytes)
 
 
+@dataclass(slots=True)
+class CarriedBatch:
+    """A batch of events that travels with each request for its bodies.
+
+    Attributes:
+        text: The batch as the value of a query parameter.
+        results: The encoded results, once a request has applied the batch; until then "".
+    """
+
+    text: str
+    results: str = ""
+
+
 class Transfer(ABC):
     """Only `move` may be called by other threads than the one that runs the transfer.
 
     Attributes:
         failed: Why bodies have not arrived, by hash, in words that follow their sender's name.
         error: What ended the transfer early.
+        awaited_bytes: The size of the transfer if it carries a batch of events, else 0.
     """
 
     def __init__(
@@ -64,6 +80,7 @@ class Transfer(ABC):
         self.failed: dict[str, str] = {}
         self.error: BaseException | None = None
         self.sent = SentBytes()
+        self.awaited_bytes = 0
         self._waiting = deque(
             span for body in wanted for span in body_spans.spans_of(*body, missing.get(body[0]))
         )
@@ -105,17 +122,37 @@ class Transfer(ABC):
 
 
 class Push(Transfer):
-    """Sends bodies; `answer` says what the peer has of them from an interrupted transfer."""
+    """Sends bodies.
+
+    Args:
+        answer: Says what the peer has of the bodies from an interrupted transfer. It is None if
+            they were not offered; the peer may then decline them.
+        carried: The batch that the peer is to apply as soon as it has all its bodies.
+    """
 
     def __init__(
         self,
         client: PeerClient,
         wanted: Sequence[Body],
-        answer: WantedBodies,
+        answer: WantedBodies | None,
         coding: StreamEncoding | None = None,
+        carried: CarriedBatch | None = None,
     ) -> None:
-        super().__init__(client, wanted, answer.get("missing", {}))
-        self._coding = coding
+        super().__init__(client, wanted, answer.get("missing", {}) if answer else {})
+        self._coding, self._carried, self._is_offered = coding, carried, answer is not None
+        self.awaited_bytes = 0 if carried is None else self._unanswered_bytes.total()
+
+    def record(self, spans: Sequence[Span], results: SpanResults, wire_bytes: int) -> None:
+        super().record(spans, results, wire_bytes)
+        if self._carried is not None and not self._carried.results:
+            self._carried.results = results.get("batch_results", "")
+
+    def _target_of(self, spans: Sequence[Span]) -> str:
+        target = _path_of(spans) if self._is_offered else f"{_path_of(spans)}&unoffered=1"
+        if self._carried is None:
+            return target
+        with_batch = f"{target}&batch={self._carried.text}"
+        return with_batch if len(with_batch) <= TARGET_BYTES_MAX else target
 
     def move(self, spans: Sequence[Span], paced: Paced) -> SpanResults:
         try:
@@ -127,7 +164,7 @@ class Push(Transfer):
         checked_bytes = sum(span.size_bytes for span in spans if not span.length)
         response = self.client.send_stream(
             "PUT",
-            _path_of(spans),
+            self._target_of(spans),
             paced(span_streams.encode(spans, span_streams.read_anywhere, self._coding)),
             None,
             content_type=FRAMES_CONTENT_TYPE,

@@ -118,6 +118,9 @@ class _Run:
             self._window.suit_repair(
                 disk.disk_count, is_large=transfer.is_large, has_limit=has_limit
             )
+        self._request_bytes_max = transfer_window.REQUEST_BYTES_MAX
+        if transfer.awaited_bytes:
+            self._request_bytes_max = self._window.request_bytes_max(transfer.awaited_bytes)
         self._ticket, self._bytes_on_ticket = next(_tickets), 0
         self._requests: dict[Future[tuple[SpanResults, int]], Sequence[Span]] = {}
         self._cut_at = math.inf
@@ -153,7 +156,9 @@ class _Run:
         if not self._transfer.has_requests():
             return 0
         is_next = all(self._ticket <= ticket for ticket in self._waiting_tickets)
-        return self._window.next_request_bytes(limit) if is_next else 0
+        if not is_next:
+            return 0
+        return min(self._request_bytes_max, self._window.next_request_bytes(limit))
 
     def _reserve(self, limit: float) -> Sequence[Span]:
         spans: Sequence[Span] = ()

@@ -31,8 +31,7 @@ def share_out(
         RegionFull: The copies of these bodies do not fit together.
     """
     own, total_bytes = identity.load().node_id, sum(sizes.values()) + sum(other_bytes)
-    ample_bytes = max(write_room.MARGIN_BYTES, AMPLE_FACTOR * total_bytes)
-    if not (own_answer["wanted"] and _other_takers()) or write_room.free_bytes(own) >= ample_bytes:
+    if not own_answer["wanted"] or takes_bodies_itself(total_bytes):
         return own_answer
     answers = _offer_to_members(sizes) | {own: own_answer}
     receivers = _choose_receivers(sizes, answers, _room_beside(*other_bytes))
@@ -44,6 +43,12 @@ def share_out(
             node: answers[node].get("missing", {}) for node in {*receivers.values()} - {own}
         },
     )
+
+
+def takes_bodies_itself(total_bytes: int) -> bool:
+    """Return whether this node receives bodies of this total size without asking other members."""
+    ample_bytes = max(write_room.MARGIN_BYTES, AMPLE_FACTOR * total_bytes)
+    return not _other_takers() or write_room.free_bytes(identity.load().node_id) >= ample_bytes
 
 
 def _room_beside(sent_bytes: int, unsent_bytes: int) -> dict[str, int]:

@@ -27,10 +27,11 @@ from replication.bodies.body_endpoints import FRAMES_CONTENT_TYPE
 from replication.bodies.core.body_spans import Span
 from replication.bodies.placing import async_writes
 from replication.bodies.transfers import body_offers, span_streams
-from replication.bodies.transfers.body_transfers import SentBytes
+from replication.bodies.transfers.body_transfers import CarriedBatch, SentBytes
 from replication.bodies.transfers.stream_encoding import StreamEncoding
 from replication.core.events import ReplicationEvent
 from replication.log import entry_conversion
+from replication.log.core import carried_batches
 from replication.log.core.batch_encoding import Batch, ItemResult, encode_batch
 from replication.log.core.promises import Promise
 from replication.log.member_endpoints import (
@@ -75,12 +76,18 @@ class Destination:
 
 @dataclass(frozen=True, slots=True)
 class PackedBatch:
-    """An encoded batch; `plain_bytes` is its size before encoding. Large bodies are sent first."""
+    """An encoded batch; `plain_bytes` is its size before encoding. Large bodies are sent first.
+
+    Attributes:
+        carried_text: The same batch for the query of the requests that send its large bodies; ""
+            if it is not to travel with them.
+    """
 
     data: bytes
     content_type: str
     plain_bytes: int
     large_bodies: Sequence[tuple[str, int]]
+    carried_text: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,23 +168,47 @@ def send_bodies_and_batch(
     coding: StreamEncoding | None = None,
     *,
     deferral: Deferral | None = None,
+    are_new: bool = False,
 ) -> tuple[int, list[ItemResult]]:
-    """Send the large bodies that the peer wants, then the batch; return bytes sent and results.
+    """Send the large bodies that the peer wants, and the batch; return bytes sent and results.
+
+    The batch gets a request of its own unless the peer has applied it together with the bodies.
+
+    Args:
+        are_new: The peer cannot have the large bodies yet, so they need no offer.
 
     Raises:
         PeerError: The peer did not accept the batch; its events may have been applied.
     """
     sent = SentBytes(len(batch.data), batch.plain_bytes)
+    carried = CarriedBatch(batch.carried_text)
     if batch.large_bodies:
         pacing = throttling.current_pacing()
-        sent = sent.plus(body_offers.send_bodies(client, batch.large_bodies, pacing, coding))
+        # Both shortcuts spend bytes to save time, which is the wrong trade under a limit.
+        is_unlimited = pacing.bytes_per_second() == math.inf
+        of_bodies = body_offers.send_bodies(
+            client,
+            batch.large_bodies,
+            pacing,
+            coding,
+            are_new=are_new and is_unlimited,
+            carried=carried if carried.text and is_unlimited else None,
+        )
+        sent = sent.plus(of_bodies)
     peer_threads.release_database()
-    answer = send_batch(client, batch)
+    answer = _carried_response(client, carried) if carried.results else send_batch(client, batch)
     if deferral is not None:
         deferral.record_answer(client.address, is_allowed=answer.may_defer)
     if sent.plain_bytes > sent.wire_bytes:
         throttling.count_saved_bytes(sent.plain_bytes - sent.wire_bytes)
     return sent.wire_bytes, answer.results
+
+
+def _carried_response(client: cluster_transport.PeerClient, carried: CarriedBatch) -> BatchResponse:
+    try:
+        return BatchResponse(EVENTS.answer.decode(carried.results.encode()))
+    except PARSE_ERRORS:
+        raise BrokenAnswer(f"{client.name} answered a batch with unreadable results.") from None
 
 
 def _large_bodies(events: Iterable[ReplicationEvent]) -> list[tuple[str, int]]:
@@ -265,6 +296,7 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
     events: Sequence[ReplicationEvent],
     *,
     coding: StreamEncoding | None = None,
+    carried_coding: StreamEncoding | None = None,
     inline: Mapping[str, bytes] | None = None,
     attached: Collection[str] = (),
     settled: Mapping[int, int] | None = None,
@@ -278,6 +310,8 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
 
     Args:
         events: At most 500, in log order.
+        carried_coding: For another region: how to encode the batch if it can travel with its large
+            bodies.
         inline: Small bodies that the caller has in memory; others are read from the database.
         attached: Larger bodies to put into the batch, if this node has them.
         settled: For another region: the number up to which this node has sent all its changes.
@@ -313,11 +347,13 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
         renews_promise=renews_promise,
     )
     plain = encode_batch(batch)
+    text = ""
+    if carried_coding is not None and carried_batches.may_fit(len(plain), len(large)):
+        text = carried_batches.to_text(b"".join(carried_coding.encode([plain], ABOUT_EVENTS)))
     if coding is None:
-        return PackedBatch(plain, BATCH_CONTENT_TYPE, len(plain), large)
-    return PackedBatch(
-        b"".join(coding.encode([plain], ABOUT_EVENTS)), CONTENT_TYPE, len(plain), large
-    )
+        return PackedBatch(plain, BATCH_CONTENT_TYPE, len(plain), large, text)
+    frames = b"".join(coding.encode([plain], ABOUT_EVENTS))
+    return PackedBatch(frames, CONTENT_TYPE, len(plain), large, text)
 
 
 def _read_files(wanted: Iterable[tuple[str, int]]) -> dict[str, bytes]:

@@ -21,7 +21,7 @@ from replication.regions.core.shares import Share
 from replication.regions.delete_guard.delete_counts import GuardedSender
 from replication.regions.kept_back.delete_notices import choose_notice
 from replication.regions.s3_endpoints.parallel_transfers import window_of
-from replication.regions.sending import address_file
+from replication.regions.sending import address_file, working_addresses
 from replication.regions.sending.region_sender import RegionSender
 from replication.regions.standby import outgoing_settings
 from rs3gw.common import database, identity, process_state
@@ -115,6 +115,10 @@ def region_destination(region: ReplicationRegion) -> event_transport.Destination
 
 
 def connect_to(destination: event_transport.Destination) -> Sender:
+    """Return a sender to a region. Its nodes are pinged unless the first has just taken a batch."""
+    first = destination.addresses[:1]
+    if first and working_addresses.has_just_worked(first[0]):
+        destination = replace(destination, addresses=first)
     return RegionSender(event_transport.reachable_client(destination), destination)
 
 

@@ -8,7 +8,7 @@ from functools import cache
 from django.conf import settings
 
 from cluster import transport as cluster_transport
-from replication.bodies.transfers.stream_encoding import encoding_for
+from replication.bodies.transfers.stream_encoding import StreamEncoding, encoding_for
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
 from replication.core.rules import Rule
@@ -23,6 +23,7 @@ from replication.log.status import member_progress
 from replication.regions.agreed import mirror_terms
 from replication.regions.agreed.secrets_between_regions import seal_for_region
 from replication.regions.refusals import refused_buckets
+from replication.regions.sending import unsent_bodies, working_addresses
 from replication.regions.transforms import body_transforms, copy_policies
 from replication.regions.transforms.core import event_rewriting
 from rs3gw.common import database
@@ -45,7 +46,7 @@ class RegionSender(PeerSender):
         self, client: cluster_transport.PeerClient, destination: event_transport.Destination
     ) -> None:
         super().__init__(client)
-        self._secret = destination.secret
+        self._region, self._secret = destination.name, destination.secret
         self._other_incarnations = cache(bucket_state.other_incarnations)
         self._is_deleted = cache(bucket_state.is_deleted)
 
@@ -67,13 +68,21 @@ class RegionSender(PeerSender):
         batch = event_transport.pack_batch(
             events,
             coding=coding,
+            # Always encrypted, because proxies write the queries of requests to their logs.
+            carried_coding=StreamEncoding(coding.level if coding else 0, self._secret),
             attached=attached,
             settled=member_progress.local_trimmed_frontiers(),
             records=self._renamed_buckets(buckets, parcels),
         )
 
+        # With the originals, because a transformed body is only as new as its source.
+        are_new = unsent_bodies.begin_sending(self._region, [*originals, *events], attached)
+
         def deliver() -> tuple[int, list[ItemResult]]:
-            sent_bytes, answers = send_bodies_and_batch(self.client, batch, coding)
+            with working_addresses.recording_outcome(self.client.address):
+                sent_bytes, answers = send_bodies_and_batch(
+                    self.client, batch, coding, are_new=are_new
+                )
             return sent_bytes, _results_per_source_event(originals, outgoing, answers)
 
         return deliver

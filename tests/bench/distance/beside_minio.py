@@ -20,6 +20,7 @@ ROWS = {
     "large": ("one object of 512 MiB", "MB/s", 1, 512 * MIB),
     "parts": ("the same in parts of 8 MiB", "MB/s", 1, 512 * MIB),
     "lag": ("lag of one write of 100 KiB", "ms", 7, 100 * KIB),
+    "lag3m": ("lag of one write of 3 MiB", "ms", 7, 3 * MIB),
 }
 PAUSE_SECONDS = 0.7
 
@@ -44,7 +45,7 @@ def _measure(name, make_sites, options):
     with Line(options.round_trip) as line, Mirror(partial(make_sites, line)) as mirror:
         for row in (row for row in ROWS if row in options.rows):
             _, unit, count, size_bytes = ROWS[row]
-            if row == "lag":
+            if unit == "ms":
                 lags = [_lag_ms(mirror.sites(), size_bytes, options.seconds) for _ in range(count)]
                 figures[row] = statistics.median(lags)
                 continue

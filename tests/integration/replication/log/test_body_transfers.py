@@ -10,11 +10,12 @@ from django.test import Client
 from cluster.request_signing import UNSIGNED_BODY
 from cluster.transport import PeerRefused, PeerResponse, PeerUnreachable
 from replication.bodies import body_reads
-from replication.bodies.core.body_spans import Span, format_spans
+from replication.bodies.core.body_spans import Span, format_spans, parse_spans
+from replication.bodies.core.transfer_window import REQUEST_BYTES_MAX, TransferWindow
 from replication.bodies.errors import TransferInterrupted
 from replication.bodies.transfers import body_offers, span_streams, transfer_runs
 from replication.bodies.transfers.body_offers import send_bodies
-from replication.bodies.transfers.body_transfers import Pull
+from replication.bodies.transfers.body_transfers import CarriedBatch, Pull
 from replication.bodies.transfers.stream_encoding import StreamEncoding
 from replication.bodies.transfers.transfer_runs import Pacing
 from replication.regions.connections import region_writes
@@ -136,6 +137,27 @@ def test_large_body_is_split_among_requests(line, size_bytes):
 
     assert line.has_arrived(film) and len(line.paths) > 2
     assert (sent.plain_bytes, sent.wire_bytes) == (size_bytes, line.sent_bytes)
+
+
+def test_lone_body_with_its_batch_is_spread_over_connections(line, monkeypatch):
+    """One connection carries 3 MiB in a round trip, so a request of that size would need two."""
+    monkeypatch.setattr(TransferWindow, "next_request_bytes", lambda *_: REQUEST_BYTES_MAX)
+    send = line.send_stream
+    line.send_stream = lambda method, path, *more, **_: send(method, path.split("&")[0], *more)
+    photo = line.add(3 * MIB)
+
+    send_bodies(line, [photo], Pacing(), are_new=True, carried=CarriedBatch("batch"))
+
+    lengths = [span.length for path in line.paths for span in parse_spans(path.split("=")[1])]
+    assert lengths == [MIB] * 3 and line.has_arrived(photo)
+
+
+@pytest.mark.parametrize("text", ["x", "AAAA", "%C3%A4"])
+def test_unreadable_carried_batch_is_refused(line, text):
+    with pytest.raises(PeerRefused) as refusal:
+        send_bodies(line, [line.add(40_000)], Pacing(), carried=CarriedBatch(text))
+
+    assert refusal.value.status == 400
 
 
 def test_first_parts_stay_young_while_the_last_are_sent(line, monkeypatch):

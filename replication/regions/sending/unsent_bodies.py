@@ -1,0 +1,90 @@
+"""Decides whether the bodies of a batch are so new that another region cannot have them yet.
+
+Such bodies are sent without an offer, which saves a round trip. The offer is still needed for a
+body that the other region may have in whole or in part: that of a copy, a rename, a repair, or a
+transfer that was broken off. A wrong guess in either direction costs only time or bytes.
+"""
+
+import threading
+from collections import OrderedDict
+from collections.abc import Collection, Sequence
+
+from django.conf import settings
+
+from replication.bodies import body_reads
+from replication.bodies.core.body_spans import SPANS_MAX
+from replication.bodies.transfers.span_streams import CHECKED_AT_ONCE_BYTES_MAX
+from replication.core.events import ReplicationEvent
+from replication.log import entry_conversion
+from rs3gw.common import clock, database, process_state
+from rs3gw.storage.disks.body_locations import Body
+
+# For this many milliseconds a write and its body count as new. A healthy link begins to send much
+# sooner. For a write that has waited longer, one more round trip makes little difference.
+NEW_MS = 3000
+# How many bodies a process remembers that it has begun to send: more than it sends in `NEW_MS`.
+REMEMBERED_MAX = 4096
+# Returns a row if a body belongs to two objects, or if this region has had it for a while.
+_KNOWN_BODY = (
+    "SELECT sha256 FROM ("
+    "SELECT sha256 FROM storage_objectversion WHERE sha256 IN ({marks}) AND NOT (sha256 = '') "
+    "UNION ALL SELECT sha256 FROM storage_partreference WHERE sha256 IN ({marks}) LIMIT %s"
+    ") AS uses GROUP BY sha256 HAVING COUNT(*) > 1 "
+    "UNION ALL SELECT sha256 FROM replication_regionbody "
+    "WHERE sha256 IN ({marks}) AND since_ms < %s LIMIT 1"
+)
+# The keys are the region and the SHA-256, with the oldest first.
+begun: OrderedDict[tuple[str, str], None] = process_state.resettable(OrderedDict())
+_lock = threading.Lock()
+
+
+def begin_sending(
+    region: str, events: Sequence[ReplicationEvent], attached: Collection[str] = ()
+) -> bool:
+    """Record that these events go to a region now; return whether they need no offer.
+
+    Args:
+        attached: The bodies that travel inside the batch, for which no offer is made anyway.
+    """
+    oldest_ms = clock.now_ms() - NEW_MS
+    with_files = [event for event in events if _files_of([event])]
+    recent = [event for event in with_files if event.created_at_ms >= oldest_ms]
+    files = _files_of(recent)
+    is_first_attempt = _remember(region, files)
+    unattached = [body for body in files if body[0] not in attached]
+    return (
+        is_first_attempt
+        and len(recent) == len(with_files)
+        and all(map(_is_local_write, recent))
+        and 0 < len(unattached) <= SPANS_MAX
+        and sum(size_bytes for _, size_bytes in unattached) <= CHECKED_AT_ONCE_BYTES_MAX
+        and not _has_known_body([sha256 for sha256, _ in unattached], oldest_ms)
+    )
+
+
+def _files_of(events: Sequence[ReplicationEvent]) -> set[Body]:
+    bodies = (body for event in events for body in entry_conversion.event_bodies(event))
+    return {body for body in bodies if not body_reads.is_inline(body[1])}
+
+
+def _is_local_write(event: ReplicationEvent) -> bool:
+    return event.origin_region == settings.RS3GW_REGION and not entry_conversion.is_copy(event)
+
+
+def _remember(region: str, files: Collection[Body]) -> bool:
+    """Remember that the bodies are being sent; return whether that is the first time for all."""
+    keys = dict.fromkeys((region, sha256) for sha256, _ in files)
+    with _lock:
+        is_first_attempt = not any(key in begun for key in keys)
+        begun.update(keys)
+        while len(begun) > REMEMBERED_MAX:
+            begun.popitem(last=False)
+    return is_first_attempt
+
+
+def _has_known_body(names: Sequence[str], oldest_ms: int) -> bool:
+    """Return whether another object has one of the bodies, or had it before `oldest_ms`."""
+    query = _KNOWN_BODY.format(marks=", ".join(["%s"] * len(names)))
+    # Among one more use than there are bodies, some body occurs twice.
+    uses_max = len(names) + 1
+    return database.fetch_one(query, (*names, *names, uses_max, *names, oldest_ms)) is not None
