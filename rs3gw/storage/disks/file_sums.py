@@ -41,17 +41,14 @@ def store_sums(file: IO[bytes], sums: BlockSums) -> None:
         os.setxattr(file.fileno(), ATTRIBUTE, sums.pack())
 
 
-def verify_range(file: BodyFile, sha256: str, start: int, length: int) -> None:
+def verify_range_here(file: IO[bytes], sha256: str, start: int, length: int) -> None:
     """Check the blocks that hold `length` bytes, at least one, from `start` of a body.
+
+    The caller must be in `Folder.run` already.
 
     Raises:
         OSError: The file is damaged or cannot be read.
     """
-    file.run(partial(verify_range_here, file, sha256, start, length), length)
-
-
-def verify_range_here(file: IO[bytes], sha256: str, start: int, length: int) -> None:
-    """Like `verify_range`, for a caller that is in `Folder.run` already."""
     state = _stat_file(file, sha256)
     sums = _load_block_sums(file, state)
     if sums is not None:
@@ -75,25 +72,33 @@ def read_range(file: BodyFile, sha256: str, start: int, length: int) -> Iterator
     """Yield `length` bytes from `start` of a body's file, and close it at the end.
 
     Raises:
-        OSError: As for `verify_range`; all earlier chunks were intact.
+        OSError: The file is damaged or cannot be read; all earlier chunks were intact.
     """
     is_one_piece = length <= ONE_PIECE_BYTES_MAX and not crowd.is_present()
     with file:
         while length > 0:
             # Send the first blocks before the last ones are checked.
-            step = min(length, STEP_BYTES - start % STEP_BYTES)
-            verify_range(file, sha256, start, step)
+            step = unchecked_bytes = min(length, STEP_BYTES - start % STEP_BYTES)
             length -= step
             while step > 0:
                 size_bytes = step if is_one_piece else min(crowd.piece_bytes(READ_BYTES), step)
-                chunk = file.run(partial(_read_at, file, size_bytes, start))
+                work = partial(_verify_and_read, file, sha256, start, unchecked_bytes, size_bytes)
+                chunk = file.run(work, unchecked_bytes)
                 if not chunk:
                     raise OSError(errno.EIO, "it is shorter than it was")
-                start, step = start + len(chunk), step - len(chunk)
+                start, step, unchecked_bytes = start + len(chunk), step - len(chunk), 0
                 yield chunk
 
 
-def _read_at(file: IO[bytes], size_bytes: int, start: int) -> bytes:
+def _verify_and_read(
+    file: IO[bytes], sha256: str, start: int, unchecked_bytes: int, size_bytes: int
+) -> bytes:
+    """Check `unchecked_bytes` from `start` of a body, and then read `size_bytes` from there.
+
+    The two steps are one function so that they share a hand-over to the thread of the disk.
+    """
+    if unchecked_bytes:
+        verify_range_here(file, sha256, start, unchecked_bytes)
     return os.pread(file.fileno(), size_bytes, start)
 
 

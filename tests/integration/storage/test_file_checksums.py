@@ -35,6 +35,13 @@ def test_any_range_can_be_read(path):
         assert read(start, length) == DATA[start : start + length]
 
 
+def test_modest_range_is_checked_and_read_with_one_call_to_its_disk(path, monkeypatch):
+    file, calls = blobs.open_checked(NAME, None)[0], []
+    monkeypatch.setattr(file, "run", lambda work, size_bytes=0: calls.append(size_bytes) or work())
+    assert list(file_sums.read_range(file, NAME, 0, 2**20)) == [DATA[: 2**20]]
+    assert calls == [2**20]
+
+
 def test_range_is_readable_if_its_own_blocks_are_intact(path):
     flip(path, 8 * 2**20)
     assert read(0, 7 * 2**20) == DATA[: 7 * 2**20]
