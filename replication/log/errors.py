@@ -21,6 +21,12 @@ class WriteRefused(Rs3gwError):
         self.reason = reason or self.message
 
 
+class SenderEvicted(Rs3gwError):
+    """A batch comes from a member that was evicted, so its events could undo deletes."""
+
+    default_message = "The sender of these changes was evicted: it must join again."
+
+
 class WritesHeld(WriteRefused):
     """Clients retry this error, and reach the main region once their address points there."""
 

@@ -47,7 +47,7 @@ from replication.log.core.batch_encoding import (
     decode_batch,
     encode_results,
 )
-from replication.log.errors import WriteRefused
+from replication.log.errors import SenderEvicted, WriteRefused
 from replication.log.member_endpoints import (
     END_UPLOAD,
     EVENTS,
@@ -126,6 +126,11 @@ def _retry_later(code: str, message: str, seconds: int) -> JsonResponse:
     return response
 
 
+def _join_again(node_id: str) -> JsonResponse:
+    message = f"{node_id} was evicted or removed: it must join again."
+    return _error_response(421, "JoinAgain", message)
+
+
 # This view reads the batch itself, because it must take a slot before it decodes anything.
 @signed(scopes=EVENTS.scopes)
 def events(request: SignedRequest) -> HttpResponse:
@@ -152,16 +157,16 @@ def _apply_batch_request(request: SignedRequest) -> HttpResponse:
         batch = decode_batch(body)
     except (MalformedBatch, BrokenStream) as error:
         return _error_response(400, "MalformedBatch", str(error))
-    if is_member and member_progress.is_evicted_or_removed(sender.node_id):
-        return _error_response(
-            421, "JoinAgain", f"{sender.node_id} was evicted or removed: it must join again."
-        )
+    if is_member and member_progress.has_left(sender.node_id):
+        return _join_again(sender.node_id)
     if not is_member:
         link_breakers.on_region_message(sender.region)
     started = clock.monotonic()
     frontiers: dict[int, int] = {}
     try:
         results = applier.apply_batch(batch, sender, on_frontiers=frontiers.update)
+    except SenderEvicted:
+        return _join_again(sender.node_id)
     except WriteRefused as error:
         # The gate must record something, and this node takes no writes of its own yet.
         return _retry_later("Busy", error.message, BATCH_RETRY_SECONDS)

@@ -43,11 +43,13 @@ from replication.log.core import clock_skew
 from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.core.batch_encoding import Batch, ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES
+from replication.log.errors import SenderEvicted
 from replication.log.notification_hooks import NOTIFY
 from replication.log.receiving import applied_events, future_changes, stand_ins, wanted_bodies
 from replication.log.receiving.attached_bodies import Arrivals
 from replication.log.region_hooks import Gate
 from replication.log.sending.worker_wakeup import notifier
+from replication.log.status import member_progress
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.errors import SealError
 from rs3gw.common.slots import Slot
@@ -150,6 +152,9 @@ def apply_batch(
     Args:
         is_admitted: Whether the gate has admitted these events before, and held them back.
         on_frontiers: Gets the frontiers of the batch's writers after each commit.
+
+    Raises:
+        SenderEvicted: The sender is a member that was evicted.
     """
     gate = None if sender.is_member() else region_hooks.gate(batch, sender.region)
     with Arrivals() as files:
@@ -157,6 +162,7 @@ def apply_batch(
             (list(batch.events), {}) if is_admitted else _validate_events(batch, gate, files)
         )
         if gate is None and (unkept := [event for event in accepted if UNKEPT in event.payload]):
+            _refuse_evicted_member(sender)
             region_hooks.keep_deleted(unkept)
         applied: list[ItemResult] = []
         shards: set[int] = set()
@@ -212,6 +218,7 @@ def _commit_events(
     files: Arrivals,
 ) -> _Applied:
     def apply(*, has_savepoints: bool = False) -> _Applied:
+        _refuse_evicted_member(sender)
         applied = _apply_all(
             events, _BatchState(batch, sender, gate), has_savepoints=has_savepoints
         )
@@ -223,6 +230,16 @@ def _commit_events(
     except _ApplyError:
         # This is rare, so only now does each event get a savepoint of its own.
         return commit.run(lambda: apply(has_savepoints=True))
+
+
+def _refuse_evicted_member(sender: Sender) -> None:
+    """Raise `SenderEvicted` if the sender of a batch is a member that was evicted.
+
+    The transaction of the batch calls this, because the query is cheap there. Every other
+    connection to SQLite must discard its pages and map the file again after each commit.
+    """
+    if sender.is_member() and member_progress.is_evicted(sender.node_id):
+        raise SenderEvicted
 
 
 def _item_result(

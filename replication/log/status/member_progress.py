@@ -211,9 +211,18 @@ def evicted_ids() -> set[str]:
 
 def is_evicted_or_removed(node_id: str) -> bool:
     """Return whether events of a node must be refused, because it was evicted or removed."""
+    return has_left(node_id) or is_evicted(node_id)
+
+
+def has_left(node_id: str) -> bool:
+    """Return whether a node has left or was removed, by the snapshot of the members."""
     row = cluster_selectors.snapshot().rows.get(node_id)
-    has_left = row is not None and row.state == Lifecycle.LEFT
-    return has_left or database.fetch_one(_IS_EVICTED, (node_id,)) is not None
+    return row is not None and row.state == Lifecycle.LEFT
+
+
+def is_evicted(node_id: str) -> bool:
+    """Return whether a node was evicted and has not joined again, by a query."""
+    return database.fetch_one(_IS_EVICTED, (node_id,)) is not None
 
 
 def own_eviction() -> Eviction | None:
