@@ -97,9 +97,10 @@ class WriteIndeterminate(Rs3gwError):
     code = "SlowDown"
     retryable = True
 
-    def __init__(self, *, version_id: str, acked: int, needed: int) -> None:
+    def __init__(self, *, version_id: str, acked: int, needed: int, message: str = "") -> None:
         super().__init__(
-            f"The change was stored on {acked} of the {needed} nodes that its write mode needs; "
+            message
+            or f"The change was stored on {acked} of the {needed} nodes that its write mode needs; "
             "the others will get it later. Clients may already see it. Writing it again is safe."
         )
         self.version_id = version_id
@@ -109,6 +110,19 @@ class WriteIndeterminate(Rs3gwError):
     def outcome(self) -> str:
         """Return the value of the x-rs3gw-write-outcome header."""
         return f"indeterminate; version-id={self.version_id}; acked={self.acked}/{self.needed}"
+
+
+class OrderUnknown(WriteIndeterminate):
+    """Enough nodes have the change, but they may go on serving an earlier change instead."""
+
+    def __init__(self, *, version_id: str, acked: int) -> None:
+        super().__init__(
+            version_id=version_id,
+            acked=acked,
+            needed=acked,
+            message="The change was stored, but another node has changed the same thing with a "
+            "later time, and it is unknown which change came first. Write it again to make it win.",
+        )
 
 
 class ControlError(Rs3gwError):

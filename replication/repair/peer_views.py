@@ -177,6 +177,8 @@ def known_versions(_: Caller, request: Versions) -> KnownVersions:
 @serve(READ_REGISTERS)
 def read_registers(caller: Caller, query: RegisterQuery) -> ControlSnapshot:
     """Return registers and buckets; with `bucket`, only those about buckets of that name."""
+    if query.get("bucket"):
+        _require_vote()
     reader = cluster_selectors.member(caller.node_id)
     if reader is not None and not reader.is_member:
         # A node that was alone has kept its logins to itself. The new one needs them once ready.

@@ -1,4 +1,4 @@
-"""Relays on loopback that keep, count or cut what passes."""
+"""Relays on loopback that keep, count, delay or cut what passes."""
 
 import re
 import select
@@ -68,6 +68,47 @@ class StreamTap(Wiretap):
                 # The first turn is the handshake.
                 self.http_requests += turns > 1 and not is_stream
             last_target = target
+            target.sendall(data)
+
+
+class HoldingTap(Wiretap):
+    """Delays the requests that contain certain bytes, or their responses, until a test lets go.
+
+    Attributes:
+        held_requests: A request with one of these byte strings does not reach the node yet.
+        held_responses: The response to a request with one of them does not reach its sender yet.
+        answered: The byte strings of `held_responses` to which the node has responded.
+    """
+
+    def __init__(self, port):
+        self.held_requests, self.held_responses, self.answered = set(), set(), set()
+        self._changed = threading.Condition()
+        super().__init__(port)
+
+    def __exit__(self, *_):
+        self.release(*self.held_requests, *self.held_responses)
+        super().__exit__()
+
+    def release(self, *marks, only_requests=False):
+        with self._changed:
+            self.held_requests -= set(marks)
+            if not only_requests:
+                self.held_responses -= set(marks)
+            self._changed.notify_all()
+
+    def relay(self, client, pieces):
+        request = b""
+        for data, target in pieces:
+            with self._changed:
+                if target is client:
+                    self.answered |= {mark for mark in self.held_responses if mark in request}
+                    while any(mark in request for mark in self.held_responses):
+                        self._changed.wait()
+                    request = b""
+                else:
+                    request += data
+                    while any(mark in request for mark in self.held_requests):
+                        self._changed.wait()
             target.sendall(data)
 
 

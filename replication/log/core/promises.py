@@ -199,6 +199,15 @@ class HeldPromise(Structure):
             self.asked_at = asked_at
             self.record_promise(promise, asked_at, now)
 
+    def has_promised(self, actor: int, seq: int) -> bool:
+        """Return whether the member cannot have acknowledged a change without telling this node.
+
+        The result holds up to the time of the member's last promise, whatever the clocks do: after
+        a note was left out, the next promise has a new term, which raises `unnoted`.
+        """
+        writer = self.writers[actor % SHARDS_MAX]
+        return writer.actor == actor and seq > writer.unnoted
+
     def allow_deferral(self, now: float) -> bool:
         """Return whether the member may collect its next events for up to `DEFER_SECONDS_MAX`."""
         is_allowed = now >= self.awaited_until

@@ -5,7 +5,7 @@ A member that does not answer is waited for once. After that only the renewals a
 
 import logging
 import threading
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from django.db import connection
 
@@ -61,6 +61,13 @@ def wait_for_promises(members: Sequence[Member], began_at: float, wait_seconds: 
             _asking.release()
     if any(map(_is_silent_but_alive, members)):
         renewer.start()
+
+
+def ask_again(node_ids: Collection[str]) -> dict[str, Member]:
+    """Ask these members for a new promise now; return the members that have answered, by id."""
+    asked = [member for member in promise_table.members() if member.node.node_id in node_ids]
+    answers = _ask(asked).wait().answers
+    return {member.node.node_id: member for member in asked if member.node.node_id in answers}
 
 
 def _ask(members: Sequence[Member]) -> PendingCalls[Promise]:

@@ -17,7 +17,6 @@ from replication.log.core.consistency_and_quorum_sizes import (
     is_degraded,
     parse,
 )
-from replication.log.visibility import latest_changes
 from replication.log.writes import write_modes
 from rs3gw.common import cache, clock, process_state
 from rs3gw.storage import selectors
@@ -48,12 +47,6 @@ def _cached_consistency(pk: int, _incarnation: UUID, _revision: int) -> Consiste
 
 def has_local_reads(bucket: Bucket) -> bool:
     return consistency_of(bucket).read == ReadMode.LOCAL
-
-
-def fetch_key_before_write(bucket: Bucket, key: str) -> None:
-    """Fetch a key's acknowledged changes, so that a write follows them whatever the clocks say."""
-    if not has_local_reads(bucket):
-        latest_changes.fetch_key(bucket.name, key, is_read=False)
 
 
 def write_mode(bucket: Bucket) -> ReplicationMode:

@@ -13,6 +13,7 @@ from uuid import uuid4
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
+from cluster.core.config import ReplicationMode
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.setting_table import LASTING_SETTINGS, SETTINGS, Scope
 from replication.log import (
@@ -27,7 +28,7 @@ from replication.log.core.backpressure import limits_from_json
 from replication.log.core.consistency_and_quorum_sizes import Consistency
 from replication.log.errors import BucketStillFilling, ControlError
 from replication.log.visibility import latest_changes
-from replication.log.writes import bucket_consistency, member_backlog, write_modes
+from replication.log.writes import bucket_consistency, member_backlog, quorum_reads, write_modes
 from replication.log.writes.register_writes import local_event, write_local_register
 from replication.models import AppliedActor
 from rs3gw.common import clock
@@ -257,14 +258,17 @@ def _change_setting(
         write_local_register(registers.settings_of(bucket), name, value, author=author)
         return
     mode = bucket_consistency.write_mode(bucket)
+    earlier_hlc = None
     # A wrong lifecycle rule of a restored region must be removable before its confirmation.
     if not cluster_selectors.snapshot().is_apart:
         write_modes.preflight(mode)
+        if mode != ReplicationMode.ASYNCHRONOUS:
+            earlier_hlc = quorum_reads.newest_setting_hlc(bucket, name)
     shard = clock_shards.shard_of(bucket.name, "")
     put_kind, delete_kind = SETTING_KINDS.get(name, OTHER_KINDS)
 
-    def change(above_hlc: int = 0) -> ReplicationEvent:
-        rows.observe_clock(shard, above_hlc)
+    def change() -> ReplicationEvent:
+        rows.observe_clock(shard, earlier_hlc or 0)
         stamp, position = rows.allocate_stamp(shard, clock.now_ms())
         register_store.write(setting_scope(bucket), name, value, stamp=stamp, author=author)
         kind = delete_kind if value is None else put_kind
@@ -282,7 +286,7 @@ def _change_setting(
         event,
         shard=shard,
         mode=mode,
-        restamp=lambda newer, _: commit.run(lambda: change(newer.hlc)),
+        is_in_order=lambda _: earlier_hlc is not None,
     )
     if name in (notification_hooks.SETTING, bucket_consistency.SETTING):
         # These must apply to the next request at any node, also in a bucket with local reads.

@@ -1,7 +1,7 @@
 """Local writes: storing, copying and deleting objects, and changing their tags and locks."""
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -20,10 +20,11 @@ from replication.log import bucket_state, event_log, notification_hooks, write_h
 from replication.log.core.durability import copy_rule
 from replication.log.entry_conversion import attribute_event, event_from_entry
 from replication.log.errors import WriteIndeterminate
+from replication.log.receiving import future_changes
 from replication.log.sending import worker_wakeup
 from replication.log.status.selectors import keys_awaiting_import
 from replication.log.visibility import change_notes
-from replication.log.writes import bucket_consistency, key_claims, write_modes
+from replication.log.writes import bucket_consistency, key_claims, write_modes, write_order
 from replication.models import AppliedActor
 from rs3gw.common import clock, identity, ids
 from rs3gw.common.errors import Rs3gwError
@@ -49,7 +50,7 @@ from rs3gw.storage.core.objects import (
     ObjectHeaders,
     ResolvedConflict,
 )
-from rs3gw.storage.core.siblings import ConcurrentWinner, Dot, Sibling, Stamp, is_superseded
+from rs3gw.storage.core.siblings import Sibling, Stamp
 from rs3gw.storage.disks.blobs import StagedBody
 from rs3gw.storage.errors import NoSuchBucket, NoSuchKey
 from rs3gw.storage.models import Bucket, BucketState
@@ -364,24 +365,29 @@ def delete_objects(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> None:
         () if cluster_selectors.registered_peers() else _skippable_deletes(bucket, deletes)
     ):
         delete.result = DeleteResult(delete.version_id)
+    checks: dict[str, write_modes.OrderCheck] = {}
     for delete in deletes:
         if delete.result is None:
-            bucket_consistency.fetch_key_before_write(bucket, delete.key)
+            # An expiry is meant to lose against a write that it has not seen.
+            if mode == ReplicationMode.ASYNCHRONOUS or delete.cause.startswith(write_causes.EXPIRY):
+                write_order.fetch_promised_writes(bucket, delete.key)
+            else:
+                checks[delete.key] = write_order.fetch_earlier_writes(bucket, delete.key).is_kept_by
             by_shard[clock_shards.shard_of(bucket.name, delete.key)].append(delete)
     sent = []
     for shard, some in by_shard.items():
         done = short_transactions.run_in_batches(some, partial(_store_deletes, bucket, shard))
-        for delete, stored, event in filter(None, done):
+        for delete, event in filter(None, done):
             pushed = (
                 None
                 if mode == ReplicationMode.ASYNCHRONOUS
                 else write_modes.start_replication(event, mode)
             )
-            sent.append((delete, _UnconfirmedWrite(bucket, shard, stored), event, pushed))
-    for delete, write, event, pushed in sent:
+            sent.append((delete, shard, event, pushed))
+    for delete, shard, event, pushed in sent:
         try:
             write_modes.replicate_and_wait(
-                event, shard=write.shard, mode=mode, restamp=write.restamp, pushed=pushed
+                event, shard=shard, mode=mode, is_in_order=checks.get(delete.key), pushed=pushed
             )
         except Rs3gwError as error:
             delete.result = error
@@ -398,7 +404,7 @@ def _skippable_deletes(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> list
 
 
 _CheckedDelete = tuple[DeleteRequest, Entry, list[Sibling]]
-_StoredDelete = tuple[DeleteRequest, Entry, ReplicationEvent]
+_StoredDelete = tuple[DeleteRequest, ReplicationEvent]
 
 
 def _store_deletes(
@@ -448,7 +454,7 @@ def _store_group(
         for (delete, entry, heads), (stamp, position) in zip(group, stamps, strict=True)
     ]
     return [
-        (delete, stored, _append_to_log(stored, current, shard, position))
+        (delete, _append_to_log(stored, current, shard, position))
         for delete, stored, position in written
     ]
 
@@ -522,8 +528,8 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
             also(stored)
         return stored, _append_to_log(stored, current, shard, position, is_placed=is_placed)
 
-    bucket_consistency.fetch_key_before_write(bucket, key)
     if mode == ReplicationMode.ASYNCHRONOUS:
+        write_order.fetch_promised_writes(bucket, key)
         with key_claims.lock_key_at_live_members(bucket, key) if is_exclusive else nullcontext():
             write_modes.require_not_closed_by_leave()
             stored, event = commit.run(
@@ -534,16 +540,20 @@ def _write_and_replicate(  # noqa: PLR0913  (optional steps of a write)
         if shares_pieces:
             _tell_keepers_of_pieces(stored, event)
         return stored
+    # A claim fetches the earlier writes from a majority itself.
+    is_in_order = None if is_exclusive else write_order.fetch_earlier_writes(bucket, key).is_kept_by
     with key_claims.lock_key(bucket, key) if is_exclusive else nullcontext():
         write_modes.require_not_closed_by_leave()
         stored, event = commit.run(change, may_wait=True)
-        write = _UnconfirmedWrite(bucket, shard, stored, is_placed)
-        # A write that beats one under a claim is concurrent with it, so their order is free.
-        restamp = None if is_exclusive else write.restamp
         write_modes.replicate_and_wait(
-            event, shard=shard, inline=inline, mode=mode, restamp=restamp, is_placed=has_new_body
+            event,
+            shard=shard,
+            inline=inline,
+            mode=mode,
+            is_in_order=is_in_order,
+            is_placed=has_new_body,
         )
-    return write.entry
+    return stored
 
 
 def _tell_keepers_of_pieces(entry: Entry, event: ReplicationEvent) -> None:
@@ -552,38 +562,6 @@ def _tell_keepers_of_pieces(entry: Entry, event: ReplicationEvent) -> None:
     has_enough = all(holdings.failures_to_lose(group, own)[0] for group in groups)
     if not has_enough and not write_modes.wait_for_members(event):
         raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=2)
-
-
-@dataclass(slots=True)
-class _UnconfirmedWrite:
-    """A committed write that the members have not confirmed yet."""
-
-    bucket: Bucket
-    shard: int
-    entry: Entry
-    is_placed: bool = False
-
-    def restamp(self, newer: ConcurrentWinner, dots: Collection[Dot]) -> ReplicationEvent | None:
-        """Store the write again, with a later timestamp than another node's newer value."""
-        if write_causes.is_expiry(self.entry):
-            return None
-
-        def change() -> tuple[Entry, ReplicationEvent | None]:
-            rows.observe_clock(self.shard, newer.hlc)
-            current = current_bucket(self.bucket)
-            # A write whose writer had seen this version must not be undone.
-            heads = key_heads.read_heads(current.id, self.entry.key, [self.entry.version_id])
-            if is_superseded(heads, dots):
-                return self.entry, None
-            stamp, position = rows.allocate_stamp(self.shard, clock.now_ms())
-            entry = replace(self.entry, bucket_id=current.id, row_id=None)
-            stored = versions.write_entry(entry, stamp=stamp, inline=None, seen=newer.context)
-            return stored, _append_to_log(
-                stored, current, self.shard, position, is_placed=self.is_placed
-            )
-
-        self.entry, event = commit.run(change)
-        return event
 
 
 def _append_to_log(
@@ -626,17 +604,21 @@ def set_attribute(
     """
     shard = clock_shards.shard_of(bucket.name, key)
 
-    def change(above_hlc: int = 0) -> tuple[Entry, ReplicationEvent]:
-        rows.observe_clock(shard, above_hlc)
-        stamp, position = rows.allocate_stamp(shard, clock.now_ms())
+    def change() -> tuple[Entry, ReplicationEvent]:
+        rows.lock_shard(shard)
         current = current_bucket(bucket)
         write_holds.check_accepts_writes(current)
         entry = selectors.find_entry(current, key, version_id)
         if entry is None:
             raise NoSuchKey
+        version = VersionDot(entry.actor, entry.seq)
+        # Attributes that were fetched with their version have not advanced the clock.
+        if (earlier_hlc := version_attributes.newest_hlc(version)) <= future_changes.newest_hlc():
+            rows.observe_clock(shard, earlier_hlc)
+        stamp, position = rows.allocate_stamp(shard, clock.now_ms())
         attribute = Attribute(name, value(entry), stamp)
         changed = replace(entry, headers=apply_attributes(entry.headers, [attribute]))
-        version_attributes.write(VersionDot(entry.actor, entry.seq), attribute)
+        version_attributes.write(version, attribute)
         event = attribute_event(
             changed,
             current,
@@ -650,13 +632,11 @@ def set_attribute(
         event_log.append(event, shard=shard, position=position)
         return changed, event
 
-    def restamp(newer: ConcurrentWinner, _: object) -> ReplicationEvent:
-        return commit.run(lambda: change(newer.hlc))[1]
-
-    bucket_consistency.fetch_key_before_write(bucket, key)
+    mode = bucket_consistency.write_mode(bucket)
+    has_asked_majority = write_order.fetch_earlier_attributes(bucket, key, mode)
     write_modes.require_not_closed_by_leave()
     entry, event = commit.run(change)
     write_modes.replicate_and_wait(
-        event, shard=shard, mode=bucket_consistency.write_mode(bucket), restamp=restamp
+        event, shard=shard, mode=mode, is_in_order=lambda _: has_asked_majority
     )
     return entry

@@ -20,8 +20,12 @@ from replication.log.core.batch_encoding import Batch, decode_batch, encode_batc
 from replication.log.errors import ReadRefused
 from replication.log.member_endpoints import (
     MERGE_KEY,
+    QUICK_SECONDS,
     READ_KEY,
+    READ_REGISTERS,
+    ControlSnapshot,
     KeyRequest,
+    RegisterQuery,
 )
 from replication.log.receiving import copy_on_join, future_changes
 from replication.log.sending import link_breakers
@@ -110,7 +114,7 @@ def key_request(bucket: Bucket, key: str) -> KeyRequest:
 
 
 def refresh_key(bucket: Bucket, key: str, *, is_enough: QuorumCheck | None = None) -> None:
-    """Merge the versions of a key from a majority of the members into this node.
+    """Merge the versions of a key from a majority of the members, and repair those members.
 
     Args:
         is_enough: Returns whether enough others have answered; None for a majority that includes
@@ -119,22 +123,61 @@ def refresh_key(bucket: Bucket, key: str, *, is_enough: QuorumCheck | None = Non
     Raises:
         ReadRefused: Too few members answer.
     """
+    answers = merge_key(bucket, key, is_enough=is_enough)
+    differing = {node_id: batch for node_id, batch in answers.items() if batch is not None}
+    if not differing:
+        return
+    if len(differing) == len(answers) and not cluster_selectors.has_vote():
+        _require_known_versions(bucket, key, differing.values())
+    _read_repair(bucket, key, differing)
+
+
+def merge_key(
+    bucket: Bucket, key: str, *, is_enough: QuorumCheck | None = None
+) -> Mapping[str, Batch | None]:
+    """Merge the versions of a key from a majority of the members into this node.
+
+    Args:
+        is_enough: As in `refresh_key`.
+
+    Returns:
+        The versions of each member that has answered; None if they were the same as here.
+
+    Raises:
+        ReadRefused: Too few members answer.
+    """
     is_enough = is_enough or _is_majority
     if is_enough({}):
-        return
+        return {}
     request = key_request(bucket, key)
     answers = call_many(usable_peers(), DIFFERING_VERSIONS, request, until=is_enough).answers
     if not is_enough(answers):
         raise ReadRefused
-    differing = {node_id: batch for node_id, batch in answers.items() if batch is not None}
-    if not differing:
-        return
-    for batch in differing.values():
-        if batch.events:
+    for batch in answers.values():
+        if batch is not None and batch.events:
             copy_on_join.merge_entries(batch)
-    if len(differing) == len(answers) and not cluster_selectors.has_vote():
-        _require_known_versions(bucket, key, differing.values())
-    _read_repair(bucket, key, differing)
+    return answers
+
+
+def newest_setting_hlc(bucket: Bucket, name: str) -> int | None:
+    """Return the newest timestamp of a bucket's setting at the other members of a majority.
+
+    Returns:
+        0 if none of them has the setting; None if too few members answer.
+    """
+
+    def read_hlc(snapshot: ControlSnapshot) -> int:
+        found = (int(one["hlc"]) for one in snapshot["registers"] if one["name"] == name)
+        newest = max(found, default=0)
+        if newest > future_changes.newest_hlc():
+            raise transport.PeerError("The node has a setting from a clock that is ahead.")
+        return newest
+
+    endpoint, query = READ_REGISTERS.parsed_by(read_hlc), RegisterQuery(bucket=bucket.name)
+    answers = call_many(
+        usable_peers(), endpoint, query, until=_is_majority, timeout_seconds=QUICK_SECONDS
+    ).answers
+    return max(answers.values(), default=0) if _is_majority(answers) else None
 
 
 def _require_known_versions(bucket: Bucket, key: str, theirs: Collection[Batch]) -> None:

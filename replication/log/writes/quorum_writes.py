@@ -26,6 +26,7 @@ from cluster.core.node import NodeInfo
 from cluster.core.voting_sets import joining_ids_from_header, majority, member_sets_from_header
 from cluster.rpc import recent_failures
 from replication.core.events import ReplicationEvent
+from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.consistency_and_quorum_sizes import AckTracker
 from replication.log.receiving import future_changes
@@ -38,7 +39,6 @@ from rs3gw.common.database import release_connections
 from rs3gw.common.logs import request_ids
 from rs3gw.common.returning_writers import COUNT_MAX, ReturningWriters
 from rs3gw.storage import commit
-from rs3gw.storage.core.siblings import ConcurrentWinner, Dot
 
 logger = logging.getLogger(__name__)
 BATCH_EVENTS_MAX = 200
@@ -57,12 +57,7 @@ class PendingWrite:
         inline: Its small body, if the caller has it in memory.
         trackers: Count the confirmations; all must be reached. The first counts members that have
             the entry. Others count the same among other sets of members.
-        can_be_overtaken: If a member shows something newer that this write had not seen, stop
-            waiting: the write needs a later time, or it would be lost to a change that was
-            confirmed before it. Otherwise such a member counts as a confirmation.
-        dots: The dots under which the write was stored so far. If a member shows a change whose
-            writer had seen one of them, the write is confirmed.
-        newer: What a member shows instead of this write.
+        is_contested: Whether a member that has confirmed it may serve another value instead.
         counts_majorities: Also ask for a majority of each set of members that a peer reports.
         spare: The pushers of the members that it needs only if another fails.
         sent_at: When it was queued for the members, by `clock.monotonic`.
@@ -71,9 +66,7 @@ class PendingWrite:
     event: ReplicationEvent
     inline: bytes | None
     trackers: list[AckTracker]
-    can_be_overtaken: bool = False
-    dots: Collection[Dot] = ()
-    newer: ConcurrentWinner | None = None
+    is_contested: bool = False
     counts_majorities: bool = False
     sent_at: float = 0.0
     failed_members: set[str] = field(default_factory=set)
@@ -82,7 +75,6 @@ class PendingWrite:
     # Wakes the writer; a `Condition` costs ten times as much.
     _wakeups: queue.SimpleQueue[None] = field(default_factory=queue.SimpleQueue)
     _confirmed: set[str] = field(default_factory=set)
-    _showing_newer: set[str] = field(default_factory=set)
     _with_new_disk: set[str] = field(default_factory=set)
 
     @property
@@ -128,28 +120,17 @@ class PendingWrite:
             self._confirmed.difference_update(self._with_new_disk)
             self._wakeups.put(None)
 
-    def record_newer(self, node_id: str, newer: ConcurrentWinner) -> None:
-        """Record that a member has the write but serves a newer value."""
-        if not self.can_be_overtaken or any(newer.seen.covers(*dot) for dot in self.dots):
-            self.confirm(node_id)
-            return
-        if newer.hlc > future_changes.newest_hlc():
-            # Its clock or this node's is wrong. If that value was confirmed, others show it too.
+    def record_result(self, node_id: str, result: ItemResult) -> None:
+        """Count a member's result for this write as a confirmation or as a failure."""
+        # A value from the future means a wrong clock. If it was acknowledged, others show it too.
+        if result.code not in CONFIRMED_CODES or (
+            result.newer is not None and result.newer.hlc > future_changes.newest_hlc()
+        ):
             self.fail(node_id)
             return
-        with self._lock:
-            self._showing_newer.add(node_id)
-            before = self.newer or newer
-            hlc = max(before.hlc, newer.hlc)
-            self.newer = ConcurrentWinner(hlc, before.context.merge(newer.context))
-            self._wakeups.put(None)
-
-    def accept_newer(self) -> None:
-        """Count members that serve a newer value as confirmations from now on."""
-        with self._lock:
-            self.can_be_overtaken, self.newer = False, None
-        for node_id in self._showing_newer:
-            self.confirm(node_id)
+        if result.newer is not None or result.code != "applied":
+            self.is_contested = True
+        self.confirm(node_id)
 
     def fail(self, node_id: str) -> None:
         with self._lock:
@@ -162,7 +143,7 @@ class PendingWrite:
                 peer.hurry()
 
     def wait(self, timeout_seconds: float) -> str:
-        """Wait for `reached`, `impossible` or `overtaken`; return `pending` if time runs out."""
+        """Wait for `reached` or `impossible`; return `pending` if time runs out."""
         deadline = clock.monotonic() + timeout_seconds
         while True:
             with self._lock:
@@ -184,8 +165,6 @@ class PendingWrite:
         states = set(map(attrgetter("state"), self.trackers))
         if states == {"reached"}:
             return "reached"
-        if self.newer is not None:
-            return "overtaken"
         return "impossible" if "impossible" in states else "pending"
 
 
@@ -341,14 +320,12 @@ class PeerPusher:
             if joining:
                 write.revoke_ack(joining)
             result = by_dot.get((write.event.actor, write.event.seq))
-            if result is None or result.code not in CONFIRMED_CODES:
+            if result is None:
                 write.fail(self.node_id)
                 continue
-            confirmed.append(write.event)
-            if result.newer is not None:
-                write.record_newer(self.node_id, result.newer)
-            else:
-                write.confirm(self.node_id)
+            write.record_result(self.node_id, result)
+            if result.code in CONFIRMED_CODES:
+                confirmed.append(write.event)
         self._expect_writers_of(waiting)
         return confirmed
 

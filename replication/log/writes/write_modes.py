@@ -1,6 +1,6 @@
 """Replicates committed changes, and waits for the acknowledgements of the write mode."""
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
@@ -18,7 +18,7 @@ from replication.log import event_log
 from replication.log.core.consistency_and_quorum_sizes import AckTracker, acks_needed
 from replication.log.core.durability import Layout, copy_rule
 from replication.log.entry_conversion import bodies_for_members
-from replication.log.errors import ControlError, WriteIndeterminate, WriteRefused
+from replication.log.errors import ControlError, OrderUnknown, WriteIndeterminate, WriteRefused
 from replication.log.sending import link_breakers
 from replication.log.sending.worker_wakeup import notifier
 from replication.log.status.selectors import replication_stats
@@ -26,13 +26,10 @@ from replication.log.visibility import change_notes
 from replication.log.writes.quorum_writes import PendingWrite, pusher
 from rs3gw.common import clock, identity
 from rs3gw.common.logs import request_ids
-from rs3gw.storage.core.siblings import ConcurrentWinner, Dot
 from rs3gw.storage.errors import StorageError
 
-RESTAMPS_MAX = 8
 MEMBERS_WAIT_SECONDS = 3.0
-
-Restamp = Callable[[ConcurrentWinner, Collection[Dot]], ReplicationEvent | None]
+OrderCheck = Callable[[ReplicationEvent], bool]
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,7 +138,7 @@ def replicate_and_wait(  # noqa: PLR0913  (options)
     shard: int,
     inline: bytes | None = None,
     mode: ReplicationMode | None = None,
-    restamp: Restamp | None = None,
+    is_in_order: OrderCheck | None = None,
     pushed: PendingWrite | None = None,
     is_placed: bool = False,
 ) -> None:
@@ -151,15 +148,16 @@ def replicate_and_wait(  # noqa: PLR0913  (options)
         event: The event as it is stored in this node's log.
         inline: Its small body, if the caller has it in memory.
         mode: The write mode; None for the cluster's default.
-        restamp: Called if a member shows something newer. Writes the change again with a later time
-            and returns the new event, or None if somebody has already changed the key on top of it.
-            Without it, such a member counts as a confirmation.
+        is_in_order: Called if a member that has confirmed the change may serve another one. Returns
+            whether that other change cannot have been acknowledged before this one began. None
+            stands for a change whose order is certain, or does not matter.
         pushed: The result of `start_replication`, if the caller sends several events first.
         is_placed: Its large bodies have the files that the write mode asks for.
 
     Raises:
         WriteIndeterminate: Too few members confirmed in time. The change stays, and its lanes
             deliver it.
+        OrderUnknown: An earlier change may be served instead of this change.
     """
     mode = mode or default_write_mode()
     request_ids.record_write(event.actor, event.seq)
@@ -172,23 +170,10 @@ def replicate_and_wait(  # noqa: PLR0913  (options)
         return
     if not is_placed:
         _make_bodies_safe(event, shard, mode)
-    write = pushed or start_replication(
-        event, mode, inline=inline, can_be_overtaken=restamp is not None
-    )
-    change_notes.add(write.event, write.confirmed_by)
+    write = pushed or start_replication(event, mode, inline=inline)
+    change_notes.add(event, write.confirmed_by)
     deadline = write.sent_at + settings.RS3GW_WRITE_TIMEOUT_SECONDS
-    for attempt in range(RESTAMPS_MAX + 1):
-        outcome = write.wait(max(0.0, deadline - clock.monotonic()))
-        if outcome != "overtaken" or attempt == RESTAMPS_MAX:
-            break
-        assert restamp is not None and write.newer is not None
-        again = restamp(write.newer, write.dots)
-        if again is None:
-            write.accept_newer()
-        else:
-            request_ids.record_write(again.actor, again.seq)
-            write = start_replication(again, mode, inline=inline, former_dots=write.dots)
-            change_notes.add(again, write.confirmed_by)
+    outcome = write.wait(max(0.0, deadline - clock.monotonic()))
     # Lanes to members have something to do only if a push has failed just now. A member whose link
     # is open gets everything once it is back; until then, draining its lane would only take disk
     # time from writers.
@@ -197,6 +182,8 @@ def replicate_and_wait(  # noqa: PLR0913  (options)
     if outcome != "reached":
         acked, needed = write.shortfall()
         raise WriteIndeterminate(version_id=event.version_id, acked=acked, needed=needed)
+    if write.is_contested and is_in_order is not None and not is_in_order(event):
+        raise OrderUnknown(version_id=event.version_id, acked=len(write.confirmed_by))
 
 
 def _make_bodies_safe(event: ReplicationEvent, shard: int, mode: ReplicationMode) -> None:
@@ -215,12 +202,7 @@ def _make_bodies_safe(event: ReplicationEvent, shard: int, mode: ReplicationMode
 
 
 def start_replication(
-    event: ReplicationEvent,
-    mode: ReplicationMode,
-    *,
-    inline: bytes | None = None,
-    former_dots: Collection[Dot] = (),
-    can_be_overtaken: bool = True,
+    event: ReplicationEvent, mode: ReplicationMode, *, inline: bytes | None = None
 ) -> PendingWrite:
     """Send a committed event to the members without waiting; `replicate_and_wait` waits."""
     own = identity.load().node_id
@@ -230,8 +212,6 @@ def start_replication(
         event,
         inline,
         trackers,
-        can_be_overtaken=can_be_overtaken,
-        dots=(*former_dots, (event.actor, event.seq)),
         sent_at=clock.monotonic(),
         counts_majorities=mode == ReplicationMode.QUORUM,
     )

@@ -8,7 +8,7 @@ in any order and number hold the same set. Never compare winners pairwise: with 
 that relation is not transitive, and nodes would end up different forever.
 """
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
@@ -97,9 +97,9 @@ class ConcurrentWinner:
     """A concurrent value that a node shows instead of a change that it has received.
 
     Attributes:
-        hlc: Its time; a change that shall come after it needs a later one.
-        context: All that the node has seen of the key.
-        seen: The history of that value, including itself.
+        hlc: The timestamp of the value.
+        context: All that the node has seen of the key. Only a writer of 0.5.0 reads it.
+        seen: The history of the value, including itself. Only a writer of 0.5.0 reads it.
     """
 
     hlc: int
@@ -249,12 +249,17 @@ def concurrent_winner(
     return ConcurrentWinner(best.stamp.hlc, causal_context(siblings), best.history())
 
 
-def is_superseded(siblings: Iterable[Sibling], dots: Collection[Dot]) -> bool:
-    """Return whether a later write has seen and replaced a value.
+def overtaking_values(siblings: Iterable[Sibling], write: Sibling) -> list[Sibling]:
+    """Return the values that are concurrent with a write, and are later or served instead of it.
 
     Args:
-        siblings: All values of its key.
-        dots: All dots under which the value was stored.
+        siblings: All values of the key; the write may have been replaced.
+        write: Only its stamp and its context count.
     """
-    others = [s for s in siblings if (s.stamp.actor, s.stamp.seq) not in dots]
-    return any(other.context.covers(*dot) for other in others for dot in dots)
+    return [
+        value
+        for value in siblings
+        if not write.history().covers(value.stamp.actor, value.stamp.seq)
+        and not value.context.covers(write.stamp.actor, write.stamp.seq)
+        and (value.is_latest or value.stamp.order_key() > write.stamp.order_key())
+    ]

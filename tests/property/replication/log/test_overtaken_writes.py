@@ -1,9 +1,6 @@
-"""A member that serves a newer version reports what a change must be restamped above.
+"""What a member reports about a change that it does not serve, and which values overtake it."""
 
-What follows for writes that a majority confirms: a change that no member reports something newer
-about is what readers see at each of them, and one that is stamped again above all that was
-reported is seen wherever it arrives.
-"""
+from dataclasses import replace
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -16,6 +13,7 @@ from rs3gw.storage.core.siblings import (
     concurrent_winner,
     join,
     latest,
+    overtaking_values,
 )
 
 WRITER = 9
@@ -48,19 +46,11 @@ def test_concurrent_winner_is_none_exactly_when_change_is_latest(state, change):
 
 
 @settings(max_examples=300)
-@given(states(), states(), changes)
-def test_change_retried_with_later_timestamp_wins_on_every_member(here, there, change):
-    reports = [concurrent_winner(join(s, change).siblings, change) for s in (here, there)]
-    found = [report for report in reports if report is not None]
-    hlc = max([change.stamp.hlc, *(report.hlc for report in found)]) + 1
-    seen = VectorClock().with_dot(WRITER, 1)
-    for report in found:
-        seen = seen.merge(report.context)
-    again = Sibling(Stamp(WRITER, 2, hlc), seen, change.is_tombstone)
-    for state in (here, there):
-        arrived = join(join(state, change).siblings, again).siblings
-        assert latest(arrived) == again
-        assert concurrent_winner(arrived, again) is None
+@given(states(), changes)
+def test_change_is_overtaken_exactly_when_a_member_reports_a_concurrent_winner(state, change):
+    arrived = join(state, change).siblings
+    flagged = [replace(value, is_latest=value == latest(arrived)) for value in arrived]
+    assert bool(overtaking_values(flagged, change)) == bool(concurrent_winner(arrived, change))
 
 
 @given(states(), changes)
@@ -68,3 +58,4 @@ def test_causal_overwrite_is_not_a_concurrent_winner(state, change):
     arrived = join(state, change).siblings
     over = Sibling(Stamp(1, 100, 0), causal_context(arrived))
     assert concurrent_winner(join(arrived, over).siblings, change) is None
+    assert overtaking_values([replace(over, is_latest=True)], change) == []
