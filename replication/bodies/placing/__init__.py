@@ -4,5 +4,5 @@
 `stored_bodies` for one that a new object shares. All use the `placer`, which asks
 `core.write_plans` for a set of files, sends it with a `file_stream`, and asks again until nothing
 is left to do. `own_files` is what each node does with its share, and `file_endpoints` how the
-others reach that.
+others reach that. Concurrent bodies for one member gather in `shared_requests`.
 """

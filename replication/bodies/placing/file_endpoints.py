@@ -29,6 +29,16 @@ class SegmentWrite:
     terms: Terms
     is_background: bool = False
 
+    @property
+    def sent_pieces(self) -> list[Piece]:
+        """The files whose bytes are sent. Whole copies share their bytes, so only one is sent."""
+        files = sorted(self.segment.data)
+        return files[:1] if files[0].k == 1 else files
+
+    @property
+    def sent_bytes(self) -> int:
+        return self.segment.size_bytes * len(self.sent_pieces)
+
 
 class WriteAnswer(TypedDict):
     """The `files` that have taken a segment. After the last, `holding` has all of the body's."""
@@ -44,8 +54,7 @@ def _encode(writes: Sequence[SegmentWrite]) -> bytes:
 
 def _encode_one(write: SegmentWrite) -> list[Block]:
     segment, terms, ending = write.segment, write.terms, write.segment.ending
-    # Whole copies share their bytes.
-    sent = sorted(segment.data)[: 1 if min(segment.data).k == 1 else None]
+    sent = write.sent_pieces
     head = {
         "pieces": list(map(str, sorted(segment.data))),
         "offset": segment.offset,

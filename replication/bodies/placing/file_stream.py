@@ -12,8 +12,6 @@ from dataclasses import dataclass, field, replace
 
 from django.conf import settings
 
-from cluster import round_trips
-from cluster import selectors as cluster_selectors
 from replication.bodies.core.file_sets import Files
 from replication.bodies.placing import member_files, own_files
 from replication.bodies.placing.file_endpoints import SegmentWrite
@@ -34,7 +32,6 @@ BYTES_PER_SECOND_MIN = 2**20
 PATIENT_SECONDS_MAX = 900.0
 # How many segments are under way to a member. A longer line needs more to stay busy.
 SEGMENTS_UNDER_WAY, SEGMENTS_UNDER_WAY_IF_FAR = 2, 8
-NEAR_SECONDS_MAX = 0.015
 
 
 @dataclass(slots=True)
@@ -185,7 +182,7 @@ class FileStream:
 
     def _under_way_max(self, node_id: str) -> int:
         """That is while the next segment arrives, which is then sent too."""
-        needs_more = not self._is_line_narrow and not is_near(node_id)
+        needs_more = not self._is_line_narrow and not member_files.is_near(node_id)
         return (SEGMENTS_UNDER_WAY_IF_FAR if needs_more else SEGMENTS_UNDER_WAY) - 1
 
     def _behind(self, allowed: Callable[[str], int]) -> list[Share]:
@@ -225,8 +222,3 @@ def seconds_max_for(size_bytes: int) -> float:
 def _wait_for_any(shares: Sequence[Share], seconds: float) -> bool:
     oldest = [share.under_way[0] for share in shares]
     return bool(wait(oldest, max(0.0, seconds), FIRST_COMPLETED).done)
-
-
-def is_near(node_id: str) -> bool:
-    node = cluster_selectors.member(node_id)
-    return node is None or round_trips.least_seconds_to(node.address) <= NEAR_SECONDS_MAX

@@ -2,13 +2,15 @@
 
 import logging
 import math
+import os
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
+from dataclasses import dataclass, field
 from functools import partial
 
+from cluster import round_trips, transport
 from cluster import selectors as cluster_selectors
-from cluster import transport
 from cluster.errors import (
     BrokenAnswer,
     PeerError,
@@ -25,7 +27,8 @@ from replication.bodies.placing.file_endpoints import (
     WriteAnswer,
 )
 from replication.bodies.placing.own_files import Result
-from rs3gw.common import clock, database, identity, stopping
+from replication.bodies.placing.shared_requests import MemberQueue
+from rs3gw.common import clock, database, identity, process_state, stopping
 from rs3gw.storage.core.pieces import Piece
 from rs3gw.storage.disks.segment_writes import TemporaryFile
 from rs3gw.storage.errors import StorageError
@@ -33,26 +36,105 @@ from rs3gw.storage.errors import StorageError
 logger = logging.getLogger(__name__)
 RESEND_SECONDS_MAX = 60.0
 RESEND_PAUSE_SECONDS = 1.0
+# A member with a longer round trip is far: it is probably at another site.
+NEAR_SECONDS_MAX = 0.015
 # The files that each node has of each body.
 Found = dict[str, dict[str, Holding]]
+
+
+@dataclass(frozen=True, slots=True)
+class _Write:
+    """A segment on its way to a member, and the future that gets the member's answer."""
+
+    request: SegmentWrite
+    is_patient: bool
+    future: Future[Result] = field(default_factory=Future)
+
+
+_queues: dict[str, MemberQueue[_Write]] = process_state.resettable({})
+# A child process has none of the threads that send its parent's batches.
+os.register_at_fork(after_in_child=_queues.clear)
 
 
 def start_write(node_id: str, request: SegmentWrite, *, is_patient: bool) -> Future[Result]:
     """Send a segment in a thread of that member. After a failure, the result has no files.
 
+    Bodies of a single segment share a request if they are ready at the same time. That does not
+    apply to a far member, where the wait for an earlier request would cost a long round trip.
+
     Args:
         is_patient: Outlast a broken line, so that the segments before it need not be sent again.
     """
+    write = _Write(request, is_patient)
+    is_whole_body = request.files is None and request.segment.ending is not None
+    if is_whole_body and not request.is_background and is_near(node_id):
+        _start_with_others(node_id, write)
+    else:
+        _start_alone(node_id, write)
+    return write.future
 
-    def write(client: transport.PeerClient) -> Result:
-        deadline = clock.monotonic() + (RESEND_SECONDS_MAX if is_patient and request.files else 0)
-        while clock.monotonic() < deadline and not stopping.is_stopping():
-            with suppress(PeerUnreachable):
-                return _write(client, [request])[0]
-            clock.sleep(RESEND_PAUSE_SECONDS)
-        return _write(client, [request])[0]
 
-    return _start(node_id, "repair" if request.is_background else "write", write)
+def _start_with_others(node_id: str, write: _Write) -> None:
+    queue = _queues.get(node_id) or _queues.setdefault(node_id, MemberQueue())
+    batch = queue.add(write, write.request.sent_bytes)
+    if batch is None:
+        return
+
+    def send_batch() -> None:
+        with queue.sending(batch) as writes:
+            results = _results_of(node_id, writes)
+        _hand_over(node_id, writes, results)
+
+    if not peer_threads.threads.submit((node_id, WRITE_FILES.path, "write"), send_batch):
+        for refused in queue.close(batch):
+            refused.future.set_result(Result())
+
+
+def _start_alone(node_id: str, write: _Write) -> None:
+    def send() -> None:
+        _hand_over(node_id, [write], _results_of(node_id, [write]))
+
+    kind = "repair" if write.request.is_background else "write"
+    if not peer_threads.threads.submit((node_id, WRITE_FILES.path, kind), send):
+        write.future.set_result(Result())
+
+
+def _hand_over(node_id: str, writes: Sequence[_Write], results: Sequence[Result]) -> None:
+    """Give each writer its result, or repeat its body alone if a shared request has not stored it.
+
+    The cause may be another body of that request, or a slow disk that the member did not wait for.
+    """
+    for write, result in zip(writes, results, strict=True):
+        if len(writes) == 1 or result.holding or result.full_disks or result.unreachable:
+            write.future.set_result(result)
+        else:
+            _start_alone(node_id, write)
+
+
+def _results_of(node_id: str, writes: Sequence[_Write]) -> list[Result]:
+    """Send one request, and return a result for each of its segments; never raises."""
+    requests, unreachable = [write.request for write in writes], None
+    try:
+        if writes[0].is_patient and requests[0].files:
+            return _write_patiently(_client(node_id), requests)
+        return write_together(node_id, requests)
+    except (PeerError, StorageError) as error:
+        logger.debug("%s has not taken its files: %s", node_id, error)
+        unreachable = error if isinstance(error, PeerUnreachable) else None
+    except Exception:
+        logger.exception("files were not sent to %s", node_id)
+    return [Result(unreachable=unreachable) for _ in writes]
+
+
+def _write_patiently(
+    client: transport.PeerClient, requests: Sequence[SegmentWrite]
+) -> list[Result]:
+    deadline = clock.monotonic() + RESEND_SECONDS_MAX
+    while clock.monotonic() < deadline and not stopping.is_stopping():
+        with suppress(PeerUnreachable):
+            return _write(client, requests)
+        clock.sleep(RESEND_PAUSE_SECONDS)
+    return _write(client, requests)
 
 
 def write_together(node_id: str, requests: Sequence[SegmentWrite]) -> list[Result]:
@@ -72,25 +154,10 @@ def _result_of(answer: WriteAnswer) -> Result:
     return Result(files, answer["full_disks"], holdings.from_report(answer["holding"])[1])
 
 
-def _start(
-    node_id: str, queue: str, work: Callable[[transport.PeerClient], Result]
-) -> Future[Result]:
-    future: Future[Result] = Future()
-
-    def run() -> None:
-        result = Result()
-        try:
-            result = work(_client(node_id))
-        except (PeerError, StorageError) as error:
-            logger.debug("%s has not taken its files: %s", node_id, error)
-            result.unreachable = error if isinstance(error, PeerUnreachable) else None
-        except Exception:
-            logger.exception("files were not sent to %s", node_id)
-        future.set_result(result)
-
-    if not peer_threads.threads.submit((node_id, WRITE_FILES.path, queue), run):
-        future.set_result(Result())
-    return future
+def is_near(node_id: str) -> bool:
+    """Return whether the round trip to a member is as short as within one site."""
+    node = cluster_selectors.member(node_id)
+    return node is None or round_trips.least_seconds_to(node.address) <= NEAR_SECONDS_MAX
 
 
 def _client(node_id: str) -> transport.PeerClient:

@@ -1,6 +1,7 @@
 """This node's share of a body: it writes its files, and says which ones a write can count on."""
 
 from collections.abc import Collection, Mapping, Sequence
+from concurrent.futures import FIRST_COMPLETED, wait
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -13,17 +14,31 @@ from replication.bodies.core import holdings
 from replication.bodies.core.holdings import Holding, Report
 from replication.bodies.placing import file_endpoints
 from replication.bodies.placing.file_endpoints import SegmentWrite, WriteAnswer
-from rs3gw.common import database
+from rs3gw.common import clock, database
 from rs3gw.storage.core import pieces
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.core.pieces import Piece
-from rs3gw.storage.disks import blobs, body_locations, disk_devices, disk_priority, segment_writes
+from rs3gw.storage.disks import (
+    blobs,
+    body_locations,
+    disk_devices,
+    disk_list,
+    disk_priority,
+    segment_writes,
+)
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, Folder
 from rs3gw.storage.disks.new_files import NewFiles, record_together
+from rs3gw.storage.disks.parallel_disks import BEHIND_FACTOR
 from rs3gw.storage.disks.segment_writes import TemporaryFile
 from rs3gw.storage.errors import BodyStoreDown
 
 _THREADS = ("own", "WRITE", "files")
+# So long, the bodies of a request are written one after the other. A hard disk needs about as long
+# for the two syncs of a single body.
+IN_TURN_SECONDS_MAX = 0.025
+# A request waits this long for its next body, plus `BEHIND_FACTOR` times as long as the earlier
+# bodies took. It is well below the two seconds after which a writer gives this node up.
+BEHIND_SECONDS = 0.5
 
 
 @dataclass(slots=True)
@@ -106,21 +121,56 @@ def lasting_among(names: Collection[str]) -> set[str]:
 
 @serve(file_endpoints.WRITE_FILES)
 def handle_write_request(_: Caller, requests: Sequence[SegmentWrite]) -> list[WriteAnswer]:
-    """Several bodies are written side by side, so that they share their syncs and one commit."""
+    """Write the segments of a request, and record the bodies that they complete in one commit."""
     if cluster_selectors.snapshot().is_closed_by_leave:
         raise RequestRefused("This node has handed over its files, and takes no more.")
     with disk_priority.behind_clients(applies=requests[0].is_background):
-        others = [peer_threads.start(_THREADS, partial(write, one)) for one in requests[1:]]
-        results = [write(requests[0])]
-    if others:
-        database.release_connections()
-        results += [one.result(file_endpoints.WRITE_FILES.timeout_seconds) for one in others]
-    if complete := [result.new_files for result in results if result.new_files]:
-        awaited_objects.expect([one.sha256 for one in complete])
-        record_together(complete)
-    else:
+        results = _write_all(requests)
+    if not _record(results):
         database.answer_without_sync()
     return list(map(_answer_for, results))
+
+
+def _write_all(requests: Sequence[SegmentWrite]) -> list[Result]:
+    """Write the bodies of one request in this thread, or in several threads if that saves waits.
+
+    Threads cost more processor time than a quick disk's syncs. They pay if the bodies go to
+    different disks, or if the only disk is slow, because concurrent syncs share journal commits.
+    """
+    if len(requests) > 1 and len(disk_list.all_disks()) > 1:
+        return _write_side_by_side(requests)
+    results, ends_at = list[Result](), clock.monotonic() + IN_TURN_SECONDS_MAX
+    for number, request in enumerate(requests):
+        if number < len(requests) - 1 and clock.monotonic() > ends_at:
+            return results + _write_side_by_side(requests[number:])
+        results.append(write(request))
+    return results
+
+
+def _write_side_by_side(requests: Sequence[SegmentWrite]) -> list[Result]:
+    """Write each body in a thread, and return an empty result for those that are far behind.
+
+    A slow disk must not hold up the bodies on the other disks. The sender repeats a body that was
+    left behind in a request of its own.
+    """
+    started = [peer_threads.start(_THREADS, partial(write, one)) for one in requests]
+    database.release_connections()
+    began_at, seconds = clock.monotonic(), file_endpoints.WRITE_FILES.timeout_seconds
+    late = set(started)
+    while late and (done := wait(late, seconds, FIRST_COMPLETED).done):
+        late -= done
+        seconds = BEHIND_SECONDS + BEHIND_FACTOR * (clock.monotonic() - began_at)
+    for future in late:
+        future.add_done_callback(lambda ended: _record([ended.result()]))
+    return [Result() if future in late else future.result() for future in started]
+
+
+def _record(results: Sequence[Result]) -> bool:
+    """Record the files of the complete bodies in one commit; return whether there were any."""
+    complete = [result.new_files for result in results if result.new_files]
+    awaited_objects.expect([one.sha256 for one in complete])
+    record_together(complete)
+    return bool(complete)
 
 
 def _answer_for(result: Result) -> WriteAnswer:

@@ -12,7 +12,7 @@ from replication.bodies.core.body_placement import Plan
 from replication.bodies.core.file_sets import Files
 from replication.bodies.core.holdings import Holdings
 from replication.bodies.core.write_plans import CopyRule, NoRoom, Obstacles, WritePlanner
-from replication.bodies.placing.file_stream import is_near
+from replication.bodies.placing.member_files import is_near
 from rs3gw.common import clock, identity, process_state
 from rs3gw.storage.core import erasure_code
 from rs3gw.storage.disks.body_locations import Body

@@ -10,6 +10,7 @@ import re
 import secrets
 from contextlib import suppress
 from functools import cache, partial
+from itertools import count
 
 from django.conf import settings
 
@@ -22,11 +23,13 @@ from rs3gw.storage.disks.waiting_deletes import GRACE_SECONDS_MAX
 # Any process may go on with these, also after a restart.
 _RESUMABLE = "pieces-"
 _NEW_NAME = re.compile(r"new-[0-9a-f]{16}-[0-9a-f]{16}")
+# Tells the files of one process apart. A random number would cost a system call for each file.
+_file_numbers = count()
 
 
 def new_name() -> str:
     """Return a name for a temporary file of this process."""
-    return f"new-{_own_token(os.getpid(), settings.RS3GW_DATA_DIR)}-{secrets.token_hex(8)}"
+    return f"new-{_own_token(os.getpid(), settings.RS3GW_DATA_DIR)}-{next(_file_numbers):016x}"
 
 
 def is_new_name(name: str) -> bool:

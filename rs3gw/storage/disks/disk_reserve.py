@@ -85,6 +85,8 @@ def require_space(directory: str, size_bytes: int = 0, kept_share: float = 0.0) 
 
 def _kept_for_index(directory: str) -> int:
     """Return the room for the index on the disk whose folder for bodies this is."""
+    if directory == str(settings.RS3GW_DATA_DIR):
+        return 0
     disks = (disk for disk in disk_list.all_disks() if disk.kept_bytes)
     return next((one.kept_bytes for one in disks if directory.endswith(f"/disk-{one.id}")), 0)
 

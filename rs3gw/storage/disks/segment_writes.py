@@ -29,7 +29,7 @@ from rs3gw.storage.disks import (
     parallel_disks,
     writeback,
 )
-from rs3gw.storage.disks.body_folders import Folder
+from rs3gw.storage.disks.body_folders import Folder, data_folder
 from rs3gw.storage.disks.incoming_files import folders_for_writing, no_disk_error
 from rs3gw.storage.errors import NO_ROOM_ERRORS
 
@@ -97,10 +97,14 @@ def begin(
         recorded: The disks of the body's older files; by default, the table is asked.
     """
     written, missing = Written(), list(files)
+    disk_count = len(disk_list.all_disks())
     if recorded is None:
-        rows = body_locations.files_of([terms.name]) if _has_choice() else {}
+        rows = body_locations.files_of([terms.name]) if disk_count > 1 else {}
         recorded = rows.get(terms.name, {})
-    devices = _devices_for(missing, terms, recorded)
+    if disk_count or terms.apart_from:
+        devices = _devices_for(missing, terms, recorded)
+    else:
+        devices = [[data_folder()]]
     while missing and devices:
         places = _assign(missing, devices, recorded)
         new = {p: TemporaryFile(own[0].id, abandoned_files.new_name()) for p, own in places.items()}
@@ -135,10 +139,6 @@ def discard(files: Iterable[TemporaryFile]) -> None:
     for file in files:
         if folder := body_locations.folder_of(file.disk):
             folder.run_later(Path(file.path_in(folder)).unlink)
-
-
-def _has_choice() -> bool:
-    return len(disk_list.all_disks()) > 1
 
 
 def _known_full_disks() -> int:

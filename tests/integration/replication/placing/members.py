@@ -16,15 +16,21 @@ from cluster.core.config import ReplicationMode
 from replication.bodies import body_holders
 from replication.bodies.core import holdings
 from replication.bodies.placing import arriving_bodies
-from replication.bodies.placing.file_endpoints import DISCARD_FILES, KEEP_FILES, WRITE_FILES
+from replication.bodies.placing.file_endpoints import (
+    DISCARD_FILES,
+    KEEP_FILES,
+    WRITE_FILES,
+    SegmentWrite,
+)
 from replication.log.writes import write_modes
 from rs3gw.common import identity
 from rs3gw.common.releases import CURRENT
 from rs3gw.storage.core import erasure_code, pieces
+from rs3gw.storage.core.file_segments import Cutter
 from rs3gw.storage.core.pieces import WHOLE, Stripes
 from rs3gw.storage.disks import abandoned_files, blobs, body_locations
 from rs3gw.storage.disks.body_folders import data_folder
-from rs3gw.storage.disks.segment_writes import TemporaryFile
+from rs3gw.storage.disks.segment_writes import TemporaryFile, Terms
 from rs3gw.storage.errors import BodyMissing
 from tests.integration.replication.member_nodes import node
 from tests.servers import wait_until
@@ -40,6 +46,13 @@ def name_of(data):
 
 def in_chunks(data):
     return [data[start : start + MIB] for start in range(0, len(data), MIB)]
+
+
+def whole_body(data):
+    """Return the only segment of a whole copy of these bytes."""
+    name = name_of(data)
+    segment = Cutter([WHOLE], name, 0).cut([data], name)
+    return SegmentWrite(segment, None, Terms(name=name, file_bytes=len(data)))
 
 
 def temporary_files():

@@ -1,7 +1,9 @@
 """What a node does with the files that another member sends it."""
 
+import errno
 import io
 import os
+import threading
 from datetime import timedelta
 from types import SimpleNamespace
 
@@ -11,9 +13,11 @@ from django.test import Client
 from cluster import selectors as cluster_selectors
 from cluster.request_signing import UNSIGNED_BODY
 from replication.bodies.body_endpoints import BLOB_PATH
+from replication.bodies.placing import own_files
 from replication.bodies.placing.file_endpoints import WRITE_FILES, SegmentWrite
 from replication.models import DropMark
-from rs3gw.common import clock
+from rs3gw.common import clock, database
+from rs3gw.storage import commit
 from rs3gw.storage.core.file_segments import Cutter
 from rs3gw.storage.core.pieces import WHOLE, Piece, Stripes
 from rs3gw.storage.disks import blobs, body_locations, piece_files
@@ -27,6 +31,7 @@ from tests.integration.replication.placing.members import (
     in_chunks,
     name_of,
     temporary_files,
+    whole_body,
 )
 
 
@@ -81,6 +86,76 @@ def test_bodies_of_one_request_are_stored_and_answered_in_their_order(caller):
     ]
     sizes = [body_locations.recorded_size(name_of(data)) for data in bodies]
     assert sizes == [50_000, 50_001, 50_002, None, 50_004]
+
+
+def test_body_whose_sync_fails_is_not_confirmed_but_the_others_of_its_request_are(
+    caller, monkeypatch
+):
+    bodies, sync = [os.urandom(50_000 + number) for number in range(3)], os.fsync
+
+    def fail_for_the_second(descriptor):
+        if os.fstat(descriptor).st_size == len(bodies[1]):
+            raise OSError(errno.EIO, "Input/output error")
+        sync(descriptor)
+
+    monkeypatch.setattr(os, "fsync", fail_for_the_second)
+    assert are_stored_together(caller, bodies) == [True, False, True]
+    assert not blobs.is_on_disk(name_of(bodies[1]))
+
+
+@pytest.mark.django_db(transaction=True)
+@pytest.mark.parametrize("slow", [0, 2])
+def test_body_on_a_slow_disk_does_not_hold_up_the_others_of_its_request(caller, monkeypatch, slow):
+    bodies, sync = [os.urandom(50_000 + number) for number in range(3)], os.fsync
+    is_free, late = threading.Event(), bodies[slow]
+
+    def hang_for_one(descriptor):
+        if os.fstat(descriptor).st_size == len(late):
+            assert is_free.wait(30)
+        sync(descriptor)
+
+    monkeypatch.setattr(os, "fsync", hang_for_one)
+    monkeypatch.setattr(own_files, "disk_list", SimpleNamespace(all_disks=lambda: ["a", "b"]))
+    try:
+        assert are_stored_together(caller, bodies) == [data != late for data in bodies]
+    finally:
+        is_free.set()
+    # The late file gets its row too, so that the collector finds it.
+    eventually(lambda: body_locations.recorded_size(name_of(late)) == len(late))
+
+
+def test_quick_disk_needs_no_thread_and_one_commit_for_a_request(caller, monkeypatch):
+    commits, run = [], commit.run
+    monkeypatch.setattr(own_files, "IN_TURN_SECONDS_MAX", 60.0)
+    monkeypatch.setattr(own_files.peer_threads, "start", lambda *_: pytest.fail("a thread began"))
+    monkeypatch.setattr(commit, "run", lambda change: commits.append(change) or run(change))
+    # Commit callbacks do not run within the transaction of a test.
+    monkeypatch.setattr(database.thread_connection(), "on_commit", lambda callback: callback())
+    assert all(are_stored_together(caller, [os.urandom(50_000) for _ in range(5)]))
+    assert len(commits) == 1
+
+
+@pytest.mark.django_db(transaction=True)
+def test_only_disk_syncs_the_other_bodies_at_once_after_a_slow_first(caller, monkeypatch):
+    bodies, sync = [os.urandom(50_000 + number) for number in range(4)], os.fsync
+    all_are_syncing = threading.Barrier(len(bodies) - 1, timeout=20)
+
+    def sync_slowly(descriptor):
+        number = os.fstat(descriptor).st_size - len(bodies[0])
+        if number == 0:
+            clock.sleep(2 * own_files.IN_TURN_SECONDS_MAX)
+        elif 0 < number < len(bodies):
+            all_are_syncing.wait()
+        sync(descriptor)
+
+    monkeypatch.setattr(os, "fsync", sync_slowly)
+    monkeypatch.setattr(own_files, "BEHIND_SECONDS", 20.0)
+    assert all(are_stored_together(caller, bodies))
+
+
+def are_stored_together(caller, bodies):
+    encoded = WRITE_FILES.request.encode(list(map(whole_body, bodies)))
+    return [bool(one["holding"]) for one in caller.send("POST", WRITE_FILES.path, encoded).json()]
 
 
 def test_piece_that_began_without_its_hash_reads_back(caller):
