@@ -185,7 +185,7 @@ def gossip_tick(now: float, rng: random.Random) -> None:
         before = selectors.read_fresh_snapshot()
     if before.peers and before.own.lifecycle != Lifecycle.STARTING:
         _gossip_if_needed(memory, before, _peers_of_tick(before, rng), now)
-    memory.store_liveness(selectors.snapshot().rows, now)
+    memory.store_liveness(selectors.read_fresh_snapshot().rows, now)
 
 
 def _peers_of_tick(snapshot: Snapshot, rng: random.Random) -> list[str]:

@@ -86,18 +86,27 @@ class WorkerMemory:
             return self._detector.is_silent(node_id, now)
 
     def store_liveness(self, rows: Mapping[str, Node], now: float) -> None:
-        """Store which peers became suspect or failed; they recover only through contact."""
+        """Store which peers became suspect or failed; they recover only through contact.
+
+        `rows` must have been read just now.
+        """
         for node_id, row in rows.items():
-            if row.is_self or row.state == Lifecycle.LEFT:
+            if row.is_self or row.state == Lifecycle.LEFT or not self._worse_verdict(row, now):
                 continue
-            with self._lock:
-                verdict = self._detector.verdict(node_id, now)
-            if _SEVERITY[verdict] > _SEVERITY[Liveness(row.liveness)]:
+            # A web process may have heard the peer while this tick waited for answers.
+            self._pick_up_contact(node_id, row, now)
+            if verdict := self._worse_verdict(row, now):
                 fields = {
                     "liveness": verdict.value,
                     **member_table.failure_count_fields(row, verdict),
                 }
                 member_table.update_row(row, fields, reason="is silent", only_if_silent=True)
+
+    def _worse_verdict(self, row: Node, now: float) -> Liveness | None:
+        """Return the failure detector's verdict on a peer if it is worse than the stored one."""
+        with self._lock:
+            verdict = self._detector.verdict(row.node_id, now)
+        return verdict if _SEVERITY[verdict] > _SEVERITY[Liveness(row.liveness)] else None
 
     def reset_if_restarted(self, lifecycle: Lifecycle) -> None:
         """Forget the progress of joining when this node starts again."""

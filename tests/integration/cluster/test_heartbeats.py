@@ -13,6 +13,7 @@ from cluster.models import Node, NodeTransition
 from cluster.peer import views
 from cluster.services import hooks as service_hooks
 from cluster.services import member_table
+from cluster.services.worker_memory import worker_memory
 from rs3gw.common import clock
 from tests.integration.cluster.network import deliver
 from tests.servers import patience
@@ -317,3 +318,23 @@ def test_state_history_is_bounded(seeded, row_of, monkeypatch):
 
 def _parts(own):
     return {name: getattr(own, name) for name in ("node_id", "incarnation", "status", "facts")}
+
+
+@pytest.mark.parametrize("tick", ["gossip", "heartbeat"])
+def test_peer_that_returns_during_a_tick_does_not_fail_again(seeded, ticker, state_of, told, tick):
+    (two,) = seeded("node-2")
+    two.is_down = True
+    ticker.run(20)
+    memory = worker_memory()
+    begin_tick = memory.begin_tick
+
+    def begin_and_hear_peer(now, rows):
+        begin_tick(now, rows)
+        deliver(views.receive_heartbeat, "node-2", {"incarnation": two.own.incarnation})
+
+    memory.begin_tick = begin_and_hear_peer
+    told.clear()
+    getattr(ticker, tick)()
+
+    assert told == [("node-2", "active")]
+    assert state_of("node-2") is NodeState.ACTIVE
