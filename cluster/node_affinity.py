@@ -11,7 +11,7 @@ from rs3gw.common import process_state
 
 HEADER = "X-Rs3gw-Receiver"
 EVENTS_PATH = "/_cluster/events"
-PATHS = (EVENTS_PATH, "/_cluster/bodies", "/_cluster/blobs/wanted")
+PATHS = (EVENTS_PATH, "/_cluster/bodies", "/_cluster/blobs/wanted", "/_cluster/blobs/possessed")
 _receivers: dict[str, str] = process_state.resettable({})
 
 

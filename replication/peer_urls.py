@@ -10,6 +10,7 @@ from replication.bodies.sources import member_disks, piece_places
 from replication.bodies.steps import file_proofs
 from replication.clocks import peer_clocks
 from replication.log import peer_views as log
+from replication.log.receiving import body_possession
 from replication.log.sending import region_traffic
 from replication.log.visibility import peer_views as visibility
 from replication.regions import peer_views as regions
@@ -49,6 +50,7 @@ urlpatterns = [
     ),
     *routes(body_answers.handle_search),
     *routes(log.blobs_wanted, log.read_body),
+    *routes(body_possession.handle_proofs, body_possession.handle_shown_query),
     *routes(log.read_upload, log.merge_upload, log.end_upload, log.list_uploads),
     *routes(visibility.promise, visibility.note_changes, visibility.read_changes),
     *routes(repair.read_key, repair.merge_key, repair.claim_key, repair.release_key),

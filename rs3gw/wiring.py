@@ -93,12 +93,16 @@ from replication.regions.gate import (
     object_keys,
     s3_rules,
     shared_login_checks,
-    unproven_bodies,
 )
 from replication.regions.gate.batches import Gate
 from replication.regions.importing import fetched_objects, import_jobs, import_runs
 from replication.regions.kept_deletes import undo_choice, wave_registers
-from replication.regions.lost_bodies import body_sources, partner_reads
+from replication.regions.lost_bodies import (
+    body_sources,
+    partner_reads,
+    shared_bodies,
+    unproven_bodies,
+)
 from replication.regions.mirrors import mirror_states, mirror_steps
 from replication.regions.openings import services as openings
 from replication.regions.refusals import refused_buckets
@@ -344,6 +348,7 @@ def _connect_log() -> None:
     region_hooks.check_new_bucket.connect(mirror_terms.check_new_bucket)
     report_exchange.count_unreturned_writes.connect(bucket_copies.counts_missing_at_source)
     region_hooks.gate.connect(Gate)
+    region_hooks.bodies_shared_with.connect(shared_bodies.shared_among)
     bandwidth_limits.share_rule_limit.connect(rule_writes.share_limit)
     region_hooks.check_setting.connect(shared_login_checks.check_setting)
     region_hooks.check_deletion.connect(_check_deletion)

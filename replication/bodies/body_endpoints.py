@@ -14,11 +14,13 @@ class OfferedBodies(TypedDict):
     """The SHA-256 and size of bodies; the receiver must keep those in `take`.
 
     If one batch needs several offers, `other_bytes` has the size of those before and after this.
+    A member that passes on the offer of a paired region names that region in `sent_by`.
     """
 
     bodies: list[tuple[str, int]]
     take: NotRequired[list[str]]
     other_bytes: NotRequired[tuple[int, int]]
+    sent_by: NotRequired[str]
 
 
 class WantedBodies(TypedDict):
@@ -29,6 +31,7 @@ class WantedBodies(TypedDict):
         full: Those of `take` that the receiver lacks, and has no room for.
         receivers: For another region: the member to which a body is to go, if not this one.
         missing_at: Like `missing`, for each of those members.
+        provable: For another region: those of `wanted` for which a proof will do.
     """
 
     wanted: list[str]
@@ -36,6 +39,21 @@ class WantedBodies(TypedDict):
     full: NotRequired[list[str]]
     receivers: NotRequired[dict[str, str]]
     missing_at: NotRequired[dict[str, dict[str, list[tuple[int, int]]]]]
+    provable: NotRequired[list[str]]
+
+
+class BodyProof(TypedDict):
+    """The SHA-256 and size of a body, and the digest of its bytes that `body_proofs` computes."""
+
+    body: tuple[str, Count]
+    proof: str
+
+
+class ShownQuery(TypedDict):
+    """A paired region, and the hashes of bodies that it may have shown to have."""
+
+    region: str
+    hashes: list[str]
 
 
 class SpanResults(TypedDict):
@@ -72,6 +90,8 @@ SPAN_RESULTS = json_of(SpanResults)
 #: Answers which of the named bodies this node needs. The node also asks for all missing bodies in
 #: `take`, for which it stands in for an unreachable member. After an interrupted transfer,
 #: `missing` has the ranges that a body still lacks. `full` names those in `take` that do not fit.
+#: A paired region is also asked for the bodies that are here, until it has shown to have them;
+#: `provable` names those.
 WANTED_BODIES = Endpoint(
     "POST",
     "/_cluster/blobs/wanted",
@@ -79,6 +99,24 @@ WANTED_BODIES = Endpoint(
     answer=json_of(WantedBodies),
     is_frequent=True,
     scopes=MEMBERS_AND_REGIONS,
+)
+#: Takes up to 100 pairs of `body` and `proof`, and answers the hashes whose proof is right. A proof
+#: is the hexadecimal HMAC-SHA256 of the body, with the key `rs3gw body proof SENDING-REGION`.
+PROVE_BODIES = Endpoint(
+    "POST",
+    "/_cluster/blobs/possessed",
+    request=json_of(list[BodyProof]),
+    answer=json_of(list[str]),
+    timeout_seconds=30.0,
+    scopes=("pair",),
+)
+#: Answers those of the `hashes` whose bytes or proof this node has lately received from `region`.
+SHOWN_BODIES = Endpoint(
+    "POST",
+    "/_cluster/blobs/shown",
+    request=json_of(ShownQuery),
+    answer=json_of(list[str]),
+    timeout_seconds=5.0,
 )
 #: Answers, of the named bodies, those that are `present` here, and those that are `held`: on disk,
 #: needed by the index, and not about to be dropped. `pieces` names their other files.

@@ -62,7 +62,7 @@ from replication.log.member_endpoints import (
     UploadPage,
     UploadQuery,
 )
-from replication.log.receiving import applier, body_receivers, wanted_bodies
+from replication.log.receiving import applier, body_possession, body_receivers, wanted_bodies
 from replication.log.sending import deliveries, event_transport, link_breakers
 from replication.log.sending.event_transport import (
     APPLIED_HEADER,
@@ -244,13 +244,15 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     for sha256 in set(sizes).difference(wanted, must_take):
         # The upload may take hours, and until it ends nothing keeps the collector away.
         blobs.reset_age(sha256)
-    missing = partial_bodies.missing_ranges((name, sizes[name]) for name in wanted)
+    sent_by = offer.get("sent_by", "") if caller.is_member else caller.region
+    missing = partial_bodies.missing_ranges(((name, sizes[name]) for name in wanted), sent_by)
     answer = WantedBodies(wanted=wanted, missing=missing)
     if full := [name for name in lacking if incoming_files.is_full(sizes[name])]:
         answer["full"] = full
     if caller.is_member:
         return answer
-    return body_receivers.share_out(sizes, answer, offer.get("other_bytes", (0, 0)))
+    answer = body_receivers.share_out(sizes, answer, offer.get("other_bytes", (0, 0)), sent_by)
+    return body_possession.with_bodies_to_show(caller.region, sizes, answer)
 
 
 #: Takes a body; refused when the bytes have another hash.
@@ -345,14 +347,17 @@ def _store_spans_of_region(
             # The sender now offers the bodies, and learns which members have room for them.
             collections.deque(chunks, maxlen=0)
             return SpanResults(stored=[], failed=dict.fromkeys(sizes, "must offer it first"))
-        # Pieces of a body that is here already are not written. An offer would have kept its file.
+        # Pieces of a body that was shown before are not written. An offer would have kept its file.
         for sha256 in {span.sha256 for span in named if not span.start and not span.is_whole}:
             blobs.reset_age(sha256)
     keys = list(link_keys(sender.region))
-    results = span_streams.store(named, chunks, keys, arriving_bodies.PUSHED_BY_REGION)
+    results = span_streams.store(
+        named, chunks, keys, arriving_bodies.PUSHED_BY_REGION, sender.region
+    )
     if results["stored"] and (text := request.GET.get("batch")):
         batch = _decode_carried_batch(text, sender.region)
-        if _has_all_bodies(batch, results["stored"]) and _apply_slots.acquire(blocking=False):
+        has_all = _has_all_bodies(batch, sender.region, results["stored"])
+        if has_all and _apply_slots.acquire(blocking=False):
             try:
                 # Without results, the sender posts the batch, and is then told the reason.
                 with suppress(WriteRefused):
@@ -370,12 +375,15 @@ def _decode_carried_batch(text: str, region: str) -> Batch:
         raise BrokenStream(str(error)) from None
 
 
-def _has_all_bodies(batch: Batch, just_stored: Collection[str]) -> bool:
-    """Return whether the region has the large bodies of a batch; others may still be under way."""
+def _has_all_bodies(batch: Batch, region: str, just_stored: Collection[str]) -> bool:
+    """Return whether a region has brought all large bodies of its batch; some may be under way."""
     known = {*just_stored, *batch.inline_bodies, *batch.attached_bodies}
     bodies = {body for event in batch.events for body in entry_conversion.event_bodies(event)}
     others = [body for body in bodies if body[0] not in known]
-    return not others or not stored_bodies.absent_from_region(others, file_stream.OVERDUE_SECONDS)
+    seconds_max = file_stream.OVERDUE_SECONDS
+    if others and stored_bodies.absent_from_region(others, seconds_max):
+        return False
+    return not body_possession.not_shown(region, others, seconds_max)
 
 
 def _apply_carried_batch(batch: Batch, sender: applier.Sender) -> str:

@@ -5,13 +5,14 @@ regions get and may send. The log does not know them, so `rs3gw.wiring` connects
 `replication.regions`. A `str` argument is the name of a region.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Protocol
 
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule
 from replication.log.core.batch_encoding import Batch, ItemResult
 from rs3gw.common.slots import Slot
+from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.models import Bucket
 
 Events = list[ReplicationEvent]
@@ -52,6 +53,8 @@ class Gate(Protocol):
 regions_sharing_settings: Slot[[], Sequence[str]] = Slot()
 # Returns a test of whether an event changes a setting that is shared with a region.
 shared_event_filter: Slot[[str], Callable[[ReplicationEvent], bool]] = Slot()
+# Returns those of some bodies that belong to a version which a region may read.
+bodies_shared_with: Slot[[str, Collection[Body]], Collection[Body]] = Slot()
 # Starts a job that copies everything to a region again.
 start_resync: Slot[[str], object] = Slot()
 # Returns a function of a bucket and its own write hold, which gives the hold that is in effect.

@@ -241,7 +241,7 @@ def _create_resolved_record(
         strategy=_strategy_kind(rule),
         detected_at=_latest_write_time(stamps),
     )
-    _add_conflict_values(record, stamps, [*_entries_of_other_records(stamps), *gone])
+    _add_conflict_values(record, stamps, [*_entries_of_other_records(write, stamps), *gone])
     _open_if_needed(record)
     _increment_counters(record.strategy, detected=True, resolved=not record.reason)
     return record
@@ -258,10 +258,19 @@ def _open_if_needed(record: ConflictRecord) -> None:
         record.save()
 
 
-def _entries_of_other_records(stamps: Iterable[Stamp]) -> Iterable[Entry]:
-    """Yield the entries of these writes that other conflict records have."""
+def _values_of_key(entry: Entry) -> QuerySet[ConflictValue]:
+    """Return the values of all conflicts of an entry's key.
+
+    Another region can name any dot as a value that its write has replaced. A search by dot alone
+    would bring a write from a bucket that the region may not read into a conflict that it may read.
+    """
+    return ConflictValue.objects.filter(record__bucket=entry.bucket_id, record__key=entry.key)
+
+
+def _entries_of_other_records(write: Entry, stamps: Iterable[Stamp]) -> Iterable[Entry]:
+    """Yield the entries with these stamps that other conflict records of a write's key have."""
     for stamp in stamps:
-        values = ConflictValue.objects.filter(actor=stamp.actor, seq=stamp.seq)
+        values = _values_of_key(write).filter(actor=stamp.actor, seq=stamp.seq)
         value = values.exclude(entry__isnull=True).select_related("record").first()
         entry = None if value is None else read_entry(value)
         if entry is not None:
@@ -280,7 +289,7 @@ def _close_record(record: ConflictRecord, at: datetime) -> None:
 
 def add_value_after_resolution(entry: Entry) -> None:
     """Add a value that arrives after the write that resolved its conflict."""
-    waiting = ConflictValue.objects.filter(actor=entry.actor, seq=entry.seq, entry__isnull=True)
+    waiting = _values_of_key(entry).filter(actor=entry.actor, seq=entry.seq, entry__isnull=True)
     for value in waiting.select_related("record"):
         value.entry = entry_to_json(entry)
         value.save(update_fields=["entry"])

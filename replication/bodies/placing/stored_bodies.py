@@ -17,12 +17,10 @@ from replication.bodies.placing.file_stream import overdue_seconds
 from replication.bodies.placing.member_files import Found
 from replication.bodies.placing.placer import Placer
 from replication.bodies.placing.planners import Need
-from replication.models import RegionBody
 from rs3gw.storage.core import pieces
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.disks import blobs, body_locations
 from rs3gw.storage.disks.body_locations import Body
-from rs3gw.storage.disks.body_references import is_referenced
 
 
 def lock_name(sha256: str) -> str:
@@ -77,12 +75,11 @@ def is_here(sha256: str, size_bytes: int) -> bool:
 
 
 def _kept_by_nodes(bodies: Sequence[Body], seconds_max: float) -> set[str]:
-    """The pieces of a deleted object do not count: to know its hash gives no right to its bytes."""
-    coded = [name for name, size_bytes in bodies if planners.code_for(size_bytes) > 1]
-    if not coded and not cluster_selectors.registered_peers():
+    """Ask the region's nodes to keep some bodies; return the hashes of those that are readable."""
+    is_any_coded = any(planners.code_for(size_bytes) > 1 for _, size_bytes in bodies)
+    if not is_any_coded and not cluster_selectors.registered_peers():
         return set()
-    used = RegionBody.objects.filter(pk__in=coded, had_object=True).values_list("pk", flat=True)
-    asked = sorted(dict(bodies).keys() - {name for name in used if not is_referenced(name)})
+    asked = sorted(dict(bodies))
     members = planners.need_without_client(is_accepted=True).reachable
     found = member_files.keep(
         asked, members, lambda found: all(map(_is_readable, found.values())), seconds_max

@@ -17,7 +17,7 @@ from replication.bodies.body_endpoints import (
     WantedBodies,
 )
 from replication.bodies.errors import TransferInterrupted
-from replication.bodies.transfers import bodies_under_way, transfer_runs
+from replication.bodies.transfers import bodies_under_way, body_proofs, transfer_runs
 from replication.bodies.transfers.body_transfers import CarriedBatch, Push, SentBytes
 from replication.bodies.transfers.stream_encoding import StreamEncoding
 from replication.bodies.transfers.transfer_runs import Pacing
@@ -123,12 +123,22 @@ def _push(
         with bodies_under_way.claim(peer, offered) as ours:
             if ours:
                 answer = _offer_group(client, ours, other_bytes)
+                answer = _without_proven(client, ours, answer, pacing)
                 sent = sent.plus(_run(_pushes(client, ours, answer, new_push), pacing))
             elif pacing.must_end():
                 raise TransferInterrupted
         done = set(ours)
         offered = [body for body in offered if body not in done]
     return sent
+
+
+def _without_proven(
+    client: PeerClient, offered: Sequence[Body], answer: WantedBodies, pacing: Pacing
+) -> WantedBodies:
+    """Prove the bodies that the peer has already; return its answer without those it accepts."""
+    provable = set(answer.get("provable", ()))
+    proven = body_proofs.prove(client, [b for b in offered if b[0] in provable], pacing.must_end)
+    return {**answer, "wanted": [name for name in answer["wanted"] if name not in proven]}
 
 
 def _run(pushes: Sequence[Push], pacing: Pacing) -> SentBytes:

@@ -16,7 +16,7 @@ from replication.bodies.core.body_spans import Span
 from replication.bodies.core.encrypted_streams import BrokenStream, LinkKey
 from replication.bodies.transfers.stream_encoding import StreamEncoding
 from rs3gw.storage import commit, rows
-from rs3gw.storage.disks import blobs, disk_totals, partial_bodies
+from rs3gw.storage.disks import blobs, disk_totals, partial_bodies, shown_bodies
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, BodyStoreDown
@@ -75,8 +75,12 @@ def store(
     stream: Iterable[bytes],
     keys: Sequence[LinkKey],
     final: FinalForm | None = None,
+    sent_by: str = "",
 ) -> SpanResults:
     """Store what `encode` wrote. If the stream fails, what has arrived is kept.
+
+    Args:
+        sent_by: The paired region that pushes the spans. Its complete bodies are marked as shown.
 
     Raises:
         BrokenStream: It was changed or cut off.
@@ -89,8 +93,10 @@ def store(
         for span, frames in zip(spans, runs, strict=True):
             chunks = _exactly(span.length, frames)
             try:
-                if _store_span(span, chunks, arrived, final):
+                if _store_span(span, chunks, arrived, final, sent_by):
                     results["stored"].append(span.sha256)
+                    if sent_by and span.is_whole:
+                        shown_bodies.add(sent_by, span.sha256)
                 deque(chunks, maxlen=0)
             except EOFError:
                 results["failed"][span.sha256] = UNREADABLE
@@ -115,7 +121,11 @@ def _exactly(length: int, chunks: Iterable[bytes]) -> Iterator[bytes]:
 
 
 def _store_span(
-    span: Span, chunks: Iterable[bytes], arrived: list[blobs.StagedBody], final: FinalForm | None
+    span: Span,
+    chunks: Iterable[bytes],
+    arrived: list[blobs.StagedBody],
+    final: FinalForm | None,
+    sent_by: str,
 ) -> bool:
     """Return whether the body is complete now. Add it to `arrived` if it still needs a row."""
     final = final if final and final.applies(span.body) else None
@@ -131,11 +141,11 @@ def _store_span(
             arrived.append(staged)
         return True
     if not span.length:
-        return partial_bodies.finish(span.body, final)
-    partial_bodies.write_span(span.body, span.start, chunks, final)
+        return partial_bodies.finish(span.body, final, sent_by)
+    partial_bodies.write_span(span.body, span.start, chunks, final, sent_by)
     with suppress(BodyBusy):
         is_quick = span.size_bytes <= CHECKED_AT_ONCE_BYTES_MAX
-        return is_quick and partial_bodies.finish(span.body, final, waits=False)
+        return is_quick and partial_bodies.finish(span.body, final, sent_by, waits=False)
     return False
 
 

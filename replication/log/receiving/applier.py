@@ -9,8 +9,6 @@ import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
-from functools import cache, partial
-from itertools import chain
 from typing import NamedTuple
 
 from django.conf import settings
@@ -23,6 +21,7 @@ from replication.core.events import (
     PLACED,
     REFILLS,
     REGISTER_KINDS,
+    RESTORES,
     UNKEPT,
     EventKind,
     ReplicationEvent,
@@ -45,7 +44,13 @@ from replication.log.core.batch_encoding import Batch, ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.errors import SenderEvicted
 from replication.log.notification_hooks import NOTIFY
-from replication.log.receiving import applied_events, future_changes, stand_ins, wanted_bodies
+from replication.log.receiving import (
+    applied_events,
+    body_possession,
+    future_changes,
+    stand_ins,
+    wanted_bodies,
+)
 from replication.log.receiving.attached_bodies import Arrivals
 from replication.log.region_hooks import Gate
 from replication.log.sending.worker_wakeup import notifier
@@ -159,7 +164,9 @@ def apply_batch(
     gate = None if sender.is_member() else region_hooks.gate(batch, sender.region)
     with Arrivals() as files:
         accepted, results = (
-            (list(batch.events), {}) if is_admitted else _validate_events(batch, gate, files)
+            (list(batch.events), {})
+            if is_admitted
+            else _validate_events(batch, sender, gate, files)
         )
         if gate is None and (unkept := [event for event in accepted if UNKEPT in event.payload]):
             _refuse_evicted_member(sender)
@@ -175,6 +182,10 @@ def apply_batch(
             on_frontiers(some.frontiers)
     if gate is not None:
         gate.record_refusals()
+        written = {(one.actor, one.seq) for one in applied if one.code == "applied"}
+        body_possession.remove_used_marks(
+            sender.region, (event for event in accepted if (event.actor, event.seq) in written)
+        )
     # A lane back to the sender only skips these events, which can wait for the sweep.
     if shards and database.fetch_one(_OTHER_LANE, (sender.region,)):
         for shard in shards:
@@ -249,7 +260,7 @@ def _item_result(
 
 
 def _validate_events(
-    batch: Batch, gate: Gate | None, files: Arrivals
+    batch: Batch, sender: Sender, gate: Gate | None, files: Arrivals
 ) -> tuple[list[ReplicationEvent], dict[Dot, ItemResult]]:
     """Return the events that can be applied now, and the results of the others.
 
@@ -270,7 +281,7 @@ def _validate_events(
             accepted.append(event)
         else:
             refused[event.actor, event.seq] = result
-    refused |= _store_and_check_bodies(accepted, batch, files, is_from_member=gate is None)
+    refused |= _store_and_check_bodies(accepted, batch, sender, files)
     accepted = [event for event in accepted if (event.actor, event.seq) not in refused]
     if gate is not None:
         accepted, restored = gate.restore(accepted)
@@ -301,32 +312,47 @@ def _check_register_scope(event: ReplicationEvent) -> ItemResult | None:
 
 
 def _store_and_check_bodies(
-    events: Sequence[ReplicationEvent], batch: Batch, files: Arrivals, *, is_from_member: bool
+    events: Sequence[ReplicationEvent], batch: Batch, sender: Sender, files: Arrivals
 ) -> dict[Dot, ItemResult]:
     """Store the bodies that are attached for these events; return the refusals of the events."""
     puts = [event for event in events if event.kind == EventKind.PUT_OBJECT]
-    if is_from_member or not batch.attached_bodies:
-        stored = set[str]()
-    else:
-        named = {name for event in puts for name, _ in entry_conversion.event_bodies(event)}
-        stored = files.store_from_region(
-            {name: data for name, data in batch.attached_bodies.items() if name in named}
-        )
-    absent = None if is_from_member else cache(partial(_absent_from_region, batch))
-    results = (_check_bodies(event, batch, stored, absent) for event in puts)
+    lacking = None if sender.is_member() else _take_from_region(puts, batch, sender.region, files)
+    results = (_check_bodies(event, batch, lacking) for event in puts)
     return {(result.actor, result.seq): result for result in results if result}
 
 
+def _take_from_region(
+    puts: Sequence[ReplicationEvent], batch: Batch, region: str, files: Arrivals
+) -> set[str]:
+    """Store the attached bodies of a region's objects; return the hashes that it has yet to send.
+
+    Those are the bodies that this region lacks, and those that the sender has not shown to have.
+    """
+    named = {body for event in puts for body in entry_conversion.event_bodies(event)}
+    stored = files.store_from_region(
+        {name: batch.attached_bodies[name] for name, _ in named if name in batch.attached_bodies}
+    )
+    others = [
+        body for body in named if body[0] not in stored and body[0] not in batch.inline_bodies
+    ]
+    if not others:
+        return set()
+    small = {body for body in others if body_reads.is_inline(body[1])}
+    absent = {name for name, _ in small if not body_reads.has_body(name)}
+    absent |= {name for name, _ in stored_bodies.absent_from_region(set(others) - small)}
+    present = [body for body in others if body[0] not in absent]
+    return absent | body_possession.not_shown(region, present)
+
+
 def _check_bodies(
-    event: ReplicationEvent, batch: Batch, stored: set[str], absent: Callable[[], set[str]] | None
+    event: ReplicationEvent, batch: Batch, lacking: set[str] | None
 ) -> ItemResult | None:
     """Return a refusal if a body is broken, or is not here and must be.
 
     Args:
-        stored: The attached bodies that are stored now.
-        absent: Returns the batch's large bodies that this region lacks; None for a member's batch.
+        lacking: The hashes that another region has yet to send; None for a member's batch.
     """
-    is_from_member = absent is None
+    is_from_member = lacking is None
     bodies_of = (
         entry_conversion.bodies_for_members if is_from_member else entry_conversion.event_bodies
     )
@@ -336,40 +362,38 @@ def _check_bodies(
             if not rows.matches_hash(sha256, inline):
                 return _item_result(event, "parked", reason_text(Cause.BODY_BROKEN, sha256))
             continue
-        if sha256 in stored:
-            continue
-        if body_reads.is_inline(size_bytes):
+        if lacking is not None:
+            is_missing = sha256 in lacking
+        elif body_reads.is_inline(size_bytes):
             is_missing = not body_reads.has_body(sha256)
-        elif absent is not None:
-            is_missing = sha256 in absent()
         else:
             is_missing = not batch.are_placed and wanted_bodies.from_member(sha256, size_bytes)
-        if is_missing:
-            return None if _is_obsolete(event) else _item_result(event, "need_body", sha256)
+        if not is_missing:
+            continue
+        code = _obsolete_code(event)
+        if not code:
+            return _item_result(event, "need_body", sha256)
+        # Another region's event is not applied, or the log and conflicts would keep its hashes.
+        return None if is_from_member else _item_result(event, code)
     return None
 
 
-def _absent_from_region(batch: Batch) -> set[str]:
-    bodies = chain.from_iterable(map(entry_conversion.event_bodies, batch.events))
-    large = {body for body in bodies if not body_reads.is_inline(body[1])}
-    return {name for name, _ in stored_bodies.absent_from_region(large)}
+def _obsolete_code(event: ReplicationEvent) -> str:
+    """Return the result code of a write whose object or bucket is gone here; "" for other writes.
 
-
-def _is_obsolete(event: ReplicationEvent) -> bool:
-    """Return whether a later change here has replaced the object or deleted its bucket.
-
-    Nobody will read the bytes then, and the sender may no longer have them.
+    Nobody will read the bytes of such a write, and the sender may no longer have them.
     """
     place = bucket_state.find_known_bucket(event.bucket_incarnation)
-    if place is None:
-        return False
+    if place is None or RESTORES in event.payload:
+        return ""
     stamp = Stamp(event.actor, event.seq, event.hlc)
     change = Sibling(stamp, event.context, version_id=event.version_id)
     if place.is_covered_by_delete(event):
-        return not stand_ins.may_restore_version(event, place)
+        return "" if stand_ins.may_restore_version(event, place) else "stale_bucket"
     with suppress(EntryDamaged):
-        return versions.is_replaced(place.bucket, event.key, change)
-    return False
+        if versions.is_replaced(place.bucket, event.key, change):
+            return "superseded"
+    return ""
 
 
 def _apply_all(

@@ -11,6 +11,7 @@ from replication.bodies.placing import arriving_bodies
 from replication.bodies.transfers import span_streams
 from replication.log.member_endpoints import EVENTS
 from rs3gw.common import database
+from rs3gw.storage import rows
 from rs3gw.storage.disks import blobs
 
 _THREADS = ("own", "STORE", "attached bodies")
@@ -46,7 +47,7 @@ class Arrivals:
     def _store_final_form(self, sha256: str, data: bytes) -> bool:
         blobs.reset_age(sha256)
         if blobs.is_on_disk(sha256):
-            return True
+            return rows.matches_hash(sha256, data)
         write_room.require_room(len(data))
         body = sha256, len(data)
         return self._install(sha256, arriving_bodies.PUSHED_BY_REGION.stage(body, [data]))

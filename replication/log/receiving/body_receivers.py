@@ -23,9 +23,9 @@ SEEK_SECONDS = 0.015
 
 
 def share_out(
-    sizes: Mapping[str, int], own_answer: WantedBodies, other_bytes: tuple[int, int]
+    sizes: Mapping[str, int], own_answer: WantedBodies, other_bytes: tuple[int, int], sent_by: str
 ) -> WantedBodies:
-    """Return the region's answer to an offer, given that of this node.
+    """Return this region's answer to an offer of the region `sent_by`, given that of this node.
 
     Raises:
         RegionFull: The copies of these bodies do not fit together.
@@ -33,7 +33,7 @@ def share_out(
     own, total_bytes = identity.load().node_id, sum(sizes.values()) + sum(other_bytes)
     if not own_answer["wanted"] or takes_bodies_itself(total_bytes):
         return own_answer
-    answers = _offer_to_members(sizes) | {own: own_answer}
+    answers = _offer_to_members(sizes, sent_by) | {own: own_answer}
     receivers = _choose_receivers(sizes, answers, _room_beside(*other_bytes))
     return WantedBodies(
         wanted=list(receivers),
@@ -84,9 +84,9 @@ def _choose_receivers(
     return receivers
 
 
-def _offer_to_members(sizes: Mapping[str, int]) -> dict[str, WantedBodies]:
+def _offer_to_members(sizes: Mapping[str, int], sent_by: str) -> dict[str, WantedBodies]:
     """This also renews the age of their files, which nothing refers to yet."""
-    offer = OfferedBodies(bodies=list(sizes.items()), take=list(sizes))
+    offer = OfferedBodies(bodies=list(sizes.items()), take=list(sizes), sent_by=sent_by)
     members, seconds = _other_takers(), WANTED_BODIES.timeout_seconds + SEEK_SECONDS * len(sizes)
     database.release_connections()
     return dict(call_many(members, WANTED_BODIES, offer, timeout_seconds=seconds).answers)

@@ -35,10 +35,10 @@ from replication.regions.gate import (
     returning_versions,
     shared_settings,
     third_region_copies,
-    unproven_bodies,
 )
 from replication.regions.gate.arriving_deletes import Keeper
 from replication.regions.gate.core.bucket_admission import AdmissionMode, Refused, Source
+from replication.regions.gate.core.hidden_bodies import without_hidden_bodies
 from replication.regions.gate.core.refusal import Refusal
 from replication.regions.gate.destination_buckets import Admitted
 from replication.regions.kept_back import delete_notices, marking
@@ -87,6 +87,10 @@ class Gate:
 
     def admit(self, event: ReplicationEvent) -> ReplicationEvent | ItemResult:
         try:
+            if event.kind in entry_conversion.OBJECT_KINDS:
+                event = without_hidden_bodies(event)
+                # This raises for malformed parts, which must not fail the whole batch later.
+                entry_conversion.event_bodies(event)
             # `restore` checks a deleted version that comes back.
             checked = event if self._is_kept_version(event) else self._check(event)
             if isinstance(checked, Refusal):
@@ -322,9 +326,6 @@ class Gate:
             event = mirror_changes.with_notified_mark(event)
         if isinstance(decision, Refusal):
             return decision
-        if self._mirror is None and event.kind == EventKind.PUT_OBJECT:
-            # A mirror's region has the keys of all accounts anyway.
-            unproven_bodies.record(self._region, event, inline=self._inline_bodies)
         checked = change_rights.check_change(event, decision)
         bucket = decision.bucket
         is_delete = event.kind in entry_conversion.TOMBSTONE_KINDS

@@ -10,8 +10,8 @@ from replication.core.rules import Rule, choose_rule
 from replication.log import bucket_owners, entry_conversion
 from replication.log.status import rule_index
 from replication.regions.agreed import mirror_terms
-from replication.regions.gate import unproven_bodies
 from replication.regions.kept_deletes import kept_versions
+from replication.regions.lost_bodies import unproven_bodies
 from replication.regions.transforms.core import event_rewriting
 from rs3gw.common import database
 from rs3gw.storage import conflicts, rows
@@ -44,7 +44,7 @@ class SharedBodies:
     def __init__(self, region: str) -> None:
         self._region = region
         self._mirror = mirror_terms.active_mirror_with(region)
-        # What a mirror has deleted is no longer shared, but was never private either.
+        # What a mirror has deleted is no longer shared.
         kept_deletes = kept_versions.find_store() if self._mirror else None
         self._kept_deletes_id = kept_deletes.pk if kept_deletes else None
         self._rules = rule_index.rules_to_region(region).by_bucket
@@ -58,16 +58,11 @@ class SharedBodies:
         return any(one.is_shared or one.written_in not in known for one in self._versions(body))
 
     def readable_version(self, body: Body) -> Version | None:
-        """Return the version that entitles the region to a body; None if there is none.
-
-        A region can write a version that names any hash, and is not asked for bytes that are here
-        already. So what was here first in an object that it may not read, only a write here shares.
-        """
-        was_private = unproven_bodies.is_unproven(self._region, body[0])
+        """Return the version that entitles the region to a body; None if there is none."""
+        is_unproven = unproven_bodies.is_unproven(self._region, body[0])
         for one in self._versions(body):
-            if one.is_shared and (one.written_in == settings.RS3GW_REGION or not was_private):
+            if one.is_shared and (one.written_in == settings.RS3GW_REGION or not is_unproven):
                 return one
-            was_private |= one.written_in != self._region
         return None
 
     def _versions(self, body: Body) -> Iterator[Version]:
@@ -125,6 +120,12 @@ class SharedBodies:
         )
         mirror = self._mirror
         return bool(mirror and not is_blocked and mirror_terms.includes_bucket(mirror, bucket))
+
+
+def shared_among(region: str, bodies: Collection[Body]) -> set[Body]:
+    """Return those of some bodies that a region is entitled to."""
+    shared = SharedBodies(region)
+    return {body for body in bodies if shared.readable_version(body)}
 
 
 def _served_bucket(bucket_id: int) -> Bucket | None:

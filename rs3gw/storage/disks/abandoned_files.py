@@ -20,8 +20,10 @@ from rs3gw.storage.disks.body_folders import Folder, Wait, working_folders
 from rs3gw.storage.disks.body_locations import LOCK_NAME
 from rs3gw.storage.disks.waiting_deletes import GRACE_SECONDS_MAX
 
+# The names of the marks of `shown_bodies` begin with this.
+SHOWN_PREFIX = "shown-"
 # Any process may go on with these, also after a restart.
-_RESUMABLE = "pieces-"
+_RESUMABLE = ("pieces-", SHOWN_PREFIX)
 _NEW_NAME = re.compile(r"new-[0-9a-f]{16}-[0-9a-f]{16}")
 # Tells the files of one process apart. A random number would cost a system call for each file.
 _file_numbers = count()

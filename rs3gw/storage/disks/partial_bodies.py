@@ -6,6 +6,9 @@ whole body then fails, and it is sent again.
 
 Writers share a lock on the file. It is checked and renamed under an exclusive one, so nobody can
 change a body after its check.
+
+A paired region that sends spans has a file of its own, and fills that file also if the body is here
+already. So a body that passes the check shows that this region has all its bytes.
 """
 
 import errno
@@ -17,13 +20,13 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from rs3gw.common import clock
 from rs3gw.storage.core.block_sums import BlockHasher
 from rs3gw.storage.core.byte_ranges import ByteRange, gaps
 from rs3gw.storage.core.disk_choice import order_for_writing
-from rs3gw.storage.disks import blobs, disk_list, disk_reserve, file_sums, writeback
+from rs3gw.storage.disks import blobs, disk_list, disk_reserve, file_sums, shown_bodies, writeback
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait, data_folder, disk_folder
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.disks.incoming_files import no_disk_error, write_all
@@ -46,9 +49,18 @@ class Destination(Protocol):
         """Raise `BodyMismatch` if the bytes have another hash."""
 
 
-def missing_ranges(bodies: Iterable[Body]) -> dict[str, list[ByteRange]]:
+class _Partial(NamedTuple):
+    """A body that arrives in spans; `sent_by` is the paired region that pushes it, or ""."""
+
+    sha256: str
+    size_bytes: int
+    sent_by: str
+
+
+def missing_ranges(bodies: Iterable[Body], sent_by: str = "") -> dict[str, list[ByteRange]]:
     """Return what is missing of those bodies of which spans are here."""
-    by_name, found = {_file_name(body): body for body in bodies}, set[str]()
+    partials = (_Partial(*body, sent_by) for body in bodies)
+    by_name, found = {_file_name(body): body for body in partials}, set[str]()
     for folder in _folders_for("") if by_name else ():
         with suppress(OSError):
             found.update(folder.run(partial(os.listdir, folder.incoming), wait=Wait.BRIEFLY))
@@ -61,7 +73,11 @@ def missing_ranges(bodies: Iterable[Body]) -> dict[str, list[ByteRange]]:
 
 
 def write_span(
-    body: Body, start: int, chunks: Iterable[bytes], destination: Destination | None = None
+    body: Body,
+    start: int,
+    chunks: Iterable[bytes],
+    destination: Destination | None = None,
+    sent_by: str = "",
 ) -> None:
     """Write bytes from `start` on, which must end within the body; do nothing if it is complete.
 
@@ -71,7 +87,8 @@ def write_span(
         BodyBusy: The body is being checked.
         StorageFull: The disk is full or fails.
     """
-    with _locked_file(body, fcntl.LOCK_SH, LOCK_SECONDS_MAX, destination) as file:
+    arriving = _Partial(*body, sent_by)
+    with _locked_file(arriving, fcntl.LOCK_SH, LOCK_SECONDS_MAX, destination) as file:
         if file is None:
             return
         end = start
@@ -84,7 +101,9 @@ def write_span(
                 file.run(partial(_record, file, start, end))
 
 
-def finish(body: Body, destination: Destination | None = None, *, waits: bool = True) -> bool:
+def finish(
+    body: Body, destination: Destination | None = None, sent_by: str = "", *, waits: bool = True
+) -> bool:
     """Check and install a body if all its spans are here; return whether this node has it now.
 
     Raises:
@@ -93,17 +112,20 @@ def finish(body: Body, destination: Destination | None = None, *, waits: bool = 
         StorageFull: The disk is full or fails.
         BodyStoreDown: It belongs to an S3 endpoint that does not take it; the spans are kept.
     """
-    if _find(body) is None:
-        return _is_installed(body, destination)
-    with _locked_file(body, fcntl.LOCK_EX, LOCK_SECONDS_MAX if waits else 0.0, destination) as file:
+    arriving, seconds_max = _Partial(*body, sent_by), LOCK_SECONDS_MAX if waits else 0.0
+    if _find(arriving) is None:
+        return _is_installed(arriving, destination)
+    with _locked_file(arriving, fcntl.LOCK_EX, seconds_max, destination) as file:
         if file is None:
             return True
-        if file.run(partial(_read_gaps, file.folder, body)):
+        if file.run(partial(_read_gaps, file.folder, arriving)):
             return False
         if destination is None:
-            _install(file, body)
+            _install(file, arriving)
         else:
-            _pass_on(file, body, destination)
+            _pass_on(file, arriving, destination)
+        if sent_by:
+            shown_bodies.add(sent_by, arriving.sha256)
         return True
 
 
@@ -113,18 +135,18 @@ def _read(file: BodyFile, size_bytes: int) -> Iterator[bytes]:
         yield file.run(partial(os.pread, file.fileno(), length, start))
 
 
-def _pass_on(file: BodyFile, body: Body, destination: Destination) -> None:
+def _pass_on(file: BodyFile, body: _Partial, destination: Destination) -> None:
     """The spans are kept if the destination is full or fails."""
     try:
-        destination.store(body, _read(file, body[1]))
+        destination.store((body.sha256, body.size_bytes), _read(file, body.size_bytes))
     except BodyMismatch:
         file.run(_path(file.folder, body).unlink)
         raise
     file.run(_path(file.folder, body).unlink)
 
 
-def _install(file: BodyFile, body: Body) -> None:
-    (sha256, size_bytes), path = body, _path(file.folder, body)
+def _install(file: BodyFile, body: _Partial) -> None:
+    sha256, size_bytes, path = body.sha256, body.size_bytes, _path(file.folder, body)
     digest, summing = hashlib.sha256(), BlockHasher()
     for chunk in _read(file, size_bytes):
         digest.update(chunk)
@@ -144,7 +166,7 @@ def _install(file: BodyFile, body: Body) -> None:
 
 @contextmanager
 def _locked_file(
-    body: Body, kind: int, seconds_max: float, destination: Destination | None
+    body: _Partial, kind: int, seconds_max: float, destination: Destination | None
 ) -> Iterator[BodyFile | None]:
     """Yield the file of a body's spans; None if the body is installed already."""
     file = None
@@ -168,15 +190,17 @@ def _locked_file(
                 file.run(file.close_now)
 
 
-def _is_installed(body: Body, destination: Destination | None) -> bool:
-    """The disk that the table names is asked, and no other disk of bodies."""
+def _is_installed(body: _Partial, destination: Destination | None) -> bool:
+    """Return whether no further spans are needed. Only the disk that the table names is asked."""
+    if body.sent_by and not shown_bodies.renew(body.sent_by, body.sha256):
+        return False
     if destination is not None:
-        return _find(body) is None and destination.is_stored(body)
-    return blobs.confirmed_size(body[0]) == body[1]
+        return _find(body) is None and destination.is_stored((body.sha256, body.size_bytes))
+    return blobs.confirmed_size(body.sha256) == body.size_bytes
 
 
 def _wait_for_lock(
-    body: Body, kind: int, seconds_max: float, destination: Destination | None
+    body: _Partial, kind: int, seconds_max: float, destination: Destination | None
 ) -> BodyFile | None:
     deadline = clock.monotonic() + seconds_max
     while not _is_installed(body, destination):
@@ -188,8 +212,8 @@ def _wait_for_lock(
     return None
 
 
-def _open_on_any_disk(body: Body, kind: int) -> BodyFile | None:
-    folders, failure = _folders_for(body[0]), None
+def _open_on_any_disk(body: _Partial, kind: int) -> BodyFile | None:
+    folders, failure = _folders_for(body.sha256), None
     if len(folders) > 1 and (begun := _find(body)):
         folders.insert(0, begun)
     for folder in folders:
@@ -208,20 +232,20 @@ def _folders_for(sha256: str) -> list[Folder]:
     return list(map(disk_folder, order_for_writing(disks, sha256))) if disks else [data_folder()]
 
 
-def _find(body: Body) -> Folder | None:
+def _find(body: _Partial) -> Folder | None:
     """Return the folder with the spans. Once there are any, it is usually the first one asked."""
-    return next((one for one in _folders_for(body[0]) if _has_file(one, body)), None)
+    return next((one for one in _folders_for(body.sha256) if _has_file(one, body)), None)
 
 
-def _has_file(folder: Folder, body: Body) -> bool:
+def _has_file(folder: Folder, body: _Partial) -> bool:
     with suppress(OSError):
         return folder.stat(_path(folder, body), Wait.BRIEFLY) is not None
     return False
 
 
-def _open(folder: Folder, body: Body, kind: int) -> BodyFile | None:
+def _open(folder: Folder, body: _Partial, kind: int) -> BodyFile | None:
     """Open or create the file, and lock it; return None if that has to be tried again."""
-    path, size_bytes = _path(folder, body), body[1]
+    path, size_bytes = _path(folder, body), body.size_bytes
     folder.make_directory(folder.incoming)
     try:
         if kind == fcntl.LOCK_SH:
@@ -255,17 +279,18 @@ def _record(file: BodyFile, start: int, end: int) -> None:
     write_all(file, _RECORD.pack(start, end))
 
 
-def _read_gaps(folder: Folder, body: Body) -> list[ByteRange]:
-    size_bytes = body[1]
+def _read_gaps(folder: Folder, body: _Partial) -> list[ByteRange]:
+    size_bytes = body.size_bytes
     with _path(folder, body).open("rb", buffering=0) as file:
         count = max(0, os.fstat(file.fileno()).st_size - size_bytes) // _RECORD.size
         records = os.pread(file.fileno(), min(count, RECORDS_MAX) * _RECORD.size, size_bytes)
     return gaps(_RECORD.iter_unpack(records), size_bytes)
 
 
-def _file_name(body: Body) -> str:
-    return f"pieces-{body[0]}-{body[1]}"
+def _file_name(body: _Partial) -> str:
+    name = f"pieces-{body.sha256}-{body.size_bytes}"
+    return f"{name}-{shown_bodies.name_digest(body.sent_by)}" if body.sent_by else name
 
 
-def _path(folder: Folder, body: Body) -> Path:
+def _path(folder: Folder, body: _Partial) -> Path:
     return folder.incoming / _file_name(body)

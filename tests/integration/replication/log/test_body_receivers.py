@@ -50,7 +50,7 @@ def members(region, settings, monkeypatch):
 
 
 def answer_to(sizes, other_bytes=(0, 0)):
-    return body_receivers.share_out(sizes, {"wanted": list(sizes)}, other_bytes)
+    return body_receivers.share_out(sizes, {"wanted": list(sizes)}, other_bytes, "eu-west-1")
 
 
 def shares_of(answer):

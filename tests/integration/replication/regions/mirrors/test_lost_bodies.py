@@ -14,8 +14,9 @@ from replication.bodies.core.body_spans import Span
 from replication.bodies.transfers.stream_encoding import link_keys
 from replication.jobs.turns import run_time_slice
 from replication.log.sending import large_transfers, throttling
+from replication.log.writes.register_writes import write_register
 from replication.models import HealingItem, HealingJob, JobKind
-from replication.regions.lost_bodies import body_sources, partner_reads
+from replication.regions.lost_bodies import body_sources, partner_reads, unproven_bodies
 from replication.repair.healing import disk_jobs, scrub_jobs
 from rs3gw.storage.models import InlineBody
 from tests.integration.healing_rounds import settle
@@ -245,8 +246,6 @@ def test_mirror_serves_only_its_own_buckets_to_its_own_region(mirrored, new_regi
     pair(us, ap := new_region(AP))
     for region in mirrored:
         assert region.put("private") == region.put("private/key", large(region.region)) == 200
-    # Naming the hash of a private object in a write of its own gives a region no access.
-    assert us.put("photos/same-hash", large(EU)) == 200
     replicate(us, eu)
     assert (ask_by_hash(eu, us, TEXT), ask_by_hash(ap, us, TEXT)) == (TEXT, "")
     assert ask_by_hash(eu, us, large(us.region)) == ask_by_hash(us, eu, large(EU)) == ""
@@ -290,24 +289,21 @@ def test_bandwidth_limit_holds_back_jobs_but_not_clients(mirrored, monkeypatch):
     assert ask_by_hash(eu, us, text) == text
 
 
-def test_naming_the_hash_of_a_private_object_never_gives_its_bytes(sites):
+def test_region_gets_back_its_own_bytes_that_a_private_object_had_first(sites):
     us, eu = sites
     assert eu.put("private") == eu.put("private/key", TEXT) == 200
     add_rule(us, "photos")
     replicate(us, eu)
-    assert eu.get("photos/key") == TEXT
-    assert eu.delete("private/key") == 204
-    assert ask_by_hash(us, eu, TEXT) == ""
+    assert eu.get("photos/key") == ask_by_hash(us, eu, TEXT) == TEXT
 
 
-def test_naming_the_hash_of_an_open_upload_never_gives_its_bytes(sites):
+def test_hash_that_0_5_0_took_without_its_bytes_never_gives_them(sites):
     us, eu = sites
-    assert eu.put("private") == 200
-    upload = begin_upload(eu, "private/key")
-    assert eu.put("private/key", TEXT, upload | {"partNumber": "1"}) == 200
     add_rule(us, "photos")
     replicate(us, eu)
-    assert eu.get("photos/key") == TEXT
+    with eu.entered():
+        name = f"{us.region}/{sha256(TEXT.encode()).hexdigest()}"
+        write_register(unproven_bodies.UNPROVEN, name, {}, author=us.region)
     assert ask_by_hash(us, eu, TEXT) == ""
 
 
@@ -378,18 +374,11 @@ def test_rule_of_a_bucket_that_was_made_again_serves_no_conflict_of_the_old_one(
     assert ask_by_hash(eu, us, TEXT * 2) == ""
 
 
-def test_naming_the_hash_of_a_private_conflict_never_gives_its_bytes(sites, new_region):
+def test_conflict_with_a_third_region_is_not_served(sites, new_region):
     us, eu = sites
     ap = new_region(AP)
     pair(eu, ap)
     assert eu.put("private") == 200
     mirror(eu, ap, writes="both", include=["private"])
     leave_only_in_a_conflict(eu, ap, "private/key")
-    assert ask_by_hash(us, eu, TEXT * 2) == ""
-
-    add_rule(us, "photos")
-    assert us.put("photos/guess", TEXT * 2) == 200
-    replicate(us, eu)
-
-    assert eu.get("photos/guess") == TEXT * 2
     assert ask_by_hash(us, eu, TEXT * 2) == ""

@@ -182,7 +182,7 @@ def test_broken_transfer_of_a_new_object_resumes(link):
 
 def test_receiver_with_little_room_asks_for_an_offer(link, monkeypatch):
     monkeypatch.setattr(body_receivers, "takes_bodies_itself", lambda _: False)
-    monkeypatch.setattr(body_receivers, "share_out", lambda _, answer, __: answer)
+    monkeypatch.setattr(body_receivers, "share_out", lambda _, answer, *__: answer)
     text = link.write("new", 2 * MIB)
 
     assert link.send() == [SPANS_PATH, OFFER, SPANS_PATH]

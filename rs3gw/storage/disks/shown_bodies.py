@@ -1,0 +1,53 @@
+"""Marks the bodies that a paired region has shown to have, until their objects arrive.
+
+A mark is an empty file among the incoming ones, so every process of the node sees the mark, and an
+unused mark is deleted after the same grace period as an unused body. A mark is not synced: if it is
+lost, the region shows the body once more.
+"""
+
+import hashlib
+import logging
+import os
+from contextlib import suppress
+from pathlib import Path
+
+from rs3gw.storage.disks.abandoned_files import SHOWN_PREFIX
+from rs3gw.storage.disks.body_folders import data_folder
+
+logger = logging.getLogger(__name__)
+# The length of a digest in a file's name. Nobody can find a second text with the same 128 bits.
+DIGEST_BYTES = 16
+
+
+def add(region: str, sha256: str) -> None:
+    """Mark that a region has all bytes of a body. The caller must have verified that."""
+    path = _path(region, sha256)
+    try:
+        path.parent.mkdir(mode=0o700, exist_ok=True)
+        path.touch(mode=0o600)
+    except OSError as error:
+        logger.warning("%s has to send the body %s again: %s", region, sha256, error)
+
+
+def renew(region: str, sha256: str) -> bool:
+    """Return whether a body is marked for a region, and begin the mark's grace period anew."""
+    try:
+        os.utime(_path(region, sha256))
+    except OSError:
+        return False
+    return True
+
+
+def remove(region: str, sha256: str) -> None:
+    """Remove the mark of a body for a region, if there is one."""
+    with suppress(OSError):
+        _path(region, sha256).unlink()
+
+
+def name_digest(text: str) -> str:
+    """Return a digest that stands for a text from another region in the name of a file."""
+    return hashlib.blake2b(text.encode(errors="replace"), digest_size=DIGEST_BYTES).hexdigest()
+
+
+def _path(region: str, sha256: str) -> Path:
+    return data_folder().incoming / f"{SHOWN_PREFIX}{name_digest(f'{region}/{sha256}')}"
