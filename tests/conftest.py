@@ -90,6 +90,7 @@ def _fresh_node(request):
         mark.unlink()
     for name in ("blobs", "pieces", "trash", "incoming", "s3-unneeded", "s3-deleting"):
         shutil.rmtree(DATA_DIR / name, ignore_errors=True)
+    shutil.rmtree(DATA_DIR / "unrecorded", ignore_errors=True)
 
 
 @pytest.fixture

@@ -7,6 +7,7 @@ The pieces of a body are of use only together, so all stay while any member or i
 
 from collections.abc import Collection, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from cluster.core.node import NodeInfo
 from cluster.peer.serving import Caller, serve
@@ -38,21 +39,29 @@ _ASKED_ABOUT = _NEVER_USED | RegionBody.objects.filter(nodes__contains="/").valu
 )
 
 
+class BackupNeeds(NamedTuple):
+    """The bodies that backups of members may need; not certain if a member has not answered."""
+
+    hashes: set[str]
+    is_certain: bool
+
+
 def among(names: Collection[str]) -> set[str]:
     """Return those of a batch of unused bodies that a running member needs, or may need."""
     peers = body_requests.reachable_peers()
     if not peers or not (new := list(_ASKED_ABOUT.filter(pk__in=names))):
         return set()
-    return _claimed_by(peers, new)
+    claimed = _claimed_by(peers, new)
+    return set(new) if claimed is None else claimed
 
 
-def needed_by_backups(hashes: Sequence[str]) -> set[str]:
+def needed_by_backups(hashes: Sequence[str]) -> BackupNeeds:
     """Return those of a batch of unused bodies whose pieces a running member's backup may need.
 
     Call it after `among`: a backup may begin as long as the member has the object.
     """
     if not (body_holders.current_plan().pieces and (peers := body_requests.reachable_peers())):
-        return set()
+        return BackupNeeds(set(), is_certain=True)
     full = {one.id for one in working_folders() if unused_bodies.is_nearly_full(one)}
     asked = [
         piece
@@ -62,12 +71,15 @@ def needed_by_backups(hashes: Sequence[str]) -> set[str]:
         # This node's own hold wakes the delete when it ends.
         and not backup_holds.is_held(sha256)
     ]
-    return set(map(pieces.hash_of, _claimed_by(peers, asked))) if asked else set()
+    claimed = _claimed_by(peers, asked) if asked else set()
+    names = asked if claimed is None else claimed
+    return BackupNeeds(set(map(pieces.hash_of, names)), is_certain=claimed is not None)
 
 
-def _claimed_by(peers: Sequence[NodeInfo], names: list[str]) -> set[str]:
+def _claimed_by(peers: Sequence[NodeInfo], names: list[str]) -> set[str] | None:
+    """Return the names that any of these members needs; None if a member has not answered."""
     replies = call_many(peers, REFERENCED_BODIES, names)
-    return set(names) if replies.errors else set[str]().union(*replies.answers.values())
+    return None if replies.errors else set[str]().union(*replies.answers.values())
 
 
 def is_any_only_here() -> bool:

@@ -23,6 +23,7 @@ from rs3gw.storage.disks import (
     disk_totals,
     leftovers,
     location_fill,
+    marked_files,
     move_bodies,
     smart_checks,
     waiting_deletes,
@@ -67,8 +68,10 @@ def check_disks(**_: object) -> NextRun:
 @background_task("rs3gw.storage.tasks.record_files", Every(2.0, "record-files"))
 def record_files(**_: object) -> NextRun:
     """Stamp the disks that have changed, and read those whose files the index may not know."""
+    is_filling = location_fill.take_turn()
+    has_marks = marked_files.record_abandoned()
     # No commit announces that a disk is back.
-    return AGAIN if location_fill.take_turn() or disk_list.all_disks() else IDLE
+    return AGAIN if is_filling or has_marks or disk_list.all_disks() else IDLE
 
 
 @background_task("rs3gw.storage.tasks.tend_conflicts", Every(10.0, "tend-conflicts"))

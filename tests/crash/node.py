@@ -66,14 +66,14 @@ class CrashNode:
         command = [*self._manage, *words]
         subprocess.run(command, env=self._env, check=True, capture_output=True, cwd=ROOT)
 
-    def launch(self):
+    def launch(self, *flags):
         """Start the process without waiting for it."""
-        command, log_file = [*self._manage, "serve", "--init"], self.directory / "web.log"
+        command, log_file = [*self._manage, "serve", "--init", *flags], self.directory / "web.log"
         self.process = ServerProcess(command, env=self._env, log_file=log_file, cwd=ROOT)
 
-    def start(self):
+    def start(self, *flags):
         """Start the process and wait until it answers."""
-        self.launch()
+        self.launch(*flags)
         self.process.wait_for_answer(f"http://127.0.0.1:{self.port}/healthz/live")
 
     def kill(self):

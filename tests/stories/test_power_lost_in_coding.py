@@ -55,10 +55,6 @@ class Life:
         self.region.require_readable()
         self.region.wait(2)
         self.region.wait_for(lambda: Counter(p.k for p in self._recorded()) == form)
-        if self.region.form(self.key) != form:
-            # A file that was cut off from its row has been made again, on another disk.
-            for node in self.region.up:
-                node.api("POST", "cluster/healing/jobs/", {"kind": "scrub"})
         self._reach(form)
         return was_cut
 

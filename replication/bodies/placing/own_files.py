@@ -70,7 +70,8 @@ def write(request: SegmentWrite) -> Result:
     if segment.ending is None or not written.files:
         return Result(written.files, written.full_disks, error=written.error)
     sha256 = segment.ending.sha256
-    new = NewFiles(sha256, segment.offset + segment.size_bytes, terms)
+    is_lone_node = not cluster_selectors.snapshot().peers
+    new = NewFiles(sha256, segment.offset + segment.size_bytes, terms, is_lone_node=is_lone_node)
     try:
         new.install(written.files)
     except (OSError, BodyStoreDown) as error:

@@ -15,7 +15,7 @@ from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind, R
 from rs3gw.common import clock, stopping
 from rs3gw.storage import commit
 from rs3gw.storage.core import pieces
-from rs3gw.storage.disks import body_locations, body_upkeep
+from rs3gw.storage.disks import body_locations, body_upkeep, unknown_files
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.disks.body_references import is_referenced
 from rs3gw.storage.disks.body_upkeep import CheckResult
@@ -100,6 +100,8 @@ def _rewrite(name: str, item: HealingItem) -> bool:
 def stat(items: Sequence[HealingItem]) -> None:
     """Ask a disk for files, and count those that are missing or have a wrong size as damaged."""
     indexed_sizes.correct(items)
+    # An unused file that is in use again comes here. Its object may be deleted the next moment.
+    unknown_files.forget_referenced_among([item.sha256 for item in items])
     asked, damaged = 0, 0
     try:
         while asked < len(items) and not stopping.is_stopping():

@@ -35,9 +35,9 @@ def run(items: Sequence[HealingItem]) -> None:
     by_hash = {item.sha256: item for item in items}
     awaited = awaited_objects.among(list(by_hash))
     unused = [name for name in by_hash if name not in awaited]
-    held = awaited_objects.needed_by_backups(unused)
+    held, is_certain = awaited_objects.needed_by_backups(unused)
     delays = _delete_files(items[0].disk, [name for name in unused if name not in held])
-    delays |= dict.fromkeys(held, HELD_ELSEWHERE_SECONDS)
+    delays |= dict.fromkeys(held, _held_seconds() if is_certain else AWAITED_SECONDS)
     delays |= dict.fromkeys(awaited, AWAITED_SECONDS)
     later = defaultdict(list)
     for name, seconds in delays.items():
@@ -50,6 +50,16 @@ def run(items: Sequence[HealingItem]) -> None:
             body_queue.postpone(some, seconds)
 
     commit.run(save)
+
+
+def _held_seconds() -> float:
+    """Return when to ask again about pieces that a member's backup needs.
+
+    A member also claims all pieces during the seconds in which it copies its index, so the wait is
+    no longer than the grace period.
+    """
+    grace_seconds = float(settings.RS3GW_BLOB_GRACE_SECONDS)
+    return min(HELD_ELSEWHERE_SECONDS, max(AWAITED_SECONDS, grace_seconds))
 
 
 def _delete_files(disk_id: str, hashes: Sequence[str]) -> dict[str, Delay]:

@@ -30,6 +30,7 @@ from rs3gw.storage.disks import (
     body_locations,
     disk_list,
     disk_reserve,
+    file_marks,
     file_sums,
     parallel_digests,
     piece_files,
@@ -354,9 +355,13 @@ def install_on_disk(folder: Folder, temporary: Path, sha256: str) -> None:
             file = source.run(partial(BodyFile, source, arrived))
             folder, temporary = copy_file(file, sha256, folders_for_writing())
             source.run_later(arrived.unlink)
+    mark = file_marks.mark_for(folder.id, sha256)
     with body_locations.BodyLock(folder, sha256):
+        mark.create()
+        body_locations.mark_former_copy(sha256, body_locations.row_of(sha256)[0], folder.id)
         size_bytes = move_into_place(folder, temporary, sha256)
         before_id = body_locations.record(folder.id, sha256, size_bytes)
+        mark.remove()
     if before_id not in {"", folder.id}:
         _delete_former_copy(before_id, sha256)
 

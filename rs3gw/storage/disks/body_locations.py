@@ -22,7 +22,7 @@ from rs3gw.storage import commit
 from rs3gw.storage.core import pieces
 from rs3gw.storage.core.disk_states import Disk, DiskState
 from rs3gw.storage.core.pieces import Piece
-from rs3gw.storage.disks import disk_list, disk_totals, s3_bodies
+from rs3gw.storage.disks import disk_list, disk_totals, file_marks, s3_bodies
 from rs3gw.storage.disks.body_folders import (
     DATA_DIRECTORY_ID,
     Folder,
@@ -297,6 +297,12 @@ def _commit(disk_id: str, statement: str, rows: Sequence[Sequence[object]]) -> N
         commit.run(change)
 
 
+def mark_former_copy(name: str, former_id: str, new_id: str) -> None:
+    """Mark a file whose row is about to name another disk; `delete_spare_copy` removes the mark."""
+    if former_id not in {"", new_id} and (former := folder_of(former_id)) and former.is_working:
+        file_marks.mark_for(former_id, name).create()
+
+
 def delete_spare_copy(folder: Folder, sha256: str) -> None:
     """Delete a body from a folder if it was recorded for another one since; does not wait."""
     # The original of a restored or copied node may use the same disks.
@@ -311,10 +317,12 @@ def delete_spare_copy(folder: Folder, sha256: str) -> None:
         return
     # A loss of power must not bring back the old row.
     database.wait_for_sync()
+    mark = file_marks.mark_for(folder.id, sha256)
 
     def delete() -> None:
         with lock:
             folder.file_path(sha256).unlink(missing_ok=True)
+            mark.remove()
 
     folder.run_later(delete)
 

@@ -67,7 +67,7 @@ def compare_prefix(
         unknown_files.note(disk_id, (one for one in found if one[0] in unused))
         new = [one for one in found if one[0] not in recorded]
         unknown_files.note_uncommitted(disk_id, new)
-        _record(disk_id, [(name, size_bytes) for name, size_bytes, _ in new])
+        record_files(disk_id, [(name, size_bytes) for name, size_bytes, _ in new])
         # Only after progress, so that many short turns reach the end.
         if new and not should_continue():
             return None
@@ -119,7 +119,8 @@ def _stat_all(folder: Folder, names: Sequence[str]) -> list[Found]:
     return folder.run(read, size_bytes=_LONG_CALL_BYTES)
 
 
-def _record(disk_id: str, bodies: Sequence[Body]) -> None:
+def record_files(disk_id: str, bodies: Sequence[Body]) -> None:
+    """Add rows for files that were found on a disk. Of a file on two disks, one copy is kept."""
     if disk_id == ENDPOINT_ID:
         bodies = [body for body in bodies if not s3_bodies.is_being_deleted(body[0])]
     body_locations.record_found(disk_id, bodies)

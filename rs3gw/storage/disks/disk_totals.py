@@ -15,7 +15,9 @@ from rs3gw.storage import commit
 from rs3gw.storage.models import DiskTotal, LocationFill
 
 DIGITS = "0123456789abcdef"
-# A command that runs before the node starts must not make an old database look new.
+# Set once the node's start has noted what the index may have missed. A command that runs before
+# that must not make an old database look new. Each process that serves or works must have it set,
+# or the next start takes all files since the last change of an object for unknown ones.
 has_noted_start = process_state.resettable(threading.Event())
 _WRITER = {"sqlite": "0", "postgresql": "pg_backend_pid()"}
 _ADD = (

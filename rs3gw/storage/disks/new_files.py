@@ -22,6 +22,7 @@ from rs3gw.storage.disks import (
     body_locations,
     disk_devices,
     disk_totals,
+    file_marks,
     parallel_disks,
     segment_writes,
 )
@@ -41,11 +42,17 @@ class NewFiles:
         error: Why a file is not in place.
     """
 
-    def __init__(self, sha256: str, file_bytes: int, terms: Terms) -> None:
+    def __init__(
+        self, sha256: str, file_bytes: int, terms: Terms, *, is_lone_node: bool = False
+    ) -> None:
         self.sha256, self._file_bytes, self._terms = sha256, file_bytes, terms
         self.folders: dict[Piece, Folder] = {}
         self.has_older_files = self._lacks_rows = False
         self.error: OSError | None = None
+        # A lone node commits the rows of a client's write together with the object, so no object
+        # can exist for files that have not got their rows.
+        self._needs_marks = not is_lone_node or terms.purpose is Purpose.REPAIR
+        self._marks: dict[Piece, file_marks.Mark] = {}
 
     def install(self, files: Mapping[Piece, TemporaryFile]) -> None:
         """Move files into place, or else delete them. Call one of the methods for rows afterwards.
@@ -68,7 +75,7 @@ class NewFiles:
             database.thread_connection().on_commit(self._mark_recorded)
 
     def record(self) -> None:
-        """Leave no file without a row, which only the scrub would find."""
+        """Commit the rows that no transaction of the caller has added."""
         if self._lacks_rows:
             commit.run(self.record_without_object)
         if self._lacks_rows:
@@ -77,7 +84,7 @@ class NewFiles:
                 names = {p.file_name(self.sha256): folder for p, folder in self.folders.items()}
                 if all(folder.stat(folder.file_name(name)) for name, folder in names.items()):
                     self._replace_rows()
-            self._mark_recorded()
+            self._lacks_rows = False
 
     def record_without_object(self) -> None:
         """Like `record_in_transaction`, if nothing else in it tells that a disk has changed."""
@@ -86,7 +93,10 @@ class NewFiles:
             disk_totals.note_change(next(iter(self.folders.values())).id)
 
     def _mark_recorded(self) -> None:
+        """Note that the files in place have rows. A file that has failed keeps its mark."""
         self._lacks_rows = False
+        for piece in self.folders.keys() & self._marks.keys():
+            self._marks.pop(piece).remove()
 
     def _rows(self) -> list[tuple[str, str, int]]:
         files = sorted(self.folders.items())
@@ -138,7 +148,14 @@ class NewFiles:
         # A piece that moved could end up beside one that stays.
         return {p: one for p, one in arrivals.items() if older.get(p, one[0].id) == one[0].id}
 
+    def _create_mark(self, piece: Piece, folder: Folder) -> None:
+        self._marks[piece] = file_marks.mark_for(folder.id, piece.file_name(self.sha256))
+        self._marks[piece].create()
+
     def _move(self, arrivals: _Arrivals) -> None:
+        if self.has_older_files or self._needs_marks:
+            for piece, (folder, _) in arrivals.items():
+                self._create_mark(piece, folder)
         jobs = {
             piece: (folder, partial(blobs.move_here, folder, path, piece.file_name(self.sha256)))
             for piece, (folder, path) in arrivals.items()
@@ -148,6 +165,8 @@ class NewFiles:
                 self.folders[piece] = jobs[piece][0]
                 continue
             self.error = result
+            # A slow disk may still rename the file after the write has gone on without it.
+            self._create_mark(piece, jobs[piece][0])
             if not isinstance(result, FileNotFoundError):
                 jobs[piece][0].report_write_error(result)
 
@@ -162,7 +181,9 @@ class NewFiles:
             locks.callback(lock.release)
             before = self._recorded()
             for piece, folder in folders.items():
-                locks.enter_context(body_locations.BodyLock(folder, piece.file_name(self.sha256)))
+                name = piece.file_name(self.sha256)
+                locks.enter_context(body_locations.BodyLock(folder, name))
+                body_locations.mark_former_copy(name, before.get(piece, ""), folder.id)
             yield
             for piece in (p for p in self.folders if before.get(p, folders[p].id) != folders[p].id):
                 if former := body_locations.folder_of(before[piece]):
@@ -170,6 +191,7 @@ class NewFiles:
 
     def _replace_rows(self) -> None:
         body_locations.record_all(self._rows())
+        self._mark_recorded()
 
 
 def record_together(bodies: Collection[NewFiles]) -> None:

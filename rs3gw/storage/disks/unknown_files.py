@@ -1,7 +1,8 @@
 """Finds the files that the index has never known, and keeps them until a person releases them.
 
 They may be the only copies of objects whose entries were lost. A place is searched for them
-before anything is deleted there.
+before anything is deleted there. A file with a mark (`file_marks`) is not unknown: its process died
+before it had told anybody of the file, so no index has counted on it.
 """
 
 import itertools
@@ -13,7 +14,7 @@ from django.db.models import QuerySet
 
 from rs3gw.common import clock, database
 from rs3gw.storage import commit, short_transactions
-from rs3gw.storage.disks import blind_periods, body_locations, waiting_deletes
+from rs3gw.storage.disks import blind_periods, body_locations, file_marks, waiting_deletes
 from rs3gw.storage.disks.blind_periods import BODY_STORE, CLASS_PREFIX, Period
 from rs3gw.storage.disks.body_references import is_referenced
 from rs3gw.storage.models import UnknownFile
@@ -60,6 +61,8 @@ def note(place: str, unused: Iterable[Found]) -> None:
         _row(store, found, period)
         for found in unused
         if period.covers(found[2], clock.now(), error_seconds) and len(found[0]) <= NAME_CHARS_MAX
+        # A new or restored index has missed all of the past, so it trusts no mark.
+        if not (period.since and _is_marked(place, found))
     )
     _keep(rows)
 
@@ -74,9 +77,14 @@ def note_uncommitted(place: str, unrecorded: Sequence[Found]) -> None:
         if found[2] > known_until
         for since in beginnings
         if 0 <= since - found[2] <= commit.COMMIT_TIMEOUT_SECONDS and not is_referenced(found[0])
+        if not _is_marked(place, found)
     ]
     if rows:
         _keep(iter(rows))
+
+
+def _is_marked(place: str, found: Found) -> bool:
+    return _store_of(place) == FOLDERS and file_marks.mark_for(place, found[0]).exists()
 
 
 def _store_of(place: str) -> str:
@@ -120,6 +128,15 @@ def forget(names: Sequence[str]) -> None:
 def forget_referenced() -> None:
     for store in (FOLDERS, BODY_STORE):
         forget_known(store, is_referenced)
+
+
+def forget_referenced_among(hashes: Sequence[str]) -> None:
+    """Take the files of a batch of bodies off the list if their objects have returned."""
+    listed = UnknownFile.objects.filter(store=FOLDERS)
+    if listed.exists():
+        names = [name for files in body_locations.file_names(hashes).values() for name in files]
+        kept = [name for name in names if is_kept(FOLDERS, name)]
+        forget(list(filter(is_referenced, kept)))
 
 
 def release_all() -> None:

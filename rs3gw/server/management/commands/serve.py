@@ -37,6 +37,7 @@ from rs3gw.start import first_buckets, serving_steps, starting
 from rs3gw.start.carrying_out import Started
 from rs3gw.start.core.evidence import Way
 from rs3gw.start.core.verdict import Action
+from rs3gw.storage.disks import disk_totals
 
 logger = logging.getLogger(__name__)
 STOP_SECONDS_MAX = 40.0
@@ -68,6 +69,8 @@ class Command(NodeCommand):
             _check_environment()
             certificate = _certificate()
             started = starting.start(way, self.say, _run_in_child)
+            # The start has run in a child, whose memory the web processes and the worker lack.
+            disk_totals.has_noted_start.set()
             if started.action is Action.JOIN:
                 token_startup.join(certificate, self.say)
             self.show_credentials(started)

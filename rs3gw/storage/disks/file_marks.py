@@ -1,0 +1,68 @@
+"""Marks the files that may lie on a disk without a row in the table of files.
+
+A new file gets its name before its row is committed, and a replaced file loses its row before it is
+deleted. The collector finds files only by their rows, so a process that dies between the two steps
+would leave a file that is never deleted. A mark is an empty file in the data directory that exists
+during that time. `marked_files` gives a row to each file whose mark was left behind.
+
+Marks are not synced, so they add no wait to a write. A mark outlasts a killed process, but a loss
+of power can take it. Only the scrub finds the file then.
+"""
+
+import os
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from django.conf import settings
+
+DIRECTORY_NAME = "unrecorded"
+_CREATE_FLAGS = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
+# No name of a copy or a piece contains this character.
+_SEPARATOR = "@"
+
+
+class Mark(NamedTuple):
+    """The mark for the file `name` on the disk `disk_id`, which is stored at `path`."""
+
+    disk_id: str
+    name: str
+    path: str
+
+    def create(self) -> None:
+        """Create the mark, or renew its time. Errors are ignored, so that no write fails for it."""
+        with suppress(OSError):
+            try:
+                descriptor = os.open(self.path, _CREATE_FLAGS, 0o600)
+            except FileNotFoundError:
+                Path(self.path).parent.mkdir(exist_ok=True)
+                descriptor = os.open(self.path, _CREATE_FLAGS, 0o600)
+            os.close(descriptor)
+
+    def remove(self) -> None:
+        """Remove the mark if it exists."""
+        with suppress(OSError):
+            os.unlink(self.path)  # noqa: PTH108  (a `Path` costs too much here)
+
+    def exists(self) -> bool:
+        """Return whether the mark is set."""
+        return Path(self.path).exists()
+
+
+def mark_for(disk_id: str, name: str) -> Mark:
+    """Return the mark for a file on a disk, without creating the mark."""
+    return Mark(disk_id, name, f"{_directory()}/{name}{_SEPARATOR}{disk_id}")
+
+
+def existing() -> list[Mark]:
+    """Return all marks that are set, also those of writes that are still running."""
+    try:
+        entries = os.listdir(_directory())  # noqa: PTH208  (only names)
+    except FileNotFoundError:
+        return []
+    parts = (entry.partition(_SEPARATOR) for entry in sorted(entries))
+    return [mark_for(disk_id, name) for name, _, disk_id in parts if disk_id]
+
+
+def _directory() -> str:
+    return f"{settings.RS3GW_DATA_DIR}/{DIRECTORY_NAME}"
