@@ -64,7 +64,8 @@ def discard_unsent(sock: socket.socket) -> None:
     """Make closing a connection drop the bytes that the member has not acknowledged.
 
     Otherwise the kernel delivers an abandoned request when a cut ends. The claim of a key could
-    then arrive after its release, and would block the key until it expires.
+    then arrive after its release, and would block the key until it expires. The reset also lets a
+    member that was frozen skip the requests for which nobody waits any more.
     """
     with suppress(OSError):
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_AT_CLOSE)

@@ -336,6 +336,9 @@ class Listener(ListenerState):
         self._accepted[0] += 1
         limits = self._config.limits
         try:
+            # This raises if the client has reset the connection while it waited to be accepted.
+            # Its request could still be read, and a node that was frozen finds thousands of them.
+            sock.getpeername()
             channel = self._new_channel(sock, limits.progress_timeout_seconds)
         except OSError:
             sock.close()

@@ -8,6 +8,7 @@ import time
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from cluster import member_sockets
 from rs3gw.server.http import HttpServer, ListenerConfig
 from tests.integration.server.blocking_app import GET, Gate
 from tests.integration.server.raw import PATIENCE_SECONDS, Client, Recorder, Servers, wait_until
@@ -190,3 +191,20 @@ def test_arbitrary_bytes_never_hang_or_crash_server(caplog):
         assert "a connection failed" not in caplog.text
     finally:
         started.stop()
+
+
+def test_request_that_its_client_has_abandoned_before_it_was_accepted_is_skipped():
+    app = Recorder()
+    server = HttpServer([ListenerConfig(host="127.0.0.1", port=0, app=app, threads=1, name="test")])
+    port = server.listeners[0].port
+    with Client(port) as client:
+        client.send(b"GET /abandoned HTTP/1.1\r\nHost: a\r\n\r\n")
+        member_sockets.discard_unsent(client.socket)
+    server.start()
+    try:
+        with Client(port) as client:
+            assert client.ask(b"GET /awaited HTTP/1.1\r\nHost: a\r\n\r\n").status == 200
+    finally:
+        server.stop(PATIENCE_SECONDS)
+
+    assert [environ["PATH_INFO"] for environ in app.environs.queue] == ["/awaited"]
