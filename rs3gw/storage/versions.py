@@ -12,7 +12,7 @@ from django.db.models import F
 
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.database import execute_many
-from rs3gw.common.vector_clock import EMPTY_CLOCK
+from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage import (
     commit,
     conflict_strategies,
@@ -76,6 +76,7 @@ def write_entry(
     *,
     stamp: Stamp,
     inline: bytes | None,
+    seen: VectorClock | None = None,
     siblings: Sequence[Sibling] | None = None,
     stays_kept: bool = False,
 ) -> Entry:
@@ -85,13 +86,15 @@ def write_entry(
 
     Args:
         inline: Its small body, if the caller has it in memory.
+        seen: Further changes that it replaces, although this node does not hold them.
         siblings: All values of its key, or its heads for this version, if they were just read.
         stays_kept: Whether it keeps its `KeptMark`; a client's copy is a new object without one.
     """
     if siblings is None:
         siblings = key_heads.read_heads(entry.bucket_id, entry.key, [entry.version_id])
     entry.actor, entry.seq, entry.hlc = stamp.actor, stamp.seq, stamp.hlc
-    entry.context = causal_context(siblings) if siblings else EMPTY_CLOCK
+    context = causal_context(siblings) if siblings else EMPTY_CLOCK
+    entry.context = context.merge(seen) if seen else context
     entry.last_modified = clock.from_ms(hlc.physical_ms(stamp.hlc))
     entry.settles = _resolved_conflict(siblings, entry) if len(siblings) > 1 else None
     entry.placing, entry.is_latest = HERE, True
