@@ -110,7 +110,8 @@ FRONTIER = Endpoint(
     scopes=MEMBERS_AND_REGIONS,
 )
 #: Answers buckets, registers and frontiers, for a node that joins. The registers of mirrors and of
-#: their fail-overs have all their `revisions`. With `?bucket=`, those of one name.
+#: their fail-overs have all their `revisions`. With `?bucket=`, those of one name, and 409
+#: `NoMember` while the node is joining.
 READ_REGISTERS = Endpoint(
     "GET",
     "/_cluster/registers",
@@ -183,6 +184,7 @@ READ_KEY = Endpoint(
     "/_cluster/key",
     request=json_of(KeyRequest),
     answer=_BATCH,
+    is_frequent=True,
     timeout_seconds=QUICK_SECONDS,
 )
 #: Merges the sender's versions of a key.
