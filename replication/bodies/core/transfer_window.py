@@ -22,6 +22,9 @@ REQUEST_BYTES_MAX = 8 * MIB
 # On an idle line, a transfer is divided into requests of this many bytes. One connection carries
 # about 3 MiB in a round trip, so even a request of half as much again crosses the line at once.
 SPREAD_BYTES = MIB
+# A body costs both ends less whole than in pieces. So while a line answers quickly, requests for
+# large objects may have this many bytes, which lets bodies of up to 3 MiB stay whole.
+WHOLE_BODY_REQUEST_BYTES = 2 * MIB
 ALL_CONNECTIONS_BYTES = CONNECTIONS_MAX * REQUEST_BYTES_MIN
 # A request is quick if it takes no more than this time and these round trips.
 QUICK_SECONDS = 0.4
@@ -35,7 +38,13 @@ REPAIR_QUICK_SECONDS = 3.0
 
 @dataclass(slots=True)
 class TransferWindow:
-    """The requests in flight to one peer; `connections_min` is for nodes with many disks."""
+    """The requests in flight to one peer.
+
+    Attributes:
+        connections_min: Higher for nodes with many disks.
+        prefers_whole_bodies: Whether requests grow early, as long as the line answers quickly.
+        is_quick: Whether the last request was answered quickly.
+    """
 
     size_bytes: int = START_BYTES
     round_trip_seconds: float = 0.0
@@ -45,6 +54,8 @@ class TransferWindow:
     requests_in_flight: int = 0
     request_bytes_min: int = REQUEST_BYTES_MIN
     quick_seconds: float = QUICK_SECONDS
+    prefers_whole_bodies: bool = False
+    is_quick: bool = False
 
     def suit_repair(self, disks: int, *, is_large: bool, has_limit: bool) -> None:
         """Make this the window for one of a member's disks, which share its connections."""
@@ -65,6 +76,8 @@ class TransferWindow:
         if self.requests_in_flight >= connections or self.bytes_in_flight >= size_bytes:
             return 0
         share_bytes = max(self.request_bytes_min, size_bytes // connections)
+        if self.prefers_whole_bodies and self.is_quick and size_bytes >= ALL_CONNECTIONS_BYTES:
+            share_bytes = max(share_bytes, WHOLE_BODY_REQUEST_BYTES)
         return min(size_bytes, REQUEST_BYTES_MAX, share_bytes)
 
     def request_bytes_max(self, transfer_bytes: int) -> int:
@@ -84,6 +97,7 @@ class TransferWindow:
     def end(self, request_bytes: int, seconds: float | None) -> None:
         """Record that a request has ended; `seconds` is None if it failed."""
         quick_seconds = self.quick_seconds + QUICK_ROUND_TRIPS * self.round_trip_seconds
+        self.is_quick = seconds is not None and seconds <= 1.5 * quick_seconds
         if seconds is None or seconds > VERY_SLOW_SECONDS:
             self._shrink(request_bytes * 3 // 4, BYTES_MIN)
         elif seconds > 1.5 * quick_seconds and self.size_bytes >= ALL_CONNECTIONS_BYTES:

@@ -120,6 +120,7 @@ class _Run:
             )
         self._request_bytes_max = transfer_window.REQUEST_BYTES_MAX
         if transfer.awaited_bytes:
+            self._window.prefers_whole_bodies = transfer.is_large
             self._request_bytes_max = self._window.request_bytes_max(transfer.awaited_bytes)
         self._ticket, self._bytes_on_ticket = next(_tickets), 0
         self._requests: dict[Future[tuple[SpanResults, int]], Sequence[Span]] = {}

@@ -11,7 +11,7 @@ from concurrent.futures import FIRST_COMPLETED, Future, wait
 from contextvars import Context, copy_context
 from dataclasses import dataclass, field
 from types import TracebackType
-from typing import Any, Self
+from typing import Self
 
 from cluster import round_trips
 from cluster.rpc import peer_threads
@@ -185,14 +185,11 @@ class BatchesInFlight:
         while self._batches:
             self.wait_for_any()
 
-    def wait_for_any(
-        self, seconds_max: float = POLL_SECONDS, *, until: Future[None] | None = None
-    ) -> None:
-        """Pass on the answers that come next, if any come in this time and before `until`."""
+    def wait_for_any(self, seconds_max: float = POLL_SECONDS) -> None:
+        """Pass on the answers that come next, if any come in this time."""
         awaited = self._batches[:1] if self._is_ordered else list(self._batches)
         if awaited:
-            futures: list[Future[Any]] = [batch.answer for batch in awaited]
-            wait(futures if until is None else [*futures, until], seconds_max, FIRST_COMPLETED)
+            wait([batch.answer for batch in awaited], seconds_max, FIRST_COMPLETED)
             self._on_wait()
         for batch in (batch for batch in awaited if batch.answer.done()):
             self._batches.remove(batch)

@@ -10,7 +10,6 @@ import math
 import random
 import threading
 from collections.abc import Collection, Iterable, Sequence
-from concurrent.futures import Future
 from datetime import timedelta
 from functools import partial
 from itertools import takewhile
@@ -54,9 +53,8 @@ LARGE_EVENTS_MAX = 64
 GATHER_SECONDS = 0.2
 MESSAGE_SECONDS = 10.0
 OWED_SECONDS_MAX = 0.5
-# The streams that this process is sending. The future of a stream is done when the stream has got
-# events since it last looked.
-_sending: dict[tuple[int, str], Future[None]] = {}
+# The streams that this process is sending, and whether each has got events since it last looked.
+_sending: dict[tuple[int, str], bool] = {}
 _lock = threading.Lock()
 _VERSION = "SELECT 1 FROM storage_objectversion WHERE actor = %s AND seq = %s"
 _WAITING = (
@@ -154,15 +152,8 @@ def defer_to_streams(lane: Lane, parcels: Sequence[tuple[OutgoingEvent, str]]) -
     keys = {(lane.pk, stream) for _, stream in parcels}
     with _lock:
         running = keys & _sending.keys()
-        for key in running:
-            _note_growth(key)
+        _sending.update(dict.fromkeys(running, True))
     wake_streams(sorted(keys - running))
-
-
-def _note_growth(key: tuple[int, str]) -> None:
-    """Tell a running stream that it has got events. The caller holds `_lock`."""
-    if not _sending[key].done():
-        _sending[key].set_result(None)
 
 
 def wake_streams(waiting: Iterable[tuple[int, str]]) -> None:
@@ -207,7 +198,7 @@ def send_stream(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS)
     with _lock:
         if key in _sending:
             return False
-        _sending[key] = Future()
+        _sending[key] = False
     deadline = clock.monotonic() + seconds_max
     try:
         lane = Lane.objects.filter(pk=lane_id, state=LaneState.RUNNING).first()
@@ -220,7 +211,7 @@ def send_stream(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS)
         has_more = _StreamTurn(lane, route, stream, rule, deadline).run()
     finally:
         with _lock:
-            has_grown = _sending.pop(key).done()
+            has_grown = _sending.pop(key)
     return has_more or has_grown
 
 
@@ -242,15 +233,14 @@ class _StreamTurn:
         self._lane = lane
         self._link = link_breakers.lane_key(lane)
         self._route = route
-        self._stream, self._key = stream, (lane.pk, stream)
-        self._is_large = stream.startswith(bandwidth_shares.LARGE)
+        self._stream = stream
         self._rule = rule
         self._deadline = deadline
         # The events that were read and not sent yet, and the rows of those that are under way.
         self._waiting: Retries = []
         self._rows_in_flight: set[int] = set()
         self._failed_rows: list[int] = []
-        self._has_read_all = self._is_rule_edited = False
+        self._has_read_all = False
 
     def _must_end(self) -> bool:
         return stopping.is_stopping() or clock.monotonic() > self._deadline
@@ -287,20 +277,16 @@ class _StreamTurn:
             elif in_flight.is_empty():
                 return False
             if not self._waiting:
-                # What the lane adds meanwhile shares a batch. A large body gains nothing from
-                # that, so it leaves at once.
-                is_eager = self._is_large and not self._is_rule_edited
-                in_flight.wait_for_any(
-                    GATHER_SECONDS if self._has_read_all else 0.0,
-                    until=_sending[self._key] if is_eager else None,
-                )
+                # What the lane adds meanwhile shares a batch.
+                in_flight.wait_for_any(GATHER_SECONDS if self._has_read_all else 0.0)
         return True
 
     def _next_portion(self, sender: Sender) -> Retries:
         """Return the next events that make one batch and belong to one rule."""
         client = client_for_overlap(sender)
+        is_large = self._stream.startswith(bandwidth_shares.LARGE)
         events_max = self._route.events_max
-        if self._is_large:
+        if is_large:
             events_max = 1 if client is None else LARGE_EVENTS_MAX
         waiting = self._waiting or self._read_waiting(events_max)
         if not waiting:
@@ -321,8 +307,7 @@ class _StreamTurn:
     def _read_waiting(self, events_max: int) -> Retries:
         """Return the next events of the stream that the destination still gets."""
         while True:
-            with _lock:
-                _sending[self._key] = Future()
+            _sending[self._lane.pk, self._stream] = False
             rows = Delivery.objects.filter(
                 state=DeliveryState.RETRY,
                 lane=self._lane,
@@ -342,9 +327,7 @@ class _StreamTurn:
                 return []
             if _rule_of_stream(self._lane, self._stream) != self._rule:
                 # This turn's route would drop what the edited rule has queued; start anew.
-                with _lock:
-                    _note_growth(self._key)
-                self._has_read_all = self._is_rule_edited = True
+                _sending[self._lane.pk, self._stream] = self._has_read_all = True
                 return []
             selected = [
                 (by_event[entry.row_id], parcel)

@@ -49,3 +49,15 @@ def test_bandwidth_limit_keeps_little_in_flight():
     window = TransferWindow(round_trip_seconds=0.2)
     window.begin(size := window.next_request_bytes(50_000))
     assert (size, window.next_request_bytes(50_000)) == (100_000, 0)
+
+
+def test_large_bodies_stay_whole_only_while_the_line_answers_quickly():
+    window = TransferWindow(size_bytes=8 * 2**20, round_trip_seconds=0.08)
+    window.prefers_whole_bodies = True
+    request_bytes = []
+    for seconds in (0.1, 3.0):
+        window.begin(1)
+        window.end(1, seconds)
+        request_bytes.append(window.next_request_bytes(float("inf")))
+
+    assert request_bytes == [2 * 2**20, 2**19]
