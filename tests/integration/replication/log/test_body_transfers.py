@@ -58,7 +58,7 @@ class Line:
         self.held[name := hashlib.sha256(data).hexdigest()] = data
         return name, size_bytes
 
-    def read(self, sha256, size_bytes, start, length):
+    def read(self, sha256, size_bytes, start, length, **_):
         if sha256 not in self.held:
             raise BodyMissing
         for first in range(start, start + length, 65_536):
