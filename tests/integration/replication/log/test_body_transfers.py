@@ -124,9 +124,9 @@ def test_file_that_a_crash_left_without_a_row_gets_it_at_the_next_offer(line):
     name, size_bytes = photo = line.add(40_000)
     blobs.stage([line.held[name]]).install(records_later=True)
 
-    send_bodies(line, [photo], Pacing())
+    answer = body_offers.offer(line, [photo])
 
-    assert (line.paths, body_locations.row_of(name)) == ([], ("data", size_bytes))
+    assert (answer["provable"], body_locations.row_of(name)) == ([name], ("data", size_bytes))
 
 
 @pytest.mark.parametrize("size_bytes", [7 * MIB + 1, 65 * MIB])
