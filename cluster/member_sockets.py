@@ -5,7 +5,8 @@ stays silent for up to as long again after the network is back, and holds up eve
 waits behind it. So the kernel is told to give up a connection on which the member's machine
 acknowledges nothing, and `cluster.rpc` sends the request again over a new connection.
 
-A member that is only slow or frozen keeps its connections, because its kernel still acknowledges.
+A member that is only slow or frozen keeps its connections, because its kernel still acknowledges,
+unless a large request has filled its buffers.
 """
 
 import errno

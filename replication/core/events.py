@@ -71,6 +71,8 @@ RESTORES = "restores"
 UNKEPT = "unkept"
 # Key of a payload: in the region of its origin, the object's parts were placed when they arrived.
 PARTS_PLACED = "parts_placed"
+# A job or a command has made this `quorum` or `sync` write, so no member gets a note of it.
+UNNOTED = "unnoted"
 # Key of a payload: a mirror sends this change of a bucket. The receiver's gate checks that.
 MIRRORED = "mirrored"
 # Key of a payload: time and text of the last values that a protective setting had at its sender.

@@ -97,10 +97,9 @@ class WriteIndeterminate(Rs3gwError):
     code = "SlowDown"
     retryable = True
 
-    def __init__(self, *, version_id: str, acked: int, needed: int, message: str = "") -> None:
+    def __init__(self, *, version_id: str, acked: int, needed: int) -> None:
         super().__init__(
-            message
-            or f"The change was stored on {acked} of the {needed} nodes that its write mode needs; "
+            f"The change was stored on {acked} of the {needed} nodes that its write mode needs; "
             "the others will get it later. Clients may already see it. Writing it again is safe."
         )
         self.version_id = version_id
@@ -112,17 +111,24 @@ class WriteIndeterminate(Rs3gwError):
         return f"indeterminate; version-id={self.version_id}; acked={self.acked}/{self.needed}"
 
 
-class OrderUnknown(WriteIndeterminate):
+class OrderUnknown(Rs3gwError):
     """Enough nodes have the change, but they may go on serving an earlier change instead."""
 
+    code = "SlowDown"
+    retryable = True
+    default_message = (
+        "The change was stored, but an earlier change by another node may win over it. "
+        "Make the change again."
+    )
+
     def __init__(self, *, version_id: str, acked: int) -> None:
-        super().__init__(
-            version_id=version_id,
-            acked=acked,
-            needed=acked,
-            message="The change was stored, but another node has changed the same thing with a "
-            "later time, and it is unknown which change came first. Write it again to make it win.",
-        )
+        super().__init__()
+        self.version_id = version_id
+        self.acked = acked
+
+    def outcome(self) -> str:
+        """Return the value of the x-rs3gw-write-outcome header."""
+        return f"indeterminate; version-id={self.version_id}; acked={self.acked}/{self.acked}"
 
 
 class ControlError(Rs3gwError):

@@ -12,7 +12,7 @@ from django.http.response import HttpResponseBase
 
 from replication.bodies.errors import TooFewHolders
 from replication.log.core.backpressure import decide_backpressure
-from replication.log.errors import BacklogTooLong, WriteIndeterminate, WriteRefused
+from replication.log.errors import BacklogTooLong, OrderUnknown, WriteIndeterminate, WriteRefused
 from replication.log.writes import member_backlog, quorum_reads, session_tokens
 from replication.repair import catch_up, index_repair
 from rs3gw.audit import key_requests
@@ -263,7 +263,7 @@ def _error_response(request: S3Request, error: Rs3gwError) -> HttpResponse:
     request.error_code = error.code
     response = S3Response(status=status)
     response["Content-Type"] = "application/xml"
-    if isinstance(error, WriteIndeterminate):
+    if isinstance(error, WriteIndeterminate | OrderUnknown):
         response["x-rs3gw-write-outcome"] = error.outcome()
     if isinstance(error, WriteRefused | TooFewHolders):
         response["x-rs3gw-write-outcome"] = "none"

@@ -95,7 +95,7 @@ class Facts(NamedTuple):
     was_protected: bool
     disks: tuple[tuple[Piece, str], ...]
     reported: tuple[tuple[str, Holding], ...]
-    count: Count | None
+    last_count: Count | None
     item: Item | None
 
 
@@ -196,7 +196,7 @@ def _body_of(
         was_protected=was_protected,
         disks=disks,
         reported=tuple(reported),
-        count=count,
+        last_count=count,
         item=item,
     )
     return Body(sha256, size_bytes, counted_bytes or 0, since_ms or 0, facts)

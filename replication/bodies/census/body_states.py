@@ -112,7 +112,7 @@ def _region_state(plan: Plan) -> RegionState:
 def read(names: Sequence[str], view: View) -> list[Known]:
     """Return the present state of each of these bodies."""
     return [
-        Known(body.sha256, state_of(body, view), body.facts.is_marked, body.facts.count)
+        Known(body.sha256, state_of(body, view), body.facts.is_marked, body.facts.last_count)
         for body in body_rows.read(names)
     ]
 
@@ -124,7 +124,7 @@ def state_of(body: Body, view: View) -> BodyState:
     anything else that a decision is to depend on must become a field of `Facts`.
     """
     facts, item = body.facts, body.facts.item
-    held = (facts.count.held if facts.count else {}) | dict(facts.reported)
+    held = (facts.last_count.held if facts.last_count else {}) | dict(facts.reported)
     files = _own_files(dict(facts.disks), view)
     if not files and facts.is_in_database:
         files = {WHOLE: OwnFile(DATA_DIRECTORY_ID, -1, Place.DATABASE)}

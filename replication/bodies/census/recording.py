@@ -123,7 +123,7 @@ class _Changes:
 
     def count(self, body: Body, verdict: Verdict) -> None:
         """Note the changes of a body's row, of the totals, and of this node's next report."""
-        old, new = body.facts.count, verdict.count
+        old, new = body.facts.last_count, verdict.count
         if new == old and (new is None or body.size_bytes == body.counted_bytes):
             return
         if new:
@@ -197,7 +197,7 @@ class _Changes:
         assert item is not None
         if fields != (item.disk, item.job, item.live_copies):
             self._rows[_UPDATE_ITEM].append((*fields, *item[:3]))
-        count = body.facts.count
+        count = body.facts.last_count
         has_other_files = count and not decision.body.held.items() <= count.held.items()
         if has_other_files or (item.damaged_files and decision.body.use is Use.UNUSED):
             self._rows[_RETRY_ITEM].append((self._now, item.id))
@@ -274,7 +274,7 @@ def _delay_seconds(body: Body, decision: Decision, step: Step, job: int) -> floa
     is_new = not state.was_protected and state.place is Place.NOWHERE
     if not decision.wanted.is_plain and not state.requested:
         age_ms = clock.now_ms() - body.since_ms
-        is_new = not body.facts.count or age_ms < 1000 * HEAD_START_SECONDS
+        is_new = not body.facts.last_count or age_ms < 1000 * HEAD_START_SECONDS
     if step is Step.FETCH and is_new and job == NO_JOB:
         return min(HEAD_START_SECONDS, settings.RS3GW_HEAL_INTERVAL_SECONDS)
     return 0.0

@@ -83,7 +83,7 @@ class Verdicts:
             state.requested, state.requested_disk = wanted, self._disk
         decision = _decide(state, region)
         step = decision.step_with_mark() if facts.is_marked else decision.step
-        old, new = facts.count, _new_count(facts, decision, region)
+        old, new = facts.last_count, _new_count(facts, decision, region)
         had, has = (count.held.get(region.own, ()) if count else () for count in (old, new))
         has_lost_file = bool(holdings.pieces_in(had) - holdings.pieces_in(has))
         return Verdict(
@@ -130,7 +130,7 @@ def _new_count(facts: Facts, decision: Decision, region: RegionState) -> Count |
         is_settled=decision.is_settled,
         has_right_count=decision.has_right_count,
         was_protected=state.was_protected,
-        had_object=facts.has_object or bool(facts.count and facts.count.had_object),
+        had_object=facts.has_object or bool(facts.last_count and facts.last_count.had_object),
     )
 
 

@@ -200,7 +200,7 @@ class HeldPromise(Structure):
             self.record_promise(promise, asked_at, now)
 
     def has_promised(self, actor: int, seq: int) -> bool:
-        """Return whether the member cannot have acknowledged a change without telling this node.
+        """Return whether the member cannot have acknowledged a client's change without a note.
 
         The result holds up to the time of the member's last promise, whatever the clocks do: after
         a note was left out, the next promise has a new term, which raises `unnoted`.

@@ -17,6 +17,7 @@ from prometheus_client import Counter
 from cluster import selectors as cluster_selectors
 from cluster.errors import PeerTimeout
 from cluster.rpc import call
+from replication.core.events import ReplicationEvent
 from replication.log.core.batch_encoding import Batch, decode_batch
 from replication.log.core.promises import RENEW_SECONDS, SETTINGS_SLOT, KnownWriter, slot_of
 from replication.log.errors import ReadRefused
@@ -29,6 +30,7 @@ from replication.log.visibility.promise_table import Member, lock
 from rs3gw.common import cache, clock, database, process_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.vector_clock import VectorClock
+from rs3gw.storage.core.siblings import Dot
 from rs3gw.storage.errors import StorageBusy
 
 logger = logging.getLogger(__name__)
@@ -111,6 +113,19 @@ def fetch_key(bucket_name: str, key: str, *, is_read: bool = True) -> Sequence[s
     return ()
 
 
+def read_event(member: Member, bucket_name: str, key: str, dot: Dot) -> ReplicationEvent | None:
+    """Return an event about a key from its writer's log; None if the log no longer has it.
+
+    Raises:
+        PeerError: The member does not answer.
+    """
+    actor, seq = dot
+    request = ChangesRequest(
+        actor=actor, after=seq - 1, through=seq, bucket=bucket_name, key=key, is_prefix=False
+    )
+    return next(iter(call(member.client, _CHANGES, request).events), None)
+
+
 def silent_member_ids() -> set[str]:
     """Return the members that a client's request must not wait for again."""
     members = _members()
@@ -155,13 +170,20 @@ def _fetch(members: Sequence[Member], scope: _Scope, slot: int, *, is_read: bool
             promise_requests.wait_for_promises(members, began_at, wait_seconds)
         is_complete = member.held.until >= began_at
         for writer in member.writers:
-            if writer.actor and (through := writer.missing_through(slot)) and _may_wait():
-                try:
-                    is_complete &= _fetch_from(member, writer, scope, through, wait_seconds)
-                except ReadRefused:
-                    if is_read:
-                        raise
-                    is_complete = False
+            if not writer.actor or not (through := writer.missing_through(slot)):
+                continue
+            if not _may_wait():
+                is_complete &= is_read
+                continue
+            try:
+                is_complete &= _fetch_from(member, writer, scope, through, wait_seconds)
+            except ReadRefused:
+                if is_read:
+                    raise
+                is_complete = False
+            # A read does without a change that this node has refused. A write must follow it.
+            if not is_read and _progress_of(writer.actor, scope).has_refused_events:
+                is_complete = False
         if not is_complete:
             incomplete.append(member.node.node_id)
     return incomplete

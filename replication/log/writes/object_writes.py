@@ -15,7 +15,7 @@ from replication.bodies import body_reads, coded_counts
 from replication.bodies.core import holdings
 from replication.bodies.placing import arriving_bodies
 from replication.bodies.placing.arriving_bodies import NewBody
-from replication.core.events import PARTS_PLACED, ReplicationEvent
+from replication.core.events import PARTS_PLACED, UNNOTED, ReplicationEvent
 from replication.log import bucket_state, event_log, notification_hooks, write_holds
 from replication.log.core.durability import copy_rule
 from replication.log.entry_conversion import attribute_event, event_from_entry
@@ -365,15 +365,17 @@ def delete_objects(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> None:
         () if cluster_selectors.registered_peers() else _skippable_deletes(bucket, deletes)
     ):
         delete.result = DeleteResult(delete.version_id)
-    checks: dict[str, write_modes.OrderCheck] = {}
-    for delete in deletes:
-        if delete.result is None:
-            # An expiry is meant to lose against a write that it has not seen.
-            if mode == ReplicationMode.ASYNCHRONOUS or delete.cause.startswith(write_causes.EXPIRY):
-                write_order.fetch_promised_writes(bucket, delete.key)
-            else:
-                checks[delete.key] = write_order.fetch_earlier_writes(bucket, delete.key).is_kept_by
-            by_shard[clock_shards.shard_of(bucket.name, delete.key)].append(delete)
+    pending = [delete for delete in deletes if delete.result is None]
+    ordered_keys = []
+    for delete in pending:
+        by_shard[clock_shards.shard_of(bucket.name, delete.key)].append(delete)
+        # An expiry is meant to lose against a write that it has not seen.
+        if mode == ReplicationMode.ASYNCHRONOUS or delete.cause.startswith(write_causes.EXPIRY):
+            write_order.fetch_promised_writes(bucket, delete.key)
+        else:
+            ordered_keys.append(delete.key)
+    orders = write_order.fetch_earlier_writes_of_keys(bucket, ordered_keys)
+    checks = {key: order.is_kept_by for key, order in orders.items()}
     sent = []
     for shard, some in by_shard.items():
         done = short_transactions.run_in_batches(some, partial(_store_deletes, bucket, shard))
@@ -571,6 +573,8 @@ def _append_to_log(
     event = event_from_entry(stored, bucket, origin_region=settings.RS3GW_REGION)
     if is_placed:
         event = replace(event, payload={**event.payload, PARTS_PLACED: True})
+    if not change_notes.is_client_request() and bucket_consistency.requires_acks(bucket):
+        event = replace(event, payload={**event.payload, UNNOTED: True})
     if bucket.state == BucketState.DELETE_CONFLICT:
         bucket_state.recompute_bucket_rows(bucket_state.base_name(bucket))
     # The source of an exact import has sent the notifications of its versions.

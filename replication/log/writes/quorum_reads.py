@@ -133,7 +133,11 @@ def refresh_key(bucket: Bucket, key: str, *, is_enough: QuorumCheck | None = Non
 
 
 def merge_key(
-    bucket: Bucket, key: str, *, is_enough: QuorumCheck | None = None
+    bucket: Bucket,
+    key: str,
+    *,
+    is_enough: QuorumCheck | None = None,
+    timeout_seconds: float = QUICK_SECONDS,
 ) -> Mapping[str, Batch | None]:
     """Merge the versions of a key from a majority of the members into this node.
 
@@ -150,7 +154,13 @@ def merge_key(
     if is_enough({}):
         return {}
     request = key_request(bucket, key)
-    answers = call_many(usable_peers(), DIFFERING_VERSIONS, request, until=is_enough).answers
+    answers = call_many(
+        usable_peers(),
+        DIFFERING_VERSIONS,
+        request,
+        until=is_enough,
+        timeout_seconds=timeout_seconds,
+    ).answers
     if not is_enough(answers):
         raise ReadRefused
     for batch in answers.values():

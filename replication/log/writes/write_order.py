@@ -4,21 +4,26 @@ A write gets its timestamp once, after this node has fetched the earlier writes.
 seen another write always has the later timestamp, and no write can return over its successor.
 
 Usually the members' promises show without a request that nothing is missing here. A `quorum` or
-`sync` write asks a majority when a promise is missing. A promise can also break unnoticed, so it is
-checked afterwards if a member does not serve the write that it has confirmed.
+`sync` write asks a majority when a promise is missing. But a promise can break unnoticed, and
+covers no writes of jobs. So if a member does not serve a write that it has confirmed, the write
+that wins there is checked afterwards.
 """
 
 import enum
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 from django.conf import settings
+from django.db import OperationalError
 
 from cluster.core.config import ReplicationMode
-from replication.core.events import ReplicationEvent
+from replication.core.events import UNNOTED, ReplicationEvent
 from replication.log.errors import ReadRefused
 from replication.log.visibility import change_notes, latest_changes, promise_requests
 from replication.log.writes import bucket_consistency, quorum_reads
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import key_heads, rows, selectors
+from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import Sibling, Stamp, overtaking_values
 from rs3gw.storage.models import Bucket
@@ -47,17 +52,36 @@ class WriteOrder:
         """
         if self.evidence is Evidence.MAJORITY:
             return True
-        if _fetch_from_majority(self.bucket, event.key) is Evidence.NONE:
+        try:
+            timeout_seconds = settings.RS3GW_WRITE_TIMEOUT_SECONDS
+            quorum_reads.merge_key(self.bucket, event.key, timeout_seconds=timeout_seconds)
+            rivals = _overtaking_writes_of_region(self.bucket, event)
+            if self.evidence is Evidence.NONE:
+                return not rivals
+            return _were_all_promised(self.bucket, rivals)
+        except (Rs3gwError, OperationalError):
+            # The write is stored, so its client must not be told that it was refused.
             return False
-        rivals = _overtaking_writes_of_region(self.bucket, event)
-        return not rivals or (self.evidence is Evidence.PROMISES and _were_all_promised(rivals))
 
 
 def fetch_earlier_writes(bucket: Bucket, key: str) -> WriteOrder:
-    """Fetch every acknowledged write of a key, before a `quorum` or `sync` write."""
+    """Try to fetch every acknowledged write of a key, before a `quorum` or `sync` write.
+
+    The write may go on if too few members answer, because its confirmations can prove its order.
+    """
     if fetch_promised_writes(bucket, key):
         return WriteOrder(bucket, Evidence.PROMISES)
     return WriteOrder(bucket, _fetch_from_majority(bucket, key))
+
+
+def fetch_earlier_writes_of_keys(bucket: Bucket, keys: Iterable[str]) -> dict[str, WriteOrder]:
+    """Call `fetch_earlier_writes` for each key, but wait only once for a missing majority."""
+    orders, last = {}, None
+    for key in keys:
+        if last is None or last.evidence is not Evidence.NONE:
+            last = fetch_earlier_writes(bucket, key)
+        orders[key] = last
+    return orders
 
 
 def fetch_promised_writes(bucket: Bucket, key: str) -> bool:
@@ -94,17 +118,28 @@ def _overtaking_writes_of_region(bucket: Bucket, event: ReplicationEvent) -> lis
     heads = key_heads.read_heads(current.pk, event.key, [event.version_id])
     write = Sibling(Stamp(event.actor, event.seq, event.hlc), event.context)
     entries = rows.read_entries([value.row_id for value in overtaking_values(heads, write)])
-    return [entry for entry in entries if entry.origin_region == settings.RS3GW_REGION]
+    # An expiry loses against every write that it has not seen, whatever its time.
+    return [
+        entry
+        for entry in entries
+        if entry.origin_region == settings.RS3GW_REGION and not write_causes.is_expiry(entry)
+    ]
 
 
-def _were_all_promised(writes: list[Entry]) -> bool:
-    """Return whether the writers have kept their promises for these writes.
+def _were_all_promised(bucket: Bucket, writes: list[Entry]) -> bool:
+    """Return whether promises that their writers have kept cover these writes.
 
-    This node would then have fetched each write, had it been acknowledged in time.
+    This node would then have fetched each write, had the write been acknowledged in time.
+
+    Raises:
+        PeerError: A writer does not answer.
     """
     members = promise_requests.ask_again({entry.origin_node for entry in writes})
-    return all(
-        entry.origin_node in members
-        and members[entry.origin_node].held.has_promised(entry.actor, entry.seq)
-        for entry in writes
-    )
+    for entry in writes:
+        member = members.get(entry.origin_node)
+        if member is None or not member.held.has_promised(entry.actor, entry.seq):
+            return False
+        event = latest_changes.read_event(member, bucket.name, entry.key, (entry.actor, entry.seq))
+        if event is None or UNNOTED in event.payload:
+            return False
+    return True

@@ -7,7 +7,7 @@ from cluster.core.voting_sets import Electorate
 from cluster.rpc import peer_threads
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.consistency_and_quorum_sizes import make_consistency
-from replication.log.member_endpoints import CLAIM_KEY, PROMISE, READ_REGISTERS
+from replication.log.member_endpoints import CLAIM_KEY, PROMISE, READ_CHANGES, READ_REGISTERS
 from replication.log.writes import bucket_writes, object_writes, write_modes
 from rs3gw.common import identity
 from rs3gw.storage import clock_shards, selectors
@@ -27,6 +27,7 @@ class PlayedMembers:
         answers: What each member answers about a key or a claim; None if the member is down.
         registers: What the members that are up have of a bucket's settings.
         promises: What each member answers when it is asked for a promise.
+        log: What the members that are up answer when they are asked for changes.
         pushed: The events of all pushed writes.
         asked: The paths of all other requests.
     """
@@ -35,6 +36,7 @@ class PlayedMembers:
         self.on_push = lambda write, peer: write.confirm(peer)
         self.answers = dict.fromkeys(PEERS, b"")
         self.promises = {peer: {"term": 1, "writers": []} for peer in PEERS}
+        self.log = b""
         self.registers, self.pushed, self.asked = [], [], []
         identity.ensure()
         clock_shards.init_clock()
@@ -67,6 +69,8 @@ class PlayedMembers:
             return json.dumps({"registers": self.registers}).encode()
         if answer is not None and path == PROMISE.path:
             return json.dumps(self.promises[node_id]).encode()
+        if answer is not None and path == READ_CHANGES.path:
+            return self.log
         is_about_claims = answer in (b"granted", b"held")
         return b"" if is_about_claims and path != CLAIM_KEY.path else answer
 

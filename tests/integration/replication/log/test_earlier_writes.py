@@ -41,13 +41,13 @@ def ahead():
     return hlc.pack(clock.now_ms() + 5000)
 
 
-def let_members_have_rival(region, bucket, ahead, **changes):
+def let_members_have_rival(region, bucket, ahead, *, write=put_as_client, **changes):
     """Give the members a write of the key `k` by east-2, which this node lacks."""
-    put(bucket, "pattern", "rival")
+    write(bucket, "pattern", "rival")
     batch = quorum_reads.versions_batch(bucket, "pattern")
-    rival = replace(batch.events[0], key="k", actor=RIVAL, seq=1, hlc=ahead, origin_node="east-2")
+    rival = replace(region.pushed[-1], key="k", actor=RIVAL, seq=1, hlc=ahead, origin_node="east-2")
     versions = encode_batch(replace(batch, events=(replace(rival, **changes),)))
-    region.answers = dict.fromkeys(PEERS, versions)
+    region.answers, region.log = dict.fromkeys(PEERS, versions), versions
 
     def answer(write, peer):
         if write.event.hlc > ahead:
@@ -71,7 +71,7 @@ def test_client_write_asks_nobody_for_its_key_while_all_members_have_promised(re
 
 @pytest.mark.parametrize("write", [put, put_as_client], ids=["job", "client"])
 def test_write_without_all_promises_follows_what_a_majority_has(region, bucket, ahead, write):
-    let_members_have_rival(region, bucket, ahead)
+    let_members_have_rival(region, bucket, ahead, write=put)
     region.answers["east-2"] = None
     entry = write(bucket)
     assert entry.hlc > ahead and entry.context.covers(RIVAL, 1)
@@ -95,7 +95,6 @@ def test_write_is_acknowledged_beside_a_concurrent_write(region, bucket, ahead, 
 
 @pytest.mark.parametrize("trouble", ["lost note", "new disk", "down"])
 def test_write_is_not_acknowledged_if_the_winner_may_be_earlier(region, bucket, ahead, trouble):
-    put_as_client(bucket, "first")
     let_members_have_rival(region, bucket, ahead)
     answer = region.on_push
 
@@ -111,6 +110,20 @@ def test_write_is_not_acknowledged_if_the_winner_may_be_earlier(region, bucket, 
         put_as_client(bucket)
     retried = put(bucket)
     assert served_writer(bucket) == retried.actor
+
+
+def test_write_is_not_acknowledged_if_a_job_has_written_the_winner(region, bucket, ahead):
+    let_members_have_rival(region, bucket, ahead, write=put)
+    with pytest.raises(OrderUnknown):
+        put_as_client(bucket)
+    assert put_as_client(bucket).actor == served_writer(bucket)
+
+
+def test_batch_of_deletes_waits_only_once_for_a_missing_majority(region, bucket):
+    region.answers = dict.fromkeys(PEERS)
+    region.asked.clear()
+    object_writes.delete_objects(bucket, [object_writes.DeleteRequest(key) for key in "abc"])
+    assert region.asked == [READ_KEY.path] * len(PEERS)
 
 
 def test_write_that_a_member_has_replaced_is_checked_too(region, bucket, ahead):
