@@ -47,7 +47,8 @@ def prove(client: PeerClient, bodies: Sequence[Body], must_end: Callable[[], boo
         ]
         seconds = PROVE_BODIES.timeout_seconds + _total_bytes(group) / BYTES_PER_SECOND_MIN
         try:
-            accepted.update(call(client, PROVE_BODIES, proofs, timeout_seconds=seconds))
+            hashes: list[str] = call(client, PROVE_BODIES, proofs, timeout_seconds=seconds)
+            accepted.update(hashes)
         except PeerRefused as error:
             logger.info("%s takes no proofs, and gets the bodies: %s", client.name, error)
             break

@@ -17,5 +17,5 @@ UNPROVEN = registers.Kind("unproven-body", Unproven)
 
 
 def is_unproven(region: str, sha256: str) -> bool:
-    """Return whether an earlier release took a body's hash from a region in place of its bytes."""
+    """Return whether 0.5.0 or earlier took a body's hash from a region in place of its bytes."""
     return UNPROVEN.read(f"{region}/{sha256}") is not None

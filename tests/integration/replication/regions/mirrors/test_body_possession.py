@@ -29,7 +29,7 @@ from tests.integration.replication.regions.mirrors.regions_with_disks import (
     large,
     replicate,
 )
-from tests.integration.replication.regions.mirrors.test_lost_bodies import (
+from tests.integration.replication.regions.mirrors.shared_bodies import (
     TEXT,
     add_rule,
     ask_by_hash,

@@ -7,16 +7,13 @@ from hashlib import md5, sha256
 import pytest
 
 from cluster.errors import PeerRefused
-from replication.bodies import body_reads, region_bodies
+from replication.bodies import body_reads
 from replication.bodies.body_queue import ATTEMPTS_MAX, NEVER
-from replication.bodies.core import encrypted_streams
-from replication.bodies.core.body_spans import Span
-from replication.bodies.transfers.stream_encoding import link_keys
 from replication.jobs.turns import run_time_slice
 from replication.log.sending import large_transfers, throttling
 from replication.log.writes.register_writes import write_register
 from replication.models import HealingItem, HealingJob, JobKind
-from replication.regions.lost_bodies import body_sources, partner_reads, unproven_bodies
+from replication.regions.lost_bodies import partner_reads, unproven_bodies
 from replication.repair.healing import disk_jobs, scrub_jobs
 from rs3gw.storage.models import InlineBody
 from tests.integration.healing_rounds import settle
@@ -34,11 +31,16 @@ from tests.integration.replication.regions.mirrors.regions_with_disks import (
     large,
     replicate,
 )
+from tests.integration.replication.regions.mirrors.shared_bodies import (
+    TEXT,
+    add_rule,
+    ask_by_hash,
+    leave_only_in_a_conflict,
+)
 from tests.integration.storage.disks.disk_helpers import run_jobs, unmount
 from tests.simulation.regions.sites import key_of
 
 ALICE = key_of("alice")
-TEXT = "".join(map(str, range(8000)))
 SSE = "x-amz-server-side-encryption"
 OWN_KEY = {
     f"{SSE}-customer-algorithm": "AES256",
@@ -79,21 +81,6 @@ def rot(region):
 def heal(region):
     with region.entered():
         settle()
-
-
-def add_rule(region, bucket, **options):
-    region.api("POST", "rules/", {"name": bucket, "bucket": bucket, "region": EU, **options})
-
-
-def ask_by_hash(caller, server, text, query=""):
-    """Return what a region answers to a request for the body with this text."""
-    span = Span(sha256(text.encode()).hexdigest(), len(text), 0, len(text))
-    with caller.entered():
-        client = next(body_sources.nodes_to_try(server.region))
-        with client.open_stream(f"{region_bodies.PATH}?spans={span.name}{query}") as stream:
-            keys = link_keys(server.region)
-            chunks = encrypted_streams.decode(stream, about=span.name, keys=keys, needs_key=True)
-            return b"".join(chunks).decode()
 
 
 def begin_upload(region, path):
@@ -318,14 +305,6 @@ def test_standby_serves_an_object_whose_bytes_a_deleted_one_had(mirrored):
     rot(us)
 
     assert us.get("photos/again") == TEXT
-
-
-def leave_only_in_a_conflict(first, second, path):
-    """Let both regions write a key at once, the first one `TEXT * 2`, and then replace it."""
-    assert first.put(path, TEXT * 2) == second.put(path, "other") == 200
-    replicate(first, second)
-    assert first.put(path, "later") == 200
-    replicate(first, second)
 
 
 @pytest.mark.parametrize("loser", [0, 1])
