@@ -245,7 +245,9 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
         # The upload may take hours, and until it ends nothing keeps the collector away.
         blobs.reset_age(sha256)
     sent_by = offer.get("sent_by", "") if caller.is_member else caller.region
-    missing = partial_bodies.missing_ranges(((name, sizes[name]) for name in wanted), sent_by)
+    # A region that has to show a body sends its spans also to a member that has the body.
+    resumable = sizes if caller.is_member and sent_by else wanted
+    missing = partial_bodies.missing_ranges(((name, sizes[name]) for name in resumable), sent_by)
     answer = WantedBodies(wanted=wanted, missing=missing)
     if full := [name for name in lacking if incoming_files.is_full(sizes[name])]:
         answer["full"] = full

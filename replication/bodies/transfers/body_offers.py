@@ -135,8 +135,12 @@ def _push(
 def _without_proven(
     client: PeerClient, offered: Sequence[Body], answer: WantedBodies, pacing: Pacing
 ) -> WantedBodies:
-    """Prove the bodies that the peer has already; return its answer without those it accepts."""
-    provable = set(answer.get("provable", ()))
+    """Prove the bodies that the peer has already; return its answer without those it accepts.
+
+    A transfer that has begun goes on without a proof, which may have failed in another process.
+    """
+    begun = (answer.get("missing", {}), *answer.get("missing_at", {}).values())
+    provable = set(answer.get("provable", ())).difference(*begun)
     proven = body_proofs.prove(client, [b for b in offered if b[0] in provable], pacing.must_end)
     return {**answer, "wanted": [name for name in answer["wanted"] if name not in proven]}
 

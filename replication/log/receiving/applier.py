@@ -182,9 +182,9 @@ def apply_batch(
             on_frontiers(some.frontiers)
     if gate is not None:
         gate.record_refusals()
-        written = {(one.actor, one.seq) for one in applied if one.code == "applied"}
+        delivered = {(one.actor, one.seq) for one in applied if one.code in DELIVERED_CODES}
         body_possession.remove_used_marks(
-            sender.region, (event for event in accepted if (event.actor, event.seq) in written)
+            sender.region, (event for event in accepted if (event.actor, event.seq) in delivered)
         )
     # A lane back to the sender only skips these events, which can wait for the sweep.
     if shards and database.fetch_one(_OTHER_LANE, (sender.region,)):

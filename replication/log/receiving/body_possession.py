@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Mapping
 from cluster import selectors as cluster_selectors
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import call_many
-from replication.bodies import body_reads
+from replication.bodies import body_reads, indexed_sizes
 from replication.bodies.body_endpoints import (
     PROVE_BODIES,
     SHOWN_BODIES,
@@ -23,10 +23,12 @@ from replication.bodies.placing.file_stream import OVERDUE_SECONDS
 from replication.bodies.transfers import body_proofs
 from replication.core.events import ReplicationEvent
 from replication.log import entry_conversion, region_hooks
+from replication.log.receiving import body_receivers
+from replication.models import RegionBody
 from rs3gw.common import database
 from rs3gw.common.releases import Level
 from rs3gw.storage.core.checksums import is_hash
-from rs3gw.storage.disks import blobs, partial_bodies, shown_bodies
+from rs3gw.storage.disks import blobs, shown_bodies
 from rs3gw.storage.disks.body_locations import Body
 
 
@@ -45,13 +47,8 @@ def with_bodies_to_show(
         shown_bodies.add(region, sha256)
     if not provable:
         return answer
-    begun = partial_bodies.missing_ranges(((name, sizes[name]) for name in provable), region)
-    return {
-        **answer,
-        "wanted": [*answer["wanted"], *sorted(provable)],
-        "missing": answer.get("missing", {}) | begun,
-        "provable": sorted(provable),
-    }
+    to_show = {name: sizes[name] for name in sorted(provable)}
+    return {**body_receivers.add_stored_bodies(to_show, answer, region), "provable": list(to_show)}
 
 
 def not_shown(region: str, bodies: Collection[Body], seconds_max: float | None = None) -> set[str]:
@@ -96,12 +93,12 @@ def _marked_at_members(region: str, hashes: set[str], seconds_max: float | None)
     return named_in(replies.answers)
 
 
-def remove_used_marks(region: str, applied: Iterable[ReplicationEvent]) -> None:
-    """Remove the marks of the bodies of a region's own objects, whose versions now vouch for them.
+def remove_used_marks(region: str, delivered: Iterable[ReplicationEvent]) -> None:
+    """Remove the marks of the bodies of a region's own objects, which it will not send again.
 
     A version that the region has only forwarded is not shared with it, so its marks stay.
     """
-    for event in applied:
+    for event in delivered:
         if event.origin_region == region:
             for sha256, size_bytes in entry_conversion.event_bodies(event):
                 if not body_reads.is_inline(size_bytes):
@@ -113,12 +110,23 @@ def handle_proofs(caller: Caller, proofs: list[BodyProof]) -> list[str]:
     """Compare a region's proofs with the bodies here; mark and return the hashes that match."""
     accepted = []
     for one in proofs[: body_proofs.REQUEST_BODIES_MAX]:
-        sha256 = one["body"][0]
-        expected = body_proofs.compute(caller.region, one["body"]) if is_hash(sha256) else ""
+        sha256, size_bytes = one["body"]
+        # A read with a wrong size would report intact files as damaged.
+        if not is_hash(sha256) or size_bytes != _recorded_size(sha256):
+            continue
+        expected = body_proofs.compute(caller.region, one["body"])
         if expected and hmac.compare_digest(expected.encode(), one["proof"].encode()):
             shown_bodies.add(caller.region, sha256)
             accepted.append(sha256)
     return accepted
+
+
+def _recorded_size(sha256: str) -> int | None:
+    """Return a body's size by this node's copy, the index or the census; None if it is unknown."""
+    counted = RegionBody.objects.filter(pk=sha256).values_list("size_bytes", flat=True)
+    return (
+        blobs.confirmed_size(sha256) or indexed_sizes.read([sha256]).get(sha256) or counted.first()
+    )
 
 
 @serve(SHOWN_BODIES)

@@ -4,7 +4,7 @@ The node that gets an event takes its bodies too while it has ample room. Otherw
 to a member that will keep it, so an object may be larger than any node.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from django.conf import settings
 
@@ -16,6 +16,8 @@ from replication.bodies import body_holders, write_room
 from replication.bodies.body_endpoints import WANTED_BODIES, OfferedBodies, WantedBodies
 from replication.bodies.core.file_sets import spread_over_zones
 from rs3gw.common import database, identity
+from rs3gw.common.releases import Level
+from rs3gw.storage.disks import partial_bodies
 
 # Many offers are under way at once, and spare copies stay for a while.
 AMPLE_FACTOR = 10
@@ -33,7 +35,7 @@ def share_out(
     own, total_bytes = identity.load().node_id, sum(sizes.values()) + sum(other_bytes)
     if not own_answer["wanted"] or takes_bodies_itself(total_bytes):
         return own_answer
-    answers = _offer_to_members(sizes, sent_by) | {own: own_answer}
+    answers = _offer_to_members(_other_takers(), sizes, sent_by) | {own: own_answer}
     receivers = _choose_receivers(sizes, answers, _room_beside(*other_bytes))
     return WantedBodies(
         wanted=list(receivers),
@@ -43,6 +45,35 @@ def share_out(
             node: answers[node].get("missing", {}) for node in {*receivers.values()} - {own}
         },
     )
+
+
+def add_stored_bodies(sizes: Mapping[str, int], answer: WantedBodies, sent_by: str) -> WantedBodies:
+    """Add to an answer bodies that this region has, but that the region `sent_by` has to show.
+
+    Each body goes to the member that has its first spans, or else to the one with the most room.
+    A full region refuses nothing here, because a proof needs no room.
+    """
+    own = identity.load().node_id
+    begun = {own: partial_bodies.missing_ranges(sizes.items(), sent_by)}
+    if not takes_bodies_itself(sum(sizes.values())):
+        # A member of 0.5.0 would not mark the bodies as shown.
+        members = [node for node in _other_takers() if node.level >= Level.V0_6_0]
+        for node, reply in _offer_to_members(members, sizes, sent_by).items():
+            begun[node] = reply.get("missing", {})
+    free_bytes = {node: write_room.free_bytes(node) for node in begun}
+    receivers, missing_at = dict(answer.get("receivers", {})), dict(answer.get("missing_at", {}))
+    for name, size_bytes in sizes.items():
+        receiver = max(begun, key=lambda node: (name in begun[node], free_bytes[node]))
+        free_bytes[receiver] -= size_bytes
+        if receiver != own:
+            receivers[name] = receiver
+            missing_at[receiver] = missing_at.get(receiver, {}) | begun[receiver]
+    extended = answer.copy()
+    extended["wanted"] = [*answer["wanted"], *sizes]
+    extended["missing"] = answer.get("missing", {}) | begun[own]
+    if receivers:
+        extended["receivers"], extended["missing_at"] = receivers, missing_at
+    return extended
 
 
 def takes_bodies_itself(total_bytes: int) -> bool:
@@ -84,10 +115,12 @@ def _choose_receivers(
     return receivers
 
 
-def _offer_to_members(sizes: Mapping[str, int], sent_by: str) -> dict[str, WantedBodies]:
+def _offer_to_members(
+    members: Sequence[NodeInfo], sizes: Mapping[str, int], sent_by: str
+) -> dict[str, WantedBodies]:
     """This also renews the age of their files, which nothing refers to yet."""
     offer = OfferedBodies(bodies=list(sizes.items()), take=list(sizes), sent_by=sent_by)
-    members, seconds = _other_takers(), WANTED_BODIES.timeout_seconds + SEEK_SECONDS * len(sizes)
+    seconds = WANTED_BODIES.timeout_seconds + SEEK_SECONDS * len(sizes)
     database.release_connections()
     return dict(call_many(members, WANTED_BODIES, offer, timeout_seconds=seconds).answers)
 

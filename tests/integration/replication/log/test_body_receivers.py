@@ -7,9 +7,11 @@ from collections import Counter, defaultdict
 import pytest
 
 from cluster import selectors, transport
+from cluster.core.node import NodeInfo
 from replication.bodies import member_room
 from replication.bodies.core.node_room import Room
-from replication.log.receiving import body_receivers
+from replication.log.receiving import body_possession, body_receivers
+from rs3gw.common.releases import Level
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.errors import RegionFull
 from tests.integration.replication.repair.healing.region import create_row, respond
@@ -85,3 +87,30 @@ def test_interrupted_transfer_goes_on_where_its_bytes_are(members, member):
     answer = answer_to(parts(2))
     assert (answer["wanted"], answer["receivers"]) == ([begun], {begun: member})
     assert answer["missing_at"] == {member: {begun: [(5, GIB)]}}
+
+
+@pytest.fixture
+def answer_to_stored(members, monkeypatch):
+    """Return a function that offers stored parts to a full node; `node-2` runs 0.5.0."""
+    level = property(lambda node: Level.V0_5_0 if node.node_id == "node-2" else Level.V0_6_0)
+    monkeypatch.setattr(NodeInfo, "level", level)
+    monkeypatch.setattr(body_possession, "not_shown", lambda _, bodies, __: set(dict(bodies)))
+    members.free_parts[OWN] = 0
+    return lambda sizes: body_possession.with_bodies_to_show("eu-west-1", sizes, {"wanted": []})
+
+
+def test_bodies_to_show_go_to_members_that_have_room_and_can_mark_them(answer_to_stored):
+    assert shares_of(answer_to_stored(parts(16))) == {"node-3": 8, "node-4": 8}
+
+
+def test_full_region_still_asks_for_proofs(members, answer_to_stored):
+    members.free_parts.update(dict.fromkeys(OTHERS, 0))
+    assert answer_to_stored(parts(2))["provable"] == sorted(parts(2))
+
+
+def test_body_to_show_goes_on_where_its_bytes_are(members, answer_to_stored):
+    [name] = parts(1)
+    members.free_parts["node-4"], members.begun["node-4"] = 0, {name: [(5, GIB)]}
+    answer = answer_to_stored(parts(1))
+    assert answer["receivers"] == {name: "node-4"}
+    assert answer["missing_at"] == {"node-4": {name: [(5, GIB)]}}

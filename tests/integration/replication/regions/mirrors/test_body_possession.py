@@ -1,13 +1,17 @@
 """A paired region that knows only the hash of a body never gets an object with its bytes."""
 
+from collections import OrderedDict
 from dataclasses import replace
 from hashlib import sha256
 
 import pytest
 
+from cluster.errors import PeerRefused, PeerTimeout
 from cluster.rpc import call
+from replication.bodies import body_queue
 from replication.bodies.body_endpoints import PROVE_BODIES, SPAN_RESULTS, SPANS_PATH
 from replication.bodies.core.body_spans import Span, final_span, format_spans
+from replication.bodies.errors import TransferInterrupted
 from replication.bodies.transfers import body_offers, body_proofs, span_streams
 from replication.bodies.transfers.body_transfers import Push
 from replication.core.events import EventKind
@@ -16,6 +20,7 @@ from replication.log.core.batch_encoding import Batch, encode_batch
 from replication.log.member_endpoints import BATCH_CONTENT_TYPE
 from replication.log.sending import event_transport, large_transfers
 from replication.regions.lost_bodies import body_sources
+from rs3gw.common import stopping
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import PartInfo, ResolvedConflict
@@ -256,3 +261,70 @@ def test_region_without_proofs_sends_the_body_once(sites, pushed, monkeypatch):
         replicate(us, eu)
     assert [span.body for span in pushed] == [BODY]
     assert eu.get("photos/same") == SECRET
+
+
+@pytest.mark.parametrize("failure", ["refused", "silent", "not accepted"])
+def test_body_is_sent_after_a_proof_that_fails_and_uses_up_its_turn(
+    sites, pushed, monkeypatch, failure
+):
+    us, _ = sites
+    proofs_in_turn = []
+
+    def fail(*_, **__):
+        proofs_in_turn.append(BODY)
+        if failure == "not accepted":
+            return []
+        raise PeerRefused("proxy", 403, b"") if failure == "refused" else PeerTimeout()
+
+    monkeypatch.setattr(body_proofs, "call", fail)
+    # Each request between simulated regions resets the registered state of the process.
+    monkeypatch.setattr(body_proofs, "_failures", OrderedDict())
+    pacing = body_offers.Pacing(must_end=lambda: bool(proofs_in_turn))
+    assert us.put("photos/same", SECRET) == 200
+    with us.entered():
+        with pytest.raises((TransferInterrupted, PeerTimeout)):
+            body_offers.send_bodies(client(), [BODY], pacing)
+        proofs_in_turn.clear()
+        body_offers.send_bodies(client(), [BODY], pacing)
+    assert [span.body for span in pushed] == [BODY]
+    assert send(us, event_naming(us, BODY)) == "applied"
+
+
+def test_transfer_that_has_begun_goes_on_without_a_proof(sites, pushed):
+    us, _ = sites
+    assert us.put("photos/same", SECRET) == 200
+    assert send_spans(us, [Span(*BODY, 0, 100)]) == []
+    with us.entered():
+        body_offers.send_bodies(client(), [BODY], body_offers.Pacing())
+    assert pushed == [Span(*BODY, 100, BODY[1] - 100)]
+
+
+def test_stop_ends_the_read_for_a_proof_but_the_end_of_a_turn_does_not(sites, monkeypatch):
+    us, _ = sites
+    assert us.put("photos/same", SECRET) == 200
+    with us.entered():
+        with monkeypatch.context() as patch, pytest.raises(TransferInterrupted):
+            patch.setattr(stopping, "is_stopping", lambda: True)
+            body_proofs.prove(client(), [BODY], lambda: True)
+        assert body_proofs.prove(client(), [BODY], lambda: True) == {BODY[0]}
+
+
+@pytest.mark.parametrize("size_bytes", [1, BODY[1] - 1, BODY[1] + 1])
+def test_proof_with_a_wrong_size_reports_no_damage(sites, size_bytes):
+    us, eu = sites
+    with us.entered():
+        assert call(client(), PROVE_BODIES, [{"body": (BODY[0], size_bytes), "proof": "0"}]) == []
+    with eu.entered():
+        assert not body_queue.suspects().exists()
+
+
+def test_object_that_is_sent_again_leaves_no_mark(sites):
+    us, eu = sites
+    event = event_naming(us, BODY)
+    assert send_spans(us, [Span(*BODY, 0, BODY[1])]) == [BODY[0]]
+    assert send(us, event) == "applied"
+    with us.entered():
+        assert body_offers.offer(client(), [BODY])["wanted"] == []
+    assert send(us, event) == "duplicate"
+    with eu.entered():
+        assert list(data_folder().incoming.iterdir()) == []
