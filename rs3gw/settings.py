@@ -361,7 +361,7 @@ RS3GW_HEARTBEAT_TIMEOUT_SECONDS = envduration(
 )
 #: A node that fails this often within ten minutes is used again only after a pause: 15 seconds,
 #: doubled with each further failure, five minutes at most. There is no pause if the other nodes are
-#: no majority, or with `RS3GW_REPLICATION_MODE=sync`. `0` switches this off.
+#: no majority, or if a bucket's write mode is `sync`. `0` switches this off.
 RS3GW_FLAP_LIMIT = envint("RS3GW_FLAP_LIMIT", 5, minimum=0, maximum=1000)
 #: Time between gossip rounds.
 RS3GW_GOSSIP_INTERVAL_SECONDS = envduration("RS3GW_GOSSIP_INTERVAL", 1, minimum=0.1, maximum=60)

@@ -253,6 +253,7 @@ def _connect_membership() -> None:
     hooks.describe_removal.connect(_describe_removal)
     hooks.may_shrink.connect(missing_events.is_handed_over)
     hooks.node_state_changed.connect(member_changes.on_state_changed)
+    hooks.has_sync_buckets.connect(bucket_consistency.has_sync_buckets)
     hooks.member_answered.connect(link_breakers.on_member_answered)
     hooks.on_leaving.extend(
         [

@@ -89,12 +89,14 @@ def start(key: Key, work: Callable[[], T]) -> Future[T]:
     """Begin work in a thread of this key, with the caller's context variables.
 
     Within a transaction the caller does it at once, because other threads would not see its rows.
+    The caller can cancel work that still waits for a thread.
     """
     future: Future[T] = Future()
 
     def run() -> None:
         try:
-            future.set_result(work())
+            if future.set_running_or_notify_cancel():
+                future.set_result(work())
         except Exception as error:  # noqa: BLE001  (the caller gets it)
             future.set_exception(error)
 

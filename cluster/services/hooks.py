@@ -45,6 +45,9 @@ node_state_changed: Slot[[str, str], None] = Slot()
 # Called in the worker with the id of a member that has just answered a heartbeat or gossip.
 member_answered: Slot[[str], None] = Slot()
 
+# Does the write mode of some bucket need every member?
+has_sync_buckets: Slot[[], bool] = Slot()
+
 # Called when a removed node turns out to be running.
 meet_removed_node: Slot[[Removal], None] = Slot()
 

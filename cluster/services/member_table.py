@@ -406,7 +406,7 @@ def has_flap_penalty(row: Node) -> bool:
     """
     if row.held_until is None or clock.utcnow() >= row.held_until:
         return False
-    if conf.default_write_mode() == ReplicationMode.SYNCHRONOUS:
+    if conf.default_write_mode() == ReplicationMode.SYNCHRONOUS or hooks.has_sync_buckets():
         return False
     snapshot = selectors.read_fresh_snapshot()
     others = [node.node_id for node in snapshot.routable if node.node_id != row.node_id]

@@ -158,12 +158,16 @@ def _write_side_by_side(requests: Sequence[SegmentWrite]) -> list[Result]:
     database.release_connections()
     began_at, seconds = clock.monotonic(), file_endpoints.WRITE_FILES.timeout_seconds
     late = set(started)
+    if not wait(late, BEHIND_SECONDS, FIRST_COMPLETED).done:
+        # A disk that hangs may have taken all threads.
+        late = {future for future in late if not future.cancel()}
     while late and (done := wait(late, seconds, FIRST_COMPLETED).done):
         late -= done
         seconds = BEHIND_SECONDS + BEHIND_FACTOR * (clock.monotonic() - began_at)
     for future in late:
-        future.add_done_callback(lambda ended: _record([ended.result()]))
-    return [Result() if future in late else future.result() for future in started]
+        if not future.cancel():
+            future.add_done_callback(lambda ended: _record([ended.result()]))
+    return [Result() if one in late or one.cancelled() else one.result() for one in started]
 
 
 def _record(results: Sequence[Result]) -> bool:

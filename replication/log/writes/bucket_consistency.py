@@ -74,6 +74,11 @@ def own_write_modes() -> dict[str, ReplicationMode]:
     return {one.name: write_mode(one) for one in selectors.list_buckets() if one.name in names}
 
 
+def has_sync_buckets() -> bool:
+    """Return whether a bucket has `sync` as its own write mode, and has not degraded to `async`."""
+    return ReplicationMode.SYNCHRONOUS in own_write_modes().values()
+
+
 def preflight(bucket: Bucket) -> None:
     """Refuse a write that the bucket's write mode cannot complete now, before its body is read.
 

@@ -11,6 +11,9 @@ from cluster.models import Node, PeerView
 from cluster.peer import views
 from cluster.services import reachability
 from cluster.services.errors import ClusterConflict
+from replication.log.core.consistency_and_quorum_sizes import make_consistency
+from replication.log.writes import bucket_writes
+from rs3gw.storage import clock_shards
 from tests.integration.cluster.network import deliver
 from tests.unit.cluster.nodes import record
 
@@ -67,6 +70,19 @@ def test_flapping_node_is_used_if_writes_need_it(seeded, ticker, settings, mode,
 
     assert Node.objects.exclude(held_until=None).count() == cut_off
     assert len(selectors.routable()) == used
+
+
+def test_flapping_node_is_used_if_one_bucket_needs_it(seeded, ticker, settings):
+    settings.RS3GW_FLAP_LIMIT = 1
+    clock_shards.init_clock()
+    bucket = bucket_writes.create_bucket(name="careful")
+    bucket_writes.save_consistency(bucket=bucket, wanted=make_consistency("sync"))
+    two, _ = seeded("node-2", "node-3")
+    for is_down, seconds in ((True, 25), (False, 5)):
+        two.is_down = is_down
+        ticker.run(seconds)
+
+    assert len(selectors.routable()) == 3
 
 
 def test_probe_returns_reachable_nodes(seeded):

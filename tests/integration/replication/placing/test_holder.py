@@ -124,6 +124,19 @@ def test_body_on_a_slow_disk_does_not_hold_up_the_others_of_its_request(caller, 
     eventually(lambda: body_locations.recorded_size(name_of(late)) == len(late))
 
 
+@pytest.mark.django_db(transaction=True)
+def test_request_that_gets_no_thread_is_answered_and_writes_nothing_later(caller, monkeypatch):
+    bodies, queued, written = [os.urandom(50_000) for _ in range(2)], [], []
+    monkeypatch.setattr(own_files, "disk_list", SimpleNamespace(all_disks=lambda: ["a", "b"]))
+    threads = own_files.peer_threads.threads
+    monkeypatch.setattr(threads, "submit", lambda _, work: queued.append(work) or True)
+    monkeypatch.setattr(own_files, "write", lambda _: written.append(True))
+    assert are_stored_together(caller, bodies) == [False, False]
+    for work in queued:
+        work()
+    assert (len(queued), written) == (2, [])
+
+
 def test_quick_disk_needs_no_thread_and_one_commit_for_a_request(caller, monkeypatch):
     commits, run = [], commit.run
     monkeypatch.setattr(own_files, "IN_TURN_SECONDS_MAX", 60.0)
