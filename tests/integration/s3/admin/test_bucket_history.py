@@ -15,6 +15,7 @@ from replication.jobs import turns
 from replication.log import entry_conversion
 from replication.log.core.batch_encoding import Batch
 from replication.log.receiving import applier
+from replication.log.receiving.copy_on_join import inline_bodies_of
 from replication.models import CopyJob
 from replication.regions.conflicts import resolving
 from replication.regions.transforms.core.event_rewriting import restoration_event, withdrawal_event
@@ -217,6 +218,7 @@ def from_europe(key, seq, **changes):
 
 def receive(event):
     batch = Batch(sender_node="eu-1", sender_region="eu-west-1", cluster_id="", events=(event,))
+    batch = replace(batch, inline_bodies=inline_bodies_of([event]))
     return applier.apply_batch(batch, applier.Sender(node_id="eu-1", region="eu-west-1"))[0].code
 
 
