@@ -108,7 +108,7 @@ class WriteIndeterminate(Rs3gwError):
 
     def outcome(self) -> str:
         """Return the value of the x-rs3gw-write-outcome header."""
-        return f"indeterminate; version-id={self.version_id}; acked={self.acked}/{self.needed}"
+        return _indeterminate_outcome(self.version_id, self.acked, self.needed)
 
 
 class OrderUnknown(Rs3gwError):
@@ -128,7 +128,12 @@ class OrderUnknown(Rs3gwError):
 
     def outcome(self) -> str:
         """Return the value of the x-rs3gw-write-outcome header."""
-        return f"indeterminate; version-id={self.version_id}; acked={self.acked}/{self.acked}"
+        return _indeterminate_outcome(self.version_id, self.acked, self.acked)
+
+
+def _indeterminate_outcome(version_id: str, acked: int, needed: int) -> str:
+    """Return the x-rs3gw-write-outcome header of a write that is stored but not acknowledged."""
+    return f"indeterminate; version-id={version_id}; acked={acked}/{needed}"
 
 
 class ControlError(Rs3gwError):

@@ -122,7 +122,11 @@ class _Changes:
         self._deleted_ms: dict[str, int] = {}
 
     def count(self, body: Body, verdict: Verdict) -> None:
-        """Note the changes of a body's row, of the totals, and of this node's next report."""
+        """Add a body's new count of copies to the changes that `save` will write.
+
+        The count changes the body's row of `RegionBody`, the totals of the nodes that hold the
+        body, and this node's next report of its files to the members.
+        """
         old, new = body.facts.last_count, verdict.count
         if new == old and (new is None or body.size_bytes == body.counted_bytes):
             return
@@ -142,7 +146,10 @@ class _Changes:
             self._reports_loss |= verdict.is_loss
 
     def queue(self, body: Body, verdict: Verdict, for_job: int) -> None:
-        """Note the changes of a body's item in the queue, and the progress of its jobs."""
+        """Add a body's next step in the repair queue to the changes that `save` will write.
+
+        A job that no longer has work for the body gets the body counted as done.
+        """
         decision, step, item = verdict.decision, verdict.step, body.facts.item
         if body.facts.is_marked and not decision.present.here:
             self._rows[UNMARK].append((body.sha256, f"{body.sha256}z"))
@@ -246,14 +253,23 @@ class _Changes:
 
 
 def _is_other_work(item: Item, decision: Decision, step: Step) -> bool:
-    """Return whether a step is not what a person has paused or cancelled with its job."""
+    """Return whether a body needs a fetch that the stopped job of its queue item must not delay.
+
+    That holds if the item was for another step, or if the body has lost a copy since and is no
+    longer protected.
+    """
     has_lost_copy = decision.present.live_copies < item.live_copies
     is_at_risk = has_lost_copy and not decision.wanted.is_protected
     return step is Step.FETCH and (item.kind != step or is_at_risk)
 
 
 def _totals(sizes: Sequence[int]) -> tuple[int, int, int, int]:
-    """Return the number and the bytes of all these bodies, and of those that can be coded."""
+    """Sum up bodies of the given sizes for the totals of a group of nodes.
+
+    Returns:
+        The count and the bytes of all bodies, then the count and the bytes of the bodies that are
+        large enough for erasure coding.
+    """
     large = [size_bytes for size_bytes in sizes if size_bytes >= pieces.CODED_BYTES_MIN]
     return len(sizes), sum(sizes), len(large), sum(large)
 

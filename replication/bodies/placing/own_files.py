@@ -149,8 +149,9 @@ def _write_all(requests: Sequence[SegmentWrite]) -> list[Result]:
 
 
 def _write_side_by_side(requests: Sequence[SegmentWrite]) -> list[Result]:
-    """Write each body in a thread, and return an empty result for those that are far behind.
+    """Write the bodies of one request in parallel threads, and return a result for each body.
 
+    A body that takes much longer than the others gets an empty result, which means "not stored".
     A slow disk must not hold up the bodies on the other disks. The sender repeats a body that was
     left behind in a request of its own.
     """

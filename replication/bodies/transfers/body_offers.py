@@ -68,7 +68,11 @@ def send_bodies(
 
 
 def _peer_key(client: PeerClient, pacing: Pacing) -> tuple[str, bool]:
-    """Return under which name bodies are claimed: what has no limit never waits for a limit."""
+    """Return the key under which `bodies_under_way` keeps two transfers from sending one body.
+
+    Transfers with and without a bandwidth limit have different keys, so that a transfer without a
+    limit never waits for a slow transfer of the same body.
+    """
     return client.address, pacing.bytes_per_second() < math.inf
 
 

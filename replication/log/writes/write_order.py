@@ -85,7 +85,12 @@ def fetch_earlier_writes_of_keys(bucket: Bucket, keys: Iterable[str]) -> dict[st
 
 
 def fetch_promised_writes(bucket: Bucket, key: str) -> bool:
-    """Fetch the writes of a key that members have reported; return whether all have reported."""
+    """Fetch the writes of a key that other nodes have announced under their promises.
+
+    Returns:
+        Whether every member's promise holds and all announced writes are here. Always False for a
+        job and in a bucket with local reads, because neither asks for promises.
+    """
     if not change_notes.is_client_request() or bucket_consistency.has_local_reads(bucket):
         return False
     return not latest_changes.fetch_key(bucket.name, key, is_read=False)

@@ -93,8 +93,9 @@ def read_range(file: BodyFile, sha256: str, start: int, length: int) -> Iterator
 def _verify_and_read(
     file: IO[bytes], sha256: str, start: int, unchecked_bytes: int, size_bytes: int
 ) -> bytes:
-    """Check `unchecked_bytes` from `start` of a body, and then read `size_bytes` from there.
+    """Verify a range of a body's file against its checksums, and return the range's first bytes.
 
+    The range begins at `start`. `unchecked_bytes` are verified, and `size_bytes` are returned.
     The two steps are one function so that they share a hand-over to the thread of the disk.
     """
     if unchecked_bytes:

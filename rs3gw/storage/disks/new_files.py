@@ -93,7 +93,10 @@ class NewFiles:
             disk_totals.note_change(next(iter(self.folders.values())).id)
 
     def _mark_recorded(self) -> None:
-        """Note that the files in place have rows. A file that has failed keeps its mark."""
+        """Remove the `file_marks` of the installed files, now that the database has their rows.
+
+        A file that could not be installed keeps its mark, because it may still appear on its disk.
+        """
         self._lacks_rows = False
         for piece in self.folders.keys() & self._marks.keys():
             self._marks.pop(piece).remove()
