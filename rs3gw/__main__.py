@@ -5,9 +5,9 @@ import sys
 from pathlib import Path
 from typing import NoReturn
 
+from rs3gw.command_line import catalog, help_page, routing
 from rs3gw.common import terminal
 from rs3gw.common.build_info import commit, format_release
-from rs3gw.remote import catalog, help_page, routing
 
 NEEDS_LINUX = (
     "rs3gw: A node needs Linux, so run it in the container (docs/guide/install.md) and manage it "
@@ -29,7 +29,7 @@ def main() -> None:
         # One write: `| head` may have gone before a second one.
         sys.stdout.write(f"{help_page.render()}\n")
     elif routing.needs_no_node(args, os.environ, has_own_help=has_own_help):
-        from rs3gw.remote import commands
+        from rs3gw.command_line import commands
 
         commands.run(args, None)
     elif _is_linux() and args[:1] == ["setup"]:
@@ -41,7 +41,7 @@ def main() -> None:
 
         command_start.run_on_machine(args)
     elif routing.uses_api(args):
-        from rs3gw.remote import commands
+        from rs3gw.command_line import commands
 
         commands.run(args, _refuse_without_linux)
     elif args[0] in {*routing.COMMANDS, *catalog.FORMER_NAMES}:

@@ -9,7 +9,7 @@ from unittest import mock
 
 from django.core.management import get_commands, load_command_class
 
-from rs3gw.remote import commands, routing
+from rs3gw.command_line import commands, routing
 from rs3gw.server.local_api import LocalApi
 
 

@@ -29,7 +29,7 @@ def _rest_api():
 def _flags():
     from django.core.management import get_commands, load_command_class
 
-    from rs3gw.remote.commands import remote
+    from rs3gw.command_line.commands import remote
     from tests.command_lines import management_commands
 
     yield from _flags_of_command("rs3gw", remote)

@@ -12,10 +12,10 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from rs3gw.command_line import catalog, help_page, routing
 from rs3gw.common import terminal
 from rs3gw.common.environment import folder_node, offline_commands, silent_drives, systemd_node
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.remote import catalog, help_page, routing
 from rs3gw.server import data_volume, free_memory, minio_command, runserver_command
 from rs3gw.server.devcluster import demo_node
 from rs3gw.start import drive_layout, folders
@@ -23,7 +23,7 @@ from rs3gw.start.core import new_nodes
 from rs3gw.start.core.evidence import Reach, Way
 
 if TYPE_CHECKING:
-    from rs3gw.remote.client import LocalNode
+    from rs3gw.command_line.client import LocalNode
 
 NOT_RUNNING = "rs3gw: This node is not running. What it knows of other nodes may be out of date.\n"
 
@@ -42,7 +42,7 @@ def run_on_machine(args: list[str]) -> None:
     is_demo_shell = demo_node.is_active()
     demo_node.use_node_settings(args)
     if routing.uses_api(args):
-        from rs3gw.remote import commands
+        from rs3gw.command_line import commands
 
         commands.run(args, partial(_open_local_api, is_demo_shell=is_demo_shell))
     else:

@@ -18,10 +18,10 @@ from django.urls import Resolver404, resolve
 
 from rs3gw.audit.command_recording import audit_command, record_command
 from rs3gw.audit.middleware import QUERY_PATHS, READS, is_left_to_owner
+from rs3gw.command_line.client import ACCEPT, RemoteError, encode_body, error_from_response
 from rs3gw.common import database
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.management_command import AUTHOR
-from rs3gw.remote.client import ACCEPT, RemoteError, encode_body, error_from_response
 from rs3gw.server.local_work import WORK
 from rs3gw.shared_people.middleware import share_people
 
@@ -35,7 +35,7 @@ class _CommandRequest(WSGIRequest):
 
 
 class LocalApi:
-    """Sends requests as `rs3gw.remote.client.Client` does, and audits them as `command`."""
+    """Sends requests as `rs3gw.command_line.client.Client` does, and audits them as `command`."""
 
     url = "this node"
 

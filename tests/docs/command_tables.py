@@ -1,7 +1,7 @@
 """The tables of commands and of their former names."""
 
-from rs3gw.remote import catalog
-from rs3gw.remote.commands import remote
+from rs3gw.command_line import catalog
+from rs3gw.command_line.commands import remote
 from tests.command_lines import listed_commands
 from tests.docs.generated_parts import table
 

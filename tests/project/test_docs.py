@@ -5,7 +5,7 @@ import re
 import pytest
 
 from replication.core.events import EventKind
-from rs3gw.remote.catalog import FORMER_NAMES
+from rs3gw.command_line.catalog import FORMER_NAMES
 from tests.setting_names import ROOT, read_settings, text_of
 
 PACKAGES = ("rs3gw", "cluster", "replication")

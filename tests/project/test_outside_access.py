@@ -21,7 +21,7 @@ OPENER = re.compile(
     | .*\.(FolderDestination|only_reading|connect_to_any|server_route\.Route)""",
     re.VERBOSE,
 )
-NO_PART_OF_A_NODE = ("rs3gw/setup/", "rs3gw/remote/", "rs3gw/server/devcluster/")
+NO_PART_OF_A_NODE = ("rs3gw/setup/", "rs3gw/command_line/", "rs3gw/server/devcluster/")
 ALLOWED = {
     # A rehearsal runs no backup task, and is refused a recovery.
     "rs3gw/backup/on_disks/disk_destination.py": "FolderDestination",

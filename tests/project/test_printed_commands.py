@@ -6,7 +6,7 @@ from functools import cache
 
 from django.core.management import get_commands, load_command_class
 
-from rs3gw.remote import commands, routing
+from rs3gw.command_line import commands, routing
 from rs3gw.setup.command import setup
 from tests.source_files import ROOT
 

@@ -11,11 +11,11 @@ from django.test import Client
 
 from cluster import conf
 from cluster.core.node import LABEL_DRIVES
+from rs3gw.command_line import shared_reports
+from rs3gw.command_line.terminal_views import VIEWS
 from rs3gw.common import terminal
 from rs3gw.common.units import format_bytes
 from rs3gw.console import overview_metrics
-from rs3gw.remote import shared_reports
-from rs3gw.remote.terminal_views import VIEWS
 from rs3gw.storage.core.drives import Drive
 from rs3gw.storage.disks import disk_probes
 from rs3gw.storage.disks.shared_space import Space

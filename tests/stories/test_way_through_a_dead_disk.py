@@ -6,7 +6,7 @@ from replication.models import HealingJob, JobKind
 from replication.repair.healing import disk_reports, disk_workers
 from replication.repair.protection import goal_status, machine_drawing
 from rs3gw.alerts import selectors as alerts
-from rs3gw.remote import disk_guides, protection_reports
+from rs3gw.command_line import disk_guides, protection_reports
 from rs3gw.storage.disks import disk_probes
 from tests.integration.storage.disks.named_drives import drive_at, own_drive
 

@@ -7,8 +7,8 @@ from dataclasses import asdict
 from typing import Any
 
 from cluster.services import secret_rotation
+from rs3gw.command_line import node_formats
 from rs3gw.common.management_command import ReportCommand
-from rs3gw.remote import node_formats
 
 
 class Command(ReportCommand):

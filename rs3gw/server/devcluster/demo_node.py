@@ -10,12 +10,12 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
+from rs3gw.command_line.catalog import MANAGEMENT_NAMES
+from rs3gw.command_line.routing import URL, uses_api
 from rs3gw.common.environment import env_file
 from rs3gw.common.environment.offline_commands import is_offline
 from rs3gw.common.environment.systemd_node import SETTINGS as SYSTEMD_SETTINGS
 from rs3gw.common.installation import HOME, IS_INSTALLED
-from rs3gw.remote.catalog import MANAGEMENT_NAMES
-from rs3gw.remote.routing import URL, uses_api
 
 DIRECTORY = "rs3gw-demo"
 DIRECTORY_OF_MAKE = ".demo"

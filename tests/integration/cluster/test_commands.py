@@ -11,8 +11,8 @@ from cluster.core.config import ClusterConfig, ConfigError
 from cluster.core.node import Lifecycle, NodeState
 from cluster.models import LeaveRun, Node
 from cluster.services import member_table
+from rs3gw.command_line.procedures import node_commands
 from rs3gw.common import clock
-from rs3gw.remote.procedures import node_commands
 from tests.command_lines import CommandFailed, call_rs3gw
 
 

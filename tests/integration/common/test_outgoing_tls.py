@@ -21,6 +21,7 @@ from rs3gw import celery
 from rs3gw.alerts import mail, selectors, services, tasks, webhook
 from rs3gw.alerts.errors import ChannelError
 from rs3gw.alerts.models import AlertMessage, MessageState
+from rs3gw.command_line.client import Client
 from rs3gw.common import clock, trusted_authorities
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
@@ -29,7 +30,6 @@ from rs3gw.common.errors import Rs3gwError, SettingError
 from rs3gw.common.logs.otlp import OtlpExporter
 from rs3gw.notifications import webhook_and_broker_clients
 from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
-from rs3gw.remote.client import Client
 from rs3gw.s3.sts import oidc_token_checks
 from rs3gw.server.devcluster import dev_authority
 from rs3gw.storage.disks.s3_body_client import S3Endpoint

@@ -16,10 +16,10 @@ from replication.regions.failover import drills, report_exchange
 from replication.regions.sync_status import remote_copies
 from replication.regions.sync_status.remote_copies import RemoteCopies
 from rs3gw.audit.models import AuditEntry
+from rs3gw.command_line import printing
 from rs3gw.common import clock
 from rs3gw.conditions.core import declared
 from rs3gw.console.checklist import checklist_items, readiness
-from rs3gw.remote import printing
 
 IDS = [
     "tls",

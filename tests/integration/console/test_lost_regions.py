@@ -20,11 +20,11 @@ from rs3gw.alerts import services as alert_services
 from rs3gw.alerts import tasks as alert_tasks
 from rs3gw.alerts.core.decisions import AlertState
 from rs3gw.alerts.models import AlertMessage
+from rs3gw.command_line import printing
 from rs3gw.common import clock, process_state
 from rs3gw.common.background_tasks import task_states
 from rs3gw.console import region_findings
 from rs3gw.monitoring import task_list
-from rs3gw.remote import printing
 
 LOST = "Rs3gwRegionLost"
 HEALTHY = {

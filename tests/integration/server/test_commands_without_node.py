@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from packaging.requirements import Requirement
 
-from rs3gw.remote import help_page
+from rs3gw.command_line import help_page
 from tests.servers import python_path, write_empty_database
 
 AS_NAMELESS_USER = """

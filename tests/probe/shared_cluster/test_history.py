@@ -5,8 +5,8 @@ from datetime import timedelta
 
 from click.testing import CliRunner
 
+from rs3gw.command_line.commands import remote
 from rs3gw.common import clock
-from rs3gw.remote.commands import remote
 from rs3gw.storage.core.bucket_name_rules import point_in_time_name
 from tests.probe.cluster import wait_until
 from tests.probe.command_line_clients import AwsCli, Rclone, S3cmd

@@ -10,11 +10,11 @@ from cluster.core import token_states
 from replication.core.region import node_address_problem
 from replication.regions.core.pairing_tokens import BadToken, PairingToken
 from rs3gw.alerts.channel_checks import check_webhook, split_recipients
+from rs3gw.command_line.client import Client
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.json_text import NotJson, read_json
 from rs3gw.common.web.form_fields import PastedKeyField
 from rs3gw.config.yaml_text import read_yaml
-from rs3gw.remote.client import Client
 from rs3gw.setup import questions
 from rs3gw.setup.core.choices import Address, SetupError, Token, parse_setting
 from tests.command_lines import Terminal

@@ -8,8 +8,8 @@ from django.core.management.base import CommandParser, OutputWrapper
 from django.core.management.commands.check import Command as DjangosCheck
 
 from replication.regions.core.region_checks import Verdict, worst_verdict
+from rs3gw.command_line.shared_reports import region_checks
 from rs3gw.common.management_command import ReportCommand, add_json_option
-from rs3gw.remote.shared_reports import region_checks
 from rs3gw.server import upgrade
 from rs3gw.server.tls import Certificate
 from rs3gw.start import gathering

@@ -8,7 +8,7 @@ from botocore.exceptions import ClientError
 from django.test import RequestFactory
 from django.urls import reverse
 
-from rs3gw.remote import printing
+from rs3gw.command_line import printing
 from rs3gw.s3 import access_check
 from rs3gw.s3.access_check import Attempt
 from rs3gw.s3.accounts import access_keys, groups_and_policies, users

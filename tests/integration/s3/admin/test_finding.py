@@ -13,8 +13,8 @@ from django.utils.html import strip_tags
 
 from replication.log.writes import bucket_writes, object_writes
 from rs3gw.audit.models import AuditEntry
-from rs3gw.remote.client import Client
-from rs3gw.remote.commands import remote
+from rs3gw.command_line.client import Client
+from rs3gw.command_line.commands import remote
 from rs3gw.s3 import kept_access
 from rs3gw.s3.finding import index_batches, space_report
 from rs3gw.s3.finding.core import space_tally

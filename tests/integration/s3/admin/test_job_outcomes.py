@@ -4,8 +4,8 @@ import pytest
 
 from replication.jobs import turns
 from replication.models import Comparison, CopyJob, HealingJob
+from rs3gw.command_line.terminal_views import VIEWS
 from rs3gw.common import clock
-from rs3gw.remote.terminal_views import VIEWS
 from tests.integration.s3.in_process import client_of_views
 
 

@@ -14,8 +14,8 @@ from replication.models import Comparison, HealingJob
 from replication.regions.failover import drills, supervision
 from replication.repair.anti_entropy import comparison_jobs
 from rs3gw.audit.models import AuditEntry
+from rs3gw.command_line.client import Client
 from rs3gw.common import clock, node_confirmation
-from rs3gw.remote.client import Client
 from rs3gw.s3.accounts import users
 from rs3gw.storage.disks import disk_list, disk_probes
 from rs3gw.storage.models import ConflictRecord

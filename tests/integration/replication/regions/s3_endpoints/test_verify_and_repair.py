@@ -270,7 +270,7 @@ def test_scheduled_verify_marks_region_in_sync(copied, settings):
 
 
 def test_command_verifies_and_repairs_s3_region(copied, monkeypatch):
-    monkeypatch.setattr("rs3gw.remote.invocation.POLL_SECONDS", 0)
+    monkeypatch.setattr("rs3gw.command_line.invocation.POLL_SECONDS", 0)
     monkeypatch.setattr("rs3gw.common.clock.sleep", lambda seconds: seconds or work("verify:far"))
     copied.client.delete_object(Bucket=copied.bucket.name, Key="a")
     out = StringIO()

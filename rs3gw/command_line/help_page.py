@@ -1,0 +1,52 @@
+"""What `rs3gw --help` prints, and the advice for a command that does not exist."""
+
+from collections.abc import Iterable, Mapping
+from difflib import get_close_matches
+
+from rs3gw.command_line.catalog import EVERYDAY, FORMER_NAMES, ON_MACHINE, PAGE, SUMMARIES
+
+HEAD = """\
+rs3gw is an S3 store for several nodes and regions.
+
+Usage: rs3gw COMMAND [STEP] [OPTIONS]             on a node; needs no login
+       rs3gw --url https://node:9000 COMMAND ...  from elsewhere, after `rs3gw login`
+"""
+FOOT = """\
+* Runs only on the machine itself, not with --url.
+
+Options
+  --json             Print JSON, for programs
+  --url URL          The S3 port of a node; default: RS3GW_URL
+  --token-file FILE  The token for --url; default: RS3GW_TOKEN_FILE
+  --token TOKEN      The token itself, which other users can see; default: RS3GW_TOKEN
+  --ca-file FILE     The authority of the node's certificate, if it is not a public one
+  --timeout TIME     How long to wait for an answer from --url, such as 90s
+
+New here? `rs3gw setup` makes a node. `rs3gw COMMAND --help` shows steps and options."""
+
+
+def render() -> str:
+    """Return the help page with the everyday commands."""
+    return f"{_page(EVERYDAY)}\nThese are the everyday commands. To see all: rs3gw help --all"
+
+
+def render_all() -> str:
+    """Return the help page with every command."""
+    return _page(PAGE)
+
+
+def _page(sections: Mapping[str, Iterable[str]]) -> str:
+    lines = [HEAD]
+    for title, names in sections.items():
+        lines.append(title)
+        for name in names:
+            marked = f"{name} *" if name in ON_MACHINE else name
+            lines.append(f"  {marked:17}  {SUMMARIES[name]}")
+        lines.append("")
+    return "\n".join([*lines, FOOT])
+
+
+def no_such_command(name: str) -> str:
+    near = get_close_matches(name, [*SUMMARIES, *FORMER_NAMES], n=1)
+    guess = f" Did you mean {FORMER_NAMES.get(near[0], near[0])}?" if near else ""
+    return f"Unknown command: {name!r}.{guess} `rs3gw help --all` lists the commands."

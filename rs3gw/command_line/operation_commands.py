@@ -1,0 +1,247 @@
+"""Turns an operation into a command, which sends its request and prints the response."""
+
+import base64
+import sys
+from collections.abc import Callable, Mapping
+from contextlib import nullcontext
+from dataclasses import replace
+from typing import Any, BinaryIO, cast
+from urllib.parse import quote
+
+import click
+
+from rs3gw.command_line import (
+    disk_guides,
+    invocation,
+    option_help,
+    printing,
+    terminal_views,
+)
+from rs3gw.command_line.client import RemoteError
+from rs3gw.command_line.command_aliases import NO_VALUE, Switch
+from rs3gw.command_line.declaring import YES, flag
+from rs3gw.command_line.node_owned import node_answers, node_choice, owners, region_sync
+from rs3gw.command_line.node_routes import is_node_owned
+from rs3gw.command_line.operations import OPERATIONS, Operation
+from rs3gw.command_line.routing import OPTIONS
+from rs3gw.common import terminal
+from rs3gw.common.json_text import read_json
+from rs3gw.common.releases import Level, fallback_for
+from rs3gw.common.text_files import BOM
+
+# With `--check`, these commands exit with status 1 unless all is well.
+CHECKS: Mapping[str, Callable[[Any], bool]] = {
+    "sync": lambda response: all(link["is_in_sync"] for link in response["links"]),
+    "regions test": lambda test: test["verdict"] != "failed",
+}
+_NEW_DISK_COMMANDS = frozenset({"disks add", "disks replace"})
+_CHECK = flag("--check", "Exit with status 1 unless all is well.")
+_WARNINGS: dict[str, terminal_views.View] = {
+    "rules": terminal_views.rule_warnings,
+    "disks": disk_guides.warnings,
+}
+
+
+def params_of(operation: Operation) -> list[click.Parameter]:
+    def described(kind: type[click.Option], name: str, **more: Any) -> click.Option:
+        return kind([_flag(name)], help=option_help.of(operation.command, name), **more)
+
+    return [
+        *map(_argument, [*operation.in_path(), *operation.needs.split()]),
+        *(click.Argument([field], required=False) for field in operation.optional.split()),
+        *(described(click.Option, name, metavar="VALUE") for name in operation.options()),
+        *(described(Switch, name, metavar="[yes|no]") for name in operation.switches.split()),
+        *(
+            [YES]
+            if "force" in operation.switches or operation.command in _NEW_DISK_COMMANDS
+            else []
+        ),
+        *([node_choice.NODE] if is_node_owned(operation.method, operation.path) else []),
+        *([_CHECK] if operation.command in CHECKS else []),
+        *(described(click.Option, name, type=click.File("rb")) for name in operation.files.split()),
+    ]
+
+
+def run(operation: Operation, /, **params: Any) -> None:
+    ctx = click.get_current_context()
+    given = {name.rstrip("_"): value for name, value in params.items()}
+    is_confirmed, is_checked = given.pop("yes", False), given.pop("check", False)
+    # Only a bare `--force` asks. Scripts say `--force true`.
+    if given.get("force") == NO_VALUE and not is_confirmed and sys.stdin.isatty():
+        invocation.ask("Writes may be lost. Force it?")
+    # Files are read first: on a node, root then becomes the node's user.
+    fields = _request_fields(operation, given)
+    if operation.command == "sync":
+        response = region_sync.read()
+    elif _choose_nodes(operation, fields):
+        _show_region(operation, fields)
+        return
+    elif operation.command in _NEW_DISK_COMMANDS:
+        response = _send_new_disk(operation, fields, is_confirmed=is_confirmed)
+    else:
+        response = _send(operation, fields)
+    invocation.show(response, _piped_view(operation), terminal_views.of(operation))
+    _warn_scripts(operation, response)
+    if operation.command == "regions pair" and invocation.reader() is not invocation.Reader.PERSON:
+        add_rule = f"rs3gw rules create NAME BUCKET {response['name']}"
+        invocation.tell([f"Next: add a rule with `{add_rule}`."], is_warning=True)
+    # Their former names always check.
+    is_checked |= operation.command in CHECKS and invocation.command_name() != operation.command
+    if is_checked and not CHECKS[operation.command](response):
+        ctx.exit(1)
+
+
+def _choose_nodes(operation: Operation, fields: dict[str, Any]) -> bool:
+    """Choose the node of a request that needs one; return whether it is for all nodes instead."""
+    if not is_node_owned(operation.method, operation.path):
+        return False
+    if operation.command == "tasks" and _asks_older_node_for_another():
+        fields["node"] = node_choice.given_node()
+    elif operation.method == "GET":
+        return node_choice.lists_region() if operation.columns else node_answers.shows_each()
+    elif operation.path.startswith("/api/disks/{id}"):
+        owners.choose_for_disk(fields["id"])
+    else:
+        node_choice.choose()
+    return False
+
+
+@fallback_for(Level.V0_5_0)
+def _asks_older_node_for_another() -> bool:
+    """Return whether `--node` goes to a release that passes on only a request for tasks."""
+    is_named = node_choice.given_node() not in ("", node_choice.ALL)
+    return is_named and not node_choice.region().has_relay
+
+
+def _show_region(operation: Operation, fields: dict[str, Any]) -> None:
+    path, _ = _fill_path(operation, fields)
+    if not operation.columns:
+        answers = node_answers.ask(path, fields)
+        node_answers.show_each(answers, _piped_view(operation), terminal_views.of(operation))
+        return
+    answers = node_answers.all_pages(path, fields)
+    response = node_answers.merged(answers, operation.rows)
+    with_node = replace(operation, columns=f"{operation.columns} node")
+    if invocation.reader() is invocation.Reader.PERSON:
+        invocation.show(response, terminal_views.of(with_node))
+    else:
+        invocation.show_plain(response, _piped_view(with_node))
+    _warn_scripts(operation, response)
+    node_answers.tell_unknown(answers)
+
+
+def _warn_scripts(operation: Operation, response: Any) -> None:
+    """Programs read the columns of some tables, so their warnings go to standard error."""
+    is_text_for_script = invocation.reader() is not invocation.Reader.PERSON
+    if operation.command in _WARNINGS and is_text_for_script and not invocation.is_json():
+        invocation.warn(_WARNINGS[operation.command](response))
+
+
+def _send_new_disk(operation: Operation, fields: dict[str, Any], *, is_confirmed: bool) -> Any:
+    """Ask before the node uses a folder at which no disk seems to be mounted."""
+    is_person = sys.stdin.isatty() and invocation.reader() is invocation.Reader.PERSON
+    # A node at another address may be of a release that refuses the field.
+    strict = {"allow_shared": False} if is_person and invocation.is_local() else {}
+    try:
+        return _send(operation, fields | strict)
+    except RemoteError as error:
+        if error.code != "DiskNotMounted":
+            raise
+        if not is_confirmed:
+            reason = error.message.rpartition("\n")[0]
+            if not sys.stdin.isatty():
+                raise RemoteError(f"{reason} Add --yes to use the folder all the same.") from None
+            click.echo(terminal.wrap(reason), err=True)
+            invocation.ask("Use this folder all the same?")
+    return _send(operation, fields | {"allow_shared": True})
+
+
+def _send(operation: Operation, fields: dict[str, Any]) -> Any:
+    api = invocation.api(seconds=operation.seconds)
+    if operation.path.startswith("/api/disks/{id}") and "/" in fields["id"]:
+        fields["id"] = owners.find_disk(fields["id"])["id"]
+    path, names = _fill_path(operation, fields)
+    listing = _listing_of(operation) if names else ""
+    with invocation.looking_for(" ".join(names), listed_by=listing) if listing else nullcontext():
+        if operation.columns:
+            return invocation.all_pages(path, fields, seconds=operation.seconds)
+        if operation.method == "GET":
+            return api.send("GET", path, query=fields)
+        return api.send(operation.method, path, body=fields)
+
+
+def _fill_path(operation: Operation, fields: dict[str, Any]) -> tuple[str, list[str]]:
+    """Move the fields that are part of the path there; return the path and their values."""
+    path, names = operation.path, []
+    for field in operation.in_path():
+        names.append(fields.pop(field))
+        path = path.replace(f"{{{field}}}", quote(names[-1], safe=""))
+    return path, names
+
+
+def _listing_of(operation: Operation) -> str:
+    """Return the command that lists what an operation's path names; "" if there is none."""
+    folder = operation.path.partition("{")[0].rstrip("/")
+    listings = (one for one in OPERATIONS if one.method == "GET" and one.path.rstrip("/") == folder)
+    return next((one.command for one in listings), "")
+
+
+def _piped_view(operation: Operation) -> invocation.Lines:
+    if columns := operation.columns.split():
+        return lambda response: printing.table(printing.rows_in(response, operation.rows), columns)
+    return printing.BY_COMMAND.get(operation.command, printing.field_lines)
+
+
+def _request_fields(operation: Operation, given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of a request. The node reads text such as `7d` or `yes` in them."""
+    names = operation.options()
+    if "filter" in names:
+        given = {**given, "prefix": None, "filter": read_filter(given["filter"], given["prefix"])}
+    fields = {names.get(name, name): value for name, value in given.items() if value is not None}
+    for name in fields.keys() & operation.switches.split():
+        fields[name] = True if fields[name] == NO_VALUE else fields[name]
+    for name in fields.keys() & operation.files.split():
+        file = fields.pop(name)
+        if name.endswith("_file"):
+            fields[name.removesuffix("_file")] = invocation.read_file(file).strip()
+        else:
+            fields[name] = base64.b64encode(file.read()).decode()
+    if "token" in operation.needs.split() and fields["token"] == "-":  # noqa: S105
+        fields["token"] = invocation.read_file(sys.stdin.buffer).strip()
+    if "policy" in fields:
+        fields["policy"] = _read_policy(fields["policy"])
+    return {**fields, **operation.fixed}
+
+
+def read_filter(text: str | None, prefix: str | None) -> Any:
+    """Return a rule's filter from `--filter` and `--prefix`; None if neither is given."""
+    try:
+        given = None if text is None else read_json(text)
+    except ValueError as error:
+        raise invocation.wrong_line(f"--filter is not JSON: {error}") from None
+    if not prefix:
+        return given
+    return {"prefix": prefix, "and": [given]} if given else {"prefix": prefix}
+
+
+def _read_policy(given: str) -> str:
+    """Return a policy that is given as JSON, as the name of a file, or as `-` for stdin."""
+    text = given.removeprefix(BOM)
+    name = text.removeprefix("file://")
+    if not text.strip() or "{" in text:
+        return text
+    try:
+        with click.open_file(name, "rb") as file:
+            return invocation.read_file(cast("BinaryIO", file))
+    except OSError as error:
+        raise RemoteError(f"Give the policy as JSON or as a file: {error}") from None
+
+
+def _flag(field: str) -> str:
+    return "--" + field.replace("_", "-")
+
+
+def _argument(field: str) -> click.Argument:
+    # An argument and an option of the same name, such as --token, would share their value.
+    name = f"{field}_" if _flag(field) in OPTIONS else field
+    return click.Argument([name], metavar=field.upper())

@@ -1,0 +1,175 @@
+"""The outcomes of the commands for users, keys and policies, and for who is notified."""
+
+from collections.abc import Callable
+
+from rs3gw.command_line.for_people import details
+from rs3gw.command_line.outcomes.outcome import Facts, Outcome, Outcomes
+from rs3gw.command_line.printing import format_cell
+
+_STORE_SECRET = "store the secret key, which is shown only now"  # noqa: S105
+_EXPLAIN = "check a request with `rs3gw explain ACTION --user USER --bucket BUCKET`."
+_SHOW_KEY = "see it with `rs3gw encryption-keys show {account} {name}`."
+_ENABLE_KEY = "to use it again, run `rs3gw encryption-keys enable {account} {name}`."
+_LIST_CHANNELS = "see who is notified with `rs3gw alerts channels`."
+_FOLLOW_TARGET = "follow the deliveries with `rs3gw targets show {name}`."
+
+
+def _new_user(user: Facts) -> Outcome:
+    is_account = user["account_id"] == user["user_id"]
+    who = "the account {user_id}" if is_account else "the user {user_id} of {account_id}"
+    return Outcome(
+        f"Created {who}, with an access key.",
+        f"{_STORE_SECRET}.",
+        details=list(details(user, ("access_key", "secret_key"))),
+    )
+
+
+def _new_key(sentence: str, next_step: str) -> Callable[[Facts], Outcome]:
+    return lambda key: Outcome(
+        sentence,
+        next_step,
+        details=list(details(key, ("access_key_id", "secret_key"))),
+        warnings=key.get("policy_warnings", ()),
+    )
+
+
+def _policy_holder(sentence: str) -> Callable[[Facts], Outcome]:
+    return lambda given: Outcome(
+        f"{sentence} the user {{user}}." if given["user"] else f"{sentence} the group {{group}}.",
+        _EXPLAIN,
+    )
+
+
+def _saved_group(group: Facts) -> Outcome:
+    if not group["is_enabled"]:
+        return Outcome(
+            "Saved the group {name}, which is turned off.",
+            "turn it on with `rs3gw groups put {name} --is-enabled`.",
+        )
+    return Outcome("Saved the group {name}.", "add a user with `rs3gw groups add {name} USER`.")
+
+
+def _ended_sessions(given: Facts) -> Outcome:
+    which = "the session {access_key_id}" if given["access_key_id"] else "the sessions of {user}"
+    return Outcome(f"Ended {which}.", "see the others with `rs3gw sessions`.")
+
+
+def _saved_target(target: Facts) -> Outcome:
+    state = "" if target["is_enabled"] else ", which is turned off"
+    return Outcome(
+        f"Saved the target {{name}} as {{arn}}{state}.",
+        "send a test message with `rs3gw targets test {name}`.",
+        details=list(details(target, ("secret",))),
+    )
+
+
+def _muted_rule(rule: Facts) -> Outcome:
+    if not rule["muted_until"]:
+        return Outcome("{name} is not muted.", "see what fires with `rs3gw alerts`.")
+    return Outcome(
+        "{name} is muted until {muted_until}.", "to end that, run `rs3gw alerts unmute {name}`."
+    )
+
+
+def _new_channel(channel: Facts) -> Outcome:
+    lines = []
+    if channel["secret"] and channel.get("format", "json") == "json":
+        lines.append(f"Its messages are signed with this secret, shown once: {channel['secret']}")
+    if channel.get("answer"):
+        lines.append(f"Its format is {channel['format']}. {channel['answer']}")
+    return Outcome(
+        "Added the channel {name}, and {place} accepted a test.",
+        _LIST_CHANNELS,
+        details=list(map(format_cell, lines)),
+        warnings=[
+            f"Alerts of {region} may reach nobody yet. "
+            f"Run `rs3gw alerts test {channel['name']}` there."
+            for region in channel["regions_without_recipient"]
+        ],
+    )
+
+
+OUTCOMES: Outcomes = {
+    "users create": _new_user,
+    "keys create": _new_key("Created an access key for {owner}.", f"{_STORE_SECRET}."),
+    "keys replace": _new_key(
+        "Created a new access key for {owner}; the old one ends after the overlap.",
+        f"{_STORE_SECRET}, and give it to the clients.",
+    ),
+    "keys disable": Outcome(
+        "The key {access_key_id} of {owner} is turned off.",
+        "delete it with `rs3gw keys delete {access_key_id}`, once no client misses it.",
+    ),
+    "keys enable": Outcome(
+        "The key {access_key_id} of {owner} is turned on.", "see its last use with `rs3gw keys`."
+    ),
+    "keys delete": Outcome("Deleted the key {access_key_id}.", "see the others with `rs3gw keys`."),
+    "policies put": lambda policy: Outcome(
+        "Saved the policy {name}.",
+        "attach it with `rs3gw policies attach {name} --user USER`.",
+        warnings=policy.get("warnings", ()),
+    ),
+    "policies delete": Outcome(
+        "Deleted the policy {name}.", "see the others with `rs3gw policies`."
+    ),
+    "policies attach": _policy_holder("Attached the policy {name} to"),
+    "policies detach": _policy_holder("Detached the policy {name} from"),
+    "groups put": _saved_group,
+    "groups delete": Outcome("Deleted the group {name}.", "see the others with `rs3gw groups`."),
+    "groups add": Outcome("{user} is a member of the group {name}.", _EXPLAIN),
+    "groups remove": Outcome("{user} is no member of the group {name} any more.", _EXPLAIN),
+    "sessions end": _ended_sessions,
+    "tokens delete": Outcome("Deleted the token {id}.", "see the others with `rs3gw tokens`."),
+    "encryption-keys create": Outcome(
+        "Created the encryption key {name} of {account}, as {arn}.",
+        "try it on each node with `rs3gw encryption-keys test`.",
+    ),
+    "encryption-keys change": lambda key: Outcome(
+        "The key {name} has the aliases {aliases}."
+        if key["aliases"]
+        else "The key {name} has no aliases.",
+        _SHOW_KEY,
+    ),
+    "encryption-keys disable": Outcome(
+        "The key {name} of {account} is disabled, so its objects cannot be read.", _ENABLE_KEY
+    ),
+    "encryption-keys enable": Outcome("The key {name} of {account} is enabled.", _SHOW_KEY),
+    "encryption-keys rotate": Outcome(
+        "New objects use version {versions} of the key {name}, and a job wraps the older ones.",
+        "follow the job with `rs3gw jobs`.",
+    ),
+    "encryption-keys delete": Outcome(
+        "The key {name} of {account} is disabled, and will be erased after {deletes_at}.",
+        "to cancel that, run `rs3gw encryption-keys keep {account} {name}`.",
+    ),
+    "encryption-keys keep": Outcome(
+        "The key {name} of {account} is kept, and stays disabled.", _ENABLE_KEY
+    ),
+    "encryption-keys test": Outcome(
+        "Each enabled key works on each node that is up.",
+        "see the keys with `rs3gw encryption-keys`.",
+    ),
+    "targets set": _saved_target,
+    "targets delete": Outcome(
+        "Deleted the target {name} and the events that waited for it.",
+        "see the others with `rs3gw targets`.",
+    ),
+    "targets test": Outcome("The target {name} accepted a test message.", _FOLLOW_TARGET),
+    "targets skip": Outcome("Skipped the oldest event of the target {name}.", _FOLLOW_TARGET),
+    "alerts mute": _muted_rule,
+    "alerts unmute": _muted_rule,
+    "alerts add": _new_channel,
+    "alerts remove": Outcome("Removed the channel {name}.", _LIST_CHANNELS),
+    "alerts disable": Outcome(
+        "The channel {name} gets no alerts of this region.",
+        "to turn it on again, run `rs3gw alerts enable {name}`.",
+    ),
+    "alerts enable": Outcome(
+        "The channel {name} is turned on.", "test it with `rs3gw alerts test {name}`."
+    ),
+    "alerts test": lambda test: Outcome(
+        "The channel accepted a test.",
+        "check that the message has arrived there.",
+        details=[format_cell(test["answer"])] if test.get("answer") else [],
+    ),
+}

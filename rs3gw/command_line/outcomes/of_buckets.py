@@ -1,0 +1,169 @@
+"""The outcomes of the commands for buckets, imports, jobs, backups and the configuration."""
+
+from collections.abc import Callable
+
+from rs3gw.command_line.for_people import table
+from rs3gw.command_line.outcomes.outcome import Facts, Outcome, Outcomes
+from rs3gw.command_line.printing import format_cell
+
+_FOLLOW_JOB = "follow it with `rs3gw jobs show {name}`."
+_FOLLOW_IMPORT = "follow it with `rs3gw imports show {bucket}`."
+_LIST_CLASSES = "see what each class holds with `rs3gw storage-classes`."
+_LIST_CONFLICTS = "see the other conflicts with `rs3gw conflicts`."
+_BACKUP_STATUS = "see the backups with `rs3gw backup status`."
+
+
+def _history(history: Facts) -> Outcome:
+    return Outcome(
+        "The bucket {name} keeps its old versions for {days} days."
+        if history["days"]
+        else "The bucket {name} keeps no history any more.",
+        "see the setting with `rs3gw buckets history {name}`.",
+    )
+
+
+def _storage_class(changed: Facts) -> Outcome:
+    return Outcome(
+        "The objects of the storage class {name} now return to the nodes."
+        if changed["brings_back"]
+        else "The storage class {name} keeps its objects at {endpoint}.",
+        _LIST_CLASSES,
+    )
+
+
+def _state_of(job: Facts) -> Facts:
+    """Return a job's state, which is not `done` if the job has missed its aim."""
+    outcome = job.get("outcome") or "complete"
+    return {"state": job["state"] if outcome == "complete" else outcome.replace("_", " ")}
+
+
+def _job(job: Facts) -> Outcome:
+    is_paused = job["state"] == "paused"
+    return Outcome(
+        "The job {name} is {state}.",
+        "to go on, run `rs3gw jobs resume {name}`." if is_paused else _FOLLOW_JOB,
+        warnings=[job.get("last_error") or ""],
+        more_facts=_state_of(job),
+    )
+
+
+def _import(job: Facts) -> Outcome:
+    is_paused = job["state"] == "paused"
+    return Outcome(
+        "The import of {bucket} from {region} is {state}.",
+        "to go on, run `rs3gw imports resume {bucket}`." if is_paused else _FOLLOW_IMPORT,
+        details=[format_cell(job["advice"])] if job["advice"] else [],
+        warnings=[job["last_error"]],
+        more_facts=_state_of(job),
+    )
+
+
+def _minio_import(report: Facts) -> Outcome:
+    results = [item["result"] for item in report["items"]]
+    noted = [item for item in report["items"] if item["notes"] or item["result"] == "skipped"]
+    return Outcome(
+        "Imported from MinIO: {new} new, {exists} here already, {skipped} skipped.",
+        "follow the copies with `rs3gw imports`.",
+        details=list(table(noted, ("name", "kind", "result", "notes"))) if noted else [],
+        more_facts={result: results.count(result) for result in ("new", "exists", "skipped")},
+    )
+
+
+def _resolved_conflicts(result: Facts) -> Outcome:
+    if result["conflict"]:
+        return Outcome("{bucket}/{key} is the write {kept_write} now.", _LIST_CONFLICTS)
+    return Outcome(
+        "Conflicts in {bucket} that were settled: {done}.",
+        "run the command again, because more are waiting."
+        if result["has_more"]
+        else _LIST_CONFLICTS,
+        warnings=[f"{one['key']} is not settled: {one['reason']}" for one in result["failed"]],
+    )
+
+
+def _backups(lead: str) -> Callable[[Facts], Outcome]:
+    def outcome(backups: Facts) -> Outcome:
+        nodes = backups["nodes"]
+        is_whole = all(one["state"] == "done" and not one["problem"] for one in nodes)
+        files = [one["last_file"] for one in nodes]
+        if backups["no_wait"]:
+            state = "backup is made in the background"
+        elif nodes and is_whole:
+            state = "new backup is written and checked: {files}"
+        else:
+            state = "new backup is not complete"
+        return Outcome(
+            f"{lead} {state}.",
+            _BACKUP_STATUS,
+            warnings=[
+                f"{one['node_id']}: {text}"
+                for one in nodes
+                for text in (one["problem"], *one["notes"])
+                if text
+            ],
+            more_facts={"files": files},
+        )
+
+    return outcome
+
+
+def _restored_objects(job: Facts) -> Outcome:
+    if job["no_wait"]:
+        return Outcome("The restore into {bucket} has started.", _FOLLOW_JOB)
+    return Outcome(
+        "Objects restored: {sent_objects}.",
+        "list them with `rs3gw buckets find {bucket}`.",
+        details=[format_cell(job["explanation"])] if job["explanation"] else [],
+        warnings=[f"{one['key']}: {one['cause']}" for one in job["sample"]],
+    )
+
+
+def _applied_configuration(applied: Facts) -> Outcome:
+    return Outcome(
+        "Changes that were applied: {count}.",
+        "check the region with `rs3gw overview`.",
+        more_facts={"count": len(applied["changes"])},
+    )
+
+
+OUTCOMES: Outcomes = {
+    "buckets create": Outcome(
+        "Created the bucket {name} for {owner}.",
+        "make an access key for a client with `rs3gw keys create {owner}`.",
+    ),
+    "buckets delete": Outcome("Deleted the bucket {name}.", "see the others with `rs3gw buckets`."),
+    "buckets keep-history": _history,
+    "buckets restore": Outcome("The restore of {bucket} has started.", _FOLLOW_JOB),
+    "storage-classes create": Outcome(
+        "The storage class {name} keeps its objects in {bucket} at {endpoint}.",
+        "name the class in a transition of a bucket's lifecycle rules.",
+    ),
+    "storage-classes change": _storage_class,
+    "storage-classes delete": Outcome("Removed the storage class {name}.", _LIST_CLASSES),
+    "storage-classes confirm-restore": Outcome(
+        "The restored node now writes and deletes at the endpoint of {name}.", _LIST_CLASSES
+    ),
+    **{f"jobs {step}": _job for step in ("start", "pause", "resume", "cancel")},
+    **{f"imports {step}": _import for step in ("start", "pause", "resume", "cancel", "finish")},
+    "imports start-minio": _minio_import,
+    "conflicts dismiss": Outcome(
+        "Closed the conflict, and {bucket}/{key} stays as it is.", _LIST_CONFLICTS
+    ),
+    "conflicts resolve": _resolved_conflicts,
+    "backup schedule": _backups("The schedule {name} is saved, and its"),
+    "backup now": _backups("The"),
+    "backup take-over": _backups("This instance has taken over the schedule {name}, and its"),
+    "backup stop": Outcome(
+        "Running backups stop, and the next ones come as scheduled.", _BACKUP_STATUS
+    ),
+    "backup unschedule": Outcome(
+        "Removed the schedule {name}, whose backups stay.",
+        "make a new one with `rs3gw backup schedule DESTINATION`.",
+    ),
+    "backup accept-losses": Outcome(
+        "The damaged or missing backups raise no alert any more.",
+        "make a whole backup with `rs3gw backup now`.",
+    ),
+    "backup restore-objects": _restored_objects,
+    "config apply": _applied_configuration,
+}

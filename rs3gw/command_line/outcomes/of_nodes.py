@@ -1,0 +1,168 @@
+"""The outcomes of the commands for nodes, their disks, and the repair of their data."""
+
+from collections.abc import Callable
+
+from rs3gw.command_line import shared_reports, takeover_views
+from rs3gw.command_line.outcomes.outcome import Facts, Outcome, Outcomes
+from rs3gw.command_line.printing import format_cell
+
+_LIST_NODES = "see the members with `rs3gw nodes`."
+_LIST_TOKENS = "see the other tokens with `rs3gw join-token list`."
+_FOLLOW_DISKS = "follow the progress with `rs3gw disks`."
+_FOLLOW_WORK = "follow it with `rs3gw work`."
+_OVERVIEW = "check the region with `rs3gw overview`."
+_CHECKLIST = "see what is left with `rs3gw checklist`."
+_REVIEW_KEYS = "see the keys with `rs3gw takeover keys`."
+_CONFIRMED = Outcome("{node_id} is confirmed.", _OVERVIEW)
+
+
+def _new_join_token(made: Facts) -> Outcome:
+    lines = [
+        f"rs3gw setup {made['token']} --systemd",
+        "Or, on a node that has its settings:",
+        made["command"],
+    ]
+    if not made["approved"]:
+        lines.append(f"Then approve the node here: rs3gw join-token approve {made['token_id']}")
+    return Outcome(
+        "The token works once, until {expires_at}.",
+        "on an empty machine, run:",
+        to_copy=lines,
+        warnings=[made.get("notice", "")],
+    )
+
+
+def _leave(run: Facts) -> Outcome:
+    if run["cancel"]:
+        return Outcome("{node} stays in its region.", _LIST_NODES)
+    if run["no_wait"]:
+        return Outcome("{node} is leaving.", "see when it has left with `rs3gw nodes`.")
+    return Outcome("{node} has left.", "stop its service, and turn the machine off.")
+
+
+def _scrub(job: Facts) -> Outcome:
+    if job["give_up_entries"]:
+        return Outcome(
+            "Damaged index entries that {node} has given up: {removed_entries}.",
+            "write their objects again, or restore them from a backup.",
+        )
+    return Outcome(
+        "The scrub of {node} is {state}: {done_bodies} of {total_bodies} files read, "
+        "{damaged_bodies} damaged.",
+        _OVERVIEW if job["state"] == "done" else _FOLLOW_WORK,
+        details=[format_cell(job["budget"])] if job.get("budget") else [],
+    )
+
+
+def _rebalance(status: Facts) -> Outcome | None:
+    if not status["by_size"]:
+        return Outcome("The worker of {node} now checks where each object belongs.", _FOLLOW_WORK)
+    if not status["is_by_size"]:
+        return None
+    return Outcome(
+        "Objects are placed by the size of the nodes, and move in the background.",
+        _FOLLOW_WORK,
+        warnings=[status["obstacle"]],
+    )
+
+
+def _repair(result: Facts) -> Outcome | None:
+    if not result["repair"]:
+        return None
+    if result["region"]:
+        repaired, differing = result["repaired"], result["differing"]
+        is_clean = result["state"] == "done" and not result["left"]
+        report = shared_reports.region_comparison(result)
+    else:
+        runs = result["results"]
+        repaired = sum(run["keys_repaired"] for run in runs)
+        differing = sum(run["keys_differing"] for run in runs)
+        is_clean = all(run["outcome"] in ("equal", "repaired") for run in runs)
+        report = shared_reports.peer_comparisons(runs)
+    return Outcome(
+        "The comparison has repaired {repaired} of {differing} keys that differed.",
+        "check the region with `rs3gw sync`." if is_clean else "run the command again.",
+        details=[] if is_clean else list(report),
+        more_facts={"repaired": repaired, "differing": differing},
+    )
+
+
+def _protection(change: Facts) -> Outcome:
+    if change["wait"]:
+        return Outcome("All that was stored is in its final form.", _OVERVIEW)
+    return Outcome(
+        "The protection is set, and objects change in the background."
+        if change["is_change"]
+        else "Nothing was changed.",
+        "see what may fail now with `rs3gw protection`.",
+    )
+
+
+def _reviewed_keys(sentence: str) -> Callable[[Facts], Outcome]:
+    return lambda review: Outcome(
+        sentence,
+        "decide about the other keys with `rs3gw takeover keys`."
+        if review["to_review"] or review["held"]
+        else _REVIEW_KEYS,
+    )
+
+
+OUTCOMES: Outcomes = {
+    "checklist dismiss": Outcome("The checklist does without {item}.", _CHECKLIST),
+    "checklist restore": Outcome("The checklist has {item} again.", _CHECKLIST),
+    "maintenance start": Outcome(
+        "Nothing is rebuilt for {node_id} until {ends_at}.",
+        "when the node is back, run `rs3gw maintenance end {node_id}`.",
+    ),
+    "maintenance end": Outcome("{node_id} is no longer under maintenance.", _OVERVIEW),
+    "join-token create": _new_join_token,
+    "join-token approve": Outcome("The token {token_id} of {node_id} is {state}.", _LIST_NODES),
+    "join-token refuse": Outcome("The token {token_id} of {node_id} is {state}.", _LIST_TOKENS),
+    "join-token revoke": Outcome("The token {token_id} is {state}.", _LIST_TOKENS),
+    "cluster-secret rotate": Outcome(
+        "The nodes are switching to the secret {newest}.",
+        "follow the switch with `rs3gw cluster-secret status`.",
+    ),
+    "leave": _leave,
+    "nodes remove": lambda removed: Outcome(
+        "{name} is removed.",
+        "follow the rebuild of its copies with `rs3gw protection`.",
+        details=[format_cell(removed["room"])] if removed.get("room") else [],
+    ),
+    "confirm": lambda status: _CONFIRMED if status["is_confirmed"] else None,
+    "confirmation confirm": _CONFIRMED,
+    "disks add": Outcome("{node} uses the disk {path}, and moves objects to it.", _FOLLOW_DISKS),
+    "disks drain": Outcome(
+        "{node} has started to move the objects off its disk {given_id}.",
+        "when `rs3gw disks` shows it as drained, run `rs3gw disks remove {disk}`.",
+    ),
+    "disks replace": Outcome(
+        "{node} has replaced its disk {given_id}, and fills the new one.", _FOLLOW_DISKS
+    ),
+    "disks remove": Outcome(
+        "{node} no longer uses the disk {name}.", "see the other disks with `rs3gw disks`."
+    ),
+    "unknown-files delete": Outcome(
+        "{node} deletes its unknown files in the background.",
+        "see what is left with `rs3gw unknown-files`.",
+    ),
+    "scrub": _scrub,
+    "rebalance": _rebalance,
+    "compare": _repair,
+    "protection set": _protection,
+    "rehearsal stop": Outcome(
+        "{node} does not check its objects now.",
+        "see what it has found with `rs3gw rehearsal status`.",
+    ),
+    "takeover check": Outcome("The check has started.", "follow it with `rs3gw takeover`."),
+    "takeover turn-off-keys": _reviewed_keys(
+        "The keys that were to review are turned off, and such buckets are private."
+    ),
+    "takeover turn-on-keys": _reviewed_keys("The keys that were held are turned on."),
+    "takeover keep-keys": _reviewed_keys("All keys and buckets stay as they are."),
+    "takeover remove-files": lambda takeover: Outcome(
+        "The removal of MinIO's files has ended.",
+        "see the state of the takeover with `rs3gw takeover`.",
+        details=list(takeover_views.files_left(takeover)),
+    ),
+}

@@ -1,0 +1,211 @@
+"""The outcomes of the commands for other regions: pairing, rules, mirrors and fail-overs."""
+
+from collections.abc import Callable, Iterator
+
+from rs3gw.command_line.outcomes.outcome import Facts, Outcome, Outcomes
+from rs3gw.command_line.printing import format_cell
+from rs3gw.common.units import format_exact_rate
+
+_FOLLOW_RULE = "follow it with `rs3gw rules show {name}`."
+_FOLLOW_MIRROR = "follow it with `rs3gw mirror show {region}`."
+_FOLLOW_FAILOVER = "follow it with `rs3gw failover`."
+_SHOW_FAILOVER = "see the main regions with `rs3gw failover`."
+_LIST_HOLDS = "follow it with `rs3gw held-deletes`."
+_LIST_CHANGES = "see what else waits with `rs3gw held-changes`."
+_ADD_RULE = "add a rule with `rs3gw rules create NAME BUCKET {region}`."
+# The node's warning about a bucket that has left its mirror lists all costs between these words.
+_MIRROR_COSTS = ("is no longer part of the mirror with", "get no more changes or deletes.")
+
+
+def _rule(rule: Facts) -> Outcome:
+    """Say what a rule does now, which is not always what its options say."""
+    next_step, rate = _FOLLOW_RULE, rule["bandwidth_bytes_per_second"]
+    prefix = rule["filter"].get("prefix")
+    if rule.get("effect") == "none":
+        sentence = "The rule {name} is saved, but copies nothing itself."
+        next_step = "remove the cause, and check the rule with `rs3gw rules show {name}`."
+    elif rule["is_paused"]:
+        sentence = "The rule {name} is paused, and its changes wait."
+        next_step = "to send them, run `rs3gw rules resume {name}`."
+    else:
+        which = " that match its filter" if rule["filter"] else ""
+        if prefix and len(rule["filter"]) == 1:
+            which = " under {prefix}"
+        place = "{region}/{destination_bucket}" if rule["destination_bucket"] else "{region}"
+        # A node of 0.5.0 does not send the field, and has only limits for each node.
+        whose = " for each node" if rule.get("limit_per_node", True) else ""
+        limit = f", at up to {{rate}}{whose}" if rate else ""
+        sentence = f"The rule {{name}} copies the objects of {{bucket}}{which} to {place}{limit}."
+    return Outcome(
+        sentence,
+        next_step,
+        warnings=list(_rule_warnings(rule)),
+        more_facts={"prefix": prefix, "rate": format_exact_rate(rate)},
+    )
+
+
+def _rule_warnings(rule: Facts) -> Iterator[str]:
+    first_words, last_words = _MIRROR_COSTS
+    for text in rule.get("warnings", ()):
+        if first_words in text and last_words in text:
+            yield (
+                f"{rule['bucket']} has left the mirror. After a fail-over, {rule['region']} lacks "
+                f"what the rules leave out.{text.partition(last_words)[2]}"
+            )
+        else:
+            yield text
+    yield rule.get("refusal", "")
+
+
+def _paused_region(region: Facts) -> Outcome:
+    return Outcome(
+        "Replication to {name} is paused, and its changes wait.",
+        "to send them, run `rs3gw regions resume {name}`.",
+        details=[format_cell(region["pause"])] if region["until"] else [],
+    )
+
+
+def _mirror_invitation(invitation: Facts) -> Outcome:
+    return Outcome(
+        "The token for a mirror works once.",
+        "on an empty machine of the other site, run as root:",
+        to_copy=[
+            f"rs3gw setup {invitation['token']} --systemd",
+            "The region gets that machine's name. Add --region for another, such as a lost "
+            "region's.",
+            "Or, on a node that already runs there:",
+            invitation["command"],
+        ],
+    )
+
+
+def _mirror(sentence: str) -> Callable[[Facts], Outcome]:
+    """Return `sentence` if the terms apply, or else say that an offer waits."""
+
+    def outcome(mirror: Facts) -> Outcome:
+        step, reasons = mirror["next_step"], mirror["buckets"]["reasons"]
+        is_offered = mirror["state"] != "active" or (step and mirror["offer"])
+        return Outcome(
+            "The terms of the mirror with {region} are offered, and apply once they are accepted."
+            if is_offered
+            else sentence,
+            "{next_step}" if step else _FOLLOW_MIRROR,
+            warnings=[
+                *(f"{name} is not copied: {reason}" for name, reason in reasons.items()),
+                mirror["problem"],
+            ],
+        )
+
+    return outcome
+
+
+def _with_problem(sentence: str, next_step: str) -> Callable[[Facts], Outcome]:
+    return lambda result: Outcome(sentence, next_step, warnings=[result["problem"]])
+
+
+def _revoked_grant(revoked: Facts) -> Outcome:
+    rules = "; these rules are turned off: {turned_off}" if revoked["turned_off"] else ""
+    return Outcome(
+        f"{{account}} may no longer make rules to {{region}}{rules}.",
+        "see the other grants with `rs3gw grants`.",
+    )
+
+
+def _promoted_region(plan: Facts) -> Outcome:
+    if plan["no_wait"]:
+        return Outcome("The fail-over to {region} is ordered.", _FOLLOW_FAILOVER)
+    return Outcome("The fail-over to {region} is done.", "point the clients at {region}.")
+
+
+def _drill_schedule(schedule: Facts) -> Outcome:
+    return Outcome(
+        "A drill with {other_region} runs every {interval_seconds}."
+        if schedule["interval_seconds"]
+        else "No drills with {other_region} are scheduled.",
+        "see the reports with `rs3gw drill list`.",
+    )
+
+
+_ACTIVE_MIRROR = _mirror("The mirror with {region} is active; {main_region} is the main region.")
+
+OUTCOMES: Outcomes = {
+    "regions invite": lambda made: Outcome(
+        "The token for pairing works once.",
+        "run this in the other region:",
+        to_copy=[f"rs3gw regions pair {made['token']}"],
+    ),
+    "regions pair": lambda region: Outcome(
+        "Paired with {name} at {endpoints}.", _ADD_RULE, more_facts={"region": region["name"]}
+    ),
+    "regions pause": _paused_region,
+    "regions resume": Outcome(
+        "Replication to {name} is no longer paused.", "see it catch up with `rs3gw sync`."
+    ),
+    "regions remove": Outcome(
+        "Removed the region {name}, whose objects stay.", "see the others with `rs3gw regions`."
+    ),
+    **{f"rules {step}": _rule for step in ("create", "pause", "resume")},
+    "rules delete": Outcome(
+        "Deleted the rule {name}, whose copies stay.", "see the others with `rs3gw rules`."
+    ),
+    "grants put": Outcome(
+        "{account} may make its own rules to {region}.", "see all grants with `rs3gw grants`."
+    ),
+    "grants revoke": _revoked_grant,
+    "instances choose": lambda choice: Outcome(
+        "{region} goes on with the instance {instance}.",
+        "{next_step}",
+        to_copy=[choice["command"]] if choice["command"] else [],
+    ),
+    "mirror invite": _mirror_invitation,
+    **{f"mirror {step}": _ACTIVE_MIRROR for step in ("join", "offer", "accept")},
+    "mirror change": _mirror("The mirror with {region} has the new terms."),
+    "mirror leave-out": lambda mirror: Outcome(
+        "The mirror with {region} leaves {bucket} out, and the copy there stays.",
+        "to copy a part of it, run `rs3gw rules create NAME {bucket} {region} --prefix PREFIX`.",
+        warnings=[mirror["problem"]],
+    ),
+    "mirror decline": _with_problem(
+        "The offer of a mirror with {region} is no longer open.",
+        "see the mirrors with `rs3gw mirror`.",
+    ),
+    "mirror end": _with_problem(
+        "The mirror with {region} has ended, and the copies stay.", _ADD_RULE
+    ),
+    "mirror send-again": Outcome(
+        "Settings that were sent again: {sent}.",
+        "check them with `rs3gw mirror compare {region}`.",
+    ),
+    "held-changes approve": Outcome("The change from {region} is {state}.", _LIST_CHANGES),
+    "held-changes reject": Outcome("The change from {region} is {state}.", _LIST_CHANGES),
+    "held-deletes undo": _with_problem("The deletes in {bucket} are being undone.", _LIST_HOLDS),
+    "held-deletes usual": _with_problem(
+        "So many deletes count as usual in {bucket} now.", _LIST_HOLDS
+    ),
+    "held-deletes release": _with_problem(
+        "The deletes in {bucket} are released, and cannot be undone.", _LIST_HOLDS
+    ),
+    "held-deletes use-undo": Outcome(
+        "Later deletes from {region} take effect at once, and can be undone.",
+        "list them with `rs3gw held-deletes`.",
+    ),
+    "held-deletes use-approval": Outcome(
+        "Many deletes from {region} now wait for approval.", "list them with `rs3gw held-deletes`."
+    ),
+    "failover promote": _promoted_region,
+    "failover cancel": _with_problem("The planned fail-over is cancelled.", _SHOW_FAILOVER),
+    "failover compare": _with_problem(
+        "This region and {other_region} now look for keys that differ.", _FOLLOW_FAILOVER
+    ),
+    "failover hand-over": _with_problem(
+        "{other_region} was asked to become the main region.", _FOLLOW_FAILOVER
+    ),
+    "failover release": _with_problem(
+        "Both regions take writes to the buckets outside a mirror.", _SHOW_FAILOVER
+    ),
+    "drill stop": Outcome(
+        "The drill with {other_region} was told to stop.",
+        "see its report with `rs3gw drill show {name}`.",
+    ),
+    "drill schedule": _drill_schedule,
+}

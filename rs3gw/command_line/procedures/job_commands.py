@@ -1,0 +1,117 @@
+"""Commands that show and control jobs: those of the region, and the open ones of the node."""
+
+from collections.abc import Iterator
+from http import HTTPStatus
+from typing import Any
+from urllib.parse import quote
+
+import click
+
+from rs3gw.command_line import invocation, printing
+from rs3gw.command_line.client import RemoteError
+from rs3gw.command_line.command_aliases import STEP_AS_OPTION
+from rs3gw.command_line.declaring import Procedure, procedure
+from rs3gw.command_line.invocation import Reader
+from rs3gw.command_line.node_owned import node_answers, node_choice, owners
+from rs3gw.command_line.node_owned.node_answers import Answer
+from rs3gw.command_line.node_owned.node_choice import NODE
+from rs3gw.command_line.procedures.repair_commands import COMPARISONS, HEALING_JOBS
+from rs3gw.command_line.terminal_views import VIEWS
+
+JOBS = "/api/jobs/"
+COLUMNS = "name state percent seconds_left sent_objects sent_bytes differing last_error"
+
+
+@procedure("jobs", NODE)
+def list_jobs() -> None:
+    """List copying and comparing jobs."""
+    jobs = invocation.all_pages(JOBS, {})
+    answers = []
+    # Scripts with --url rely on the fields of the region's jobs.
+    if invocation.reader() is not Reader.SCRIPT_WITH_URL or node_choice.given_node():
+        if node_choice.lists_region():
+            answers = _jobs_of_each_node()
+            jobs += node_answers.rows_of(answers)
+        else:
+            jobs += [job for _, job in _jobs_of_node()]
+    invocation.show(jobs, lambda rows: printing.table(rows, COLUMNS.split()), VIEWS["jobs"])
+    node_answers.tell_unknown(answers)
+
+
+def _jobs_of_each_node() -> list[Answer]:
+    """Return the open repairs and comparisons of each node."""
+    try:
+        lists = [node_answers.all_pages(path, {}) for path in (HEALING_JOBS, COMPARISONS)]
+    except RemoteError as error:
+        # Members of teams see only the jobs of their buckets.
+        if error.status != HTTPStatus.FORBIDDEN:
+            raise
+        return []
+    jobs = [_named(job) for one in lists for job in node_answers.rows_of(one) if _is_open(job)]
+    unknown = {one.node: one.unknown for answers in lists for one in answers if one.unknown}
+    return [
+        Answer(node, [job for job in jobs if job["node"] == node], unknown.get(node, ""))
+        for node in (one.node for one in lists[0])
+    ]
+
+
+def _is_open(job: dict[str, Any]) -> bool:
+    return job["state"] in ("waiting", "running", "paused")
+
+
+def _nodes_with_job(name: str) -> list[str]:
+    answers = _jobs_of_each_node()
+    nodes = owners.possible_owners(answers, lambda jobs: any(j["name"] == name for j in jobs))
+    # A job of the region may have such a name too, and any node can act on that.
+    return nodes or [node_choice.region().answering]
+
+
+def _jobs_of_node() -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield the path of each open repair and comparison, and the job."""
+    try:
+        for path in (HEALING_JOBS, COMPARISONS):
+            for job in invocation.all_pages(path, {}):
+                if _is_open(job):
+                    yield f"{path}{job['id']}/", _named(job)
+    except RemoteError as error:
+        # Members of teams see only the jobs of their buckets.
+        if error.status != HTTPStatus.FORBIDDEN:
+            raise
+
+
+def _named(job: dict[str, Any]) -> dict[str, Any]:
+    job = {"kind": "compare", "last_error": job.get("error"), **job}
+    return {"name": f"{job['kind']}:{job['id']}", **job}
+
+
+def _step(step: str, text: str) -> Procedure:
+    def run(name: str) -> None:
+        is_of_node = name.partition(":")[2].isdigit()
+        if is_of_node:
+            node_choice.choose(lambda: _nodes_with_job(name))
+        own = _jobs_of_node() if is_of_node else ()
+        own_path = next((path for path, job in own if job["name"] == name), "")
+        path = own_path or f"{JOBS}{quote(name, safe='')}/"
+        with invocation.looking_for(name, listed_by="jobs"):
+            if step == "show":
+                job = invocation.api().send("GET", path)
+            else:
+                job = invocation.api().send("POST", f"{path}{step}/", body={})
+        is_option = click.get_current_context().meta[STEP_AS_OPTION]
+        if is_option and invocation.reader() is Reader.SCRIPT_ON_NODE:
+            list_jobs.function()
+        else:
+            shown = _named(job) if own_path else job
+            invocation.show(shown, printing.field_lines, VIEWS["jobs show"])
+
+    run.__doc__ = text
+    return procedure(f"jobs {step}", click.Argument(["name"]), NODE)(run)
+
+
+COMMANDS = (
+    list_jobs,
+    _step("show", "Show a job."),
+    _step("pause", "Pause a job."),
+    _step("resume", "Resume a job."),
+    _step("cancel", "Cancel a job."),
+)

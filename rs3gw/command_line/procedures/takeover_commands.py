@@ -1,0 +1,69 @@
+"""The command that removes MinIO's files after a takeover of its drives."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from rs3gw.command_line import invocation, takeover_views
+from rs3gw.command_line.client import RemoteError
+from rs3gw.command_line.declaring import YES, flag, procedure
+from rs3gw.command_line.node_owned import node_choice
+from rs3gw.command_line.procedures.repair_commands import HEALING_JOBS
+
+REMOVAL = "/api/takeover/remove-files/"
+
+
+@procedure(
+    "takeover remove-files",
+    flag("--dry-run", "Only show what would be removed."),
+    YES,
+    node_choice.NODE,
+)
+def remove_files(*, dry_run: bool, yes: bool) -> None:
+    """Remove the files of MinIO whose objects are verified and protected here.
+
+    The command first shows what it will remove, and at its end names what it has left. Ctrl-C
+    pauses the removal, and the same command resumes it. MinIO cannot be used afterwards.
+    """
+    node_choice.choose()
+    api = invocation.api(seconds=invocation.STALL_SECONDS)
+    plan = api.send("GET", REMOVAL)
+    if dry_run:
+        invocation.show(plan, takeover_views.removal_plan)
+    if plan["obstacle"]:
+        raise RemoteError(plan["obstacle"])
+    if dry_run:
+        return
+    invocation.tell(takeover_views.removal_plan(plan))
+    if not yes:
+        invocation.ask("Remove these files for good?")
+    path = f"{HEALING_JOBS}{api.send('POST', REMOVAL, body={})['id']}/"
+    try:
+        job = _follow(path)
+    except KeyboardInterrupt:
+        api.send("POST", f"{path}pause/", body={})
+        raise RemoteError("The removal is paused. Run the command again to go on.") from None
+    if job["state"] != "done":
+        raise RemoteError(f"The removal is {job['state']}. Run the command again to go on.")
+    invocation.show(api.send("GET", "/api/takeover/"), takeover_views.files_left)
+    if job["last_error"]:
+        raise RemoteError(job["last_error"])
+
+
+def _follow(path: str) -> Mapping[str, Any]:
+    """Show the removal job's progress until the job stops running, and return its last state.
+
+    If the command runs on the node's machine, this process also works on the job. So a command that
+    runs as root can delete files that the node's user may not delete.
+    """
+    shown, job = "", {}
+    for job in invocation.follow(path):
+        if (line := takeover_views.removal_progress(job)) != shown:
+            invocation.progress([shown := line])
+        if job["state"] != "running":
+            break
+        if node_choice.is_this_machine():
+            invocation.local_node().work("removal", job["id"])
+    return job
+
+
+COMMANDS = (remove_files,)

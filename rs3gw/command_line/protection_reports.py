@@ -1,0 +1,80 @@
+"""What the commands say about the protection that is wanted, and about a change of it."""
+
+from collections.abc import Iterator
+
+from rs3gw.command_line import disk_guides, shared_reports
+from rs3gw.command_line.shared_reports import Report
+from rs3gw.common.units import format_bytes, format_duration
+
+
+def status(found: Report) -> Iterator[str]:
+    wanted = found["wanted"]
+    guide = found.get("guide")
+    if "may_fail" in found:
+        yield from shared_reports.answers(found)
+    elif guide:
+        yield f"{guide['headline']}."
+    yield f"Wanted:   {_summary(wanted)}"
+    yield f"Counted:  {' '.join(shared_reports.protection(found))}"
+    if found.get("uncoded_bytes"):
+        yield f"To code:  {format_bytes(found['uncoded_bytes'])}"
+    yield from _space(wanted)
+    if wanted["shortfall"]:
+        yield wanted["shortfall"]
+    yield from _held_back(wanted)
+    yield from _not_covered(wanted)
+    if not wanted["is_set"]:
+        yield "This follows RS3GW_REPLICATION_FACTOR. `rs3gw protection set` changes it."
+    if guide:
+        yield from disk_guides.steps(guide)
+
+
+def change(found: Report) -> Iterator[str]:
+    yield f"Wanted:   {_summary(found['before'])}"
+    if not found["is_change"]:
+        yield "That is set already."
+        yield from _held_back(found["before"])
+        return
+    yield f"Instead:  {_summary(found['after'])}"
+    yield from _space(found["after"])
+    if capacity_bytes := found["after"]["capacity_bytes"]:
+        yield f"          Empty disks hold about {format_bytes(capacity_bytes)} of large objects."
+    if found["written_bytes"]:
+        yield (
+            f"Time:     about {format_duration(found['estimated_seconds'])} to write "
+            f"{format_bytes(found['written_bytes'])}, while the region runs."
+        )
+    yield from found["notes"]
+    yield from _not_covered(found["after"])
+    if found["is_lowering"]:
+        yield "This lowers the protection: copies or pieces are deleted."
+
+
+def progress(found: Report) -> str:
+    if not found["is_counted"]:
+        return "Counting what is stored."
+    return f"Left: {format_bytes(found['left_bytes'])} in {found['left_bodies']:,} of the objects."
+
+
+def _summary(wanted: Report) -> str:
+    return f"{wanted['headline']}. {wanted['detail']}"
+
+
+def _space(wanted: Report) -> Iterator[str]:
+    stored = format_bytes(wanted["small_bytes"] + wanted["large_bytes"])
+    used, final = format_bytes(wanted["used_bytes"]), format_bytes(wanted["final_bytes"])
+    later = "" if used == final else f" now, and {final} in their final form"
+    yield f"Space:    {stored} of objects take {used}{later}."
+    if wanted["scheme"] and wanted["small_bytes"]:
+        yield f"          {format_bytes(wanted['small_bytes'])} of them are too small to be coded."
+
+
+def _held_back(wanted: Report) -> Iterator[str]:
+    if text := wanted.get("held_back"):
+        yield f"Waiting:  {text}"
+
+
+def _not_covered(wanted: Report) -> Iterator[str]:
+    if wanted["not_covered"]:
+        yield "Not covered:"
+        yield from (f"- {text}" for text in wanted["not_covered"])

@@ -1,0 +1,45 @@
+"""Formats the terminal output of `rs3gw takeover`, and of the removal of MinIO's files."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from rs3gw.command_line.for_people import table
+from rs3gw.command_line.printing import format_cell
+from rs3gw.common.units import format_bytes
+
+
+def report(takeover: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the takeover's state, its counts, its notable versions and the files that are left."""
+    yield f"{takeover['headline']}. {takeover['advice']}".strip()
+    for one in takeover["counts"]:
+        yield f"  Versions that {one['meaning']}: {one['count']:,}"
+    if versions := takeover["unsettled"] + takeover["repaired"]:
+        yield from table(versions, ("state", "bucket", "key", "version_id"))
+    yield from files_left(takeover)
+
+
+def files_left(takeover: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the lines that name the files which the last removal has left on MinIO's drives."""
+    if takeover["left_files"]:
+        yield f"Files and folders that are left on the drives: {takeover['left_count']:,}"
+        yield from (f"  {format_cell(path)}" for path in takeover["left_files"])
+
+
+def removal_plan(plan: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the lines that say what a removal of MinIO's files would delete, and what stays."""
+    yield (
+        f"Versions whose files on MinIO's drives are removed: {plan['versions']:,}, with "
+        f"{format_bytes(plan['size_bytes'])}. Each is verified here once more first, unless a "
+        "client has deleted or overwritten it."
+    )
+    if replaced := plan["replaced_versions"]:
+        yield f"Versions among them that clients had deleted or overwritten already: {replaced:,}."
+    yield plan["protection"]
+    yield "This stays:"
+    yield from (f"  {format_cell(sentence)}" for sentence in plan["stays"])
+
+
+def removal_progress(job: Mapping[str, Any]) -> str:
+    freed = format_bytes(job["dropped_bytes"])
+    counts = f"{job['done_bodies']:,} of {job['total_bodies']:,} versions"
+    return f"Removed the files of {counts}, and freed {freed}. {job['last_error']}".strip()
