@@ -9,10 +9,10 @@ class ReplicationConfig(AppConfig):
     verbose_name = "Replication"
 
     def ready(self) -> None:
-        from replication.bodies.census import body_triggers
         from replication.regions.agreed import rule_owners
         from replication.regions.grants import earlier_rules
         from replication.repair.anti_entropy import database_triggers
+        from rs3gw.bodies.census import body_triggers
 
         post_migrate.connect(database_triggers.install, sender=self)
         post_migrate.connect(body_triggers.install, sender=self)

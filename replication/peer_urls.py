@@ -3,11 +3,6 @@
 from django.urls import path
 
 from cluster.peer.serving import routes
-from replication.bodies import awaited_objects, checked_codes, copy_proofs
-from replication.bodies.census import deleted_bodies, table_reports
-from replication.bodies.placing import own_files
-from replication.bodies.sources import member_disks, piece_places
-from replication.bodies.steps import file_proofs
 from replication.clocks import peer_clocks
 from replication.log import peer_views as log
 from replication.log.receiving import body_possession
@@ -27,6 +22,11 @@ from replication.repair import peer_views as repair
 from replication.repair.anti_entropy import index_fingerprint
 from replication.repair.healing import majority_writes, unreadable_bodies
 from replication.repair.protection import goal_progress, machine_drawing
+from rs3gw.bodies import awaited_objects, checked_codes, copy_proofs
+from rs3gw.bodies.census import deleted_bodies, table_reports
+from rs3gw.bodies.placing import own_files
+from rs3gw.bodies.sources import member_disks, piece_places
+from rs3gw.bodies.steps import file_proofs
 
 urlpatterns = [
     path("events", log.events),

@@ -8,7 +8,6 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.services import own_weight
-from replication.bodies.census import deleted_bodies
 from replication.log import bucket_state, handed_keys, notification_hooks
 from replication.log.sending import (
     clock_skew_retries,
@@ -34,6 +33,7 @@ from replication.repair.healing import (
 )
 from replication.repair.placement import map_versions
 from replication.repair.protection import first_goal
+from rs3gw.bodies.census import deleted_bodies
 from rs3gw.common import clock, traffic_tables
 from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task

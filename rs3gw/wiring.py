@@ -28,19 +28,6 @@ from cluster.services import (
     token_admission,
 )
 from replication import member_changes
-from replication.bodies import (
-    absent_writers,
-    backup_bodies,
-    body_holders,
-    member_room,
-    region_bodies,
-    tiered_bodies,
-    write_room,
-)
-from replication.bodies.census import table_reports
-from replication.bodies.core.body_spans import Span
-from replication.bodies.steps import deletes
-from replication.bodies.transfers import stream_encoding
 from replication.clocks import clock_readings, clock_recovery, stored_timestamps
 from replication.core.rules import Rule
 from replication.jobs import job_registers
@@ -140,6 +127,19 @@ from replication.repair.protection import (
 )
 from rs3gw.alerts import alert_registers, measuring
 from rs3gw.backup_status import backup_registers, index_copies, node_backups
+from rs3gw.bodies import (
+    absent_writers,
+    backup_bodies,
+    body_holders,
+    member_room,
+    region_bodies,
+    tiered_bodies,
+    write_room,
+)
+from rs3gw.bodies.census import table_reports
+from rs3gw.bodies.core.body_spans import Span
+from rs3gw.bodies.steps import deletes
+from rs3gw.bodies.transfers import stream_encoding
 from rs3gw.common import database
 from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.crypto import named_keys, secretbox

@@ -1,6 +1,6 @@
 """Deletes unused bodies at a chosen time, as the queue would, but without a census or a worker."""
 
-from replication.bodies.body_queue import batches
+from rs3gw.bodies.body_queue import batches
 from rs3gw.storage.disks import (
     body_locations,
     disk_comparison,

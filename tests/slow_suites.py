@@ -28,7 +28,7 @@ GUARDED = {
         "rs3gw/kms",
         "rs3gw/setup",
         "rs3gw/start",
-        "replication/bodies/backup_bodies.py",
+        "rs3gw/bodies/backup_bodies.py",
         "docs/guide/backups.md",
     ],
     "tests/probe/behind_proxies": [
@@ -41,7 +41,7 @@ GUARDED = {
         "replication/regions/copying",
         "replication/regions/sending",
         "replication/regions/delete_guard",
-        "replication/bodies/transfers",
+        "rs3gw/bodies/transfers",
         "replication/jobs",
     ],
     "tests/probe/failover": [
@@ -53,7 +53,7 @@ GUARDED = {
     "tests/probe/load": [
         "rs3gw/server/request_admission.py",
         "rs3gw/server/transfers.py",
-        "replication/bodies/placing",
+        "rs3gw/bodies/placing",
         "replication/log/writes",
         "replication/log/receiving",
         "cluster/transport.py",
@@ -61,7 +61,7 @@ GUARDED = {
     "tests/probe/lost_nodes": [
         "replication/repair",
         "replication/clocks",
-        "replication/bodies",
+        "rs3gw/bodies",
     ],
     "tests/probe/membership": [
         "cluster/services",
@@ -75,7 +75,7 @@ GUARDED = {
         "rs3gw/server/minio_command.py",
         "replication/regions/importing",
         "replication/regions/s3_endpoints",
-        "replication/bodies/tiered_bodies.py",
+        "rs3gw/bodies/tiered_bodies.py",
     ],
     "tests/probe/overview": [
         "rs3gw/conditions",
@@ -84,12 +84,12 @@ GUARDED = {
         "rs3gw/common/background_tasks",
     ],
     "tests/probe/protection": [
-        "replication/bodies/*/piece_*.py",
-        "replication/bodies/core/schemes.py",
+        "rs3gw/bodies/*/piece_*.py",
+        "rs3gw/bodies/core/schemes.py",
         "replication/repair/protection",
-        "replication/bodies/core/file_sets.py",
-        "replication/bodies/core/write_plans.py",
-        "replication/bodies/placing",
+        "rs3gw/bodies/core/file_sets.py",
+        "rs3gw/bodies/core/write_plans.py",
+        "rs3gw/bodies/placing",
         "rs3gw/storage/core/file_segments.py",
         "rs3gw/storage/disks/new_files.py",
         "rs3gw/storage/disks/parallel_disks.py",

@@ -4,12 +4,12 @@ from contextlib import suppress
 
 from django.conf import settings
 
-from replication.bodies import body_search
 from replication.clocks import clock_recovery
 from replication.log import entry_conversion, event_log
 from replication.log.errors import ControlError
 from replication.models import ClockReading, ReplicationEventRecord
 from replication.repair.anti_entropy import comparison_jobs
+from rs3gw.bodies import body_search
 from rs3gw.common import clock, hlc
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun

@@ -12,13 +12,13 @@ from typing import Any, Generic, TypeVar
 from django.core.exceptions import ObjectDoesNotExist
 from django.db.models import Q
 
-from replication.bodies.errors import TransferInterrupted
 from replication.core.job_state import DesiredState, JobSpec
 from replication.jobs.job_registers import publish_job, publish_progress
 from replication.log import job_owners
 from replication.log.errors import ControlError, WriteRefused
 from replication.models import CopyJob, Job, JobState
 from replication.models.jobs import RUNNABLE_STATES
+from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.common import clock, database, identity, stopping
 from rs3gw.common.errors import Rs3gwError
 

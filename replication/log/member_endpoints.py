@@ -19,9 +19,9 @@ from cluster.rpc import (
     query_of,
     text_of,
 )
-from replication.bodies.body_endpoints import FRAMES_CONTENT_TYPE
 from replication.log.core.batch_encoding import decode_results, encode_results
 from replication.log.core.promises import Note, Promise
+from rs3gw.bodies.body_endpoints import FRAMES_CONTENT_TYPE
 
 BATCH_CONTENT_TYPE = "application/x-rs3gw-batch"
 # For requests that a client waits for.

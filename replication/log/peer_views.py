@@ -23,20 +23,6 @@ from cluster.core.voting_sets import Electorate
 from cluster.peer.auth import IS_STREAM, SignedRequest, signed
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
 from cluster.rpc import MEMBERS_AND_REGIONS
-from replication.bodies import body_queue, write_room
-from replication.bodies.body_endpoints import (
-    MODEST_BYTES_MAX,
-    READ_BODY,
-    WANTED_BODIES,
-    OfferedBodies,
-    SpanResults,
-    WantedBodies,
-)
-from replication.bodies.core import body_spans, encrypted_streams
-from replication.bodies.core.encrypted_streams import BrokenStream
-from replication.bodies.placing import arriving_bodies, file_stream, own_files, stored_bodies
-from replication.bodies.transfers import span_streams
-from replication.bodies.transfers.stream_encoding import link_keys
 from replication.log import entry_conversion
 from replication.log.core import carried_batches
 from replication.log.core.batch_encoding import (
@@ -73,6 +59,20 @@ from replication.log.sending.event_transport import (
 from replication.log.status import member_progress
 from replication.log.visibility import change_notes, promise_table
 from replication.log.writes import upload_ends, upload_records
+from rs3gw.bodies import body_queue, write_room
+from rs3gw.bodies.body_endpoints import (
+    MODEST_BYTES_MAX,
+    READ_BODY,
+    WANTED_BODIES,
+    OfferedBodies,
+    SpanResults,
+    WantedBodies,
+)
+from rs3gw.bodies.core import body_spans, encrypted_streams
+from rs3gw.bodies.core.encrypted_streams import BrokenStream
+from rs3gw.bodies.placing import arriving_bodies, file_stream, own_files, stored_bodies
+from rs3gw.bodies.transfers import span_streams
+from rs3gw.bodies.transfers.stream_encoding import link_keys
 from rs3gw.common import clock, database
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.units import parse_count

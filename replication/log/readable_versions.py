@@ -1,7 +1,7 @@
 """Checks an earlier version before it becomes the current one: it may replace a readable object."""
 
-from replication.bodies import body_reads
 from replication.log.errors import ControlError
+from rs3gw.bodies import body_reads
 from rs3gw.common.crypto import named_keys
 from rs3gw.common.errors import SealError
 from rs3gw.storage.core.objects import Entry

@@ -1,4 +1,4 @@
-"""What this node knows about the copies of the region's bodies; see `replication.bodies.census`."""
+"""What this node knows about the copies of the region's bodies; see `rs3gw.bodies.census`."""
 
 from django.db import models
 
@@ -65,7 +65,7 @@ class RegionBody(models.Model):
 
 
 class DeletedBody(models.Model):
-    """A body that the census has forgotten; see `replication.bodies.census.deleted_bodies`."""
+    """A body that the census has forgotten; see `rs3gw.bodies.census.deleted_bodies`."""
 
     sha256 = models.CharField(primary_key=True, max_length=64)
     deleted_ms = models.BigIntegerField(db_index=True)

@@ -20,7 +20,7 @@ def item_kinds() -> list[tuple[str, str]]:
 
 
 class HealingItem(models.Model):
-    """An item of `replication.bodies.body_queue`.
+    """An item of `rs3gw.bodies.body_queue`.
 
     Attributes:
         is_requested: Whether an error or a job has asked for it; else it follows from the count.

@@ -7,8 +7,6 @@ from uuid import UUID
 
 from cluster import selectors as cluster_selectors
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
-from replication.bodies import body_search, copy_proofs
-from replication.bodies.body_endpoints import HELD_BODIES, HeldBodies, OfferedBodies
 from replication.log.core.batch_encoding import decode_batch
 from replication.log.member_endpoints import (
     CLAIM_KEY,
@@ -41,6 +39,8 @@ from replication.log.writes import key_claims, quorum_reads
 from replication.repair import catch_up, index_repair, returned_members
 from replication.repair.anti_entropy import index_queries
 from replication.repair.anti_entropy.index_comparison import DOTS_PER_BATCH
+from rs3gw.bodies import body_search, copy_proofs
+from rs3gw.bodies.body_endpoints import HELD_BODIES, HeldBodies, OfferedBodies
 from rs3gw.common import database
 from rs3gw.storage import selectors as storage_selectors
 from rs3gw.storage.disks import blobs, body_locations, body_references
@@ -100,7 +100,7 @@ def blobs_held(_: Caller, request: OfferedBodies) -> HeldBodies:
 def body_inventory(wanted: Mapping[str, int]) -> HeldBodies:
     """Return which of these bodies, given with their sizes, are here and which are held."""
     names = [sha256 for sha256 in wanted if _SHA256.match(sha256)]
-    # The marks must be read before the disk; see `replication.bodies.core.body_steps`.
+    # The marks must be read before the disk; see `rs3gw.bodies.core.body_steps`.
     unreliable = copy_proofs.doubtful_among(names)
     present = [sha256 for sha256 in names if _is_present(sha256, wanted[sha256])]
     held = [

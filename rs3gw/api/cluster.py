@@ -8,7 +8,6 @@ from rest_framework.views import APIView
 
 from cluster import selectors as cluster
 from cluster.conf import cluster_id, is_enabled
-from replication.bodies import body_holders
 from replication.log.api.lanes import LaneSerializer
 from replication.log.core.durability import BucketPromise, Durability
 from replication.log.status import selectors as replication
@@ -16,6 +15,7 @@ from replication.log.writes import durability_report
 from replication.repair.api.answers import AnswersSerializer
 from replication.repair.api.protection import ProtectionSerializer
 from replication.repair.protection import protection_status, region_answers
+from rs3gw.bodies import body_holders
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.common.rest.public_status import PublicStatus, is_public

@@ -9,8 +9,8 @@ from django.conf import settings
 from django.db.models import Exists, OuterRef
 
 from cluster import selectors as cluster
-from replication.bodies import body_reads, body_search
 from rs3gw.backup.core.backup_format import Writer
+from rs3gw.bodies import body_reads, body_search
 from rs3gw.common import database
 from rs3gw.storage import commit, rows
 from rs3gw.storage.core import body_name_set

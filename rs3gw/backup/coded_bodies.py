@@ -6,8 +6,8 @@ from contextlib import suppress
 from functools import partial
 
 from cluster import selectors as cluster
-from replication.bodies import body_holders, body_reads, body_search, indexed_sizes, tiered_bodies
 from replication.models import RegionBody
+from rs3gw.bodies import body_holders, body_reads, body_search, indexed_sizes, tiered_bodies
 from rs3gw.common import identity
 from rs3gw.storage.core import pieces
 from rs3gw.storage.disks import blobs, body_references

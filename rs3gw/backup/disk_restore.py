@@ -8,8 +8,8 @@ from functools import partial
 
 from django.conf import settings
 
-from replication.bodies import body_search
 from replication.repair.protection import protection_goal
+from rs3gw.bodies import body_search
 from rs3gw.common import node_confirmation
 from rs3gw.common.environment import silent_drives
 from rs3gw.storage.core import pieces

@@ -20,13 +20,13 @@ from cluster.core.node import Lifecycle, NodeInfo
 from cluster.errors import PeerUnreachable
 from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import Endpoint, call, json_of
-from replication.bodies import backup_bodies, body_reads, body_search
-from replication.bodies.placing import arriving_bodies
 from replication.models import BucketReplicationConfig
 from rs3gw.audit import services as audit
 from rs3gw.backup import restored_versions
 from rs3gw.backup.region import backed_up_versions
 from rs3gw.backup.restored_versions import Version
+from rs3gw.bodies import backup_bodies, body_reads, body_search
+from rs3gw.bodies.placing import arriving_bodies
 from rs3gw.common import clock, hlc, node_confirmation
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.errors import Rs3gwError, SealError

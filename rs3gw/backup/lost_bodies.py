@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 from cluster import selectors as cluster
-from replication.bodies import body_requests, body_search, table_answers
-from replication.bodies.body_holders import holder_ids
 from rs3gw.backup import body_inventory
+from rs3gw.bodies import body_requests, body_search, table_answers
+from rs3gw.bodies.body_holders import holder_ids
 from rs3gw.common import identity
 from rs3gw.storage.core import body_name_set
 from rs3gw.storage.disks import blobs

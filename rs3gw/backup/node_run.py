@@ -5,7 +5,6 @@ from contextlib import closing, nullcontext, suppress
 
 from django.db.models import Sum
 
-from replication.bodies import body_holders
 from rs3gw.backup import (
     body_inventory,
     chunk_reader,
@@ -24,6 +23,7 @@ from rs3gw.backup_status import node_backups, other_instances
 from rs3gw.backup_status.core import retention
 from rs3gw.backup_status.core.backup_plans import Contents, Schedule
 from rs3gw.backup_status.core.backup_states import BackupState, Report
+from rs3gw.bodies import body_holders
 from rs3gw.common import clock, identity
 from rs3gw.storage.disks import backup_holds, collector_lock
 from rs3gw.storage.models import ObjectVersion

@@ -12,14 +12,14 @@ from django.conf import settings
 from django.db.models import Q, Sum
 
 from cluster import selectors as cluster
-from replication.bodies import body_holders, member_room
-from replication.bodies.core import piece_room, write_plans
-from replication.bodies.core.body_placement import Plan
-from replication.bodies.core.piece_plans import PiecePlan
-from replication.bodies.core.write_plans import CopyRule, Obstacles, WritePlanner
 from replication.repair.placement import map_versions
 from replication.repair.protection import protection_goal
 from rs3gw.backup.disk_restore import SurvivingFiles
+from rs3gw.bodies import body_holders, member_room
+from rs3gw.bodies.core import piece_room, write_plans
+from rs3gw.bodies.core.body_placement import Plan
+from rs3gw.bodies.core.piece_plans import PiecePlan
+from rs3gw.bodies.core.write_plans import CopyRule, Obstacles, WritePlanner
 from rs3gw.storage import rows
 from rs3gw.storage.core import erasure_code
 from rs3gw.storage.core.file_segments import Cutter, Gatherer

@@ -9,8 +9,6 @@ from typing import Any
 
 from django.db import connections
 
-from replication.bodies.errors import TransferInterrupted
-from replication.bodies.transfers.rate_limiter import RateLimiter
 from replication.log.writes.register_writes import write_register
 from rs3gw.backup import folder_mounts, scheduling
 from rs3gw.backup.destinations import Destination
@@ -20,6 +18,8 @@ from rs3gw.backup_status.core import backup_lines, backup_states, import_notices
 from rs3gw.backup_status.core.backup_health import IMPORTING_NAMED_MAX
 from rs3gw.backup_status.core.backup_plans import Schedule
 from rs3gw.backup_status.core.backup_states import SAME_DISK, BackupState, Checked, Report
+from rs3gw.bodies.errors import TransferInterrupted
+from rs3gw.bodies.transfers.rate_limiter import RateLimiter
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
 

@@ -14,7 +14,6 @@ from django.conf import settings
 from django.core.management import call_command
 from django.db import DatabaseError, connection, transaction
 
-from replication.bodies import body_holders
 from replication.log.status.selectors import buckets_lacking_imported_objects
 from replication.repair import writer_ids
 from rs3gw.backup import (
@@ -47,6 +46,7 @@ from rs3gw.backup.core.unfinished_imports import ImportFinder
 from rs3gw.backup.journal import notes as journal_notes
 from rs3gw.backup.journal import opening
 from rs3gw.backup.restored_bodies import RestoredBodies
+from rs3gw.bodies import body_holders
 from rs3gw.common import clock, connection_guard, data_location, identity, ids, node_confirmation
 from rs3gw.common.identity import Identity
 from rs3gw.common.private_file import sync_directory, write_durably

@@ -6,10 +6,10 @@ from dataclasses import replace
 from django.conf import settings
 
 from cluster import selectors as cluster
-from replication.bodies import body_holders, region_bodies
 from replication.repair.core.disk_advice import PARTLY_READABLE, DiskProblem
 from replication.repair.healing import disk_reports
 from replication.repair.healing.disk_reports import DATA_DIRECTORY_FULL, SHARED
+from rs3gw.bodies import body_holders, region_bodies
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared

@@ -26,9 +26,6 @@ from cluster.services import (
     reachability,
     secret_rotation,
 )
-from replication.bodies import body_holders
-from replication.bodies.core import piece_room
-from replication.bodies.core.body_placement import Plan
 from replication.log.status import failures
 from replication.log.writes import durability_report
 from replication.regions.outages import node_removal
@@ -38,6 +35,9 @@ from replication.repair.healing import audits
 from replication.repair.placement import move_previews, node_maintenance, scheme_notices
 from replication.repair.protection import member_drives, region_answers
 from rs3gw.backup_status import index_copies
+from rs3gw.bodies import body_holders
+from rs3gw.bodies.core import piece_room
+from rs3gw.bodies.core.body_placement import Plan
 from rs3gw.common import clock
 from rs3gw.common.environment import systemd_node
 from rs3gw.common.units import format_duration

@@ -7,7 +7,6 @@ from django.conf import settings
 from django.db.models import QuerySet
 
 from cluster import selectors as cluster
-from replication.bodies.body_holders import current_inputs, current_plan
 from replication.core.pause import Pause
 from replication.log.status import failures
 from replication.models import BucketReplicationConfig, StorageClass
@@ -29,6 +28,7 @@ from replication.repair.healing import body_health, lost_objects
 from replication.repair.protection import goal_status
 from rs3gw.alerts import measuring
 from rs3gw.backup_status import node_backups
+from rs3gw.bodies.body_holders import current_inputs, current_plan
 from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 from rs3gw.common.web.buttons import OPEN_NODES, Button, changelist_button, resume_regions
 from rs3gw.conditions.core import declared

@@ -6,10 +6,10 @@ from dataclasses import dataclass, replace
 
 from django.conf import settings
 
-from replication.bodies.core.node_room import Room
 from replication.regions.importing.drives import minio_catalog, scan, traces
 from replication.regions.importing.drives.core.stored_objects import Obstacle
 from replication.regions.importing.drives.volume import Volume, VolumeUnusable, open_volume
+from rs3gw.bodies.core.node_room import Room
 from rs3gw.common.environment import env, minio_drives, silent_drives
 from rs3gw.common.environment.minio_drives import OWN_FOLDER
 from rs3gw.common.errors import Rs3gwError

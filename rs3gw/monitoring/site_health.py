@@ -10,11 +10,11 @@ from django.views.decorators.http import require_safe
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from replication.bodies import write_room
 from replication.log.errors import WriteRefused
 from replication.log.writes import bucket_consistency
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.sync_status import freshness
+from rs3gw.bodies import write_room
 from rs3gw.common import node_confirmation
 from rs3gw.common.cache import cached
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access

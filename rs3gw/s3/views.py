@@ -10,13 +10,13 @@ from django.db import OperationalError
 from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
 
-from replication.bodies.errors import TooFewHolders
 from replication.log.core.backpressure import decide_backpressure
 from replication.log.errors import BacklogTooLong, OrderUnknown, WriteIndeterminate, WriteRefused
 from replication.log.writes import member_backlog, quorum_reads, session_tokens
 from replication.repair import catch_up, index_repair
 from rs3gw.audit import key_requests
 from rs3gw.audit import services as audit
+from rs3gw.bodies.errors import TooFewHolders
 from rs3gw.common import clock, identity, write_failures
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import request_ids, request_log, spans

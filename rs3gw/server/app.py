@@ -24,10 +24,10 @@ from django.http.response import HttpResponseBase, HttpResponseNotFound
 from django.urls import Resolver404, ResolverMatch, resolve, set_urlconf
 from django.utils.module_loading import import_string
 
-from replication.bodies import backup_bodies, region_bodies
-from replication.bodies.body_endpoints import BLOB_PATH, READ_BODY, READ_PIECE
 from replication.clocks.peer_clocks import CLOCK
 from replication.log.visibility import change_notes, latest_changes
+from rs3gw.bodies import backup_bodies, region_bodies
+from rs3gw.bodies.body_endpoints import BLOB_PATH, READ_BODY, READ_PIECE
 from rs3gw.common import clock, database
 from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.database import release_connections

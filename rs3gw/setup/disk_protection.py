@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from replication.bodies.core import schemes
+from rs3gw.bodies.core import schemes
 from rs3gw.setup import node_processes
 from rs3gw.setup.core.choices import Choices, SetupError
 from rs3gw.setup.node_files import NodeFiles

@@ -7,11 +7,11 @@ from functools import partial
 from django.conf import settings
 
 from cluster.services import joining
-from replication.bodies import copy_counts
 from replication.log.sending import lanes
 from replication.repair.healing import majority_writes
 from replication.repair.protection import first_goal, protection_goal, region_answers
 from rs3gw.backup_status import index_copies
+from rs3gw.bodies import copy_counts
 from rs3gw.common.crypto import keyring
 from rs3gw.common.errors import SettingError
 from rs3gw.start import database_checks, first_buckets

@@ -17,8 +17,8 @@ from cluster.core.node import Liveness, NodeInfo
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, json_of, start_calls
 from cluster.services import disk_space
-from replication.bodies.member_room import own_room, room_on_all
 from replication.repair.core.room_answer import FileSystemSpace
+from rs3gw.bodies.member_room import own_room, room_on_all
 from rs3gw.common import clock, process_state, shared_state
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage.core.disk_states import DiskUse, by_drive, space_of

@@ -7,9 +7,9 @@ from django.db.models import Count, Q, Sum
 
 from cluster import selectors as cluster
 from cluster.core.node import Liveness, NodeInfo
-from replication.bodies import body_holders
-from replication.bodies.core.copy_tally import wanted_copies
 from replication.repair.core.room_answer import RoomLeft
+from rs3gw.bodies import body_holders
+from rs3gw.bodies.core.copy_tally import wanted_copies
 from rs3gw.common import clock, identity
 from rs3gw.common.cache import Expiring
 from rs3gw.storage import selectors

@@ -8,12 +8,12 @@ from django.db.models import QuerySet, Sum
 
 from cluster import selectors as cluster
 from cluster.core.node import Liveness, NodeInfo
-from replication.bodies import body_holders, copy_counts
-from replication.bodies.core.node_room import UNLIMITED, Room
-from replication.bodies.member_room import room_of
 from replication.repair.core import room_answer
 from replication.repair.core.room_answer import NodeSpace, RoomFacts, RoomLeft
 from replication.repair.protection import member_drives
+from rs3gw.bodies import body_holders, copy_counts
+from rs3gw.bodies.core.node_room import UNLIMITED, Room
+from rs3gw.bodies.member_room import room_of
 from rs3gw.common import clock
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet

@@ -13,11 +13,11 @@ from rest_framework.exceptions import ParseError
 
 from cluster.core import gossip, token_states
 from cluster.rpc.body_formats import PARSE_ERRORS
-from replication.bodies.core import encrypted_streams
-from replication.bodies.placing.file_endpoints import WRITE_FILES, SegmentWrite
 from replication.log.core import batch_encoding
 from replication.log.writes import session_tokens
 from replication.regions.core import pairing_tokens
+from rs3gw.bodies.core import encrypted_streams
+from rs3gw.bodies.placing.file_endpoints import WRITE_FILES, SegmentWrite
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.rest.parsers import BoundedJsonParser
 from rs3gw.config.yaml_text import read_yaml

@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from replication.bodies.core.node_room import Room
+from rs3gw.bodies.core.node_room import Room
 from tests.simulation.bodies.fault_schedules import run_rival_drops, run_schedule, run_tight_rebuild
 from tests.simulation.bodies.keeper import Keeper
 

@@ -4,8 +4,8 @@ from collections import Counter
 
 import pytest
 
-from replication.bodies.core import holdings
-from replication.bodies.core.body_steps import Decision
+from rs3gw.bodies.core import holdings
+from rs3gw.bodies.core.body_steps import Decision
 from tests.simulation.bodies.with_pieces.piece_keeper import PieceKeeper
 from tests.simulation.bodies.with_pieces.piece_schedules import (
     run_one_full_disk,

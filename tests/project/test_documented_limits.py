@@ -21,7 +21,7 @@ CONSTANTS = {
     ),
     "idle time of a connection": "rs3gw.server.http_limits.ServerLimits.idle_timeout_seconds",
     "uploads of a web process that keep a segment in memory": (
-        "replication.bodies.placing.arriving_bodies.IN_MEMORY_MAX"
+        "rs3gw.bodies.placing.arriving_bodies.IN_MEMORY_MAX"
     ),
     "segment of an upload": "rs3gw.storage.core.file_segments.SEGMENT_BYTES",
     "length of a key": "rs3gw.s3.core.name_checks.KEY_BYTES_MAX",
@@ -61,12 +61,12 @@ CONSTANTS = {
     "events of a batch": "replication.log.core.batch_encoding.EVENTS_MAX",
     "size of a batch, uncompressed": "replication.log.core.batch_encoding.DECODED_BYTES_MAX",
     "object that is read from a member in one frame": (
-        "replication.bodies.body_endpoints.MODEST_BYTES_MAX"
+        "rs3gw.bodies.body_endpoints.MODEST_BYTES_MAX"
     ),
     "streams from a process to one node": "cluster.rpc.member_streams.STREAMS_MAX",
     "streams that a web process serves": "cluster.peer.stream_serving.STREAMS_MAX",
     "memory of a node for often-read objects of other nodes": (
-        "replication.bodies.hot_bodies.NODE_BYTES_MAX"
+        "rs3gw.bodies.hot_bodies.NODE_BYTES_MAX"
     ),
     "nodes in a gossip message": "cluster.core.membership.RECORDS_MAX",
     "join tokens": "cluster.core.token_states.TOKENS_MAX",

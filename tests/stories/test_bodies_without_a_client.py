@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from replication.bodies import member_room
-from replication.bodies.core.node_room import Room
 from rs3gw.backup import scheduling, services
 from rs3gw.backup.region import object_restore, trial_restore
 from rs3gw.backup.scheduled_run import Run
+from rs3gw.bodies import member_room
+from rs3gw.bodies.core.node_room import Room
 from tests.simulation.regions.body_life.client_writes import (
     LONE_NODE,
     THREE_NODES,

@@ -4,13 +4,13 @@ import pytest
 
 from cluster.core.node import LABEL_DISKS
 from cluster.services import token_admission
-from replication.bodies.core.schemes import Goal
-from replication.bodies.steps import coding
-from replication.bodies.steps.coding import UNDROPPED_ROOM_SHARE
 from replication.models import ItemKind
 from replication.repair.healing import disk_workers, healing_jobs
 from replication.repair.placement import scheme_changes
 from replication.repair.protection import goal_changes
+from rs3gw.bodies.core.schemes import Goal
+from rs3gw.bodies.steps import coding
+from rs3gw.bodies.steps.coding import UNDROPPED_ROOM_SHARE
 from rs3gw.storage.disks import disk_probes
 from tests.simulation.regions.body_life import storage_nodes
 from tests.simulation.regions.body_life.disk_region import own_file_system

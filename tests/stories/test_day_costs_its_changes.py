@@ -2,10 +2,10 @@
 
 import pytest
 
-from replication.bodies import table_answers
 from replication.regions.copying import sum_answers
 from replication.repair.anti_entropy import index_sums
 from replication.repair.healing import audits, scrub
+from rs3gw.bodies import table_answers
 from rs3gw.common.background_tasks import declarations
 from tests.simulation.regions.day.cost_meter import Meter
 from tests.simulation.regions.day.two_sites import Plan, two_sites

@@ -4,9 +4,9 @@ from itertools import count
 
 import pytest
 
-from replication.bodies import awaited_objects
-from replication.bodies.steps import deletes
 from replication.models import HealingItem, ItemKind
+from rs3gw.bodies import awaited_objects
+from rs3gw.bodies.steps import deletes
 from rs3gw.common import clock
 from rs3gw.storage.core.pieces import CODED_BYTES_MIN
 from rs3gw.storage.disks import body_locations, file_marks, unknown_files

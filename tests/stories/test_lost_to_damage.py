@@ -4,10 +4,10 @@ import secrets
 
 import pytest
 
-from replication.bodies import body_queue
 from rs3gw.backup import scheduling
 from rs3gw.backup.region import trial_restore
 from rs3gw.backup.scheduled_run import Run
+from rs3gw.bodies import body_queue
 from tests.simulation.regions.body_life.piece_damage import flip, put_coded
 from tests.simulation.regions.body_life.storage_nodes import StorageNode
 from tests.simulation.regions.sites import EU

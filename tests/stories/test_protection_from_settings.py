@@ -1,7 +1,7 @@
 """Settings give a region its first protection, and never change one that is set."""
 
-from replication.bodies.core.schemes import Goal
 from replication.repair.protection import protection_goal
+from rs3gw.bodies.core.schemes import Goal
 
 
 def item(node):

@@ -8,12 +8,12 @@ import pytest
 from django.contrib.auth.models import User
 from django.test import Client
 
-from replication.bodies import member_room
-from replication.bodies.core.node_room import Room
-from replication.bodies.core.schemes import Goal
 from replication.models import HealingJob, JobState
 from replication.repair.healing import healing_jobs
 from replication.repair.protection import protection_goal
+from rs3gw.bodies import member_room
+from rs3gw.bodies.core.node_room import Room
+from rs3gw.bodies.core.schemes import Goal
 from rs3gw.config import services as config
 from rs3gw.config.core.document import BadConfiguration
 from rs3gw.people import current_login

@@ -9,7 +9,7 @@ from unittest.mock import patch
 import pytest
 
 from cluster.rpc import peer_threads
-from replication.bodies.placing.file_endpoints import WRITE_FILES
+from rs3gw.bodies.placing.file_endpoints import WRITE_FILES
 from rs3gw.storage.core import erasure_code
 from tests.simulation.regions.body_life.client_writes import (
     Write,

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from replication.bodies.core.transfer_window import MEDIUM_BYTES_MAX
+from rs3gw.bodies.core.transfer_window import MEDIUM_BYTES_MAX
 
 BURST_SECONDS = 0.25
 STEP_SECONDS = 5.0

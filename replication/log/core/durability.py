@@ -7,9 +7,9 @@ from functools import lru_cache
 
 from cluster.core.config import ReplicationMode
 from cluster.core.placement import Member
-from replication.bodies.core.body_placement import Plan
-from replication.bodies.core.write_plans import CopyRule
 from replication.log.core.consistency_and_quorum_sizes import acks_needed
+from rs3gw.bodies.core.body_placement import Plan
+from rs3gw.bodies.core.write_plans import CopyRule
 from rs3gw.storage.core.pieces import PARITY_MAX
 
 

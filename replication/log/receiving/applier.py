@@ -14,8 +14,6 @@ from typing import NamedTuple
 from django.conf import settings
 from django.db import OperationalError, transaction
 
-from replication.bodies import body_queue, body_reads
-from replication.bodies.placing import stored_bodies
 from replication.core.events import (
     MIRRORED,
     PLACED,
@@ -55,6 +53,8 @@ from replication.log.receiving.attached_bodies import Arrivals
 from replication.log.region_hooks import Gate
 from replication.log.sending.worker_wakeup import notifier
 from replication.log.status import member_progress
+from rs3gw.bodies import body_queue, body_reads
+from rs3gw.bodies.placing import stored_bodies
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.errors import SealError
 from rs3gw.common.slots import Slot

@@ -6,10 +6,10 @@ from functools import partial
 from typing import Self
 
 from cluster.rpc import peer_threads
-from replication.bodies import write_room
-from replication.bodies.placing import arriving_bodies
-from replication.bodies.transfers import span_streams
 from replication.log.member_endpoints import EVENTS
+from rs3gw.bodies import write_room
+from rs3gw.bodies.placing import arriving_bodies
+from rs3gw.bodies.transfers import span_streams
 from rs3gw.common import database
 from rs3gw.storage import rows
 from rs3gw.storage.disks import blobs

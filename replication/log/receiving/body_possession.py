@@ -11,20 +11,20 @@ from collections.abc import Collection, Iterable, Mapping
 from cluster import selectors as cluster_selectors
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import call_many
-from replication.bodies import body_reads, indexed_sizes
-from replication.bodies.body_endpoints import (
+from replication.core.events import ReplicationEvent
+from replication.log import entry_conversion, region_hooks
+from replication.log.receiving import body_receivers
+from replication.models import RegionBody
+from rs3gw.bodies import body_reads, indexed_sizes
+from rs3gw.bodies.body_endpoints import (
     PROVE_BODIES,
     SHOWN_BODIES,
     BodyProof,
     ShownQuery,
     WantedBodies,
 )
-from replication.bodies.placing.file_stream import OVERDUE_SECONDS
-from replication.bodies.transfers import body_proofs
-from replication.core.events import ReplicationEvent
-from replication.log import entry_conversion, region_hooks
-from replication.log.receiving import body_receivers
-from replication.models import RegionBody
+from rs3gw.bodies.placing.file_stream import OVERDUE_SECONDS
+from rs3gw.bodies.transfers import body_proofs
 from rs3gw.common import database
 from rs3gw.common.releases import Level
 from rs3gw.storage.core.checksums import is_hash

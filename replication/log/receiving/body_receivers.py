@@ -12,9 +12,9 @@ from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
 from cluster.peer.relaying import SKIP_SECONDS
 from cluster.rpc import call_many, recent_failures
-from replication.bodies import body_holders, write_room
-from replication.bodies.body_endpoints import WANTED_BODIES, OfferedBodies, WantedBodies
-from replication.bodies.core.file_sets import spread_over_zones
+from rs3gw.bodies import body_holders, write_room
+from rs3gw.bodies.body_endpoints import WANTED_BODIES, OfferedBodies, WantedBodies
+from rs3gw.bodies.core.file_sets import spread_over_zones
 from rs3gw.common import database, identity
 from rs3gw.common.releases import Level
 from rs3gw.storage.disks import partial_bodies

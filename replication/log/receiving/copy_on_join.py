@@ -18,7 +18,6 @@ from django.db.models import QuerySet
 from cluster import conf, transport
 from cluster.core.node import NodeInfo
 from cluster.rpc import call, call_many, peer_threads
-from replication.bodies import body_reads
 from replication.core.events import ReplicationEvent
 from replication.core.register_merging import times_of
 from replication.log import bucket_state, entry_conversion, handed_keys, register_store, registers
@@ -36,6 +35,7 @@ from replication.log.sending.event_transport import bucket_records, creation_rec
 from replication.log.status import selectors
 from replication.models import AppliedActor
 from replication.models.register import Register, RegisterRevision
+from rs3gw.bodies import body_reads
 from rs3gw.common import clock, database, hlc, identity
 from rs3gw.common.slots import Slot
 from rs3gw.common.vector_clock import VectorClock

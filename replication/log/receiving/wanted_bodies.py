@@ -1,7 +1,7 @@
 """Decides for which bodies the event of a member has to wait, unless its sender has placed them."""
 
-from replication.bodies import body_holders, coded_counts
-from replication.bodies.placing import planners, stored_bodies
+from rs3gw.bodies import body_holders, coded_counts
+from rs3gw.bodies.placing import planners, stored_bodies
 from rs3gw.common import identity
 from rs3gw.storage.disks import incoming_files
 

@@ -16,9 +16,6 @@ from typing import Self
 from cluster import round_trips
 from cluster.rpc import peer_threads
 from cluster.transport import PeerClient
-from replication.bodies.body_reads import is_inline
-from replication.bodies.core.transfer_window import MEDIUM_BYTES_MAX
-from replication.bodies.transfers import transfer_runs
 from replication.log.core import batch_results
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.entry_conversion import KEY_KINDS
@@ -27,6 +24,9 @@ from replication.log.senders import OutgoingEvent, Send, Sender
 from replication.log.sending import deliveries, throttling
 from replication.log.sending.event_transport import PeerSender
 from replication.log.sending.link_breakers import LinkKey
+from rs3gw.bodies.body_reads import is_inline
+from rs3gw.bodies.core.transfer_window import MEDIUM_BYTES_MAX
+from rs3gw.bodies.transfers import transfer_runs
 from rs3gw.common import clock
 
 BATCHES_MAX = 8

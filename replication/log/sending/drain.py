@@ -27,7 +27,6 @@ from django.db import connection
 
 from cluster import transport as cluster_transport
 from cluster.services import LeaveProgress
-from replication.bodies.errors import TransferInterrupted
 from replication.log import event_log
 from replication.log.core import bandwidth_shares, batch_results
 from replication.log.core.batch_encoding import ItemResult
@@ -49,6 +48,7 @@ from replication.log.sending.event_transport import PeerSender
 from replication.log.sending.lane_routes import route_of
 from replication.log.status import lane_counters
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane
+from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.common import clock, database, identity, stopping
 from rs3gw.common.background_tasks import clock_jumps, message_threads
 from rs3gw.common.database import release_connections

@@ -22,13 +22,6 @@ from cluster.errors import BrokenAnswer, NodeLeaves
 from cluster.rpc import Peer, PeerGroup, call, call_with_headers, peer_threads
 from cluster.rpc.body_formats import PARSE_ERRORS
 from cluster.rpc.membership_endpoints import PING
-from replication.bodies import body_reads
-from replication.bodies.body_endpoints import FRAMES_CONTENT_TYPE
-from replication.bodies.core.body_spans import Span
-from replication.bodies.placing import async_writes
-from replication.bodies.transfers import body_offers, span_streams
-from replication.bodies.transfers.body_transfers import CarriedBatch, SentBytes
-from replication.bodies.transfers.stream_encoding import StreamEncoding
 from replication.core.events import ReplicationEvent
 from replication.log import entry_conversion
 from replication.log.core import carried_batches
@@ -46,6 +39,13 @@ from replication.log.member_endpoints import (
 from replication.log.senders import OutgoingEvent, Send
 from replication.log.sending import throttling
 from replication.log.sending.deferral import Deferral
+from rs3gw.bodies import body_reads
+from rs3gw.bodies.body_endpoints import FRAMES_CONTENT_TYPE
+from rs3gw.bodies.core.body_spans import Span
+from rs3gw.bodies.placing import async_writes
+from rs3gw.bodies.transfers import body_offers, span_streams
+from rs3gw.bodies.transfers.body_transfers import CarriedBatch, SentBytes
+from rs3gw.bodies.transfers.stream_encoding import StreamEncoding
 from rs3gw.common import identity, stopping
 from rs3gw.common.node_confirmation import NodeUnconfirmed
 from rs3gw.common.slots import Slot

@@ -17,10 +17,6 @@ from itertools import takewhile
 from celery import current_app
 
 from cluster import transport as cluster_transport
-from replication.bodies import body_holders
-from replication.bodies.core.transfer_window import MEDIUM_BYTES_MAX
-from replication.bodies.errors import TransferInterrupted
-from replication.bodies.placing import planners
 from replication.core.events import EventKind
 from replication.core.rules import Rule
 from replication.log import entry_conversion, event_log
@@ -41,6 +37,10 @@ from replication.log.sending.throttling import meter
 from replication.log.sending.worker_wakeup import TASK_CARRY
 from replication.log.status import lane_counters, rule_index, unfinished_sending
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane, LaneState
+from rs3gw.bodies import body_holders
+from rs3gw.bodies.core.transfer_window import MEDIUM_BYTES_MAX
+from rs3gw.bodies.errors import TransferInterrupted
+from rs3gw.bodies.placing import planners
 from rs3gw.common import clock, database, stopping
 from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.logs import request_ids

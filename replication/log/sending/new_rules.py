@@ -9,7 +9,6 @@ from django.conf import settings
 from django.db import connection
 from django.db.models import Count, Min, Q
 
-from replication.bodies.core.transfer_window import MEDIUM_BYTES_MAX
 from replication.core.events import EventKind
 from replication.core.rules import Rule
 from replication.log import event_log
@@ -23,6 +22,7 @@ from replication.models import (
     LaneState,
     ReplicationEventRecord,
 )
+from rs3gw.bodies.core.transfer_window import MEDIUM_BYTES_MAX
 from rs3gw.common import clock, database
 
 QUEUED_EVENTS_MAX = 200

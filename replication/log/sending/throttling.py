@@ -20,8 +20,6 @@ from django.conf import settings
 from django.db.models import QuerySet
 
 from cluster.rpc import peer_threads
-from replication.bodies.errors import TransferInterrupted as TransferInterrupted
-from replication.bodies.transfers.transfer_runs import Pacing
 from replication.core.bandwidth_schedule import BadLimit, Limit, parse_schedule
 from replication.core.rules import PriorityClass, Rule
 from replication.log.bucket_owners import is_limit_for_former_owner
@@ -51,6 +49,8 @@ from replication.models import (
     LaneState,
     LimitScope,
 )
+from rs3gw.bodies.errors import TransferInterrupted as TransferInterrupted
+from rs3gw.bodies.transfers.transfer_runs import Pacing
 from rs3gw.common import clock, process_state, stopping
 from rs3gw.common.cache import Expiring
 from rs3gw.common.prepared_query import prepared, prepared_for_arguments

@@ -4,11 +4,11 @@ from collections.abc import Collection, Iterable
 from functools import partial
 
 from cluster.core.config import ReplicationMode
-from replication.bodies.core import holdings
-from replication.bodies.placing import arriving_bodies, async_writes, planners
-from replication.bodies.placing.arriving_bodies import NewBody
-from replication.bodies.placing.planners import Need
 from replication.log.writes import bucket_consistency, write_modes
+from rs3gw.bodies.core import holdings
+from rs3gw.bodies.placing import arriving_bodies, async_writes, planners
+from rs3gw.bodies.placing.arriving_bodies import NewBody
+from rs3gw.bodies.placing.planners import Need
 from rs3gw.common import identity
 from rs3gw.storage.disks.blobs import StagedBody
 from rs3gw.storage.models import Bucket

@@ -11,10 +11,6 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
-from replication.bodies import body_reads, coded_counts
-from replication.bodies.core import holdings
-from replication.bodies.placing import arriving_bodies
-from replication.bodies.placing.arriving_bodies import NewBody
 from replication.core.events import PARTS_PLACED, UNNOTED, ReplicationEvent
 from replication.log import bucket_state, event_log, notification_hooks, write_holds
 from replication.log.core.durability import copy_rule
@@ -26,6 +22,10 @@ from replication.log.status.selectors import keys_awaiting_import
 from replication.log.visibility import change_notes
 from replication.log.writes import bucket_consistency, key_claims, write_modes, write_order
 from replication.models import AppliedActor
+from rs3gw.bodies import body_reads, coded_counts
+from rs3gw.bodies.core import holdings
+from rs3gw.bodies.placing import arriving_bodies
+from rs3gw.bodies.placing.arriving_bodies import NewBody
 from rs3gw.common import clock, identity, ids
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import request_ids

@@ -4,10 +4,6 @@ from collections.abc import Mapping, Sequence
 
 from cluster import selectors as cluster_selectors
 from cluster.rpc import call_many
-from replication.bodies import body_reads, body_search
-from replication.bodies.body_endpoints import HELD_BODIES, HeldBodies, OfferedBodies
-from replication.bodies.core import holdings
-from replication.bodies.placing.arriving_bodies import NewBody
 from replication.log.core.durability import copy_rule
 from replication.log.errors import WriteIndeterminate
 from replication.log.writes import (
@@ -17,6 +13,10 @@ from replication.log.writes import (
     upload_sharing,
     write_modes,
 )
+from rs3gw.bodies import body_reads, body_search
+from rs3gw.bodies.body_endpoints import HELD_BODIES, HeldBodies, OfferedBodies
+from rs3gw.bodies.core import holdings
+from rs3gw.bodies.placing.arriving_bodies import NewBody
 from rs3gw.storage import commit, multipart_parts
 from rs3gw.storage.core.objects import PartInfo
 from rs3gw.storage.disks import body_locations

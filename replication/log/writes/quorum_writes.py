@@ -3,7 +3,7 @@
 Each member has a queue and a thread, which sends all writes that have gathered during the last
 request. A write waits until enough members have confirmed it, or cannot any more. After a failure a
 member is skipped for a moment, so a dead one slows nobody down. Its lane delivers what is missing.
-The large body of a write is stored before its event is sent: see `replication.bodies.placing`.
+The large body of a write is stored before its event is sent: see `rs3gw.bodies.placing`.
 
 Members that the answer does not need get a stream of writes in larger batches: see
 `sending.deferral`.

@@ -13,7 +13,6 @@ from typing import Any
 
 from django.db.models import Sum
 
-from replication.bodies import body_reads
 from replication.log import bucket_state
 from replication.log.member_endpoints import (
     UploadChanges,
@@ -22,6 +21,7 @@ from replication.log.member_endpoints import (
     UploadPage,
 )
 from replication.log.sending.event_transport import bucket_records
+from rs3gw.bodies import body_reads
 from rs3gw.common import clock, hlc
 from rs3gw.storage import commit, multipart_parts, rows, selectors
 from rs3gw.storage.core.objects import ObjectHeaders, PartInfo

@@ -21,11 +21,11 @@ from cluster.core.config import ReplicationMode
 from cluster.core.node import NodeInfo
 from cluster.rpc import call, start_calls
 from cluster.services import LeaveProgress
-from replication.bodies import body_reads
 from replication.log.errors import ControlError, WriteIndeterminate
 from replication.log.member_endpoints import MERGE_UPLOAD, UploadDescription
 from replication.log.sending import link_breakers
 from replication.log.writes import bucket_consistency, upload_ends, upload_records, write_modes
+from rs3gw.bodies import body_reads
 from rs3gw.common import clock, database, identity
 from rs3gw.storage import commit
 from rs3gw.storage.errors import NoSuchUpload

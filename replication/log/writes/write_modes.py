@@ -9,10 +9,6 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.conf import default_write_mode
 from cluster.core.config import ClusterConfig, ReplicationMode
-from replication.bodies import body_holders
-from replication.bodies.body_reads import is_inline
-from replication.bodies.placing import stored_bodies
-from replication.bodies.placing.planners import Need
 from replication.core.events import ReplicationEvent
 from replication.log import event_log
 from replication.log.core.consistency_and_quorum_sizes import AckTracker, acks_needed
@@ -24,6 +20,10 @@ from replication.log.sending.worker_wakeup import notifier
 from replication.log.status.selectors import replication_stats
 from replication.log.visibility import change_notes
 from replication.log.writes.quorum_writes import PendingWrite, pusher
+from rs3gw.bodies import body_holders
+from rs3gw.bodies.body_reads import is_inline
+from rs3gw.bodies.placing import stored_bodies
+from rs3gw.bodies.placing.planners import Need
 from rs3gw.common import clock, identity
 from rs3gw.common.logs import request_ids
 from rs3gw.storage.errors import StorageError

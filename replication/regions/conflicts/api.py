@@ -12,12 +12,12 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from replication.bodies import body_reads
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.log.errors import ControlError
 from replication.regions.conflicts import dismissals, resolving
 from replication.regions.conflicts.core import Line
 from replication.regions.conflicts.resolving import BULK_CONFLICTS_MAX, TextDiff
+from rs3gw.bodies import body_reads
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import (
     Data,

@@ -5,7 +5,7 @@ The nodes that hold such a body may not know the conflict, and would collect it.
 
 import logging
 
-from replication.bodies import body_reads, coded_counts, indexed_sizes
+from rs3gw.bodies import body_reads, coded_counts, indexed_sizes
 from rs3gw.storage import conflicts
 from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import BodyLost, StorageError

@@ -12,7 +12,6 @@ from django.db.models import QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.rpc import call_many
-from replication.bodies import body_reads
 from replication.log import readable_versions
 from replication.log.errors import ControlError, StaleEdit
 from replication.log.sending import link_breakers
@@ -30,6 +29,7 @@ from replication.regions.conflicts.core import (
     preference_selecting,
 )
 from replication.regions.region_endpoints import STRATEGY, StrategyQuery
+from rs3gw.bodies import body_reads
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import conflict_strategies, conflicts, selectors

@@ -8,7 +8,6 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from replication.bodies.errors import TransferInterrupted
 from replication.jobs.turns import Turn
 from replication.log.senders import Sender
 from replication.models import CopyJob, CopyKind
@@ -23,6 +22,7 @@ from replication.regions.copying.unfinished_passes import SCHEDULED, SavedPass
 from replication.regions.copying.unsendable_gaps import BODIES
 from replication.repair.anti_entropy.index_queries import KEYS_MAX
 from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Range
+from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.storage import usage
 
 # Reading the hashes of a span costs about as much as comparing so many versions by key.

@@ -9,7 +9,6 @@ from itertools import takewhile
 from django.conf import settings
 
 from cluster.transport import PeerClient
-from replication.bodies.errors import TransferInterrupted
 from replication.core.failure_causes import Cause, explain, parse_refusal, reason_text
 from replication.core.rules import PriorityClass, Rule
 from replication.jobs.turns import Turn
@@ -27,6 +26,7 @@ from replication.log.sending.batches_in_flight import (
 from replication.models import CopyJob, CopyKind, DestinationKind, Lane
 from replication.regions.copying import remote_index, resending
 from replication.regions.s3_endpoints.parallel_transfers import window_of
+from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.common import clock
 
 # A change of tags may be sent as two events.

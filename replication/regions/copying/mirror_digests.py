@@ -9,7 +9,6 @@ from collections.abc import Iterator, Sequence
 
 from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import call
-from replication.bodies.errors import TransferInterrupted
 from replication.core.setting_table import SETTINGS, Standby
 from replication.jobs.turns import Turn
 from replication.log import registers
@@ -22,6 +21,7 @@ from replication.regions.copying.unsendable_gaps import BODIES
 from replication.regions.region_endpoints import BUCKET_DIGESTS, BucketDigests, EqualBuckets
 from replication.regions.sending import region_routes
 from replication.repair.anti_entropy import index_sums
+from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.storage import usage
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES

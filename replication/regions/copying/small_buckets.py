@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 from django.conf import settings
 
 from cluster.errors import PeerError
-from replication.bodies.errors import TransferInterrupted
 from replication.core.rules import Rule
 from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.core.circuit_breaker import Permission
@@ -20,6 +19,7 @@ from replication.log.sending import link_breakers
 from replication.regions.copying import job_sender, local_versions, mirror_digests
 from replication.regions.copying.local_versions import Selection
 from replication.regions.sending import region_routes
+from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.common import clock, database, stopping
 from rs3gw.storage.models import Bucket
 

@@ -9,7 +9,6 @@ from django.conf import settings
 
 from cluster.errors import PeerError
 from cluster.rpc import call
-from replication.bodies.transfers.stream_encoding import encoding_for
 from replication.core.events import RESTORES
 from replication.core.rules import Rule
 from replication.core.setting_table import SETTINGS
@@ -26,6 +25,7 @@ from replication.regions.kept_deletes import kept_versions, wave_registers
 from replication.regions.kept_deletes.core.waves import Progress, Wave
 from replication.regions.kept_deletes.kept_versions import Deleted
 from replication.regions.sending import region_routes
+from rs3gw.bodies.transfers.stream_encoding import encoding_for
 from rs3gw.common import clock, hlc
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import selectors

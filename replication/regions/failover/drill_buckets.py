@@ -8,7 +8,6 @@ from typing import Any
 from django.conf import settings
 from django.db import transaction
 
-from replication.bodies import body_reads
 from replication.jobs.job_registers import delete_job
 from replication.log.errors import BucketStillFilling, ControlError, WriteRefused, WritesHeld
 from replication.log.writes import bucket_consistency, bucket_writes, new_bodies, object_writes
@@ -16,6 +15,7 @@ from replication.models import CopyJob
 from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
 from replication.regions.failover import key_checks, main_sites, operator_steps
 from replication.regions.rules import rule_writes
+from rs3gw.bodies import body_reads
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BucketNotEmpty

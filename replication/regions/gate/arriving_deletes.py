@@ -6,7 +6,6 @@ from functools import partial
 
 from django.db.models import QuerySet
 
-from replication.bodies import body_reads
 from replication.core.events import UNKEPT, EventKind, ReplicationEvent
 from replication.log import entry_conversion
 from replication.log.status import member_progress
@@ -17,6 +16,7 @@ from replication.regions.delete_guard.delete_counts import DELETE_KINDS
 from replication.regions.kept_deletes import kept_versions, undo_choice, wave_registers
 from replication.regions.kept_deletes.core.waves import Wave
 from replication.regions.standby import held_changes
+from rs3gw.bodies import body_reads
 from rs3gw.common import hlc
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import clock_shards, key_heads, rows, selectors, short_transactions, versions

@@ -15,10 +15,10 @@ from django.db import connection
 from cluster import selectors as cluster_selectors
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, json_of
-from replication.bodies import body_reads
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log import entry_conversion
 from replication.regions.gate import lock_and_history_checks
+from rs3gw.bodies import body_reads
 from rs3gw.common import process_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.releases import Level

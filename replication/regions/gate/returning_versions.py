@@ -13,7 +13,6 @@ from django.conf import settings
 
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, json_of
-from replication.bodies.placing import arriving_bodies
 from replication.core.events import RESTORES, ReplicationEvent
 from replication.core.setting_table import SETTINGS, Standby
 from replication.log import entry_conversion, readable_versions, registers
@@ -28,6 +27,7 @@ from replication.regions.kept_back import bucket_past
 from replication.regions.kept_deletes import kept_versions
 from replication.regions.kept_deletes.core import key_plan
 from replication.regions.kept_deletes.kept_versions import Deleted
+from rs3gw.bodies.placing import arriving_bodies
 from rs3gw.common import clock, ids
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.vector_clock import VectorClock

@@ -15,7 +15,6 @@ from uuid import UUID
 from django.conf import settings
 
 from cluster.errors import PeerError
-from replication.bodies.body_reads import prepend_chunk
 from replication.log import job_owners
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.errors import EventRefused, KeyClaimed
@@ -44,6 +43,7 @@ from replication.regions.importing.fetched_objects import (
     import_version,
 )
 from replication.regions.importing.import_source import Source
+from rs3gw.bodies.body_reads import prepend_chunk
 from rs3gw.common import clock
 from rs3gw.common.cache import Expiring
 from rs3gw.common.errors import Rs3gwError

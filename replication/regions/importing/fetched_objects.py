@@ -6,8 +6,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import accumulate
 
-from replication.bodies import body_reads
-from replication.bodies.transfers.rate_limiter import RateLimiter
 from replication.log.errors import EventRefused
 from replication.log.writes import multipart_uploads, new_bodies, object_writes, part_writes
 from replication.regions.importing.core.import_plan import (
@@ -20,6 +18,8 @@ from replication.regions.importing.core.import_plan import (
 )
 from replication.regions.importing.import_source import BytesMismatch, Source
 from replication.regions.s3_endpoints.parallel_transfers import ParallelTransfers
+from rs3gw.bodies import body_reads
+from rs3gw.bodies.transfers.rate_limiter import RateLimiter
 from rs3gw.common.crypto.named_keys import stored_data_key
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.slots import Slot

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from django.conf import settings
 
 from cluster.errors import PeerError
-from replication.bodies.errors import TransferInterrupted
 from replication.jobs import controls
 from replication.jobs.turns import Turn
 from replication.log.core.circuit_breaker import Outcome, Permission
@@ -57,6 +56,7 @@ from replication.regions.s3_endpoints.parallel_transfers import ParallelTransfer
 from replication.repair import read_repair
 from replication.repair.placement import plan_room
 from replication.repair.protection import goal_progress, protection_goal
+from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import UNVERIFIED

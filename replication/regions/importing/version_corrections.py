@@ -13,7 +13,6 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 
-from replication.bodies import body_reads
 from replication.log.errors import WriteIndeterminate
 from replication.log.writes import object_writes
 from replication.regions.importing.core.import_plan import ListedVersion, SourceObject
@@ -21,6 +20,7 @@ from replication.regions.importing.exact_versions import read_key_entries, with_
 from replication.regions.importing.fetched_objects import ExactCopy, Transfer, import_version
 from replication.regions.importing.import_source import Source
 from replication.repair import read_repair
+from rs3gw.bodies import body_reads
 from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.objects import UNVERIFIED, WRONG_BYTES, Entry
 from rs3gw.storage.models import Bucket

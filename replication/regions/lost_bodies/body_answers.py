@@ -14,17 +14,17 @@ from django.http.response import HttpResponseBase
 from cluster.peer.auth import SignedRequest, error_response, signed
 from cluster.peer.serving import Caller, MalformedRequest, RequestRefused
 from cluster.rpc import Endpoint, json_of
-from replication.bodies import body_reads, body_search, table_answers, tiered_bodies
-from replication.bodies.body_endpoints import FRAMES_CONTENT_TYPE, OfferedBodies
-from replication.bodies.core.body_spans import Span, parse_spans
-from replication.bodies.transfers import span_streams
-from replication.bodies.transfers.stream_encoding import StreamEncoding
 from replication.log.core.bandwidth_shares import ActiveLimit, Traffic
 from replication.log.sending import throttling
 from replication.log.status import recent_rates
 from replication.regions.agreed import pairing_keys
 from replication.regions.lost_bodies.shared_bodies import SharedBodies
 from replication.regions.read_through.region_requests import serve_encrypted
+from rs3gw.bodies import body_reads, body_search, table_answers, tiered_bodies
+from rs3gw.bodies.body_endpoints import FRAMES_CONTENT_TYPE, OfferedBodies
+from rs3gw.bodies.core.body_spans import Span, parse_spans
+from rs3gw.bodies.transfers import span_streams
+from rs3gw.bodies.transfers.stream_encoding import StreamEncoding
 from rs3gw.storage.disks import blobs, body_locations, disk_priority
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import BodyMissing, BodyStoreDown

@@ -7,12 +7,12 @@ from contextlib import suppress
 from cluster.errors import PeerError
 from cluster.rpc import call, recent_failures
 from cluster.transport import PeerClient
-from replication.bodies.body_endpoints import OfferedBodies
-from replication.bodies.region_bodies import RegionCopies
 from replication.models import RegionKind, ReplicationRegion
 from replication.regions.lost_bodies.body_answers import BODIES_MAX, FIND_BODIES
 from replication.regions.lost_bodies.shared_bodies import SharedBodies
 from replication.regions.read_through import region_requests
+from rs3gw.bodies.body_endpoints import OfferedBodies
+from rs3gw.bodies.region_bodies import RegionCopies
 from rs3gw.common import clock, node_confirmation
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.errors import SealError

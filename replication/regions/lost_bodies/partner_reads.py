@@ -7,13 +7,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from cluster.errors import PeerError, PeerTimeout
 from cluster.rpc import recent_failures
 from cluster.transport import PeerClient
-from replication.bodies import region_bodies
-from replication.bodies.body_endpoints import READ_TIMEOUT_SECONDS
-from replication.bodies.core import encrypted_streams
-from replication.bodies.core.body_spans import Span
-from replication.bodies.core.encrypted_streams import BrokenStream
-from replication.bodies.transfers.stream_encoding import link_keys
 from replication.regions.lost_bodies.body_sources import nodes_to_try
+from rs3gw.bodies import region_bodies
+from rs3gw.bodies.body_endpoints import READ_TIMEOUT_SECONDS
+from rs3gw.bodies.core import encrypted_streams
+from rs3gw.bodies.core.body_spans import Span
+from rs3gw.bodies.core.encrypted_streams import BrokenStream
+from rs3gw.bodies.transfers.stream_encoding import link_keys
 from rs3gw.storage.errors import BodyLost, BodyMissing
 
 logger = logging.getLogger(__name__)

@@ -4,7 +4,6 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from replication.bodies.core.body_placement import Load
 from replication.regions.outages import node_removal, simulator
 from replication.regions.outages.core.outage_effects import Outage
 from replication.regions.outages.core.removal_effects import Step
@@ -12,6 +11,7 @@ from replication.regions.outages.simulator import SimulationResult
 from replication.repair.api import protection  # noqa: F401  (declares a nested serializer)
 from replication.repair.api.healing import LoadSerializer
 from replication.repair.api.placement import RoomCheckSerializer
+from rs3gw.bodies.core.body_placement import Load
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 

@@ -8,9 +8,6 @@ from cluster import conf
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.core.voting_sets import Electorate
-from replication.bodies import body_holders
-from replication.bodies.body_holders import current_plan
-from replication.bodies.core.body_placement import Load, Plan
 from replication.log.errors import ControlError
 from replication.models import DestinationKind, Lane
 from replication.regions.outages import simulator
@@ -26,6 +23,9 @@ from replication.repair.core.room_for_copies import RoomCheck
 from replication.repair.healing import body_health
 from replication.repair.placement import move_previews, room_checks
 from replication.repair.protection import degraded_objects, region_answers
+from rs3gw.bodies import body_holders
+from rs3gw.bodies.body_holders import current_plan
+from rs3gw.bodies.core.body_placement import Load, Plan
 
 LOST_KEYS_MAX = 5
 

@@ -8,7 +8,6 @@ from django.db.models import Sum
 
 from cluster import selectors as cluster_selectors
 from cluster.conf import default_write_mode
-from replication.bodies.core.copy_tally import Tally, total_of
 from replication.log.errors import ControlError
 from replication.log.status import selectors
 from replication.log.writes import bucket_consistency
@@ -32,6 +31,7 @@ from replication.repair.protection import (
     region_answers,
 )
 from replication.repair.protection.protection_status import Protection
+from rs3gw.bodies.core.copy_tally import Tally, total_of
 from rs3gw.common import clock, identity
 from rs3gw.storage import selectors as storage
 from rs3gw.storage.models import Bucket

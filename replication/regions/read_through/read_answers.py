@@ -10,7 +10,6 @@ from itertools import product
 from django.conf import settings
 from django.db.models import QuerySet
 
-from replication.bodies import body_reads
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule, choose_rule, sort_by_priority
 from replication.log import entry_conversion
@@ -27,6 +26,7 @@ from replication.regions.region_endpoints import (
 )
 from replication.regions.transforms.core import event_rewriting
 from replication.repair import read_repair
+from rs3gw.bodies import body_reads
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 

@@ -9,12 +9,12 @@ from cluster.errors import PeerUnreachable
 from cluster.peer.serving import Caller, Handler, reject_parse_errors, serve
 from cluster.rpc import JSON_OBJECT, Endpoint, Format, PeerGroup, bytes_of, call, start_calls
 from cluster.rpc.calls import PendingCalls
-from replication.bodies.core import encrypted_streams
-from replication.bodies.transfers.stream_encoding import StreamEncoding
 from replication.log.sending import event_transport
 from replication.models import ReplicationRegion
 from replication.regions.agreed import pairing_keys
 from replication.regions.sending import region_routes
+from rs3gw.bodies.core import encrypted_streams
+from rs3gw.bodies.transfers.stream_encoding import StreamEncoding
 
 # An unreachable address is skipped for this long, so that not every client waits for it.
 SKIP_SECONDS = 5.0

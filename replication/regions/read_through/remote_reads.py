@@ -7,7 +7,6 @@ from contextlib import contextmanager
 from prometheus_client import Counter
 
 from cluster.errors import PeerError
-from replication.bodies.body_reads import prepend_chunk
 from replication.core.events import ReplicationEvent
 from replication.log import entry_conversion
 from replication.log.errors import ReadRefused
@@ -25,6 +24,7 @@ from replication.regions.region_endpoints import (
     EntryRequest,
     PieceRequest,
 )
+from rs3gw.bodies.body_reads import prepend_chunk
 from rs3gw.common import clock, crowd
 from rs3gw.storage import key_heads, selectors
 from rs3gw.storage.core.objects import NULL_VERSION, Entry

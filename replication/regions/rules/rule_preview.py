@@ -9,7 +9,6 @@ from django.conf import settings
 
 from cluster import transport as cluster_transport
 from cluster.rpc import call
-from replication.bodies import body_reads
 from replication.core.filters import ObjectProperties
 from replication.core.rules import Rule, sort_by_priority
 from replication.log import entry_conversion
@@ -32,6 +31,7 @@ from replication.regions.transforms.core.event_rewriting import (
     choose_former_rule,
     may_orphan_copies,
 )
+from rs3gw.bodies import body_reads
 from rs3gw.common import clock, database, process_state
 from rs3gw.common.errors import SealError
 from rs3gw.storage import rows, selectors

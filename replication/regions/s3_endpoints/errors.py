@@ -17,11 +17,11 @@ from botocore.exceptions import ConnectionError as BotocoreConnectionError
 from django.db import OperationalError
 
 from cluster.errors import PeerError, PeerUnreachable
-from replication.bodies.errors import TransferInterrupted
 from replication.core.failure_causes import Cause, reason_text
 from replication.log.core.batch_results import UNFINISHED_CODE
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, EventRefused, KeyClaimed, NotStored
+from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.common.connection_errors import failure_reason
 from rs3gw.common.crypto.named_keys import KeyRefused, KeyUnavailable
 from rs3gw.common.errors import SealError, SettingError

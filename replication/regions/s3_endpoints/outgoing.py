@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 
 from django.conf import settings
 
-from replication.bodies.body_reads import open_body
 from replication.core.events import ReplicationEvent
 from replication.core.failure_causes import Cause
 from replication.core.rules import Rule
@@ -17,6 +16,7 @@ from replication.log.errors import EventRefused
 from replication.regions.s3_endpoints.core import Piece, SourceIdentity, location_hash, plan_parts
 from replication.regions.transforms import body_transforms
 from replication.regions.transforms.core.event_rewriting import body_steps, bucket_mapping
+from rs3gw.bodies.body_reads import open_body
 from rs3gw.common.crypto.named_keys import KeyRefused
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.core.capabilities import Capabilities

@@ -8,7 +8,6 @@ from functools import cache
 from django.conf import settings
 
 from cluster import transport as cluster_transport
-from replication.bodies.transfers.stream_encoding import StreamEncoding, encoding_for
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
 from replication.core.rules import Rule
@@ -26,6 +25,7 @@ from replication.regions.refusals import refused_buckets
 from replication.regions.sending import unsent_bodies, working_addresses
 from replication.regions.transforms import body_transforms, copy_policies
 from replication.regions.transforms.core import event_rewriting
+from rs3gw.bodies.transfers.stream_encoding import StreamEncoding, encoding_for
 from rs3gw.common import database
 from rs3gw.common.errors import SealError
 from rs3gw.common.vector_clock import VectorClock

@@ -11,11 +11,11 @@ from collections.abc import Collection, Sequence
 
 from django.conf import settings
 
-from replication.bodies import body_reads
-from replication.bodies.core.body_spans import SPANS_MAX
-from replication.bodies.transfers.span_streams import CHECKED_AT_ONCE_BYTES_MAX
 from replication.core.events import ReplicationEvent
 from replication.log import entry_conversion
+from rs3gw.bodies import body_reads
+from rs3gw.bodies.core.body_spans import SPANS_MAX
+from rs3gw.bodies.transfers.span_streams import CHECKED_AT_ONCE_BYTES_MAX
 from rs3gw.common import clock, database, process_state
 from rs3gw.storage.disks.body_locations import Body
 

@@ -14,7 +14,6 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.errors import BrokenAnswer, PeerError
 from cluster.rpc import call_many, start_calls
-from replication.bodies import body_reads, body_search, coded_counts
 from replication.core.events import ReplicationEvent
 from replication.core.failure_causes import Cause
 from replication.core.rules import Rule, choose_removal_rule, choose_rule, sort_by_priority
@@ -60,6 +59,7 @@ from replication.regions.tracing.core.trace_summary import (
     summarise,
 )
 from replication.regions.transforms.core.event_rewriting import bucket_mapping, destination_key
+from rs3gw.bodies import body_reads, body_search, coded_counts
 from rs3gw.common import clock, hlc, identity, json_codec
 from rs3gw.common.logs.request_ids import request_id_of_event
 from rs3gw.storage import selectors

@@ -18,7 +18,6 @@ from typing import Any
 import zstandard
 from django.conf import settings
 
-from replication.bodies import body_queue, body_reads
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ObjectProperties
 from replication.core.rules import Rule, object_properties
@@ -26,6 +25,7 @@ from replication.log import entry_conversion
 from replication.log.writes import new_bodies
 from replication.regions.transforms.core import event_rewriting
 from replication.regions.transforms.core.event_rewriting import Step
+from rs3gw.bodies import body_queue, body_reads
 from rs3gw.common import database
 from rs3gw.common.crypto import named_keys
 from rs3gw.storage import commit, rows, version_attributes

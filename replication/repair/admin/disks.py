@@ -13,7 +13,6 @@ from django.shortcuts import redirect
 
 from cluster.region_pages import NodeValues, needs_named_node, with_node_values, with_own_node
 from cluster.services import disk_space
-from replication.bodies import copy_counts
 from replication.models import HealingJob, JobKind, JobState
 from replication.repair.healing import disk_jobs, disk_reports, lost_objects
 from replication.repair.healing.disk_reports import DiskReport
@@ -25,6 +24,7 @@ from replication.repair.protection import (
     protection_status,
     region_answers,
 )
+from rs3gw.bodies import copy_counts
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.buttons import Button

@@ -7,10 +7,10 @@ from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import redirect
 
-from replication.bodies.core.schemes import Goal
 from replication.log.errors import ControlError
 from replication.repair.protection import goal_changes, goal_status, machine_drawing
 from replication.repair.protection.goal_status import WantedProtection
+from rs3gw.bodies.core.schemes import Goal
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.common.web.results import show_result
 from rs3gw.people.core.roles import ADMIN_ONLY

@@ -7,7 +7,6 @@ from django.db.models import Max, QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
-from replication.bodies.errors import TransferInterrupted
 from replication.jobs.controls import prune_finished_jobs
 from replication.jobs.turns import Turn, run_jobs
 from replication.log.errors import ControlError
@@ -15,6 +14,7 @@ from replication.log.status import member_progress
 from replication.models import OPEN_STATES, Comparison, JobState
 from replication.repair.anti_entropy import index_fingerprint
 from replication.repair.anti_entropy.index_comparison import compare_with
+from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.common import clock, process_state
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.live_columns import LiveColumns

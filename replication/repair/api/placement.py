@@ -8,7 +8,6 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from replication.bodies.core.body_placement import Load
 from replication.repair.api.healing import LoadSerializer
 from replication.repair.core.room_for_copies import RoomCheck
 from replication.repair.placement import (
@@ -18,6 +17,7 @@ from replication.repair.placement import (
     node_maintenance,
     room_checks,
 )
+from rs3gw.bodies.core.body_placement import Load
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 

@@ -3,12 +3,12 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from replication.bodies.core import holdings, piece_room, schemes
-from replication.bodies.core.copy_tally import total_of
-from replication.bodies.core.piece_plans import PiecePlan
-from replication.bodies.core.schemes import Machine
 from replication.repair.core import goal_costs
 from replication.repair.core.goal_costs import Stored
+from rs3gw.bodies.core import holdings, piece_room, schemes
+from rs3gw.bodies.core.copy_tally import total_of
+from rs3gw.bodies.core.piece_plans import PiecePlan
+from rs3gw.bodies.core.schemes import Machine
 
 # A change that costs room must let the objects grow by this part,
 GROWTH_SHARE = 0.25

@@ -5,11 +5,11 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import accumulate, zip_longest
 
-from replication.bodies.core import holdings, piece_room
-from replication.bodies.core.copy_tally import Tally
-from replication.bodies.core.piece_plans import PiecePlan
-from replication.bodies.core.schemes import BY_FACTOR
 from replication.repair.core.drive_sharing import Sharing
+from rs3gw.bodies.core import holdings, piece_room
+from rs3gw.bodies.core.copy_tally import Tally
+from rs3gw.bodies.core.piece_plans import PiecePlan
+from rs3gw.bodies.core.schemes import BY_FACTOR
 
 # For each k, how many files of a body each node has, each on another of its disks.
 Files = Mapping[int, Mapping[str, int]]

@@ -3,12 +3,12 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from replication.bodies.core import holdings, schemes
-from replication.bodies.core.body_placement import Load
-from replication.bodies.core.copy_tally import total_of
-from replication.bodies.core.holdings import Group
-from replication.bodies.core.piece_plans import PiecePlan
-from replication.bodies.core.schemes import Scheme
+from rs3gw.bodies.core import holdings, schemes
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.core.copy_tally import total_of
+from rs3gw.bodies.core.holdings import Group
+from rs3gw.bodies.core.piece_plans import PiecePlan
+from rs3gw.bodies.core.schemes import Scheme
 
 
 @dataclass(frozen=True, slots=True)

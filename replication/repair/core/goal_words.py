@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from replication.bodies.core import piece_room
-from replication.bodies.core.piece_plans import PiecePlan
 from replication.repair.core import plan_texts
+from rs3gw.bodies.core import piece_room
+from rs3gw.bodies.core.piece_plans import PiecePlan
 from rs3gw.common.units import format_size_with_unit
 from rs3gw.storage.core.pieces import CODED_BYTES_MIN
 

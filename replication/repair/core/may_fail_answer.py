@@ -3,14 +3,14 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from replication.bodies.core.copy_tally import Tally
-from replication.bodies.core.piece_plans import PiecePlan
-from replication.bodies.core.schemes import BY_FACTOR
 from replication.log.core.durability import Durability, Promise
 from replication.repair.core import drive_sharing, failure_margins, goal_words
 from replication.repair.core.drive_sharing import Sharing
 from replication.repair.core.failure_margins import Margin
 from replication.repair.core.repair_outlook import format_nodes
+from rs3gw.bodies.core.copy_tally import Tally
+from rs3gw.bodies.core.piece_plans import PiecePlan
+from rs3gw.bodies.core.schemes import BY_FACTOR
 
 BUCKETS_NAMED_MAX = 3
 

@@ -7,7 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from replication.bodies.core.body_placement import Load, Move, Plan
+from rs3gw.bodies.core.body_placement import Load, Move, Plan
 
 
 class File(NamedTuple):

@@ -1,8 +1,8 @@
 """Words for what a protection goal gives, and for what it lacks."""
 
-from replication.bodies.core import piece_room
-from replication.bodies.core.body_placement import Plan, violations
-from replication.bodies.core.piece_plans import PiecePlan
+from rs3gw.bodies.core import piece_room
+from rs3gw.bodies.core.body_placement import Plan, violations
+from rs3gw.bodies.core.piece_plans import PiecePlan
 
 LOWER = "lower the protection with `rs3gw protection set`"
 CURE = f"Add or replace what is missing, or {LOWER}."

@@ -5,10 +5,10 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum
 
-from replication.bodies.core import holdings
-from replication.bodies.core.copy_tally import Tally
 from replication.repair.core import plan_texts
 from replication.repair.core.room_for_copies import RoomCheck
+from rs3gw.bodies.core import holdings
+from rs3gw.bodies.core.copy_tally import Tally
 from rs3gw.common.units import format_duration
 
 NAMED_MAX = 3

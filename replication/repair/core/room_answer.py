@@ -5,14 +5,14 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TypedDict
 
-from replication.bodies.core import piece_room, region_room
-from replication.bodies.core.body_placement import Plan
-from replication.bodies.core.copy_tally import wanted_copies
-from replication.bodies.core.node_room import UNLIMITED, Room
-from replication.bodies.core.piece_plans import PiecePlan
 from replication.repair.core import drive_sharing
 from replication.repair.core.drive_sharing import Sharing
 from replication.repair.core.repair_outlook import format_nodes
+from rs3gw.bodies.core import piece_room, region_room
+from rs3gw.bodies.core.body_placement import Plan
+from rs3gw.bodies.core.copy_tally import wanted_copies
+from rs3gw.bodies.core.node_room import UNLIMITED, Room
+from rs3gw.bodies.core.piece_plans import PiecePlan
 from rs3gw.common.units import format_bytes
 
 

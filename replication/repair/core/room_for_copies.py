@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from replication.bodies.core.body_placement import Load
-from replication.bodies.core.node_room import UNLIMITED, Room
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.core.node_room import UNLIMITED, Room
 from rs3gw.common.units import format_bytes
 
 NAMED_MAX = 3

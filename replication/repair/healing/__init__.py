@@ -1,1 +1,1 @@
-"""The jobs, workers and reports around the queue of `replication.bodies`."""
+"""The jobs, workers and reports around the queue of `rs3gw.bodies`."""

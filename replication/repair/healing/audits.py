@@ -8,15 +8,15 @@ import secrets
 
 from django.conf import settings
 
-from replication.bodies import copy_counts
-from replication.bodies.body_queue import NO_JOB
-from replication.bodies.census import member_tables, recording, sweeps
-from replication.bodies.census.body_states import View
-from replication.bodies.core.body_facts import Step
-from replication.bodies.core.body_placement import Load
 from replication.jobs.controls import start_local
 from replication.models import HealingItem, HealingJob, JobKind, JobState
 from replication.repair.healing import queue_jobs
+from rs3gw.bodies import copy_counts
+from rs3gw.bodies.body_queue import NO_JOB
+from rs3gw.bodies.census import member_tables, recording, sweeps
+from rs3gw.bodies.census.body_states import View
+from rs3gw.bodies.core.body_facts import Step
+from rs3gw.bodies.core.body_placement import Load
 from rs3gw.common import check_hours, clock
 from rs3gw.storage.selectors import total_usage
 

@@ -6,10 +6,6 @@ from typing import NamedTuple
 
 from django.db.models import QuerySet
 
-from replication.bodies import body_holders, body_queue
-from replication.bodies.body_holders import current_plan, current_violations
-from replication.bodies.core.body_placement import Load
-from replication.bodies.core.copy_tally import wanted_copies
 from replication.models import (
     DamagedBody,
     HealingCount,
@@ -19,6 +15,10 @@ from replication.models import (
 )
 from replication.repair.core import plan_texts
 from replication.repair.healing import disk_reports
+from rs3gw.bodies import body_holders, body_queue
+from rs3gw.bodies.body_holders import current_plan, current_violations
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.core.copy_tally import wanted_copies
 from rs3gw.common import database
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet

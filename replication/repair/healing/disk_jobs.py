@@ -4,8 +4,6 @@ import dataclasses
 
 from cluster import selectors as cluster
 from cluster.services import own_weight
-from replication.bodies import body_queue
-from replication.bodies.body_holders import current_plan
 from replication.core.failure_causes import Cause
 from replication.jobs import controls
 from replication.log.sending import operator_actions
@@ -22,6 +20,8 @@ from replication.repair.core.room_for_copies import RoomCheck
 from replication.repair.healing import disk_moves, disk_owners, healing_jobs, queue_jobs
 from replication.repair.healing.disk_moves import open_jobs as open_jobs
 from replication.repair.placement import goal_checks
+from rs3gw.bodies import body_queue
+from rs3gw.bodies.body_holders import current_plan
 from rs3gw.common import clock, process_state
 from rs3gw.common.prepared_query import prepared_exists
 from rs3gw.storage.core.disk_states import Disk, DiskUse

@@ -13,13 +13,6 @@ from django.conf import settings
 from django.db.models import QuerySet
 
 from cluster import selectors as cluster
-from replication.bodies import body_holders, body_queue, copy_counts, member_room
-from replication.bodies.census import member_tables, recording
-from replication.bodies.census.body_states import View
-from replication.bodies.core import copy_tally
-from replication.bodies.core.body_facts import Place, Step
-from replication.bodies.core.piece_plans import PiecePlan
-from replication.bodies.steps import moves
 from replication.jobs import controls
 from replication.log.errors import ControlError
 from replication.models import (
@@ -34,6 +27,13 @@ from replication.models import (
 from replication.repair.core import plan_texts
 from replication.repair.healing import queue_jobs
 from replication.repair.placement import goal_checks
+from rs3gw.bodies import body_holders, body_queue, copy_counts, member_room
+from rs3gw.bodies.census import member_tables, recording
+from rs3gw.bodies.census.body_states import View
+from rs3gw.bodies.core import copy_tally
+from rs3gw.bodies.core.body_facts import Place, Step
+from rs3gw.bodies.core.piece_plans import PiecePlan
+from rs3gw.bodies.steps import moves
 from rs3gw.common import clock, identity
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.units import format_bytes

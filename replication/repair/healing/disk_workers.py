@@ -15,10 +15,12 @@ from functools import partial
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
 from cluster.rpc import peer_threads
-from replication.bodies import body_queue
-from replication.bodies.census.rounds import try_lock
-from replication.bodies.sources import member_disks
-from replication.bodies.steps import (
+from replication.models import ItemKind
+from replication.repair.healing import queue_jobs
+from rs3gw.bodies import body_queue
+from rs3gw.bodies.census.rounds import try_lock
+from rs3gw.bodies.sources import member_disks
+from rs3gw.bodies.steps import (
     checks,
     coding,
     deletes,
@@ -28,8 +30,6 @@ from replication.bodies.steps import (
     moves,
     sends,
 )
-from replication.models import ItemKind
-from replication.repair.healing import queue_jobs
 from rs3gw.common import clock, process_state, stopping
 from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import background_thread

@@ -14,15 +14,15 @@ from typing import NamedTuple
 from django.conf import settings
 
 from cluster.rpc import peer_threads
-from replication.bodies import body_queue
-from replication.bodies.census.rounds import try_lock
-from replication.bodies.core.body_placement import Load
-from replication.bodies.steps import checks
 from replication.models import HealingJob
 from replication.models.jobs import RUNNABLE_STATES
 from replication.repair.core.healing_schedule import pause_seconds, spare_seconds
 from replication.repair.healing import queue_jobs, scrub_budget
 from replication.repair.healing.scrub_budget import REGULAR_SCRUB
+from rs3gw.bodies import body_queue
+from rs3gw.bodies.census.rounds import try_lock
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.steps import checks
 from rs3gw.common import check_hours, clock, database, stopping
 from rs3gw.storage import commit
 from rs3gw.storage.disks import body_locations, body_upkeep, disk_comparison, disk_priority

@@ -8,11 +8,6 @@ from django.db.models.functions import Concat
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle
 from cluster.services import leave_progress
-from replication.bodies import awaited_objects, body_queue, copy_counts
-from replication.bodies.census import body_states, member_tables, rounds, sweeps
-from replication.bodies.census.body_states import View
-from replication.bodies.core.body_placement import Load
-from replication.bodies.steps import fetch_room
 from replication.models import BodyChange, HealingItem, HealingJob, ItemKind, JobKind, JobState
 from replication.repair import index_repair
 from replication.repair.healing import (
@@ -22,6 +17,11 @@ from replication.repair.healing import (
     lost_body_search,
     queue_jobs,
 )
+from rs3gw.bodies import awaited_objects, body_queue, copy_counts
+from rs3gw.bodies.census import body_states, member_tables, rounds, sweeps
+from rs3gw.bodies.census.body_states import View
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.steps import fetch_room
 from rs3gw.common import clock, stopping
 from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun

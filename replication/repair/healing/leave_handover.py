@@ -5,12 +5,12 @@ leave itself work on the job. A second attempt to leave continues where the firs
 """
 
 from cluster.services import LeaveProgress, leaving
-from replication.bodies.body_holders import current_plan
-from replication.bodies.census import body_states, member_tables, rounds, sweeps
 from replication.jobs.controls import start_local
 from replication.log.errors import ControlError
 from replication.models import OPEN_STATES, HealingItem, HealingJob, ItemKind, JobKind, JobState
 from replication.repair.healing import disk_workers, healing_jobs
+from rs3gw.bodies.body_holders import current_plan
+from rs3gw.bodies.census import body_states, member_tables, rounds, sweeps
 from rs3gw.common import clock, identity
 from rs3gw.storage.disks import body_locations
 

@@ -4,8 +4,8 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from replication.bodies import backup_bodies, body_queue, outside_copies, region_bodies
 from replication.models import HealingItem, ItemKind
+from rs3gw.bodies import backup_bodies, body_queue, outside_copies, region_bodies
 from rs3gw.common import clock, process_state
 
 INTERVAL_SECONDS = 30.0

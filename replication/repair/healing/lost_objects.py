@@ -8,8 +8,8 @@ from typing import Any
 from django.db.models import CharField, Exists, OuterRef, QuerySet, Value
 from django.db.models.functions import Concat, NullIf, Substr
 
-from replication.bodies import body_queue, body_search, copy_counts, region_bodies, table_answers
 from replication.models import RegionBody
+from rs3gw.bodies import body_queue, body_search, copy_counts, region_bodies, table_answers
 from rs3gw.storage import rows
 from rs3gw.storage.core import pieces
 from rs3gw.storage.core.objects import Entry

@@ -29,10 +29,10 @@ from cluster.core.region_wide_settings import from_label
 from cluster.core.voting_sets import majority
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, call_many, json_of
-from replication.bodies import body_requests
 from replication.log import registers
 from replication.log.writes import bucket_consistency
 from replication.models import RegionKind, ReplicationRegion
+from rs3gw.bodies import body_requests
 from rs3gw.common import clock, hlc, identity, json_codec, unchanged_files
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.private_file import write_durably

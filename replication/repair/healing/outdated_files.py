@@ -10,10 +10,10 @@ from dataclasses import dataclass
 
 from cluster import selectors as cluster
 from cluster.rpc import call_many
-from replication.bodies import body_requests
-from replication.bodies.census import deleted_bodies
-from replication.bodies.census.deleted_bodies import DELETED_BODIES, IN_USE
 from replication.repair.healing import majority_writes
+from rs3gw.bodies import body_requests
+from rs3gw.bodies.census import deleted_bodies
+from rs3gw.bodies.census.deleted_bodies import DELETED_BODIES, IN_USE
 from rs3gw.common import clock, process_state
 from rs3gw.storage.core import pieces
 from rs3gw.storage.disks import body_locations, disk_list, unknown_files

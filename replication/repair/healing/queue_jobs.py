@@ -8,12 +8,6 @@ from functools import partial
 from django.db.models import Exists, F, OuterRef, Q, QuerySet
 
 from cluster.rpc import peer_threads
-from replication.bodies import body_holders, body_queue
-from replication.bodies.body_queue import ATTEMPTS_MAX, NO_JOB
-from replication.bodies.census import member_tables
-from replication.bodies.census.table_reports import OLDER_MS
-from replication.bodies.core.body_placement import Load
-from replication.bodies.steps import coding
 from replication.jobs.controls import start_local
 from replication.models import (
     OPEN_STATES,
@@ -25,6 +19,12 @@ from replication.models import (
     JobState,
     RegionBody,
 )
+from rs3gw.bodies import body_holders, body_queue
+from rs3gw.bodies.body_queue import ATTEMPTS_MAX, NO_JOB
+from rs3gw.bodies.census import member_tables
+from rs3gw.bodies.census.table_reports import OLDER_MS
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.steps import coding
 from rs3gw.common import clock
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import commit

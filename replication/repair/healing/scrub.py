@@ -10,8 +10,6 @@ from pathlib import Path
 from django.conf import settings
 from django.db.models.functions import Length
 
-from replication.bodies import body_queue, coded_counts, indexed_sizes
-from replication.bodies.steps import checks
 from replication.jobs.turns import Turn
 from replication.models import DamagedBody, HealingJob
 from replication.repair import index_repair, orphaned_attributes
@@ -19,6 +17,8 @@ from replication.repair.anti_entropy import index_sums
 from replication.repair.healing import file_scrub, scrub_budget
 from replication.repair.healing.scrub_budget import DATABASE
 from replication.repair.log_and_tombstone_cleanup import record_purged_rows
+from rs3gw.bodies import body_queue, coded_counts, indexed_sizes
+from rs3gw.bodies.steps import checks
 from rs3gw.common import clock, database
 from rs3gw.common.slots import Slot
 from rs3gw.storage import row_checks

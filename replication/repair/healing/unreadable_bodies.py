@@ -6,7 +6,8 @@ from itertools import islice
 
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, call_many, json_of
-from replication.bodies import (
+from replication.models import HealingItem, ItemKind
+from rs3gw.bodies import (
     body_queue,
     body_reads,
     body_requests,
@@ -15,8 +16,7 @@ from replication.bodies import (
     indexed_sizes,
     table_answers,
 )
-from replication.bodies.group_bodies import Selection
-from replication.models import HealingItem, ItemKind
+from rs3gw.bodies.group_bodies import Selection
 from rs3gw.common import clock, traffic_tables
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared

@@ -5,14 +5,14 @@ from dataclasses import replace
 
 from cluster import selectors as cluster
 from cluster.core import disk_labels
-from replication.bodies import body_holders, copy_counts
-from replication.bodies.body_holders import PlanInputs
-from replication.bodies.core import piece_room
-from replication.bodies.core.node_room import UNLIMITED
-from replication.bodies.core.piece_plans import PiecePlan
 from replication.repair.core import plan_texts
 from replication.repair.core.room_for_copies import RoomCheck
 from replication.repair.placement import move_previews, plan_room
+from rs3gw.bodies import body_holders, copy_counts
+from rs3gw.bodies.body_holders import PlanInputs
+from rs3gw.bodies.core import piece_room
+from rs3gw.bodies.core.node_room import UNLIMITED
+from rs3gw.bodies.core.piece_plans import PiecePlan
 from rs3gw.common import identity
 from rs3gw.common.units import format_bytes
 from rs3gw.storage.core.disk_states import separate_sizes

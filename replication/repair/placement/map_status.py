@@ -4,12 +4,12 @@ from dataclasses import dataclass
 from functools import lru_cache
 
 from cluster import selectors as cluster
-from replication.bodies import body_holders
-from replication.bodies.core import piece_room
-from replication.bodies.core.body_placement import Plan
-from replication.bodies.core.node_room import UNLIMITED, Room
-from replication.bodies.core.region_room import writable_bytes
 from replication.repair.placement import map_versions, move_previews
+from rs3gw.bodies import body_holders
+from rs3gw.bodies.core import piece_room
+from rs3gw.bodies.core.body_placement import Plan
+from rs3gw.bodies.core.node_room import UNLIMITED, Room
+from rs3gw.bodies.core.region_room import writable_bytes
 from rs3gw.common.units import format_bytes
 
 # The overview recommends the change from this gain on.

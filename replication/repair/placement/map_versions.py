@@ -12,14 +12,14 @@ from django.conf import settings
 
 from cluster import selectors as cluster
 from cluster.core.node import Lifecycle
-from replication.bodies import body_holders
-from replication.bodies.body_holders import PlanInputs
-from replication.bodies.core import stored_map, stored_pieces
-from replication.bodies.core.stored_map import StoredMap
 from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.writes.register_writes import write_register
 from replication.repair.placement import scheme_changes
+from rs3gw.bodies import body_holders
+from rs3gw.bodies.body_holders import PlanInputs
+from rs3gw.bodies.core import stored_map, stored_pieces
+from rs3gw.bodies.core.stored_map import StoredMap
 from rs3gw.common import cache, clock, process_state
 
 logger = logging.getLogger(__name__)

@@ -7,17 +7,17 @@ from functools import lru_cache
 from django.conf import settings
 
 from cluster.core.placement import SHARDS, shard_of
-from replication.bodies import body_holders, copy_counts
-from replication.bodies.body_holders import PlanInputs, current_inputs, current_plan
-from replication.bodies.census import body_states
-from replication.bodies.core import body_placement as core
-from replication.bodies.core.body_facts import Use
-from replication.bodies.core.body_placement import Load, Move, Plan, Weighing
-from replication.bodies.core.node_room import UNLIMITED
-from replication.bodies.member_room import room_of
 from replication.log.errors import ControlError
 from replication.models import BodyChange, RegionBody
 from replication.repair.core import piece_loads, plan_texts
+from rs3gw.bodies import body_holders, copy_counts
+from rs3gw.bodies.body_holders import PlanInputs, current_inputs, current_plan
+from rs3gw.bodies.census import body_states
+from rs3gw.bodies.core import body_placement as core
+from rs3gw.bodies.core.body_facts import Use
+from rs3gw.bodies.core.body_placement import Load, Move, Plan, Weighing
+from rs3gw.bodies.core.node_room import UNLIMITED
+from rs3gw.bodies.member_room import room_of
 from rs3gw.common import identity
 from rs3gw.storage.selectors import total_usage
 

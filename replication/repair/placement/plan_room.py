@@ -4,16 +4,16 @@ from collections import Counter
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 
-from replication.bodies import body_holders, copy_counts, member_room
-from replication.bodies.body_holders import PlanInputs
-from replication.bodies.core import copy_tally, holdings, piece_room
-from replication.bodies.core.node_room import CLIENT_SHARE, UNLIMITED, Room
-from replication.bodies.core.piece_plans import PiecePlan
-from replication.bodies.core.schemes import Machine
 from replication.repair.core import change_room, goal_costs, plan_texts
 from replication.repair.core.change_room import Space
 from replication.repair.core.goal_costs import Stored
 from replication.repair.placement import move_previews
+from rs3gw.bodies import body_holders, copy_counts, member_room
+from rs3gw.bodies.body_holders import PlanInputs
+from rs3gw.bodies.core import copy_tally, holdings, piece_room
+from rs3gw.bodies.core.node_room import CLIENT_SHARE, UNLIMITED, Room
+from rs3gw.bodies.core.piece_plans import PiecePlan
+from rs3gw.bodies.core.schemes import Machine
 from rs3gw.common import identity
 from rs3gw.common.units import format_bytes
 from rs3gw.storage.core.disk_states import DiskUse, by_drive, sum_by_file_system

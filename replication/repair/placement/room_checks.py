@@ -5,14 +5,14 @@ from dataclasses import replace
 
 from cluster import selectors as cluster
 from cluster.services.errors import ClusterConflict
-from replication.bodies import body_holders, copy_counts
-from replication.bodies.body_holders import current_plan
-from replication.bodies.core import holdings, piece_room
-from replication.bodies.core.body_placement import Load
-from replication.bodies.member_room import room_of
 from replication.repair.core import piece_loads, plan_texts
 from replication.repair.core.room_for_copies import RoomCheck, check_room
 from replication.repair.placement import goal_checks, move_previews
+from rs3gw.bodies import body_holders, copy_counts
+from rs3gw.bodies.body_holders import current_plan
+from rs3gw.bodies.core import holdings, piece_room
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.member_room import room_of
 from rs3gw.storage.core.pieces import Piece
 
 

@@ -9,14 +9,14 @@ from dataclasses import replace
 
 from cluster import selectors as cluster
 from cluster.core.node import Lifecycle
-from replication.bodies import body_holders, copy_counts
-from replication.bodies.body_holders import PlanInputs
-from replication.bodies.core import admissions
-from replication.bodies.core.admissions import Admitted
-from replication.bodies.core.schemes import Goal
 from replication.repair.core import change_room
 from replication.repair.placement import plan_room
 from replication.repair.placement.plan_room import NewRooms
+from rs3gw.bodies import body_holders, copy_counts
+from rs3gw.bodies.body_holders import PlanInputs
+from rs3gw.bodies.core import admissions
+from rs3gw.bodies.core.admissions import Admitted
+from rs3gw.bodies.core.schemes import Goal
 
 # Any node has room for less, so a new region takes its nodes without waiting for a decision.
 CHECKED_BYTES_MIN = 16 * 2**20

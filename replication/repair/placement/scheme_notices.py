@@ -5,15 +5,15 @@ from dataclasses import replace
 
 from cluster.core import disk_labels
 from cluster.core.node import LABEL_DISKS, LABEL_WEIGHT
-from replication.bodies import body_holders, copy_counts
-from replication.bodies.body_holders import PlanInputs
-from replication.bodies.core import admissions
-from replication.bodies.core.body_placement import NodeView, Weighing, parse_weight
-from replication.bodies.core.node_room import UNLIMITED, Room
-from replication.bodies.core.piece_plans import PiecePlan
 from replication.repair.core import goal_costs, plan_texts
 from replication.repair.placement import plan_room, scheme_changes
 from replication.repair.placement.plan_room import NewRooms
+from rs3gw.bodies import body_holders, copy_counts
+from rs3gw.bodies.body_holders import PlanInputs
+from rs3gw.bodies.core import admissions
+from rs3gw.bodies.core.body_placement import NodeView, Weighing, parse_weight
+from rs3gw.bodies.core.node_room import UNLIMITED, Room
+from rs3gw.bodies.core.piece_plans import PiecePlan
 from rs3gw.common.units import format_bytes
 from rs3gw.storage.disks import disk_reserve
 

@@ -7,11 +7,11 @@ from itertools import chain
 
 from django.db.models import Sum
 
-from replication.bodies import copy_counts
-from replication.bodies.core import holdings
-from replication.bodies.core.copy_tally import Tally
-from replication.bodies.group_bodies import START, CountedBody, Selection
 from replication.log.errors import ControlError
+from rs3gw.bodies import copy_counts
+from rs3gw.bodies.core import holdings
+from rs3gw.bodies.core.copy_tally import Tally
+from rs3gw.bodies.group_bodies import START, CountedBody, Selection
 from rs3gw.common import database
 from rs3gw.storage.models import ObjectVersion
 from rs3gw.storage.selectors import open_uploads

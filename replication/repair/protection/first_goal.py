@@ -6,8 +6,6 @@ from django.conf import settings
 
 from cluster import conf, last_members
 from cluster import selectors as cluster
-from replication.bodies import copy_counts
-from replication.bodies.core.schemes import Goal
 from replication.repair.anti_entropy import missing_events
 from replication.repair.protection import (
     goal_advice,
@@ -16,6 +14,8 @@ from replication.repair.protection import (
     protection_goal,
     region_answers,
 )
+from rs3gw.bodies import copy_counts
+from rs3gw.bodies.core.schemes import Goal
 from rs3gw.common import clock, process_state
 from rs3gw.common.environment import env
 from rs3gw.storage.core.disk_states import by_drive

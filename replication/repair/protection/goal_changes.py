@@ -6,10 +6,6 @@ from typing import TypedDict, Unpack
 
 from django.conf import settings
 
-from replication.bodies import body_holders, copy_counts
-from replication.bodies.body_holders import PlanInputs
-from replication.bodies.core.piece_plans import PiecePlan
-from replication.bodies.core.schemes import Goal
 from replication.log.errors import ControlError
 from replication.repair.core import (
     copy_time,
@@ -27,6 +23,10 @@ from replication.repair.protection import (
     region_answers,
 )
 from replication.repair.protection.goal_status import WantedProtection
+from rs3gw.bodies import body_holders, copy_counts
+from rs3gw.bodies.body_holders import PlanInputs
+from rs3gw.bodies.core.piece_plans import PiecePlan
+from rs3gw.bodies.core.schemes import Goal
 from rs3gw.people import current_login
 from rs3gw.storage.core import erasure_code
 from rs3gw.storage.core.pieces import PARITY_MAX

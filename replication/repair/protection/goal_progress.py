@@ -15,10 +15,6 @@ from django.db.models import Count, Max, QuerySet, Sum
 from cluster import selectors as cluster
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import JSON_OBJECT, Endpoint, call_many
-from replication.bodies import body_holders, body_queue, body_requests, member_room
-from replication.bodies.census import member_tables, sweeps
-from replication.bodies.core.body_placement import Load
-from replication.bodies.core.schemes import Goal
 from replication.models import (
     OPEN_STATES,
     BodyChange,
@@ -33,6 +29,10 @@ from replication.repair.core import goal_words
 from replication.repair.healing import disk_reports
 from replication.repair.placement import scheme_changes
 from replication.repair.protection import goal_status, protection_goal, repair_progress
+from rs3gw.bodies import body_holders, body_queue, body_requests, member_room
+from rs3gw.bodies.census import member_tables, sweeps
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.core.schemes import Goal
 from rs3gw.common import clock, identity, json_codec
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import disk_list

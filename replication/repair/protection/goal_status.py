@@ -6,10 +6,6 @@ from typing import Protocol
 
 from cluster.conf import default_write_mode
 from cluster.core.config import ReplicationMode
-from replication.bodies import body_holders, copy_counts
-from replication.bodies.body_holders import PlanInputs
-from replication.bodies.core.piece_plans import PiecePlan
-from replication.bodies.core.schemes import BY_FACTOR, Goal
 from replication.log.core.durability import Layout, promise
 from replication.log.writes import bucket_consistency
 from replication.log.writes.write_modes import current_layout
@@ -18,6 +14,10 @@ from replication.repair.core.goal_costs import Stored
 from replication.repair.core.goal_words import counted
 from replication.repair.placement import plan_room, scheme_changes, scheme_notices
 from replication.repair.protection import member_drives, protection_goal
+from rs3gw.bodies import body_holders, copy_counts
+from rs3gw.bodies.body_holders import PlanInputs
+from rs3gw.bodies.core.piece_plans import PiecePlan
+from rs3gw.bodies.core.schemes import BY_FACTOR, Goal
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.slots import Slot
 from rs3gw.storage.disks import disk_devices, disk_list

@@ -5,15 +5,15 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from cluster.rpc import call_many
-from replication.bodies import body_requests, copy_counts
-from replication.bodies.body_endpoints import HELD_BODIES, OfferedBodies
-from replication.bodies.body_requests import HELD_MAX
-from replication.bodies.census import body_states, sweeps
-from replication.bodies.core import holdings
-from replication.bodies.core.body_facts import Place, Use
-from replication.bodies.core.body_placement import Load
-from replication.bodies.core.copy_tally import Nodes, Tally, minus
 from replication.models import BodyChange, RegionBody
+from rs3gw.bodies import body_requests, copy_counts
+from rs3gw.bodies.body_endpoints import HELD_BODIES, OfferedBodies
+from rs3gw.bodies.body_requests import HELD_MAX
+from rs3gw.bodies.census import body_states, sweeps
+from rs3gw.bodies.core import holdings
+from rs3gw.bodies.core.body_facts import Place, Use
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.core.copy_tally import Nodes, Tally, minus
 from rs3gw.storage.disks import body_locations
 
 

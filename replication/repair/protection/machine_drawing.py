@@ -8,11 +8,11 @@ from typing import TypedDict
 from cluster import selectors as cluster
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, call_many, json_of
-from replication.bodies import body_holders, body_requests
-from replication.bodies.core.piece_plans import PiecePlan
 from replication.repair.core.disk_advice import DiskProblem
 from replication.repair.core.goal_costs import large_form
 from replication.repair.healing import disk_reports
+from rs3gw.bodies import body_holders, body_requests
+from rs3gw.bodies.core.piece_plans import PiecePlan
 from rs3gw.storage.core.disk_states import Disk, DiskUse, by_drive, space_of
 from rs3gw.storage.disks import disk_list
 

@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from itertools import islice
 from typing import NamedTuple
 
-from replication.bodies.body_queue import batches
-from replication.bodies.core.copy_tally import Groups, Tally, total_of
-from replication.bodies.group_bodies import Selection
+from rs3gw.bodies.body_queue import batches
+from rs3gw.bodies.core.copy_tally import Groups, Tally, total_of
+from rs3gw.bodies.group_bodies import Selection
 from rs3gw.common import database
 from rs3gw.common.commit_detection import cached_while_quiet
 

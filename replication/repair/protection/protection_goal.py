@@ -2,9 +2,9 @@
 
 from dataclasses import asdict, dataclass
 
-from replication.bodies.core.schemes import Goal
 from replication.log import registers
 from replication.log.writes.register_writes import write_register
+from rs3gw.bodies.core.schemes import Goal
 from rs3gw.common import cache, clock
 
 NAME = "region"

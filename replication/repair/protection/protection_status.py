@@ -8,12 +8,6 @@ from django.conf import settings
 
 from cluster import selectors as cluster
 from cluster.core.node import Liveness
-from replication.bodies import body_queue, copy_counts, outside_copies
-from replication.bodies.body_holders import current_plan
-from replication.bodies.core import holdings, piece_room
-from replication.bodies.core.copy_tally import Nodes, Tally, in_other_form, total_of
-from replication.bodies.core.piece_plans import PiecePlan
-from replication.bodies.member_room import room_of
 from replication.repair.core import plan_texts
 from replication.repair.core.repair_outlook import (
     RepairFacts,
@@ -25,6 +19,12 @@ from replication.repair.core.repair_outlook import (
 from replication.repair.core.room_for_copies import RoomCheck, check_room
 from replication.repair.placement import goal_checks, node_maintenance
 from replication.repair.protection import goal_status, object_counts, repair_progress
+from rs3gw.bodies import body_queue, copy_counts, outside_copies
+from rs3gw.bodies.body_holders import current_plan
+from rs3gw.bodies.core import holdings, piece_room
+from rs3gw.bodies.core.copy_tally import Nodes, Tally, in_other_form, total_of
+from rs3gw.bodies.core.piece_plans import PiecePlan
+from rs3gw.bodies.member_room import room_of
 from rs3gw.common import clock, database
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared_exists

@@ -3,7 +3,6 @@
 from typing import TypedDict
 
 from cluster import selectors as cluster
-from replication.bodies.core.piece_plans import PiecePlan
 from replication.log.writes import durability_report
 from replication.repair.core import failure_margins, may_fail_answer
 from replication.repair.core.failure_margins import Margin
@@ -12,6 +11,7 @@ from replication.repair.core.room_answer import RoomLeft
 from replication.repair.healing import disk_reports
 from replication.repair.protection import goal_status, member_drives, protection_status
 from replication.repair.protection.protection_status import CountedProtection
+from rs3gw.bodies.core.piece_plans import PiecePlan
 from rs3gw.common.slots import Slot
 from rs3gw.storage.core.disk_states import DiskState
 

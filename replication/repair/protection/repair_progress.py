@@ -5,8 +5,8 @@ from typing import TypedDict
 from django.db.models import Exists, OuterRef
 
 from cluster.reports import Section
-from replication.bodies import body_queue, body_requests
 from replication.models import HealingItem, HealingJob, ItemKind, JobState
+from rs3gw.bodies import body_queue, body_requests
 from rs3gw.common import identity
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet

@@ -4,13 +4,13 @@ import logging
 import math
 from contextlib import suppress
 
-from replication.bodies.errors import TransferInterrupted
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.journal import journal_keys, opening, writing
 from rs3gw.backup.on_disks import copy_writing, due_copies, index_changes, key_copies
 from rs3gw.backup.on_disks.due_copies import FAILURES_MAX
 from rs3gw.backup_status import index_copies
 from rs3gw.backup_status.index_copies import Copy, State
+from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.common import clock, node_confirmation
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse

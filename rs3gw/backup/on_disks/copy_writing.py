@@ -7,7 +7,6 @@ from pathlib import Path
 
 from django.conf import settings
 
-from replication.bodies.errors import TransferInterrupted
 from rs3gw.backup import services
 from rs3gw.backup.core.region_format import Head, HeadName, Index, pack_folder
 from rs3gw.backup.destinations import UNFINISHED, Destination
@@ -26,6 +25,7 @@ from rs3gw.backup.packs.pack_store import PACK_SUFFIX, Store
 from rs3gw.backup.region import body_sending, head_facts
 from rs3gw.backup.region.index_copy import IndexCopy
 from rs3gw.backup_status import index_copies
+from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.common import clock, stopping
 from rs3gw.storage.core.disk_states import Disk, DiskUse
 from rs3gw.storage.disks import blind_periods, collector_lock, disk_list

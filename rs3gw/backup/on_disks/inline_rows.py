@@ -3,12 +3,12 @@
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from replication.bodies import body_reads
 from rs3gw.backup import tables
 from rs3gw.backup.core import stream_batches
 from rs3gw.backup.packs.body_uses import BODY
 from rs3gw.backup.packs.index_blocks import IndexRow
 from rs3gw.backup.region.index_rows import BATCH_ROWS, TableRows
+from rs3gw.bodies import body_reads
 from rs3gw.common import database
 
 # The highest `RS3GW_INLINE_BODY_MAX`. Bodies stay in the database when that is lowered.

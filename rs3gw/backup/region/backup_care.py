@@ -5,8 +5,6 @@ import math
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 
-from replication.bodies import body_reads
-from replication.bodies.core.body_spans import Span
 from rs3gw.backup import expired_backups, scheduling
 from rs3gw.backup.core.backup_format import BackupError, DamagedBackup, DamagedFile
 from rs3gw.backup.core.region_format import Head, HeadName, newest_first
@@ -22,6 +20,8 @@ from rs3gw.backup.region import backup_sources, source_checks, source_reads
 from rs3gw.backup_status import other_instances
 from rs3gw.backup_status.core.backup_health import BackupHealth, Verdict
 from rs3gw.backup_status.core.backup_plans import Schedule, Source
+from rs3gw.bodies import body_reads
+from rs3gw.bodies.core.body_spans import Span
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import SealError
 from rs3gw.storage.disks import body_references

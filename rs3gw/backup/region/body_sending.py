@@ -13,13 +13,13 @@ from operator import attrgetter, itemgetter
 from django.conf import settings
 from django.db import connection
 
-from replication.bodies import body_reads
-from replication.bodies.core.body_spans import Span
 from rs3gw.backup.core import stream_batches
 from rs3gw.backup.core.pack_format import PIECE_BYTES, in_pieces
 from rs3gw.backup.packs.pack_set import PackSet
 from rs3gw.backup.packs.packer import Lane
 from rs3gw.backup.region import read_ahead
+from rs3gw.bodies import body_reads
+from rs3gw.bodies.core.body_spans import Span
 from rs3gw.common import database
 from rs3gw.storage.disks import blobs, body_references
 from rs3gw.storage.disks.body_folders import BodyFile, Wait

@@ -8,13 +8,13 @@ from typing import Any
 
 from django.conf import settings
 
-from replication.bodies.placing import arriving_bodies
 from replication.models import BucketReplicationConfig
 from rs3gw.backup import body_inventory, services
 from rs3gw.backup.core.backup_format import Consumer, DamagedBackup
 from rs3gw.backup.core.region_format import BUCKETS, VERSIONS
 from rs3gw.backup.region import backed_up_versions, finding
 from rs3gw.backup.region.finding import Found, Location
+from rs3gw.bodies.placing import arriving_bodies
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.errors import SealError
 from rs3gw.storage.core.objects import Entry

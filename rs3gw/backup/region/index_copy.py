@@ -10,13 +10,13 @@ from itertools import chain
 
 from django.conf import settings
 
-from replication.bodies.errors import TransferInterrupted
 from rs3gw.backup import row_changes, tables
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.packs.index_blocks import ID_MAX, IndexRow
 from rs3gw.backup.packs.pack_set import PackSet
 from rs3gw.backup.region.index_rows import TableRows
 from rs3gw.backup.row_changes import Marks
+from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.common import identity
 
 # They go into packs.

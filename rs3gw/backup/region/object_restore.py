@@ -6,9 +6,6 @@ alone: `unchanged` and `changed`.
 
 from collections.abc import Iterator
 
-from replication.bodies import body_requests
-from replication.bodies.core.body_spans import Span
-from replication.bodies.placing import arriving_bodies
 from replication.jobs.turns import Turn
 from replication.log import readable_versions, write_holds
 from replication.models import CopyJob, CopyKind
@@ -21,6 +18,9 @@ from rs3gw.backup.region.contents.backed_up_index import BackedUpIndex, NotInBac
 from rs3gw.backup.region.contents.content_listing import LACKS_BYTES
 from rs3gw.backup.region.contents.path_search import PathInBackup
 from rs3gw.backup_status import kept_backups
+from rs3gw.bodies import body_requests
+from rs3gw.bodies.core.body_spans import Span
+from rs3gw.bodies.placing import arriving_bodies
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.people import current_login

@@ -14,8 +14,6 @@ from cluster.core.node import NodeInfo
 from cluster.errors import PeerError
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import JSON_OBJECT, Endpoint, bytes_of, call, json_of, query_of
-from replication.bodies import backup_bodies
-from replication.bodies.core.body_spans import Span
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.core.pack_format import PIECE_BYTES
 from rs3gw.backup.core.region_format import HeadName, Index
@@ -24,6 +22,8 @@ from rs3gw.backup.packs.pack_catalog import open_catalog
 from rs3gw.backup.region import backup_sources
 from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.core.backup_plans import Source
+from rs3gw.bodies import backup_bodies
+from rs3gw.bodies.core.body_spans import Span
 from rs3gw.common import clock, identity, json_codec, process_state
 from rs3gw.common.errors import SealError
 from rs3gw.common.json_codec import Count

@@ -9,10 +9,10 @@ from dataclasses import replace
 
 from django.db.models import Count, Max, QuerySet, Sum
 
-from replication.bodies import body_reads
 from replication.log.errors import ControlError
 from rs3gw.backup_status import object_check_state
 from rs3gw.backup_status.object_check_state import Check, CheckState, UnreadableObject
+from rs3gw.bodies import body_reads
 from rs3gw.common import clock, node_confirmation, stopping
 from rs3gw.common.background_tasks.error_summary import summarize
 from rs3gw.common.crypto import named_keys

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from dataclasses import asdict
 
-from replication.bodies.core.schemes import Goal
 from replication.repair.protection import goal_changes, protection_goal
 from replication.repair.protection.goal_changes import FAILURES_MAX
 from replication.repair.protection.protection_goal import NAME
+from rs3gw.bodies.core.schemes import Goal
 from rs3gw.common.units import format_bytes
 from rs3gw.config.core.document import BadConfiguration, BadField, Fields, SectionSchema
 from rs3gw.config.core.plan import Change

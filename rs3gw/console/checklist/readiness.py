@@ -16,7 +16,6 @@ from cluster import conf
 from cluster import selectors as cluster
 from cluster.core import region_wide_settings
 from cluster.core.node import LABEL_SETTINGS
-from replication.bodies import body_holders
 from replication.log.writes import durability_report
 from replication.models import RegionKind, ReplicationRegion
 from replication.regions.agreed import mirror_terms, tls_links
@@ -34,6 +33,7 @@ from replication.repair.protection import (
 from rs3gw.alerts import channel_list, mirror_channels
 from rs3gw.alerts import selectors as alert_selectors
 from rs3gw.backup_status import index_copies, node_backups
+from rs3gw.bodies import body_holders
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import named_keys
 from rs3gw.conditions.core.condition import Condition, Finding

@@ -4,8 +4,8 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from replication.bodies.core import schemes
-from replication.bodies.core.schemes import Machine
+from rs3gw.bodies.core import schemes
+from rs3gw.bodies.core.schemes import Machine
 
 # What a version takes in the database and its log, and in a backup of the index.
 ROW_BYTES, BACKUP_ROW_BYTES = 2048, 512

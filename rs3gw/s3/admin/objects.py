@@ -4,9 +4,9 @@ from django import forms
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 
-from replication.bodies import coded_counts
 from replication.log.errors import WriteIndeterminate
 from replication.log.visibility import latest_changes
+from rs3gw.bodies import coded_counts
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.own_urls import public_url

@@ -15,12 +15,12 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from replication.bodies import body_reads as bodies_service
-from replication.bodies import coded_counts
 from replication.log.errors import WritesHeld
 from replication.log.visibility import latest_changes
 from replication.models import CopyJob
 from replication.regions.copying.api import CopyJobSerializer
+from rs3gw.bodies import body_reads as bodies_service
+from rs3gw.bodies import coded_counts
 from rs3gw.common import crowd, typed_values
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, operation

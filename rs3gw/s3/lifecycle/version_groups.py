@@ -8,8 +8,8 @@ from datetime import datetime
 
 from django.conf import settings
 
-from replication.bodies.body_reads import is_inline
 from replication.models import StorageClass
+from rs3gw.bodies.body_reads import is_inline
 from rs3gw.common import cache, clock
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core import object_lock

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from django.conf import settings
 from django.http import HttpResponse
 
-from replication.bodies.placing.arriving_bodies import NewBody
 from replication.log.writes import bucket_consistency, new_bodies, object_writes
+from rs3gw.bodies.placing.arriving_bodies import NewBody
 from rs3gw.s3 import authorization, encryption, quota_checks
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects.core import archives

@@ -5,9 +5,9 @@ from urllib.parse import unquote_to_bytes
 
 from django.http import HttpResponse
 
-from replication.bodies import body_reads
 from replication.log import readable_versions
 from replication.log.writes import bucket_consistency, new_bodies, object_writes
+from rs3gw.bodies import body_reads
 from rs3gw.s3 import access_log_lines, authorization, encryption, quota_checks
 from rs3gw.s3.core import log_names, name_checks, xml
 from rs3gw.s3.core.conditional_requests import check_read

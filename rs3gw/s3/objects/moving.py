@@ -5,13 +5,13 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 
-from replication.bodies import body_reads
 from replication.jobs.turns import Turn
 from replication.log import bucket_owners, write_holds
 from replication.log.errors import ControlError
 from replication.log.writes import bucket_consistency, new_bodies, object_writes
 from replication.models import CopyJob, CopyKind
 from replication.repair import read_repair
+from rs3gw.bodies import body_reads
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import audit_trail
 from rs3gw.s3 import encryption, quota_checks

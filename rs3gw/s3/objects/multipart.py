@@ -6,7 +6,6 @@ from typing import Any
 
 from django.http import HttpResponse
 
-from replication.bodies import body_reads
 from replication.log.writes import (
     bucket_consistency,
     multipart_uploads,
@@ -14,6 +13,7 @@ from replication.log.writes import (
     part_writes,
     write_modes,
 )
+from rs3gw.bodies import body_reads
 from rs3gw.common.units import parse_count
 from rs3gw.s3 import encryption, quota_checks
 from rs3gw.s3.core import xml

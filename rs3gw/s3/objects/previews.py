@@ -3,7 +3,7 @@
 import mimetypes
 import re
 
-from replication.bodies import body_reads
+from rs3gw.bodies import body_reads
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.encryption import CUSTOMER_KIND
 from rs3gw.storage.core.objects import Entry

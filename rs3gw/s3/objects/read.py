@@ -6,10 +6,10 @@ from django.conf import settings
 from django.http import HttpResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
-from replication.bodies import body_queue, body_reads
 from replication.regions.importing import fetch_on_read
 from replication.regions.read_through import remote_reads
 from replication.regions.sync_status import version_status
+from rs3gw.bodies import body_queue, body_reads
 from rs3gw.common.web.plain_response import add_headers
 from rs3gw.s3 import encryption
 from rs3gw.s3.core import xml

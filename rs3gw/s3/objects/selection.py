@@ -10,8 +10,8 @@ from typing import Any
 
 from django.http import StreamingHttpResponse
 
-from replication.bodies import body_reads
 from replication.log.visibility import latest_changes
+from rs3gw.bodies import body_reads
 from rs3gw.common.errors import SealError
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.encryption import CUSTOMER_KIND, require_usable_key

@@ -7,7 +7,9 @@ from typing import Any
 from cluster import selectors as cluster
 from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import JSON_OBJECT, Endpoint, call_many
-from replication.bodies import (
+from replication.log.status import selectors
+from replication.models import AppliedActor, StorageClass
+from rs3gw.bodies import (
     body_holders,
     body_search,
     coded_counts,
@@ -15,10 +17,8 @@ from replication.bodies import (
     indexed_sizes,
     tiered_bodies,
 )
-from replication.bodies.body_holders import current_plan, holder_ids
-from replication.bodies.core import holdings
-from replication.log.status import selectors
-from replication.models import AppliedActor, StorageClass
+from rs3gw.bodies.body_holders import current_plan, holder_ids
+from rs3gw.bodies.core import holdings
 from rs3gw.common import database, identity
 from rs3gw.s3.tiers import moved_versions, returned_versions, unknown_copies
 from rs3gw.s3.tiers.core import copies

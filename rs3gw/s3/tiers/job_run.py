@@ -6,10 +6,10 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
-from replication.bodies import body_reads, body_requests
 from replication.jobs.turns import Turn
 from replication.log.status import member_progress
 from replication.models import HealingJob, StorageClass
+from rs3gw.bodies import body_reads, body_requests
 from rs3gw.common import clock
 from rs3gw.s3.lifecycle.expiry_run import is_lifecycle_leader
 from rs3gw.s3.models import ClassCheck

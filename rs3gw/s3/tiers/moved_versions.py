@@ -10,12 +10,12 @@ from typing import NamedTuple
 from django.conf import settings
 from django.db.models import Exists, OuterRef
 
-from replication.bodies.tiered_bodies import tier_mark
 from replication.log import event_log
 from replication.log.entry_conversion import attribute_event
 from replication.log.sending.worker_wakeup import notifier
 from replication.log.writes import write_modes
 from replication.models import StorageClass
+from rs3gw.bodies.tiered_bodies import tier_mark
 from rs3gw.common import clock, database, hlc, identity
 from rs3gw.notifications import capture
 from rs3gw.s3.tiers.core.copies import Copy

@@ -5,12 +5,12 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from replication.bodies import body_queue, tiered_bodies
-from replication.bodies.body_holders import current_plan, holder_ids
 from replication.jobs.turns import Turn
 from replication.models import HealingJob, ItemKind, StorageClass
 from replication.repair.healing import scrub_budget
 from replication.repair.healing.scrub import MOVED
+from rs3gw.bodies import body_queue, tiered_bodies
+from rs3gw.bodies.body_holders import current_plan, holder_ids
 from rs3gw.common import identity
 from rs3gw.s3.tiers import moved_versions
 from rs3gw.s3.tiers.classes import open_store

@@ -8,8 +8,8 @@ from django.conf import settings
 from django.db.models import F
 from django.db.models.functions import Greatest
 
-from replication.bodies import tiered_bodies
 from replication.models import StorageClass, UnusedCopy
+from rs3gw.bodies import tiered_bodies
 from rs3gw.common import clock
 from rs3gw.s3.models import ClassCheck
 from rs3gw.s3.tiers import body_notes, class_reports, moved_versions, unknown_copies

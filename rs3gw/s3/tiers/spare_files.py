@@ -4,8 +4,8 @@ import math
 
 from django.conf import settings
 
-from replication.bodies import body_reads, body_search, tiered_bodies
 from replication.models import StorageClass
+from rs3gw.bodies import body_reads, body_search, tiered_bodies
 from rs3gw.common import clock, database
 from rs3gw.s3.models import ClassCheck
 from rs3gw.s3.tiers import body_notes, moved_versions

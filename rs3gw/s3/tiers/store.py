@@ -10,11 +10,11 @@ from botocore.exceptions import ClientError
 from django.db import DatabaseError
 
 from cluster.errors import PeerError
-from replication.bodies.transfers.body_transfers import Paced
 from replication.log.errors import ControlError, EventRefused
 from replication.models import RegionKind, ReplicationRegion, StorageClass
 from replication.regions.s3_endpoints import endpoint_connection
 from replication.regions.s3_endpoints.errors import ignoring, translate_errors
+from rs3gw.bodies.transfers.body_transfers import Paced
 from rs3gw.common import clock, crowd
 from rs3gw.common.s3_client import object_versions
 from rs3gw.common.s3_client.error_responses import code_of, is_absent

@@ -5,12 +5,12 @@ import os
 import pytest
 from playwright.sync_api import expect
 
-from replication.bodies.core.schemes import Goal
 from replication.log.writes import bucket_writes
 from replication.repair.healing import healing_jobs
 from replication.repair.placement import map_versions
 from replication.repair.protection import goal_progress, protection_goal
 from rs3gw.backup.tasks import back_up_index
+from rs3gw.bodies.core.schemes import Goal
 from rs3gw.storage.disks import disk_probes
 from tests.browser.axe import violations_in_both_schemes
 from tests.browser.page_checks import overflow, shoot

@@ -7,10 +7,10 @@ from datetime import timedelta
 import pytest
 from playwright.sync_api import expect
 
-from replication.bodies import body_reads
 from replication.log.writes import bucket_writes, object_writes
 from replication.regions.connections import region_writes
 from replication.regions.rules import rule_writes
+from rs3gw.bodies import body_reads
 from rs3gw.common import clock
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.core.policies.templates import bucket_policy_text

@@ -9,7 +9,6 @@ from django.conf import settings
 from django.core.management import call_command
 
 from cluster import selectors as cluster
-from replication.bodies.core.schemes import Goal
 from replication.repair.protection import protection_goal
 from rs3gw.backup import tasks
 from rs3gw.backup.backup_encryption import BackupKey
@@ -17,6 +16,7 @@ from rs3gw.backup.journal import opening
 from rs3gw.backup.on_disks import due_copies
 from rs3gw.backup.on_disks.disk_recovery import Recovery
 from rs3gw.backup_status import index_copies
+from rs3gw.bodies.core.schemes import Goal
 from rs3gw.console.machine_findings import machine_findings
 from rs3gw.storage.disks import disk_probes
 from tests.integration.backup import schedules

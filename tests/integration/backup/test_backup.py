@@ -10,7 +10,6 @@ from django.core.management import call_command
 
 from cluster.models import Node
 from cluster.services import joining
-from replication.bodies import body_reads
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import AppliedActor
 from replication.models.register import Register
@@ -18,6 +17,7 @@ from rs3gw.backup import services as backup
 from rs3gw.backup import tables
 from rs3gw.backup.backup_encryption import BackupKey, read_key
 from rs3gw.backup.core.backup_format import BackupDamaged, BackupError
+from rs3gw.bodies import body_reads
 from rs3gw.common import identity, node_confirmation
 from rs3gw.config import services as config
 from rs3gw.s3.accounts import access_keys, sessions

@@ -7,10 +7,10 @@ import pytest
 
 from cluster import selectors as cluster
 from cluster.errors import PeerUnreachable
-from replication.bodies import body_reads, body_requests
 from replication.log.writes import bucket_writes, object_writes
 from rs3gw.audit.models import AuditEntry
 from rs3gw.backup import earlier_bytes, restored_versions, tasks
+from rs3gw.bodies import body_reads, body_requests
 from rs3gw.common import clock
 from rs3gw.storage import selectors
 from rs3gw.storage.disks import backup_holds, blobs, disk_probes

@@ -13,7 +13,6 @@ import pytest
 from django.db import connection, connections, transaction
 from django.urls import reverse
 
-from replication.bodies import body_reads
 from replication.log.writes import bucket_writes, object_writes
 from replication.log.writes.register_writes import write_register
 from rs3gw.backup import row_changes, scheduling, tables, tasks
@@ -27,6 +26,7 @@ from rs3gw.backup.region import backup_sources, body_sending
 from rs3gw.backup.s3_destination import S3Destination
 from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.backup_registers import REPORTS, SCHEDULES
+from rs3gw.bodies import body_reads
 from rs3gw.common import node_confirmation
 from rs3gw.config import services as config
 from rs3gw.storage import selectors

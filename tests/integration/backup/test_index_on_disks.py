@@ -9,13 +9,13 @@ from unittest import mock
 import pytest
 from django.core.management import CommandError, call_command
 
-from replication.bodies.core.schemes import Goal
 from replication.repair.protection import protection_goal
 from rs3gw.backup import tasks
 from rs3gw.backup.destinations import FolderDestination
 from rs3gw.backup.on_disks import copy_upkeep, disk_destination
 from rs3gw.backup.packs import index_blocks
 from rs3gw.backup_status import index_copies, node_backups
+from rs3gw.bodies.core.schemes import Goal
 from rs3gw.common import clock, commit_detection
 from rs3gw.console.checklist import readiness
 from rs3gw.storage import selectors

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from replication.bodies.core.schemes import Goal
 from replication.log.writes import bucket_writes
 from replication.repair.protection import goal_progress, goal_status, protection_goal
 from rs3gw.backup import tables, tasks
@@ -20,6 +19,7 @@ from rs3gw.backup.journal import notes, opening, segments
 from rs3gw.backup.on_disks import due_copies, own_recovery
 from rs3gw.backup.on_disks.disk_recovery import Recovery
 from rs3gw.backup_status import index_copies
+from rs3gw.bodies.core.schemes import Goal
 from rs3gw.common import clock, database, node_confirmation
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.start.core.evidence import Way

@@ -12,7 +12,6 @@ from django.core.management import CommandError
 from django.test import Client
 
 from cluster.transport import PING_PATH, PeerClient, PeerUnreachable
-from replication.bodies import body_reads
 from replication.core.job_state import JobSpec
 from replication.jobs import controls
 from rs3gw.backup import scheduling
@@ -20,6 +19,7 @@ from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.rehearsal import object_check, tasks
 from rs3gw.backup_status import rehearsal_report
 from rs3gw.backup_status.core.backup_plans import Plan
+from rs3gw.bodies import body_reads
 from rs3gw.common import node_confirmation
 from rs3gw.common.environment import rehearsal_mark
 from rs3gw.common.node_confirmation import CannotConfirm, Cause

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from django.db import connection
 
-from replication.bodies import member_room
+from rs3gw.bodies import member_room
 from rs3gw.common import clock, identity
 from rs3gw.common.sqlite import direct_writes
 from rs3gw.common.sqlite.base import DatabaseWrapper

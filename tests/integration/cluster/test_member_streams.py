@@ -11,8 +11,8 @@ from cluster.core.stream_frames import Frames
 from cluster.errors import PeerRefused, PeerTimeout
 from cluster.rpc import call, member_streams, start_calls
 from cluster.transport import PeerClient
-from replication.bodies.body_endpoints import READ_BODY
-from replication.bodies.transfers import span_streams
+from rs3gw.bodies.body_endpoints import READ_BODY
+from rs3gw.bodies.transfers import span_streams
 from rs3gw.common import identity, process_state
 from rs3gw.common.releases import OLDEST_NEIGHBOUR
 from rs3gw.server.app import cluster_port_app

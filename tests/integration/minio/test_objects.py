@@ -8,7 +8,6 @@ import pytest
 from botocore.exceptions import ClientError
 from django.test import RequestFactory
 
-from replication.bodies.core.schemes import Goal
 from replication.jobs import turns
 from replication.log.errors import ControlError
 from replication.models import ReplicationRegion
@@ -17,6 +16,7 @@ from replication.regions.importing import fetch_on_read, import_jobs, minio_admi
 from replication.regions.importing.core.import_plan import Deletes
 from replication.repair.placement import plan_room
 from replication.repair.protection import goal_progress, protection_goal
+from rs3gw.bodies.core.schemes import Goal
 from rs3gw.common import clock
 from rs3gw.s3.lifecycle.expiry_run import Checkpoint, LifecycleScan
 from rs3gw.s3.views import endpoint

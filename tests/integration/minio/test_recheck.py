@@ -12,8 +12,6 @@ from dataclasses import replace
 import pytest
 from botocore.exceptions import ClientError
 
-from replication.bodies import body_reads
-from replication.bodies.errors import TransferInterrupted
 from replication.jobs import controls, turns
 from replication.log.errors import ControlError
 from replication.log.status import selectors
@@ -24,6 +22,8 @@ from replication.regions.importing.drives.drive_source import DriveSource
 from replication.regions.importing.drives.takeover_status import Stage
 from replication.regions.importing.takeover import older_regions, recheck
 from replication.repair.placement import plan_room
+from rs3gw.bodies import body_reads
+from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.common import clock, process_state
 from rs3gw.console.minio_findings import minio_findings
 from rs3gw.storage import past_versions

@@ -1,7 +1,7 @@
 """Prepare a source bucket, run its import, and read the result."""
 
-from replication.bodies import body_reads
 from replication.jobs import turns
+from rs3gw.bodies import body_reads
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 

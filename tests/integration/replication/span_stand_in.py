@@ -3,10 +3,10 @@
 from collections import defaultdict
 
 from cluster.transport import PeerResponse
-from replication.bodies.body_endpoints import SPAN_RESULTS, SPANS_PATH
-from replication.bodies.core import encrypted_streams
-from replication.bodies.core.body_spans import parse_spans
-from replication.bodies.transfers import span_streams
+from rs3gw.bodies.body_endpoints import SPAN_RESULTS, SPANS_PATH
+from rs3gw.bodies.core import encrypted_streams
+from rs3gw.bodies.core.body_spans import parse_spans
+from rs3gw.bodies.transfers import span_streams
 
 
 def spans_in(path):

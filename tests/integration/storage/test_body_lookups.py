@@ -4,7 +4,7 @@ import re
 
 from django.db import connection
 
-from replication.bodies import indexed_sizes, tiered_bodies
+from rs3gw.bodies import indexed_sizes, tiered_bodies
 from rs3gw.common import clock
 from rs3gw.storage import rows
 from tests import collector

@@ -12,7 +12,6 @@ from botocore.exceptions import ClientError
 from django.contrib.auth import get_user_model
 
 from cluster.services import joining
-from replication.bodies import body_reads
 from replication.jobs import controls, turns
 from replication.log import registers
 from replication.log.errors import ControlError
@@ -29,6 +28,7 @@ from rs3gw.alerts import measuring
 from rs3gw.backup import services as backup
 from rs3gw.backup import unknown_report
 from rs3gw.backup.backup_encryption import BackupKey
+from rs3gw.bodies import body_reads
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config import services as config

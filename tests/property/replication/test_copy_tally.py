@@ -5,8 +5,8 @@ from collections import Counter
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.bodies.core.body_placement import Load
-from replication.bodies.core.copy_tally import Tally
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.core.copy_tally import Tally
 
 NODES = st.frozensets(st.sampled_from("abcd"))
 

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.bodies.core import holdings
+from rs3gw.bodies.core import holdings
 from rs3gw.storage.core.pieces import Piece
 from tests.simulation.bodies.with_pieces.true_protection import Found, failures_to_lose
 

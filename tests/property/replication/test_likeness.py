@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from replication.bodies.core import holdings
-from replication.bodies.core.body_facts import (
+from rs3gw.bodies.core import holdings
+from rs3gw.bodies.core.body_facts import (
     COUNTED_PLACES,
     BodyState,
     MemberState,
@@ -16,10 +16,10 @@ from replication.bodies.core.body_facts import (
     Step,
     Use,
 )
-from replication.bodies.core.body_steps import Decision
-from replication.bodies.core.copy_targets import holders_of
-from replication.bodies.core.likeness import Likeness
-from replication.bodies.core.node_room import UNLIMITED, Room
+from rs3gw.bodies.core.body_steps import Decision
+from rs3gw.bodies.core.copy_targets import holders_of
+from rs3gw.bodies.core.likeness import Likeness
+from rs3gw.bodies.core.node_room import UNLIMITED, Room
 from rs3gw.storage.core.pieces import WHOLE, Piece
 
 CASES = 4000

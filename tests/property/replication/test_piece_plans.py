@@ -7,11 +7,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.bodies.core import schemes
-from replication.bodies.core.body_placement import NodeView
-from replication.bodies.core.schemes import Goal, Machine, Scheme
-from replication.bodies.core.stored_map import StoredMap
-from replication.bodies.core.stored_pieces import apply_goal, with_plan
+from rs3gw.bodies.core import schemes
+from rs3gw.bodies.core.body_placement import NodeView
+from rs3gw.bodies.core.schemes import Goal, Machine, Scheme
+from rs3gw.bodies.core.stored_map import StoredMap
+from rs3gw.bodies.core.stored_pieces import apply_goal, with_plan
 from tests.simulation.bodies.with_pieces.small_maps import few_shards
 
 TB, SHARDS = 10**12, 128

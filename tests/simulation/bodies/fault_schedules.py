@@ -2,9 +2,9 @@
 
 import random
 
-from replication.bodies.core.body_facts import Place
-from replication.bodies.core.body_placement import Plan
-from replication.bodies.core.node_room import CLIENT_SHARE
+from rs3gw.bodies.core.body_facts import Place
+from rs3gw.bodies.core.body_placement import Plan
+from rs3gw.bodies.core.node_room import CLIENT_SHARE
 from tests.simulation.bodies.keeper import Disk, Keeper
 from tests.simulation.bodies.keeper_region import KeeperRegion
 from tests.simulation.bodies.layouts import LAYOUTS, MOVING, UNIT_BYTES

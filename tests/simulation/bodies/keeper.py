@@ -4,8 +4,8 @@ from collections import Counter
 from dataclasses import dataclass
 from itertools import count
 
-from replication.bodies.core import body_facts, body_steps, copy_tally, copy_targets
-from replication.bodies.core.body_facts import (
+from rs3gw.bodies.core import body_facts, body_steps, copy_tally, copy_targets
+from rs3gw.bodies.core.body_facts import (
     BodyState,
     MemberState,
     OwnFile,
@@ -14,10 +14,10 @@ from replication.bodies.core.body_facts import (
     Step,
     Use,
 )
-from replication.bodies.core.body_placement import Load
-from replication.bodies.core.body_steps import Decision
-from replication.bodies.core.holdings import ONE_COPY
-from replication.bodies.core.node_room import UNREPORTED_SHARE, Room
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.core.body_steps import Decision
+from rs3gw.bodies.core.holdings import ONE_COPY
+from rs3gw.bodies.core.node_room import UNREPORTED_SHARE, Room
 from rs3gw.storage.core.pieces import WHOLE
 
 DISKS = 2

@@ -3,8 +3,8 @@
 import hashlib
 from collections import Counter
 
-from replication.bodies.core.body_facts import Place
-from replication.bodies.core.file_sets import spread_over_zones
+from rs3gw.bodies.core.body_facts import Place
+from rs3gw.bodies.core.file_sets import spread_over_zones
 from tests.simulation.bodies.keeper import Keeper
 from tests.simulation.bodies.layouts import plan_of
 

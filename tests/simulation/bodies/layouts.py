@@ -3,8 +3,8 @@
 from functools import cache
 from typing import NamedTuple
 
-from replication.bodies.core.body_placement import NodeView, make_plan
-from replication.bodies.core.stored_map import StoredMap, apply_map, with_plan
+from rs3gw.bodies.core.body_placement import NodeView, make_plan
+from rs3gw.bodies.core.stored_map import StoredMap, apply_map, with_plan
 
 UNIT_BYTES = 2**30
 # Only these leave, or are away for long.

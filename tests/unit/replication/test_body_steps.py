@@ -1,7 +1,7 @@
 """Decisions about pieces that the simulation of bodies does not reach."""
 
-from replication.bodies.core import body_steps, holdings
-from replication.bodies.core.body_facts import (
+from rs3gw.bodies.core import body_steps, holdings
+from rs3gw.bodies.core.body_facts import (
     BodyState,
     MemberState,
     OwnFile,
@@ -10,7 +10,7 @@ from replication.bodies.core.body_facts import (
     Step,
     Use,
 )
-from replication.bodies.core.node_room import UNLIMITED, Room
+from rs3gw.bodies.core.node_room import UNLIMITED, Room
 from rs3gw.storage.core.pieces import Piece
 
 

@@ -1,7 +1,7 @@
 """Which node gets which copy or piece."""
 
-from replication.bodies.core import file_sets
-from replication.bodies.core.file_sets import StandIns, as_held
+from rs3gw.bodies.core import file_sets
+from rs3gw.bodies.core.file_sets import StandIns, as_held
 from rs3gw.storage.core.pieces import WHOLE, Piece
 
 P0, P1, P2, P3 = (Piece(2, number) for number in range(4))

@@ -6,8 +6,8 @@ import tracemalloc
 
 import pytest
 
-from replication.bodies.core.body_spans import Span
-from replication.bodies.sources import piece_reads
+from rs3gw.bodies.core.body_spans import Span
+from rs3gw.bodies.sources import piece_reads
 from rs3gw.storage.core import erasure_code
 from rs3gw.storage.core.pieces import BLOCK_BYTES, Piece
 

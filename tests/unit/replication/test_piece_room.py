@@ -2,12 +2,12 @@
 
 import pytest
 
-from replication.bodies.core import piece_room
-from replication.bodies.core.body_placement import NodeView
-from replication.bodies.core.node_room import Room
-from replication.bodies.core.schemes import Goal
-from replication.bodies.core.stored_map import StoredMap
-from replication.bodies.core.stored_pieces import apply_goal
+from rs3gw.bodies.core import piece_room
+from rs3gw.bodies.core.body_placement import NodeView
+from rs3gw.bodies.core.node_room import Room
+from rs3gw.bodies.core.schemes import Goal
+from rs3gw.bodies.core.stored_map import StoredMap
+from rs3gw.bodies.core.stored_pieces import apply_goal
 from rs3gw.storage.core.disk_choice import bytes_to_move
 from rs3gw.storage.core.disk_states import Disk
 

@@ -12,8 +12,6 @@ import pytest
 from cluster.core.gossip import GossipMessage, GossipReply, message_from_json, reply_from_json
 from cluster.core.membership import Membership
 from cluster.request_signing import PeerRequest, sign, verify
-from replication.bodies.core import encrypted_streams
-from replication.bodies.core.encrypted_streams import LinkKey
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log.core.batch_encoding import (
     Batch,
@@ -23,6 +21,8 @@ from replication.log.core.batch_encoding import (
     encode_batch,
     encode_results,
 )
+from rs3gw.bodies.core import encrypted_streams
+from rs3gw.bodies.core.encrypted_streams import LinkKey
 from rs3gw.common.crypto.secretbox import unseal_with
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.core.siblings import ConcurrentWinner

@@ -5,13 +5,13 @@ from functools import cache
 
 import pytest
 
-from replication.bodies.core import file_sets
-from replication.bodies.core.body_placement import NodeView, make_plan
-from replication.bodies.core.file_sets import as_held
-from replication.bodies.core.schemes import Goal
-from replication.bodies.core.stored_map import StoredMap
-from replication.bodies.core.stored_pieces import apply_goal
-from replication.bodies.core.write_plans import CopyRule, NoRoom, Obstacles, WritePlanner, code_for
+from rs3gw.bodies.core import file_sets
+from rs3gw.bodies.core.body_placement import NodeView, make_plan
+from rs3gw.bodies.core.file_sets import as_held
+from rs3gw.bodies.core.schemes import Goal
+from rs3gw.bodies.core.stored_map import StoredMap
+from rs3gw.bodies.core.stored_pieces import apply_goal
+from rs3gw.bodies.core.write_plans import CopyRule, NoRoom, Obstacles, WritePlanner, code_for
 from rs3gw.storage.core.pieces import WHOLE
 
 MIB, NAME = 2**20, "ab" * 32

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from replication.bodies.core import holdings
+from rs3gw.bodies.core import holdings
 from rs3gw.storage.core import disk_states
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, Marker, Probe
 from rs3gw.storage.core.drives import Drive, have_drive_in_common

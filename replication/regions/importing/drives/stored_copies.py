@@ -6,7 +6,6 @@ from dataclasses import dataclass
 
 from django.conf import settings
 
-from replication.bodies import body_reads
 from replication.log.errors import EventRefused
 from replication.models import TakenState
 from replication.regions.importing import version_corrections
@@ -14,6 +13,7 @@ from replication.regions.importing.core.import_plan import ListedVersion, part_c
 from replication.regions.importing.drives.core.verification import Verdict
 from replication.regions.importing.drives.drive_source import DriveSource
 from replication.regions.importing.fetched_objects import NoRoomForImport, Transfer
+from rs3gw.bodies import body_reads
 from rs3gw.common.errors import SealError
 from rs3gw.storage.core.checksums import gives_etag
 from rs3gw.storage.core.objects import UNVERIFIED, WRONG_BYTES, Entry

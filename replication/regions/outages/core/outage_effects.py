@@ -9,9 +9,9 @@ from dataclasses import dataclass
 
 from cluster.core.config import ReplicationMode
 from cluster.core.voting_sets import Electorate
-from replication.bodies.core.body_placement import Load
-from replication.bodies.core.copy_tally import Tally
 from replication.repair.core.room_for_copies import RoomCheck
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.core.copy_tally import Tally
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

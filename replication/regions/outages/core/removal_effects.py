@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from cluster.core.voting_sets import majority
-from replication.bodies.core.body_placement import Load, Move
 from replication.regions.outages.core.outage_effects import Outage
 from replication.repair.core.room_for_copies import RoomCheck
+from rs3gw.bodies.core.body_placement import Load, Move
 from rs3gw.common.units import format_bytes, format_duration
 
 NAMED_MAX = 3

@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
-from replication.bodies.core.body_spans import Span
 from replication.log.errors import ControlError
 from replication.regions.agreed import region_instance
 from rs3gw.backup.core.backup_format import BackupError, DamagedBackup
@@ -20,6 +19,7 @@ from rs3gw.backup.packs import pack_reads
 from rs3gw.backup.region import backed_up_versions, source_reads
 from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.core import backup_lines
+from rs3gw.bodies.core.body_spans import Span
 from rs3gw.common import clock
 from rs3gw.storage.selectors import SERVED_STATES
 

@@ -5,7 +5,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from replication.bodies.errors import TransferInterrupted
 from replication.core.rules import PriorityClass
 from replication.log.core.bandwidth_shares import ActiveLimit, Traffic
 from replication.log.errors import ControlError
@@ -18,6 +17,7 @@ from replication.models import BandwidthLimit, Lane, LaneState
 from replication.regions.connections import region_writes
 from replication.regions.copying import job_sender
 from replication.regions.rules import rule_writes
+from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.common import clock, identity
 from rs3gw.common.environment.broker_url import PIPES, redis_program
 from tests.integration.replication.fake_clock import Clock

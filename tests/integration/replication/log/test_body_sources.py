@@ -7,7 +7,7 @@ from contextlib import contextmanager
 import pytest
 
 from cluster import transport
-from replication.bodies import (
+from rs3gw.bodies import (
     backup_bodies,
     body_holders,
     body_reads,

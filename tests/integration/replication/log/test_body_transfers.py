@@ -9,16 +9,16 @@ from django.test import Client
 
 from cluster.request_signing import UNSIGNED_BODY
 from cluster.transport import PeerRefused, PeerResponse, PeerUnreachable
-from replication.bodies import body_reads
-from replication.bodies.core.body_spans import Span, format_spans, parse_spans
-from replication.bodies.core.transfer_window import REQUEST_BYTES_MAX, TransferWindow
-from replication.bodies.errors import TransferInterrupted
-from replication.bodies.transfers import body_offers, span_streams, transfer_runs
-from replication.bodies.transfers.body_offers import send_bodies
-from replication.bodies.transfers.body_transfers import CarriedBatch, Pull
-from replication.bodies.transfers.stream_encoding import StreamEncoding
-from replication.bodies.transfers.transfer_runs import Pacing
 from replication.regions.connections import region_writes
+from rs3gw.bodies import body_reads
+from rs3gw.bodies.core.body_spans import Span, format_spans, parse_spans
+from rs3gw.bodies.core.transfer_window import REQUEST_BYTES_MAX, TransferWindow
+from rs3gw.bodies.errors import TransferInterrupted
+from rs3gw.bodies.transfers import body_offers, span_streams, transfer_runs
+from rs3gw.bodies.transfers.body_offers import send_bodies
+from rs3gw.bodies.transfers.body_transfers import CarriedBatch, Pull
+from rs3gw.bodies.transfers.stream_encoding import StreamEncoding
+from rs3gw.bodies.transfers.transfer_runs import Pacing
 from rs3gw.storage.disks import blobs, body_locations
 from rs3gw.storage.errors import BodyMissing
 from tests.integration.cluster.peer_caller import PeerCaller

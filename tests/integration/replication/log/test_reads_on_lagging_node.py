@@ -6,11 +6,11 @@ import pytest
 from prometheus_client import REGISTRY
 
 from cluster.models import Node
-from replication.bodies import body_reads
 from replication.log.receiving import copy_on_join
 from replication.log.writes import bucket_writes, quorum_reads
 from replication.repair import read_repair
 from replication.repair.core.missing_changes import GRACE_SECONDS
+from rs3gw.bodies import body_reads
 from rs3gw.common import clock
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket, ObjectVersion

@@ -13,7 +13,6 @@ from django.db import transaction
 
 from cluster import selectors as cluster_selectors
 from cluster.models import Node
-from replication.bodies.body_endpoints import HELD_BODIES
 from replication.core.events import ReplicationEvent
 from replication.log import bucket_state, entry_conversion, event_log
 from replication.log.errors import ControlError, WriteIndeterminate
@@ -27,6 +26,7 @@ from replication.log.writes import (
     upload_records,
     upload_sharing,
 )
+from rs3gw.bodies.body_endpoints import HELD_BODIES
 from rs3gw.common import clock, hlc, ids
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import commit, multipart_parts, rows, selectors

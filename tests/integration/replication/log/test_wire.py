@@ -10,10 +10,6 @@ import pytest
 
 from cluster import transport as cluster_transport
 from cluster.rpc import call
-from replication.bodies import body_reads
-from replication.bodies.transfers.body_offers import send_bodies
-from replication.bodies.transfers.stream_encoding import StreamEncoding, encoding_for
-from replication.bodies.transfers.transfer_runs import Pacing
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule
 from replication.log.core.batch_encoding import Batch, encode_batch
@@ -22,6 +18,10 @@ from replication.log.sending import event_transport
 from replication.models import ReplicationRegion
 from replication.regions.agreed import pairing_keys
 from replication.regions.connections import region_writes
+from rs3gw.bodies import body_reads
+from rs3gw.bodies.transfers.body_offers import send_bodies
+from rs3gw.bodies.transfers.stream_encoding import StreamEncoding, encoding_for
+from rs3gw.bodies.transfers.transfer_runs import Pacing
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.disks import blobs, body_locations
 from rs3gw.storage.selectors import get_bucket

@@ -12,8 +12,6 @@ import pytest
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
 from cluster.core.placement import Member
-from replication.bodies import body_holders, body_reads
-from replication.bodies.core.body_placement import Plan
 from replication.log.core.batch_encoding import encode_batch
 from replication.log.core.consistency_and_quorum_sizes import make_consistency
 from replication.log.errors import KeyClaimed, ReadRefused, WriteIndeterminate, WriteRefused
@@ -28,6 +26,8 @@ from replication.log.writes import (
     write_modes,
 )
 from replication.repair import read_repair
+from rs3gw.bodies import body_holders, body_reads
+from rs3gw.bodies.core.body_placement import Plan
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.logs import request_ids
 from rs3gw.common.vector_clock import VectorClock

@@ -6,14 +6,14 @@ import pytest
 from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.placement import Member
-from replication.bodies import body_holders, body_reads, member_room
-from replication.bodies.core.body_placement import NodeView, Plan
-from replication.bodies.core.node_room import UNLIMITED
-from replication.bodies.core.schemes import Goal
-from replication.bodies.core.stored_map import StoredMap
-from replication.bodies.core.stored_pieces import apply_goal
-from replication.bodies.placing import file_stream
 from replication.log.sending import link_breakers
+from rs3gw.bodies import body_holders, body_reads, member_room
+from rs3gw.bodies.core.body_placement import NodeView, Plan
+from rs3gw.bodies.core.node_room import UNLIMITED
+from rs3gw.bodies.core.schemes import Goal
+from rs3gw.bodies.core.stored_map import StoredMap
+from rs3gw.bodies.core.stored_pieces import apply_goal
+from rs3gw.bodies.placing import file_stream
 from tests.integration.replication.placing.members import (
     PEERS,
     Members,

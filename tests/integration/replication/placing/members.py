@@ -13,16 +13,16 @@ from types import SimpleNamespace
 from cluster import transport
 from cluster.core.announced_levels import LABEL
 from cluster.core.config import ReplicationMode
-from replication.bodies import body_holders
-from replication.bodies.core import holdings
-from replication.bodies.placing import arriving_bodies
-from replication.bodies.placing.file_endpoints import (
+from replication.log.writes import write_modes
+from rs3gw.bodies import body_holders
+from rs3gw.bodies.core import holdings
+from rs3gw.bodies.placing import arriving_bodies
+from rs3gw.bodies.placing.file_endpoints import (
     DISCARD_FILES,
     KEEP_FILES,
     WRITE_FILES,
     SegmentWrite,
 )
-from replication.log.writes import write_modes
 from rs3gw.common import identity
 from rs3gw.common.releases import CURRENT
 from rs3gw.storage.core import erasure_code, pieces

@@ -8,8 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from replication.bodies.placing import arriving_bodies
 from replication.log.writes import bucket_consistency
+from rs3gw.bodies.placing import arriving_bodies
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.request_body import receive_body
 from rs3gw.s3.views import exception_response

@@ -5,10 +5,10 @@ import time
 import pytest
 
 from cluster import transport
-from replication.bodies import copy_counts
-from replication.bodies.core.node_room import Room
-from replication.bodies.errors import TransferInterrupted
-from replication.bodies.placing import async_writes, member_files
+from rs3gw.bodies import copy_counts
+from rs3gw.bodies.core.node_room import Room
+from rs3gw.bodies.errors import TransferInterrupted
+from rs3gw.bodies.placing import async_writes, member_files
 from rs3gw.storage.core.file_segments import SEGMENT_BYTES
 from rs3gw.storage.disks import blobs
 from tests.integration.replication.placing.members import (

@@ -12,10 +12,10 @@ from django.test import Client
 
 from cluster import selectors as cluster_selectors
 from cluster.request_signing import UNSIGNED_BODY
-from replication.bodies.body_endpoints import BLOB_PATH
-from replication.bodies.placing import own_files
-from replication.bodies.placing.file_endpoints import WRITE_FILES, SegmentWrite
 from replication.models import DropMark
+from rs3gw.bodies.body_endpoints import BLOB_PATH
+from rs3gw.bodies.placing import own_files
+from rs3gw.bodies.placing.file_endpoints import WRITE_FILES, SegmentWrite
 from rs3gw.common import clock, database
 from rs3gw.storage import commit
 from rs3gw.storage.core.file_segments import Cutter

@@ -9,10 +9,10 @@ import pytest
 
 from cluster import round_trips
 from cluster.core.placement import Member
-from replication.bodies.core.node_room import Room
-from replication.bodies.errors import TooFewHolders
-from replication.bodies.placing import async_writes, placer
 from replication.log.writes import new_bodies
+from rs3gw.bodies.core.node_room import Room
+from rs3gw.bodies.errors import TooFewHolders
+from rs3gw.bodies.placing import async_writes, placer
 from rs3gw.common import clock
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import RegionFull

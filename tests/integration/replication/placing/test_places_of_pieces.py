@@ -4,8 +4,8 @@ import os
 
 import pytest
 
-from replication.bodies.core.node_room import Room
-from replication.bodies.placing import async_writes, planners
+from rs3gw.bodies.core.node_room import Room
+from rs3gw.bodies.placing import async_writes, planners
 from rs3gw.storage.core.pieces import WHOLE
 from rs3gw.storage.errors import RegionFull, StorageError
 from tests.integration.replication.placing.members import (

@@ -2,11 +2,11 @@
 
 import pytest
 
-from replication.bodies.placing import stored_bodies
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log.errors import WriteIndeterminate
 from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import write_modes
+from rs3gw.bodies.placing import stored_bodies
 from rs3gw.common import clock
 from rs3gw.storage.core.pieces import WHOLE
 from rs3gw.storage.disks import blobs

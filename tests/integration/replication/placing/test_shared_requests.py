@@ -7,8 +7,8 @@ import pytest
 
 from cluster import round_trips
 from cluster.errors import PeerRefused
-from replication.bodies.placing import member_files, shared_requests
-from replication.bodies.placing.file_endpoints import WRITE_FILES, WRITES_MAX
+from rs3gw.bodies.placing import member_files, shared_requests
+from rs3gw.bodies.placing.file_endpoints import WRITE_FILES, WRITES_MAX
 from rs3gw.storage.core.file_segments import SEGMENT_BYTES
 from tests.integration.replication.placing.members import MIB, eventually, whole_body
 

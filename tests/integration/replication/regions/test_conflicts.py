@@ -4,7 +4,6 @@ import json
 
 import pytest
 
-from replication.bodies import body_reads
 from replication.core.bucket_config import BucketReplicationConfig
 from replication.core.events import EventKind
 from replication.core.region import ReplicationRegion
@@ -14,6 +13,7 @@ from replication.log.errors import ControlError, StaleEdit
 from replication.log.writes import bucket_writes
 from replication.manager import AdvancedReplicationManager
 from replication.regions.conflicts import resolving
+from rs3gw.bodies import body_reads
 from rs3gw.common import clock
 from rs3gw.storage import selectors, versions
 from rs3gw.storage.core.conflict_winner import BadStrategy

@@ -6,7 +6,6 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from replication.bodies.body_endpoints import WANTED_BODIES
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import OnExit, Rule
 from replication.log.core.batch_encoding import decode_batch, encode_results
@@ -19,6 +18,7 @@ from replication.regions.connections import region_writes
 from replication.regions.rules import rule_writes
 from replication.regions.sending import region_routes
 from replication.regions.sending.region_sender import RegionSender
+from rs3gw.bodies.body_endpoints import WANTED_BODIES
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import ObjectHeaders

@@ -15,7 +15,6 @@ from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from cluster.core.node import NodeInfo, NodeState
 from cluster.core.voting_sets import Electorate
-from replication.bodies import body_reads
 from replication.jobs import controls
 from replication.jobs.turns import Turn
 from replication.log import entry_conversion
@@ -38,6 +37,7 @@ from replication.repair.anti_entropy import (
 )
 from replication.repair.healing import scrub
 from replication.repair.healing.scrub_jobs import start_scrub
+from rs3gw.bodies import body_reads
 from rs3gw.common import clock, identity
 from rs3gw.storage import clock_shards, selectors
 from rs3gw.storage.core.attribute_merging import TAGGING

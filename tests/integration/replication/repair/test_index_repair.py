@@ -7,7 +7,6 @@ import pytest
 from django.conf import settings as django_settings
 from django.db import connection
 
-from replication.bodies import body_reads
 from replication.jobs.turns import run_time_slice
 from replication.log.member_endpoints import ENTRIES_BY_DOT
 from replication.log.receiving import copy_on_join
@@ -15,6 +14,7 @@ from replication.log.writes import bucket_writes, object_writes, quorum_reads
 from replication.models import DamagedBody, HealingJob
 from replication.repair import index_repair
 from replication.repair.healing import body_health, scrub_jobs
+from rs3gw.bodies import body_reads
 from rs3gw.common import database
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.attribute_merging import TAGGING

@@ -4,9 +4,9 @@ import os
 import re
 from pathlib import Path
 
-from replication.bodies import body_reads
 from replication.log.writes import object_writes
 from replication.repair.healing import disk_jobs, disk_workers
+from rs3gw.bodies import body_reads
 from rs3gw.common.background_tasks import run_records
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import ObjectHeaders

@@ -7,10 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from replication.bodies.transfers import span_streams
 from replication.log.writes import object_writes
 from replication.models import HealingItem
 from replication.repair.healing import disk_workers, healing_jobs
+from rs3gw.bodies.transfers import span_streams
 from rs3gw.common import clock, hlc, node_confirmation
 from rs3gw.storage import rows, selectors, tasks
 from rs3gw.storage.core import body_name_set

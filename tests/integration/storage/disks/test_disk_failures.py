@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 from django.db import connections
 
-from replication.bodies import body_queue, body_reads
 from replication.jobs import controls
 from replication.log.writes import object_writes
 from replication.models import (
@@ -27,6 +26,7 @@ from replication.repair.healing import (
     disk_workers,
     lost_objects,
 )
+from rs3gw.bodies import body_queue, body_reads
 from rs3gw.common import clock
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import ObjectHeaders

@@ -5,10 +5,10 @@ import threading
 
 import pytest
 
-from replication.bodies import body_queue
 from replication.jobs import controls
 from replication.models import HealingItem, HealingJob
 from replication.repair.healing import disk_jobs, disk_workers, file_scrub, scrub_jobs
+from rs3gw.bodies import body_queue
 from rs3gw.common import clock
 from rs3gw.storage.disks import body_upkeep, disk_list, disk_priority, disk_reserve
 from rs3gw.storage.disks.body_folders import disk_folder

@@ -5,9 +5,9 @@ import os
 
 import pytest
 
-from replication.bodies.steps import checks
 from replication.log.writes import object_writes
 from replication.models import HealingItem
+from rs3gw.bodies.steps import checks
 from rs3gw.common import clock
 from rs3gw.start.core.evidence import Way
 from rs3gw.storage import selectors

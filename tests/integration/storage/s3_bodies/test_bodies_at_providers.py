@@ -5,8 +5,8 @@ import os
 
 import pytest
 
-from replication.bodies import body_reads
 from replication.log.writes import bucket_writes, object_writes
+from rs3gw.bodies import body_reads
 from rs3gw.common import process_state
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.storage import checks, endpoint_features

@@ -11,8 +11,6 @@ import pytest
 from django.core.management import CommandError, call_command
 
 from cluster.rpc import recent_failures
-from replication.bodies import body_holders, body_reads
-from replication.bodies.core.schemes import Goal
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import DamagedBody, HealingItem
 from replication.repair.healing import disk_workers
@@ -20,6 +18,8 @@ from replication.repair.protection import protection_goal
 from rs3gw.backup import services as backup
 from rs3gw.backup import tables, unknown_report
 from rs3gw.backup.backup_encryption import BackupKey
+from rs3gw.bodies import body_holders, body_reads
+from rs3gw.bodies.core.schemes import Goal
 from rs3gw.common import clock, node_confirmation, process_state
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.body_endpoint import BodyEndpoint

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from replication.bodies.core import encrypted_streams
-from replication.bodies.core.encrypted_streams import (
+from rs3gw.bodies.core import encrypted_streams
+from rs3gw.bodies.core.encrypted_streams import (
     FRAME_BYTES,
     BrokenStream,
     LinkKey,

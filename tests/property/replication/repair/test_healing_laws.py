@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.core.placement import SHARDS
-from replication.bodies.core.body_placement import (
+from rs3gw.bodies.core.body_placement import (
     Load,
     NodeView,
     load_by_member,

@@ -10,11 +10,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from cluster.core.placement import SHARDS, Member, holders
-from replication.bodies.core.body_placement import NodeView, Weighing, make_plan
-from replication.bodies.core.node_room import UNLIMITED, Room
-from replication.bodies.core.region_room import writable_bytes
-from replication.bodies.core.slot_shares import slot_shares
-from replication.bodies.core.stored_map import TERABYTE, StoredMap, apply_map, with_plan
+from rs3gw.bodies.core.body_placement import NodeView, Weighing, make_plan
+from rs3gw.bodies.core.node_room import UNLIMITED, Room
+from rs3gw.bodies.core.region_room import writable_bytes
+from rs3gw.bodies.core.slot_shares import slot_shares
+from rs3gw.bodies.core.stored_map import TERABYTE, StoredMap, apply_map, with_plan
 from rs3gw.common import json_codec
 
 HASHES = [f"{shard:03x}" for shard in range(SHARDS)]

@@ -4,8 +4,8 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from functools import partial
 
-from replication.bodies.core import body_steps, copy_tally, copy_targets, holdings
-from replication.bodies.core.body_facts import (
+from rs3gw.bodies.core import body_steps, copy_tally, copy_targets, holdings
+from rs3gw.bodies.core.body_facts import (
     COUNTED_PLACES,
     BodyState,
     MemberState,
@@ -15,9 +15,9 @@ from replication.bodies.core.body_facts import (
     Step,
     Use,
 )
-from replication.bodies.core.body_placement import Load, NodeView
-from replication.bodies.core.body_steps import Decision
-from replication.bodies.core.node_room import UNREPORTED_SHARE, Room
+from rs3gw.bodies.core.body_placement import Load, NodeView
+from rs3gw.bodies.core.body_steps import Decision
+from rs3gw.bodies.core.node_room import UNREPORTED_SHARE, Room
 from rs3gw.storage.core.pieces import CODED_BYTES_MIN, WHOLE
 from tests.simulation.bodies.layouts import UNIT_BYTES
 from tests.simulation.bodies.with_pieces.true_protection import Found

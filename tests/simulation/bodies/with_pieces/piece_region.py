@@ -4,10 +4,10 @@ from collections import Counter, defaultdict
 from contextlib import contextmanager
 from dataclasses import replace
 
-from replication.bodies.core import body_steps, stored_map, stored_pieces
-from replication.bodies.core.body_facts import Place
-from replication.bodies.core.body_placement import make_plan
-from replication.bodies.core.stored_map import StoredMap
+from rs3gw.bodies.core import body_steps, stored_map, stored_pieces
+from rs3gw.bodies.core.body_facts import Place
+from rs3gw.bodies.core.body_placement import make_plan
+from rs3gw.bodies.core.stored_map import StoredMap
 from rs3gw.storage.core.pieces import CODED_BYTES_MIN, WHOLE
 from tests.simulation.bodies.with_pieces.small_maps import SHARDS
 from tests.simulation.bodies.with_pieces.true_protection import (

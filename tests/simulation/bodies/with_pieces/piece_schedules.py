@@ -3,9 +3,9 @@
 import random
 from dataclasses import replace
 
-from replication.bodies.core.body_facts import Place, Step
-from replication.bodies.core.node_room import CLIENT_SHARE
-from replication.bodies.core.schemes import Goal
+from rs3gw.bodies.core.body_facts import Place, Step
+from rs3gw.bodies.core.node_room import CLIENT_SHARE
+from rs3gw.bodies.core.schemes import Goal
 from rs3gw.storage.core.pieces import CODED_BYTES_MIN, Piece
 from tests.simulation.bodies.layouts import UNIT_BYTES
 from tests.simulation.bodies.with_pieces.piece_keeper import PieceKeeper

@@ -4,7 +4,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from replication.bodies.core import shard_map, slot_shares, stored_map
+from rs3gw.bodies.core import shard_map, slot_shares, stored_map
 
 SHARDS = 16
 

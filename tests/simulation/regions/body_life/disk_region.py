@@ -8,8 +8,8 @@ from collections import Counter
 from itertools import count
 from pathlib import Path
 
-from replication.bodies.core.schemes import Goal
 from replication.repair.protection import protection_goal
+from rs3gw.bodies.core.schemes import Goal
 from rs3gw.common import clock
 from rs3gw.storage.core import pieces
 from rs3gw.storage.disks import disk_probes

@@ -8,9 +8,9 @@ import pytest
 
 from cluster.core.config import ReplicationMode
 from cluster.core.placement import Member
-from replication.bodies.core.body_placement import Plan
-from replication.bodies.core.write_plans import missing_copies
 from replication.log.core.durability import Layout, advice, copy_rule, promise
+from rs3gw.bodies.core.body_placement import Plan
+from rs3gw.bodies.core.write_plans import missing_copies
 
 QUORUM = ReplicationMode.QUORUM
 

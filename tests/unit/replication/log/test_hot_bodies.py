@@ -4,8 +4,8 @@ import hashlib
 
 import pytest
 
-from replication.bodies import hot_bodies
-from replication.bodies.hot_bodies import HotBodies
+from rs3gw.bodies import hot_bodies
+from rs3gw.bodies.hot_bodies import HotBodies
 from tests.probe.cluster import wait_until
 
 

@@ -5,7 +5,7 @@ import math
 
 import pytest
 
-from replication.bodies.core.transfer_window import TransferWindow
+from rs3gw.bodies.core.transfer_window import TransferWindow
 
 SECONDS = 300
 

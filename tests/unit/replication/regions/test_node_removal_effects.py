@@ -1,9 +1,9 @@
 """The preview shown before a node leaves or is removed."""
 
-from replication.bodies.core.body_placement import Load, Move
 from replication.regions.outages.core.outage_effects import Outage
 from replication.regions.outages.core.removal_effects import Facts, Step, predict_effects
 from replication.repair.core.room_for_copies import RoomCheck
+from rs3gw.bodies.core.body_placement import Load, Move
 
 GIB = 2**30
 

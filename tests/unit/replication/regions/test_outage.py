@@ -2,8 +2,6 @@
 
 from cluster.core.config import ReplicationMode
 from cluster.core.voting_sets import Electorate
-from replication.bodies.core.body_placement import Load
-from replication.bodies.core.copy_tally import Tally
 from replication.regions.outages.core.outage_effects import (
     Backlog,
     BucketFacts,
@@ -11,6 +9,8 @@ from replication.regions.outages.core.outage_effects import (
     predict_node_outage,
     predict_region_outage,
 )
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.core.copy_tally import Tally
 
 NAMES = ("a", "b", "c")
 GROUPS = {frozenset(pair): Load(20, 200) for pair in ("ab", "ac", "bc")}

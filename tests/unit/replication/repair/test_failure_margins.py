@@ -8,12 +8,12 @@ from hypothesis import strategies as st
 from cluster.core import drive_labels
 from cluster.core.drive_labels import Hardware, NodeHardware
 from cluster.core.membership import TEXT_CHARS_MAX
-from replication.bodies.core.body_placement import Load
-from replication.bodies.core.copy_tally import Tally
-from replication.bodies.core.piece_plans import PiecePlan
-from replication.bodies.core.schemes import Goal, Machine
 from replication.repair.core import failure_margins
 from replication.repair.core.drive_sharing import find_sharing
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.core.copy_tally import Tally
+from rs3gw.bodies.core.piece_plans import PiecePlan
+from rs3gw.bodies.core.schemes import Goal, Machine
 
 
 def disk_on(drive):

@@ -4,15 +4,15 @@ import pytest
 
 from cluster.core.peer_health import PeerHealth, order_for_reading
 from cluster.core.placement import Member
-from replication.bodies.core.body_placement import (
+from replication.repair.core.healing_schedule import (
+    pause_seconds,
+)
+from rs3gw.bodies.core.body_placement import (
     NodeView,
     Plan,
     make_plan,
     parse_weight,
     violations,
-)
-from replication.repair.core.healing_schedule import (
-    pause_seconds,
 )
 
 AFTER = 1800.0

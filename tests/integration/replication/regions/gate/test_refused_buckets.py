@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from replication.bodies.body_endpoints import WANTED_BODIES
 from replication.core.job_state import JobSpec
 from replication.jobs import controls, turns
 from replication.log.sending import drain, lanes, large_transfers, operator_actions
@@ -28,6 +27,7 @@ from replication.regions.region_endpoints import PERMISSION
 from replication.regions.rules import destination_checks, rule_writes
 from replication.regions.sync_status import canaries, rule_states, version_status
 from replication.repair import log_and_tombstone_cleanup
+from rs3gw.bodies.body_endpoints import WANTED_BODIES
 from rs3gw.common import clock, process_state
 from rs3gw.storage.models import ObjectVersion
 from rs3gw.storage.selectors import find_bucket, find_entry

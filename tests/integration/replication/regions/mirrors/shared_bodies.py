@@ -2,11 +2,11 @@
 
 from hashlib import sha256
 
-from replication.bodies import region_bodies
-from replication.bodies.core import encrypted_streams
-from replication.bodies.core.body_spans import Span
-from replication.bodies.transfers.stream_encoding import link_keys
 from replication.regions.lost_bodies import body_sources
+from rs3gw.bodies import region_bodies
+from rs3gw.bodies.core import encrypted_streams
+from rs3gw.bodies.core.body_spans import Span
+from rs3gw.bodies.transfers.stream_encoding import link_keys
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU
 from tests.integration.replication.regions.mirrors.regions_with_disks import replicate
 

@@ -8,18 +8,18 @@ import pytest
 
 from cluster.errors import PeerRefused, PeerTimeout
 from cluster.rpc import call
-from replication.bodies import body_queue
-from replication.bodies.body_endpoints import PROVE_BODIES, SPAN_RESULTS, SPANS_PATH
-from replication.bodies.core.body_spans import Span, final_span, format_spans
-from replication.bodies.errors import TransferInterrupted
-from replication.bodies.transfers import body_offers, body_proofs, span_streams
-from replication.bodies.transfers.body_transfers import Push
 from replication.core.events import EventKind
 from replication.log import entry_conversion
 from replication.log.core.batch_encoding import Batch, encode_batch
 from replication.log.member_endpoints import BATCH_CONTENT_TYPE
 from replication.log.sending import event_transport, large_transfers
 from replication.regions.lost_bodies import body_sources
+from rs3gw.bodies import body_queue
+from rs3gw.bodies.body_endpoints import PROVE_BODIES, SPAN_RESULTS, SPANS_PATH
+from rs3gw.bodies.core.body_spans import Span, final_span, format_spans
+from rs3gw.bodies.errors import TransferInterrupted
+from rs3gw.bodies.transfers import body_offers, body_proofs, span_streams
+from rs3gw.bodies.transfers.body_transfers import Push
 from rs3gw.common import stopping
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import selectors

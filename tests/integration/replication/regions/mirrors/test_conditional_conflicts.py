@@ -5,10 +5,10 @@ from hashlib import sha256
 
 import pytest
 
-from replication.bodies import body_reads
 from replication.regions.tasks import fetch_conflict_bodies
 from rs3gw.alerts import tasks as alert_tasks
 from rs3gw.alerts.models import AlertStanding
+from rs3gw.bodies import body_reads
 from rs3gw.common import clock
 from rs3gw.storage import tasks as storage_tasks
 from tests import collector

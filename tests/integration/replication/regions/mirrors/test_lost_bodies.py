@@ -7,14 +7,14 @@ from hashlib import md5, sha256
 import pytest
 
 from cluster.errors import PeerRefused
-from replication.bodies import body_reads
-from replication.bodies.body_queue import ATTEMPTS_MAX, NEVER
 from replication.jobs.turns import run_time_slice
 from replication.log.sending import large_transfers, throttling
 from replication.log.writes.register_writes import write_register
 from replication.models import HealingItem, HealingJob, JobKind
 from replication.regions.lost_bodies import partner_reads, unproven_bodies
 from replication.repair.healing import disk_jobs, scrub_jobs
+from rs3gw.bodies import body_reads
+from rs3gw.bodies.body_queue import ATTEMPTS_MAX, NEVER
 from rs3gw.storage.models import InlineBody
 from tests.integration.healing_rounds import settle
 from tests.integration.replication.regions.mirrors.mirrored_regions import (

@@ -9,11 +9,11 @@ from django.conf import settings as django_settings
 from django.db import connection
 
 from cluster import transport
-from replication.bodies import member_room
-from replication.bodies.core.body_placement import Plan
-from replication.bodies.core.node_room import UNLIMITED
 from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes, object_writes
+from rs3gw.bodies import member_room
+from rs3gw.bodies.core.body_placement import Plan
+from rs3gw.bodies.core.node_room import UNLIMITED
 from rs3gw.common import identity, process_state
 from rs3gw.storage import clock_shards
 from rs3gw.storage.core.objects import ObjectHeaders

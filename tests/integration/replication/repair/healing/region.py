@@ -10,10 +10,10 @@ from cluster import selectors
 from cluster.core import announced_levels
 from cluster.models import Node
 from cluster.transport import PeerRefused, PeerResponse, PeerUnreachable
-from replication.bodies.awaited_objects import REFERENCED_BODIES
-from replication.bodies.census import table_reports
-from replication.bodies.copy_proofs import PROVE_BODIES
-from replication.bodies.sources.member_disks import LOCATE_BODIES
+from rs3gw.bodies.awaited_objects import REFERENCED_BODIES
+from rs3gw.bodies.census import table_reports
+from rs3gw.bodies.copy_proofs import PROVE_BODIES
+from rs3gw.bodies.sources.member_disks import LOCATE_BODIES
 from rs3gw.common import clock
 from rs3gw.storage.disks import blobs
 from tests.integration import healing_rounds

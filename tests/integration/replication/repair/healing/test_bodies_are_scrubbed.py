@@ -10,8 +10,6 @@ from django.contrib.auth import get_user_model
 
 from cluster import selectors
 from cluster.models import Node
-from replication.bodies import body_holders, body_reads
-from replication.bodies.steps import checks
 from replication.jobs import controls
 from replication.jobs.turns import Turn, run_time_slice
 from replication.log.writes import object_writes
@@ -25,6 +23,8 @@ from replication.repair.healing import (
     scrub_jobs,
 )
 from replication.repair.peer_views import body_inventory
+from rs3gw.bodies import body_holders, body_reads
+from rs3gw.bodies.steps import checks
 from rs3gw.common import clock
 from rs3gw.storage import rows
 from rs3gw.storage.disks import (

@@ -2,16 +2,6 @@
 
 import pytest
 
-from replication.bodies import (
-    body_holders,
-    body_queue,
-    body_reads,
-    copy_counts,
-    member_room,
-)
-from replication.bodies.census import sweeps
-from replication.bodies.core.body_placement import Load
-from replication.bodies.core.node_room import UNLIMITED, Room
 from replication.jobs import controls
 from replication.log.errors import ControlError
 from replication.models import (
@@ -22,6 +12,16 @@ from replication.models import (
     JobState,
 )
 from replication.repair.healing import audits, healing_jobs
+from rs3gw.bodies import (
+    body_holders,
+    body_queue,
+    body_reads,
+    copy_counts,
+    member_room,
+)
+from rs3gw.bodies.census import sweeps
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.core.node_room import UNLIMITED, Room
 from rs3gw.common import clock
 from rs3gw.storage import rows
 from rs3gw.storage.disks import blobs, body_locations

@@ -2,14 +2,14 @@
 
 import pytest
 
-from replication.bodies import body_holders, copy_counts
-from replication.bodies.census import recording, table_reports
-from replication.bodies.core.body_placement import Load
-from replication.bodies.core.body_steps import Decision
-from replication.bodies.core.node_room import Room
 from replication.log.writes import object_writes
 from replication.models import BodyReport, HealingItem, RegionBody
 from replication.repair.healing import healing_jobs
+from rs3gw.bodies import body_holders, copy_counts
+from rs3gw.bodies.census import recording, table_reports
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.core.body_steps import Decision
+from rs3gw.bodies.core.node_room import Room
 from rs3gw.storage.disks import body_locations
 from tests.integration.replication.repair.healing.region import lose
 

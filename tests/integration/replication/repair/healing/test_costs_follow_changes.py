@@ -9,10 +9,10 @@ from functools import partial
 import pytest
 
 from replication import tasks
-from replication.bodies import copy_counts
 from replication.log.writes import object_writes
 from replication.models import ReplicationEventRecord
 from replication.repair.healing import audits
+from rs3gw.bodies import copy_counts
 from rs3gw.common import clock, database, hlc
 from rs3gw.storage import rows
 from rs3gw.storage import tasks as storage_tasks

@@ -10,7 +10,7 @@ import pytest
 from django.db import connections
 
 from cluster.transport import PeerClient
-from replication.bodies import body_reads
+from rs3gw.bodies import body_reads
 from rs3gw.s3.accounts import access_keys
 from rs3gw.server.app import s3_port_app
 from rs3gw.server.devcluster import dev_authority

@@ -6,9 +6,6 @@ from types import SimpleNamespace
 import pytest
 
 from cluster.services import leave_progress
-from replication.bodies import (
-    body_holders,
-)
 from replication.log.errors import ControlError, WriteRefused
 from replication.models import (
     HealingJob,
@@ -16,6 +13,9 @@ from replication.models import (
     JobState,
 )
 from replication.repair.healing import leave_handover
+from rs3gw.bodies import (
+    body_holders,
+)
 from rs3gw.storage.disks import blobs
 from tests.integration.healing_rounds import skip_backoff
 

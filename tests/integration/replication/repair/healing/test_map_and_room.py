@@ -14,14 +14,14 @@ from cluster import selectors as cluster
 from cluster.core.node import LABEL_BEFORE_MAP, LABEL_SIZE, Lifecycle
 from cluster.models import LeaveRun
 from cluster.services import broadcast, disk_space, member_table
-from replication.bodies import copy_counts
-from replication.bodies.body_holders import current_plan
-from replication.bodies.core.body_placement import Load
-from replication.bodies.core.node_room import Room
-from replication.bodies.member_room import room_of
 from replication.log.writes.register_writes import write_register
 from replication.repair.placement import map_versions, node_maintenance
 from rs3gw.audit.models import AuditEntry
+from rs3gw.bodies import copy_counts
+from rs3gw.bodies.body_holders import current_plan
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.core.node_room import Room
+from rs3gw.bodies.member_room import room_of
 from rs3gw.common import clock
 from rs3gw.console.placement_findings import placement_findings
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse

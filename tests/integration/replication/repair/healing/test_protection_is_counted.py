@@ -6,9 +6,6 @@ from datetime import timedelta
 import pytest
 from django.contrib.auth import get_user_model
 
-from replication.bodies import body_queue, copy_counts, table_answers
-from replication.bodies.census import member_tables, table_reports
-from replication.bodies.core.node_room import Room
 from replication.models import HealingJob, JobState
 from replication.regions.outages import node_removal, simulator
 from replication.regions.outages.core.removal_effects import Step
@@ -21,6 +18,9 @@ from replication.repair.protection import (
     repair_progress,
 )
 from replication.repair.protection.protection_status import current
+from rs3gw.bodies import body_queue, copy_counts, table_answers
+from rs3gw.bodies.census import member_tables, table_reports
+from rs3gw.bodies.core.node_room import Room
 from rs3gw.common import clock
 from rs3gw.console.assessment import own_findings
 from rs3gw.storage import usage

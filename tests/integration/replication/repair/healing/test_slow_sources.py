@@ -4,10 +4,10 @@ import threading
 
 import pytest
 
-from replication.bodies.core.node_room import Room
-from replication.bodies.sources import member_disks
 from replication.models import HealingItem
 from replication.repair.healing import disk_workers, healing_jobs
+from rs3gw.bodies.core.node_room import Room
+from rs3gw.bodies.sources import member_disks
 from rs3gw.storage.disks import blobs, body_locations
 from tests.integration.healing_rounds import skip_backoff
 from tests.integration.replication import span_stand_in

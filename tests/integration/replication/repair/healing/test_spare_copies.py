@@ -2,13 +2,13 @@
 
 import pytest
 
-from replication.bodies import (
-    copy_proofs,
-)
 from replication.models import (
     DropMark,
 )
 from replication.repair.healing import healing_jobs
+from rs3gw.bodies import (
+    copy_proofs,
+)
 from rs3gw.common import clock
 from rs3gw.storage.disks import blobs, body_locations
 from tests.integration.healing_rounds import audit

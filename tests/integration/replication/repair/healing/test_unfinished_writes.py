@@ -4,8 +4,8 @@ import os
 
 import pytest
 
-from replication.bodies.placing import own_files
 from replication.log.writes import object_writes
+from rs3gw.bodies.placing import own_files
 from rs3gw.common import clock
 from rs3gw.storage.disks import blobs
 from tests.collector import collect

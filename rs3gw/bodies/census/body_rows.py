@@ -1,0 +1,202 @@
+"""Reads what the database and the members' reports say about bodies, for many bodies at once."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+from django.conf import settings
+
+from rs3gw.bodies import body_queue, indexed_sizes, tiered_bodies
+from rs3gw.bodies.core import holdings
+from rs3gw.bodies.core.body_facts import Use
+from rs3gw.bodies.core.holdings import Holding
+from rs3gw.common import clock, database
+from rs3gw.storage.core.checksums import is_hash
+from rs3gw.storage.core.pieces import WHOLE, Piece
+from rs3gw.storage.disks import body_locations
+from rs3gw.storage.disks.blobs import EMPTY_SHA256
+
+# What each member has reported on a body, by the body's hash.
+Reported = Mapping[str, Mapping[str, holdings.Report]]
+# A body that has lacked a copy for longer is no new write, even if this node never saw that copy.
+NEW_BODY_MS_MAX = 600_000
+
+# `_body_of` names the columns. SQLite uses the partial index on sha256 only if a query repeats the
+# index's condition word for word.
+_ROWS = (
+    "SELECT column1, "
+    "COALESCE((SELECT CAST(size_bytes AS bigint) FROM storage_objectversion "
+    "WHERE sha256 = column1 AND NOT (sha256 = '') LIMIT 1), "
+    "(SELECT 0 FROM storage_partreference WHERE sha256 = column1 LIMIT 1)), "
+    "EXISTS (SELECT 1 FROM storage_uploadpart WHERE sha256 = column1), "
+    "EXISTS (SELECT 1 FROM storage_keptbody WHERE sha256 = column1), "
+    "EXISTS (SELECT 1 FROM replication_dropmark WHERE sha256 BETWEEN column1 AND column1 || 'z'), "
+    "EXISTS (SELECT 1 FROM replication_storageclass), "
+    "(SELECT length(data) FROM storage_inlinebody WHERE sha256 = column1), l.disk, l.size_bytes, "
+    "r.size_bytes, r.since_ms, r.nodes, r.holdings, r.is_needed, r.is_settled, "
+    "r.has_right_count, r.was_protected, r.had_object, "
+    "i.id, i.kind, i.is_requested, i.disk, i.job, i.live_copies, i.damaged_files, "
+    "(SELECT MIN(sha256) FROM storage_bodylocation WHERE sha256 > column1) < column1 || 'z' "
+    "FROM {keys} wanted "
+    "LEFT JOIN storage_bodylocation l ON l.sha256 = column1 "
+    "LEFT JOIN replication_regionbody r ON r.sha256 = column1 "
+    "LEFT JOIN replication_healingitem i ON i.sha256 = column1"
+)
+# Where in such a row the columns of the body itself, of its `Count` and of its `Item` are.
+_BODY_COLUMNS, _COUNT_COLUMNS, _ITEM_COLUMNS = slice(0, 11), slice(11, 18), slice(18, 25)
+# The column that says whether this node has files of the body besides a first whole copy.
+_HAS_FURTHER_FILES = 25
+
+
+class Count(NamedTuple):
+    """A row of `RegionBody`, without the body's hash, size and time."""
+
+    nodes: str
+    holdings: str
+    is_needed: bool
+    is_settled: bool
+    has_right_count: bool
+    was_protected: bool
+    had_object: bool
+
+    @property
+    def held(self) -> dict[str, Holding]:
+        return holdings.from_row(self.nodes, self.holdings)
+
+
+class Item(NamedTuple):
+    """A row of `HealingItem`."""
+
+    id: int
+    kind: str
+    is_requested: bool
+    disk: str
+    job: int
+    live_copies: int
+    damaged_files: str | None
+
+
+class Facts(NamedTuple):
+    """All that is known about a body, except for its hash, size and time. Many bodies share it.
+
+    Attributes:
+        is_small: Whether the body belongs in the database of every node.
+        is_in_database: Whether this node has the body in its database.
+        is_marked: Whether a drop has marked a file of the body.
+        was_protected: Whether the body has had all its copies, or is too old to be a new write.
+        disks: This node's files of the body, each with its disk.
+        reported: The members that have newly reported on the body, each with its files.
+    """
+
+    use: Use
+    has_object: bool
+    is_small: bool
+    is_in_database: bool
+    is_marked: bool
+    was_protected: bool
+    disks: tuple[tuple[Piece, str], ...]
+    reported: tuple[tuple[str, Holding], ...]
+    last_count: Count | None
+    item: Item | None
+
+
+class Body(NamedTuple):
+    """One body. `counted_bytes` and `since_ms` are from its row of `RegionBody`, or else 0."""
+
+    sha256: str
+    size_bytes: int
+    counted_bytes: int
+    since_ms: int
+    facts: Facts
+
+
+def read(names: Sequence[str], reported: Reported | None = None) -> list[Body]:
+    """Return the bodies with these hashes, and leave out names that no body can have."""
+    # A damaged row of the index may name anything.
+    batches = body_queue.batches([name for name in names if is_hash(name) and name != EMPTY_SHA256])
+    rows = {row[0]: row for some in batches for row in database.fetch_for_each(_ROWS, some, ())}
+    disks: dict[str, dict[Piece, str]] = {}
+    for some in body_queue.batches([name for name, row in rows.items() if row[_HAS_FURTHER_FILES]]):
+        disks |= body_locations.files_of(some)
+    reported, old_before_ms = reported or {}, clock.now_ms() - NEW_BODY_MS_MAX
+    bodies = {
+        name: _body_of(row, reported.get(name, {}), disks.get(name), old_before_ms)
+        for name, row in rows.items()
+    }
+    unsized = [
+        name
+        for name, body in bodies.items()
+        if not body.size_bytes and body.facts.use is not Use.UNUSED
+    ]
+    for name, size_bytes in indexed_sizes.read(unsized).items():
+        is_small = 0 < size_bytes <= settings.RS3GW_INLINE_BODY_MAX_BYTES
+        facts = bodies[name].facts._replace(is_small=is_small)
+        bodies[name] = bodies[name]._replace(size_bytes=size_bytes, facts=facts)
+    return list(bodies.values())
+
+
+def _body_of(
+    row: Sequence[Any],
+    reports: Mapping[str, holdings.Report],
+    all_disks: Mapping[Piece, str] | None,
+    old_before_ms: int,
+) -> Body:
+    """Turn a row of `_ROWS` and the members' new reports into a body.
+
+    Args:
+        all_disks: All files of the body on this node; None if it has at most a first whole copy.
+        old_before_ms: A body whose count dates from before this time is no new write.
+    """
+    (
+        sha256,
+        object_bytes,
+        has_upload,
+        is_kept,
+        is_marked,
+        has_classes,
+        inline_bytes,
+        disk,
+        file_bytes,
+        counted_bytes,
+        since_ms,
+    ) = row[_BODY_COLUMNS]
+    count, was_protected = None, False
+    if counted_bytes is not None:
+        count = Count._make(row[_COUNT_COLUMNS])
+        was_protected = bool(count.was_protected or (count.is_needed and since_ms < old_before_ms))
+    item = None if row[_ITEM_COLUMNS.start] is None else Item._make(row[_ITEM_COLUMNS])
+
+    has_object = object_bytes is not None
+    if has_object or has_upload:
+        is_only_in_class = has_classes and not tiered_bodies.is_needed_on_disk(sha256)
+        use = Use.KEPT if is_only_in_class else Use.NEEDED
+    else:
+        use = Use.KEPT if is_kept else Use.UNUSED
+
+    reported, reported_bytes = [], 0
+    for node, report in reports.items():
+        size_bytes, holding = holdings.from_report(report)
+        reported.append((node, holding))
+        reported_bytes = max(reported_bytes, size_bytes)
+
+    size_bytes = file_bytes or inline_bytes or reported_bytes or counted_bytes or 0
+    if all_disks is not None:
+        disks = tuple(all_disks.items())
+    else:
+        disks = () if disk is None else ((WHOLE, disk),)
+        if not size_bytes and has_object and object_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES:
+            # Near enough until a member reports it: encryption adds little.
+            size_bytes = object_bytes
+
+    facts = Facts(
+        use=use,
+        has_object=has_object,
+        is_small=False,
+        is_in_database=inline_bytes is not None,
+        is_marked=bool(is_marked),
+        was_protected=was_protected,
+        disks=disks,
+        reported=tuple(reported),
+        last_count=count,
+        item=item,
+    )
+    return Body(sha256, size_bytes, counted_bytes or 0, since_ms or 0, facts)

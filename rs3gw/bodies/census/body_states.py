@@ -1,0 +1,186 @@
+"""Builds what a `Decision` needs to know: the state of the region, and the state of a body."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from cluster import selectors as cluster_selectors
+from cluster.core.node import Lifecycle
+from cluster.core.placement import Member
+from replication.models import OPEN_STATES, HealingItem, HealingJob, JobKind
+from rs3gw.bodies import body_holders, body_queue, member_room
+from rs3gw.bodies.census import body_rows, member_tables
+from rs3gw.bodies.census.body_rows import Body, Count, Item
+from rs3gw.bodies.core import body_facts, holdings
+from rs3gw.bodies.core.body_facts import (
+    BodyState,
+    MemberState,
+    OwnFile,
+    Place,
+    RegionState,
+    Step,
+)
+from rs3gw.bodies.core.body_placement import Plan
+from rs3gw.bodies.core.body_steps import Decision
+from rs3gw.bodies.core.write_plans import code_for
+from rs3gw.common.prepared_query import prepared
+from rs3gw.storage.core.disk_states import DiskUse
+from rs3gw.storage.core.pieces import WHOLE, Piece, piece_of
+from rs3gw.storage.disks import body_locations, disk_devices, disk_list
+from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
+
+STALE_SECONDS = 5.0
+_disk_jobs = prepared(
+    HealingJob.objects.filter(
+        state__in=OPEN_STATES, kind__in=(JobKind.REFILL, JobKind.UNLOAD, JobKind.DRAIN)
+    ).values_list("kind", "disk", "pk")
+)
+
+
+@dataclass(slots=True)
+class Known:
+    """A body as it is now.
+
+    Attributes:
+        is_marked: Whether a drop has marked one of the body's files.
+        count: What the census last recorded for the body.
+    """
+
+    sha256: str
+    state: BodyState
+    is_marked: bool
+    count: Count | None
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """What is the same for all bodies; `jobs` has the open ones by their kind and disk."""
+
+    plan: Plan
+    region: RegionState
+    places: Mapping[str, Place]
+    jobs: Mapping[tuple[str, str], int]
+    devices: Mapping[str, int]
+
+
+def current_view() -> View:
+    jobs = {(kind, disk): job for kind, disk, job in _disk_jobs()}
+    places = dict.fromkeys(body_locations.working_ids(), Place.DISK)
+    for disk in disk_list.all_disks():
+        failed = Place.REPLACED_DISK if disk.use == DiskUse.REPLACED else Place.FAILED_DISK
+        places[disk.id] = Place.DISK if disk.is_working else failed
+    for kind, disk_id in jobs:
+        if kind == JobKind.UNLOAD and places.get(disk_id) is Place.DISK:
+            places[disk_id] = Place.DRAINING_DISK
+    plan = body_holders.current_plan()
+    return View(plan, _region_state(plan), places, jobs, disk_devices.by_disk())
+
+
+def _region_state(plan: Plan) -> RegionState:
+    snapshot = cluster_selectors.snapshot()
+    own, nodes = snapshot.own.node_id, {n.node_id: n for n in (*snapshot.members, snapshot.own)}
+    tables = {table.node_id: table for table in member_tables.all_tables()}
+    up = {own, *(node.node_id for node in snapshot.routable)}
+    known = {own} if body_locations.is_whole() else set()
+    for name in tables.keys() & nodes:
+        if tables[name].is_whole and member_tables.is_trusted(tables[name], nodes[name]):
+            known.add(name)
+    zones = {member.node_id: member.failure_domain for member in (Member(own), *plan.members)}
+    members = {
+        name: MemberState(
+            zone=zone,
+            room=member_room.room_of(name),
+            is_up=name in up,
+            is_known=name in known,
+            is_under_maintenance=name in plan.maintained,
+            is_leaving=name in nodes and nodes[name].lifecycle == Lifecycle.LEAVING,
+            working_disks=plan.pieces.working_disks.get(name, 0) if plan.pieces else 1,
+        )
+        for name, zone in zones.items()
+    }
+    region = RegionState(own=own, members=members, factor=body_holders.replication_factor(plan))
+    if plan.pieces is None:
+        return region
+    return replace(
+        region,
+        copies=plan.pieces.copies,
+        node_copies=plan.pieces.node_copies,
+        k=plan.pieces.scheme.k if plan.pieces.scheme else 1,
+        devices=member_room.own_devices(),
+    )
+
+
+def read(names: Sequence[str], view: View) -> list[Known]:
+    """Return the present state of each of these bodies."""
+    return [
+        Known(body.sha256, state_of(body, view), body.facts.is_marked, body.facts.last_count)
+        for body in body_rows.read(names)
+    ]
+
+
+def state_of(body: Body, view: View) -> BodyState:
+    """Return the state of a body, from its facts and from the map.
+
+    The census gives the same verdict to bodies with equal `facts` and an equal `Likeness`. So
+    anything else that a decision is to depend on must become a field of `Facts`.
+    """
+    facts, item = body.facts, body.facts.item
+    held = (facts.last_count.held if facts.last_count else {}) | dict(facts.reported)
+    files = _own_files(dict(facts.disks), view)
+    if not files and facts.is_in_database:
+        files = {WHOLE: OwnFile(DATA_DIRECTORY_ID, -1, Place.DATABASE)}
+    state = BodyState(
+        size_bytes=body.size_bytes,
+        use=facts.use,
+        held=held,
+        files=files,
+        order=view.plan.holders(body.sha256, 0),
+        is_small=facts.is_small,
+        was_protected=facts.was_protected,
+    )
+    if view.plan.pieces and code_for(view.plan, body.size_bytes) > 1:
+        state.slots = view.plan.pieces.slots(body.sha256)
+    suspects = _apply_request(state, item) if item else ()
+    devices = {
+        piece: file.device
+        for piece, file in files.items()
+        if file.place in body_facts.COUNTED_PLACES and piece not in suspects
+    }
+    held[view.region.own] = holdings.holding_of(devices)
+    state.held = {node: holding for node, holding in held.items() if holding}
+    return state
+
+
+def _own_files(disks: Mapping[Piece, str], view: View) -> dict[Piece, OwnFile]:
+    return {
+        piece: OwnFile(disk, view.devices.get(disk, -1), view.places.get(disk, Place.REPLACED_DISK))
+        for piece, disk in disks.items()
+    }
+
+
+def _apply_request(state: BodyState, item: Item) -> set[Piece]:
+    """Add what an item asks for to a state; return the files that do not count until a check."""
+    if item.is_requested:
+        state.requested, state.requested_disk = Step(item.kind), item.disk
+    working = {
+        p: file for p, file in state.files.items() if file.place in body_facts.COUNTED_PLACES
+    }
+    damaged = working.keys() & map(piece_of, (item.damaged_files or "").split())
+    if damaged:
+        # Only a check replaces these files, and it asks backups and other regions too.
+        state.requested, state.requested_disk = Step.CHECK, working[min(damaged)].disk
+    if item.kind == Step.CHECK and len(state.files) == 1:
+        state.requested_disk = next(iter(state.files.values())).disk
+    if state.requested is not Step.CHECK:
+        return set()
+    return damaged | {p for p, file in working.items() if file.disk == state.requested_disk}
+
+
+def still_wanted(items: Sequence[HealingItem], view: View) -> dict[HealingItem, Decision]:
+    """Return the items whose step is right even now, and leave the others to the census."""
+    states = {one.sha256: one.state for one in read([item.sha256 for item in items], view)}
+    body_queue.finish([item for item in items if item.sha256 not in states])
+    found = {i: Decision(states[i.sha256], view.region) for i in items if i.sha256 in states}
+    stale = {item for item, decision in found.items() if decision.step != item.kind}
+    body_queue.postpone(stale, STALE_SECONDS)
+    body_queue.note_changes(item.sha256 for item in stale)
+    return {item: decision for item, decision in found.items() if item not in stale}

@@ -1,0 +1,296 @@
+"""Stores what the census has found out about bodies: their count, and their next step."""
+
+import secrets
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from datetime import timedelta
+from functools import cached_property
+from operator import itemgetter, sub
+from typing import Any
+
+from django.conf import settings
+
+from replication.models import BodyReport, JobKind
+from rs3gw.bodies import body_queue, checked_codes
+from rs3gw.bodies.body_queue import NO_JOB
+from rs3gw.bodies.census import body_rows, deleted_bodies, member_tables
+from rs3gw.bodies.census.body_rows import Body, Count, Item, Reported
+from rs3gw.bodies.census.body_states import View
+from rs3gw.bodies.census.verdicts import STEPS_WITHOUT_WORK, Verdict, Verdicts
+from rs3gw.bodies.core import holdings
+from rs3gw.bodies.core.body_facts import (
+    COUNTED_PLACES,
+    Place,
+    Step,
+    Use,
+)
+from rs3gw.bodies.core.body_placement import Load
+from rs3gw.bodies.core.body_steps import Decision
+from rs3gw.common import clock, database
+from rs3gw.storage import commit
+from rs3gw.storage.core import pieces
+from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
+
+# A member that is further behind reads the whole table.
+REPORTED_CHANGES_MAX = 250_000
+# The write itself is probably still bringing a new body, its entry, or the report of its copies.
+HEAD_START_SECONDS = 10.0
+# For so long a node leaves it to another to code a body, or to read its pieces back.
+OTHERS_TURN_SECONDS = 30.0
+
+_COUNT_COLUMNS = ("size_bytes", "since_ms", *Count._fields)
+_SAVE_COUNT = (
+    f"INSERT INTO replication_regionbody (sha256, {', '.join(_COUNT_COLUMNS)}) "  # noqa: S608
+    "VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, %s) ON CONFLICT (sha256) DO UPDATE SET "
+    + ", ".join(f"{name} = excluded.{name}" for name in _COUNT_COLUMNS)
+)
+_DELETE_COUNT = "DELETE FROM replication_regionbody WHERE sha256 = %s"
+_ADD_TO_GROUP = (
+    "INSERT INTO replication_copygroup AS g (nodes, bodies, size_bytes, large_bodies, large_bytes) "
+    "VALUES (%s, %s, %s, %s, %s) ON CONFLICT (nodes) DO UPDATE "
+    "SET bodies = g.bodies + excluded.bodies, size_bytes = g.size_bytes + excluded.size_bytes, "
+    "large_bodies = g.large_bodies + excluded.large_bodies, "
+    "large_bytes = g.large_bytes + excluded.large_bytes"
+)
+_DELETE_GROUP = "DELETE FROM replication_copygroup WHERE nodes = %s AND bodies = 0"
+_TRIM_REPORTS = "DELETE FROM replication_bodyreport WHERE position < %s"
+# An error may request another step meanwhile. That one wins.
+_UNCHANGED = "WHERE id = %s AND kind = %s AND is_requested = %s"
+_DELETE_ITEM = f"DELETE FROM replication_healingitem {_UNCHANGED}"  # noqa: S608
+_UPDATE_ITEM = (
+    "UPDATE replication_healingitem "  # noqa: S608
+    f"SET disk = %s, job = %s, live_copies = %s {_UNCHANGED}"
+)
+_RETRY_ITEM = (
+    "UPDATE replication_healingitem SET next_attempt_at = %s WHERE id = %s AND attempts > 0"
+)
+_END_WAIT = (
+    "UPDATE replication_healingitem SET next_attempt_at = %s "
+    "WHERE id = %s AND attempts = 0 AND next_attempt_at > %s"
+)
+_INSERT_ITEM = (
+    "INSERT INTO replication_healingitem (sha256, size_bytes, kind, is_requested, disk, job, "
+    "live_copies, next_attempt_at, created_at, damaged_files, attempts, last_error) "
+    "VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, %s, 0, '') ON CONFLICT (sha256) DO NOTHING"
+)
+UNMARK = "DELETE FROM replication_dropmark WHERE sha256 BETWEEN %s AND %s"
+_OPEN_DAMAGE = "WHERE sha256 = %s AND repaired_at IS NULL"
+_REPAIRED = f"UPDATE replication_damagedbody SET repaired_at = %s {_OPEN_DAMAGE}"  # noqa: S608
+_NOT_NEEDED = f"UPDATE replication_damagedbody SET is_needed = FALSE {_OPEN_DAMAGE}"  # noqa: S608
+
+
+def look_at(
+    jobs: Mapping[str, int],
+    view: View,
+    *,
+    reported: Reported | None = None,
+    requested: Step | None = None,
+    disk: str = "",
+) -> None:
+    """Count some bodies, and queue their steps. Only the holder of the census's lock may call it.
+
+    Args:
+        jobs: The job for which each body is looked at, by its hash or the name of a file.
+        requested: What that job asks for; with `disk`, for the files there.
+    """
+    jobs = {pieces.hash_of(name): job for name, job in sorted(jobs.items(), key=itemgetter(1))}
+    verdicts = Verdicts(view, requested, disk)
+    for names in body_queue.batches(list(jobs)):
+        changes = _Changes(view)
+        for body in body_rows.read(names, reported):
+            verdict, job = verdicts.on(body), jobs[body.sha256]
+            changes.count(body, verdict)
+            if verdict.concerns_queue or job != NO_JOB:
+                changes.queue(body, verdict, job)
+        changes.save()
+
+
+class _Changes:
+    """What one transaction writes."""
+
+    def __init__(self, view: View) -> None:
+        self._view, self._region = view, view.region
+        self._now, self._now_ms = clock.utcnow(), clock.now_ms()
+        # An item is deleted before its successor is inserted.
+        self._rows: dict[str, list[tuple[Any, ...]]] = defaultdict(list, {_DELETE_ITEM: []})
+        # The sizes of the needed bodies that join, and that leave, each group of nodes.
+        self._joining: dict[str, list[int]] = defaultdict(list)
+        self._leaving: dict[str, list[int]] = defaultdict(list)
+        self._done: dict[int, Load] = defaultdict(Load)
+        self._report: dict[str, holdings.Report] = {}
+        self._reports_loss = False
+        self._deleted_ms: dict[str, int] = {}
+
+    def count(self, body: Body, verdict: Verdict) -> None:
+        """Add a body's new count of copies to the changes that `save` will write.
+
+        The count changes the body's row of `RegionBody`, the totals of the nodes that hold the
+        body, and this node's next report of its files to the members.
+        """
+        old, new = body.facts.last_count, verdict.count
+        if new == old and (new is None or body.size_bytes == body.counted_bytes):
+            return
+        if new:
+            since_ms = body.since_ms if verdict.keeps_time else self._now_ms
+            self._rows[_SAVE_COUNT].append((body.sha256, body.size_bytes, since_ms, *new))
+        else:
+            self._rows[_DELETE_COUNT].append((body.sha256,))
+            if old and old.had_object:
+                self._deleted_ms[body.sha256] = self._now_ms if old.is_needed else body.since_ms
+        if old and old.is_needed:
+            self._leaving[old.nodes].append(body.counted_bytes)
+        if new and new.is_needed:
+            self._joining[new.nodes].append(body.size_bytes)
+        if verdict.own_files is not None:
+            self._report[body.sha256] = holdings.to_report(body.size_bytes, verdict.own_files)
+            self._reports_loss |= verdict.is_loss
+
+    def queue(self, body: Body, verdict: Verdict, for_job: int) -> None:
+        """Add a body's next step in the repair queue to the changes that `save` will write.
+
+        A job that no longer has work for the body gets the body counted as done.
+        """
+        decision, step, item = verdict.decision, verdict.step, body.facts.item
+        if body.facts.is_marked and not decision.present.here:
+            self._rows[UNMARK].append((body.sha256, f"{body.sha256}z"))
+        job = self._job(body, decision, step, for_job)
+        is_queued = step not in STEPS_WITHOUT_WORK and (step is not Step.WAIT or job != NO_JOB)
+        for ended in {for_job, item.job if item else NO_JOB} - {NO_JOB, job if is_queued else 0}:
+            self._done[ended] = self._done[ended].plus(Load(1, body.size_bytes))
+        if not item and not is_queued:
+            return
+        disk = _disk_for(decision, step) if step.value in body_queue.DISK_KINDS else ""
+        is_requested = step is decision.body.requested
+        copies = min(body_queue.COPIES_MAX, decision.present.live_copies)
+        if is_requested and step in (Step.FETCH, Step.CHECK):
+            # Known damage comes before everything else.
+            copies = 0
+        if item and is_queued and item.kind == step:
+            fields = item.disk if step is Step.FETCH else disk, job, copies
+            self._update_item(body, decision, fields)
+            return
+        if item:
+            self._delete_item(body, decision, step)
+        if is_queued:
+            due_at = self._now + timedelta(seconds=_delay_seconds(body, decision, step, job))
+            what = body.sha256, body.size_bytes, step.value, is_requested
+            damaged = item.damaged_files if item and step is Step.CHECK else None
+            self._rows[_INSERT_ITEM].append((*what, disk, job, copies, due_at, self._now, damaged))
+
+    def _job(self, body: Body, decision: Decision, step: Step, for_job: int) -> int:
+        item = body.facts.item
+        before = item.job if item else NO_JOB
+        if item and item.kind == Step.MOVE and step is not Step.MOVE:
+            # The job of a move may have been cancelled.
+            before = NO_JOB
+        if step in (Step.DELETE, Step.CHECK):
+            return before if item and item.kind == step else NO_JOB
+        is_stopped = before != NO_JOB and before not in self._running_jobs
+        if item and is_stopped and _is_other_work(item, decision, step):
+            before = NO_JOB
+        if step is decision.body.requested is Step.FETCH and decision.body.place is Place.NOWHERE:
+            return before
+        if step is Step.SEND:
+            return self._view.jobs.get((JobKind.DRAIN, ""), before)
+        kind = JobKind.UNLOAD if step is Step.MOVE else JobKind.REFILL
+        return self._view.jobs.get((kind, _disk_for(decision, step))) or for_job or before
+
+    @cached_property
+    def _running_jobs(self) -> list[int]:
+        return body_queue.running_jobs()
+
+    def _update_item(self, body: Body, decision: Decision, fields: tuple[str, int, int]) -> None:
+        item = body.facts.item
+        assert item is not None
+        if fields != (item.disk, item.job, item.live_copies):
+            self._rows[_UPDATE_ITEM].append((*fields, *item[:3]))
+        count = body.facts.last_count
+        has_other_files = count and not decision.body.held.items() <= count.held.items()
+        if has_other_files or (item.damaged_files and decision.body.use is Use.UNUSED):
+            self._rows[_RETRY_ITEM].append((self._now, item.id))
+        if item.kind != Step.FETCH or item.disk or decision.wanted.is_plain:
+            return
+        waits = decision.wanted.is_stopgap or decision.is_left_to_another
+        if not waits or fields[2] < item.live_copies:
+            soon = self._now + timedelta(seconds=HEAD_START_SECONDS)
+            self._rows[_END_WAIT].append((self._now, item.id, soon))
+
+    def _delete_item(self, body: Body, decision: Decision, step: Step) -> None:
+        item = body.facts.item
+        assert item is not None
+        self._rows[_DELETE_ITEM].append(item[:3])
+        if item.kind == Step.FETCH and decision.body.place in COUNTED_PLACES:
+            self._rows[_REPAIRED].append((self._now, body.sha256))
+        elif item.kind == Step.FETCH and step is not Step.CHECK:
+            self._rows[_NOT_NEEDED].append((body.sha256,))
+
+    def save(self) -> None:
+        for nodes in sorted(self._joining.keys() | self._leaving.keys()):
+            change = map(sub, _totals(self._joining[nodes]), _totals(self._leaving[nodes]))
+            self._rows[_ADD_TO_GROUP].append((nodes, *change))
+            self._rows[_DELETE_GROUP].append((nodes,))
+        if self._done or any(self._rows.values()):
+            commit.run(self._write)
+
+    def _write(self) -> None:
+        for statement, rows in self._rows.items():
+            database.execute_many(statement, rows)
+        deleted_bodies.remember(self._deleted_ms)
+        for job, load in self._done.items():
+            body_queue.add_to_job(job, "done", load.bodies, load.size_bytes)
+        if self._report:
+            position, _, loss_position = member_tables.newest_report()
+            position += len(self._report)
+            BodyReport.objects.create(
+                position=position,
+                token=secrets.token_hex(8),
+                sizes=self._report,
+                loss_position=position if self._reports_loss else loss_position,
+            )
+            has_readers = len(self._region.members) > 1 or self._view.plan.given_up
+            kept = REPORTED_CHANGES_MAX if has_readers else 0
+            database.execute(_TRIM_REPORTS, (position - kept,))
+
+
+def _is_other_work(item: Item, decision: Decision, step: Step) -> bool:
+    """Return whether a body needs a fetch that the stopped job of its queue item must not delay.
+
+    That holds if the item was for another step, or if the body has lost a copy since and is no
+    longer protected.
+    """
+    has_lost_copy = decision.present.live_copies < item.live_copies
+    is_at_risk = has_lost_copy and not decision.wanted.is_protected
+    return step is Step.FETCH and (item.kind != step or is_at_risk)
+
+
+def _totals(sizes: Sequence[int]) -> tuple[int, int, int, int]:
+    """Sum up bodies of the given sizes for the totals of a group of nodes.
+
+    Returns:
+        The count and the bytes of all bodies, then the count and the bytes of the bodies that are
+        large enough for erasure coding.
+    """
+    large = [size_bytes for size_bytes in sizes if size_bytes >= pieces.CODED_BYTES_MIN]
+    return len(sizes), sum(sizes), len(large), sum(large)
+
+
+def _disk_for(decision: Decision, step: Step) -> str:
+    return decision.disk_for(step) or DATA_DIRECTORY_ID
+
+
+def _delay_seconds(body: Body, decision: Decision, step: Step, job: int) -> float:
+    state = decision.body
+    if step is Step.DELETE:
+        return min(HEAD_START_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
+    if step is Step.FETCH and decision.wanted.is_stopgap:
+        return float(settings.RS3GW_REBUILD_AFTER_SECONDS)
+    if decision.is_left_to_another and not body.facts.is_marked:
+        is_read_back = step is Step.DROP and checked_codes.among([body.sha256])
+        return 0.0 if is_read_back else OTHERS_TURN_SECONDS
+    is_new = not state.was_protected and state.place is Place.NOWHERE
+    if not decision.wanted.is_plain and not state.requested:
+        age_ms = clock.now_ms() - body.since_ms
+        is_new = not body.facts.last_count or age_ms < 1000 * HEAD_START_SECONDS
+    if step is Step.FETCH and is_new and job == NO_JOB:
+        return min(HEAD_START_SECONDS, settings.RS3GW_HEAL_INTERVAL_SECONDS)
+    return 0.0

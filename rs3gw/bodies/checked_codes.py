@@ -1,0 +1,67 @@
+"""Remembers the bodies whose pieces were just checked, so that they are read back at most once.
+
+The pieces of a new write are checked in memory. Those of a stored body are read back by the first
+node that gives up another form of it, which then tells the others.
+"""
+
+from collections.abc import Collection, Mapping
+
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import Endpoint, json_of
+from cluster.rpc.body_formats import ACKNOWLEDGED
+from replication.models import CheckedCode, HealingItem, ItemKind
+from rs3gw.bodies import body_queue
+from rs3gw.common import clock, database
+from rs3gw.storage import commit
+from rs3gw.storage.core.checksums import is_hash
+
+# After this time, a disk may have damaged a piece.
+VALID_MS = 600_000
+_SAVE = (
+    "INSERT INTO replication_checkedcode (sha256, k, checked_ms) VALUES (%s, %s, %s) "
+    "ON CONFLICT (sha256) DO UPDATE SET k = excluded.k, checked_ms = excluded.checked_ms"
+)
+_RECENT = (
+    "SELECT sha256, k FROM replication_checkedcode WHERE checked_ms BETWEEN %s AND %s AND sha256 IN"
+)
+_DELETE_OLD = "DELETE FROM replication_checkedcode WHERE checked_ms < %s OR checked_ms > %s"
+#: Tells that the sender has just read back the pieces of up to 400 bodies, each with its k. This
+#: node then drops its other files of them without reading those pieces again.
+PIECES_CHECKED = Endpoint(
+    "POST", "/_cluster/pieces/checked", request=json_of(dict[str, int]), answer=ACKNOWLEDGED
+)
+
+
+def record(codes: Mapping[str, int]) -> None:
+    now_ms = clock.now_ms()
+
+    def save() -> None:
+        database.execute(_DELETE_OLD, (now_ms - VALID_MS, now_ms + VALID_MS))
+        database.execute_many(_SAVE, [(name, k, now_ms) for name, k in sorted(codes.items())])
+
+    if codes:
+        commit.run(save)
+
+
+def among(hashes: Collection[str]) -> dict[str, int]:
+    """Return the k that was checked, for those of up to a few hundred bodies that have one."""
+    times = clock.now_ms() - VALID_MS, clock.now_ms()
+    return {row[0]: row[1] for row in database.fetch_where_in(_RECENT, times, list(hashes))}
+
+
+def forget(hashes: Collection[str]) -> None:
+    """Call it when the other forms are gone: a check is good for one drop."""
+    if hashes:
+        commit.run(CheckedCode.objects.filter(pk__in=hashes).delete)
+
+
+@serve(PIECES_CHECKED)
+def handle_checked_notice(_: Caller, codes: dict[str, int]) -> None:
+    names = list(filter(is_hash, codes))[: body_queue.BATCH_ROWS]
+    waiting = HealingItem.objects.filter(sha256__in=names, kind=ItemKind.DROP)
+
+    def save() -> None:
+        record({name: codes[name] for name in names if 1 < codes[name] < 100})
+        waiting.update(next_attempt_at=clock.utcnow())
+
+    commit.run(save)

@@ -1,0 +1,271 @@
+"""Decides what a node does next with its files of a body.
+
+It compares the `present_files` with the `wanted_files`. A node makes those of its own that are
+missing. It drops any other only when the whole wanted set exists and gives the full protection, so
+too few files are never a reason to delete.
+
+Tables and maps may be wrong, so `DROP` is only a proposal. The node first *marks* its spare files,
+and from then on confirms them to nobody. Then the other nodes confirm theirs, and `may_drop` counts
+their answers. If several nodes drop files of the same body, those that were confirmed to the last
+one had not been marked and never will be. So enough files stay, whatever each node believes.
+"""
+
+from collections.abc import Collection, Mapping
+from functools import cached_property
+
+from rs3gw.bodies.core import file_sets
+from rs3gw.bodies.core.body_facts import BodyState, Place, RegionState, Step, Use
+from rs3gw.bodies.core.file_room import FileRoom
+from rs3gw.bodies.core.file_sets import Files
+from rs3gw.bodies.core.present_files import PresentFiles
+from rs3gw.bodies.core.wanted_files import WantedFiles
+from rs3gw.storage.core.pieces import WHOLE, Piece
+
+
+def decide(body: BodyState, region: RegionState) -> Step:
+    return Decision(body, region).step
+
+
+class Decision:
+    """The next `step` for one body, and the files that it concerns."""
+
+    def __init__(self, body: BodyState, region: RegionState) -> None:
+        self.body, self._region, self._own = body, region, region.members[region.own]
+        self.present = PresentFiles(body, region)
+        self.room = FileRoom(body, region, self.present)
+        self.wanted = WantedFiles(body, region, self.present, self.room)
+
+    @cached_property
+    def step(self) -> Step:
+        if self.body.requested is Step.CHECK and self._can_check:
+            return Step.CHECK
+        if self.body.use is Use.UNUSED:
+            return self._step_when_unused()
+        if self.body.is_inline and self.body.place is Place.DATABASE:
+            return Step.KEEP
+        if self._own.is_leaving:
+            return self._step_when_leaving()
+        if self._own.is_under_maintenance and self.present.has_file_in(Place.FAILED_DISK):
+            # The disk may have been pulled only for a while.
+            return Step.WATCH
+        if self.is_settled and not self.body.requested and not self._may_have_work:
+            return Step.KEEP
+        return self._step_when_used()
+
+    def step_with_mark(self) -> Step:
+        """Return the step while a drop is under way, or has crashed: only it removes its mark."""
+        is_urgent = self.step in (Step.CHECK, Step.SEND)
+        return self.step if is_urgent or not self.present.here else Step.DROP
+
+    def _step_when_unused(self) -> Step:
+        """A delete may wait for hours, or for a person. A rebuild or a drain must not wait too."""
+        if self.present.failed:
+            return Step.FORGET
+        if self.present.has_file_in(Place.DRAINING_DISK) and self.to_move:
+            return Step.MOVE
+        return Step.DELETE if self.present.here else Step.KEEP
+
+    def _step_when_leaving(self) -> Step:
+        if self.body.requested is Step.SEND and self._must_send:
+            return Step.SEND
+        if self.body.requested is Step.STAT and self.present.here:
+            return Step.STAT
+        return Step.MOVE if self.wanted.is_plain and self.to_move else Step.WATCH
+
+    def _step_when_used(self) -> Step:
+        present, wanted = self.present, self.wanted
+        has_spare = self.spare and wanted.are_enough(wanted.files) and self._can_all_confirm
+        steps = (
+            (Step.STAT, self.body.requested is Step.STAT and present.here),
+            (Step.FETCH, self.to_make),
+            (Step.DROP, has_spare and wanted.are_present),
+            (Step.MOVE, self.to_move),
+            (Step.FORGET, present.failed and (wanted.is_protected or self.body.use is Use.KEPT)),
+            (Step.WAIT, has_spare and wanted.can_complete(wanted.files)),
+            (Step.KEEP, self.is_settled),
+        )
+        return next((step for step, is_due in steps if is_due), Step.WATCH)
+
+    @property
+    def _may_have_work(self) -> bool:
+        """The census finds most bodies settled, and need not work out their wanted files."""
+        return self.body.is_small or self.present.has_file_in(Place.DRAINING_DISK)
+
+    def disk_for(self, step: Step) -> str:
+        """Return the disk whose worker carries a step out; "" without a file here."""
+        piece = self._requested_piece or min(self.present.here or self.present.failed, default=None)
+        if step is Step.MOVE and self.to_move:
+            piece = self.to_move
+        elif step is Step.DROP and self.spare:
+            piece = self.spare[0]
+        elif step in (Step.FETCH, Step.FORGET) and self.present.failed:
+            piece = self.present.failed[0]
+        return self.body.files[piece].disk if piece else ""
+
+    # What the census records
+
+    @cached_property
+    def is_settled(self) -> bool:
+        """Whether only a change of the map or of a table can bring work for the body."""
+        # A piece on a draining disk may have to wait for a disk without another piece.
+        is_stuck = not self.wanted.is_plain and self.present.has_file_in(Place.DRAINING_DISK)
+        if is_stuck or self.present.failed:
+            return False
+        return self.body.use is Use.UNUSED or self.wanted.stays_as_it_is or self.wanted.is_final
+
+    @property
+    def has_right_count(self) -> bool:
+        """Like `is_settled`, but stand-ins count too: the body only waits for room on a holder."""
+        if self.is_settled or self.present.failed or self.wanted.is_final:
+            return self.is_settled
+        return self.wanted.is_final_with_stand_ins
+
+    # Checks and hand-overs
+
+    @property
+    def _requested_piece(self) -> Piece | None:
+        here, disk = self.present.here.items(), self.body.requested_disk
+        return min(
+            (p for p, file in here if self.wanted.is_plain or file.disk == disk), default=None
+        )
+
+    @property
+    def _can_check(self) -> bool:
+        """The check of a plain body also looks for a file that the table lacks."""
+        return not self.present.failed if self.wanted.is_plain else bool(self._requested_piece)
+
+    @property
+    def _must_send(self) -> bool:
+        # A file on a failed disk may be the only one, until a person gives that disk up.
+        has_any = any(file.place is not Place.REPLACED_DISK for file in self.body.files.values())
+        # Members that do not keep it have deleted the other pieces.
+        is_useless = self.body.use is Use.KEPT and self.present.is_lost and not self.present.failed
+        return has_any and bool(self.body.order) and not is_useless
+
+    # Making files
+
+    @cached_property
+    def to_make(self) -> list[Piece]:
+        """This node's missing files for which it has disks; all have the same k."""
+        present, wanted = self.present, self.wanted
+        missing = sorted(set(wanted.own) - present.here.keys())
+        if wanted.is_plain or present.is_lost:
+            return [WHOLE] if WHOLE not in present.here and self._should_fetch_copy(missing) else []
+        if not missing or not self._region.copies or not present.live_copies:
+            return []
+        if not self._own.is_known and not present.failed:
+            return []
+        if wanted.are_coded and not (wanted.is_own_turn and wanted.is_coding_useful):
+            return []
+        missing = [piece for piece in missing if piece.k == missing[0].k]
+        return missing[: sum(map(len, self.devices_for(missing[0])))]
+
+    def _should_fetch_copy(self, missing: Collection[Piece]) -> bool:
+        """If no member has the body, that asks failed disks, backups and other regions."""
+        body, members = self.body, self._region.members
+        is_loss_certain = bool(self.present.failed) or body.requested is Step.FETCH
+        if is_loss_certain or WHOLE not in missing:
+            return is_loss_certain and (WHOLE in missing or not self.present.live_copies)
+        if not self.wanted.is_plain:
+            # The other pieces may be in a table that has not been read yet.
+            return all(state.is_known for state in members.values() if state.is_up)
+        # While its table is filled, a node probably has its share, but not that of a lost node.
+        is_missing = self._own.is_known or not body.nodes <= members.keys()
+        is_sent = self.present.live_copies >= len(self.wanted.files) and any(
+            members[node].is_leaving for node in body.nodes & self._region.up
+        )
+        return body.is_small or (is_missing and not is_sent)
+
+    @property
+    def to_make_for_others(self) -> Files:
+        """The pieces of other nodes that this one makes with its own, so that one node codes."""
+        if not self._is_conversion:
+            return {}
+        members = self._region.members
+        missing = file_sets.missing_from(self.wanted.pieces, self.present.held)
+        return {
+            node: own
+            for node, own in missing.items()
+            if node != self._region.own and node in self._region.up
+            if members[node].is_known and self.room.is_ample(node, own)
+        }
+
+    @property
+    def _is_conversion(self) -> bool:
+        """Whether this node is about to make pieces from another form."""
+        is_coding = self.step is Step.FETCH and self.wanted.are_coded
+        return is_coding and self.present.codes != {self._region.k}
+
+    @property
+    def is_left_to_another(self) -> bool:
+        """Whether another node is the first to code the body, or to read its pieces back."""
+        region, wanted = self._region, self.wanted
+        if self._is_conversion and self.room.is_ample(region.own, self.to_make):
+            nodes = wanted.late_coders
+        elif self.step is Step.DROP and self.gives_up_form:
+            nodes = self.present.nodes_with_other_form(region.k)
+        else:
+            return False
+        # The order depends on the hash, so the nodes share the work. A whole copy is read best.
+        order = sorted(self.body.order, key=lambda node: node not in self.body.nodes)
+        first = next((node for node in order if node in nodes and node in region.up), region.own)
+        return first != region.own
+
+    # Moving files
+
+    @cached_property
+    def to_move(self) -> Piece | None:
+        """A file on a draining disk, one that shares its disk, or one for a new disk."""
+        asked = self._requested_piece if self.body.requested is Step.MOVE else None
+        for piece, file in sorted(self.present.here.items()):
+            is_due = file.place is Place.DRAINING_DISK or piece == asked or self._is_crowded(piece)
+            if is_due and (self.wanted.is_plain or any(self.devices_for(piece))):
+                return piece
+        return None
+
+    def devices_for(self, piece: Piece) -> tuple[set[int], set[int]]:
+        """Return the free devices for a file, and those that are free once the spare files go."""
+        here, wanted = self.present.here, self.wanted
+        others = {p: file.device for p, file in here.items() if p.k == piece.k and p != piece}
+        roomy = self.room.own_devices(piece.k)
+        free = roomy.difference(others.values())
+        # A spare file may count until it is dropped, so no file moves to its disk.
+        if piece in here or not wanted.can_complete(wanted.files):
+            return free, set()
+        return free, roomy - free - {device for p, device in others.items() if p in wanted.own}
+
+    def _is_crowded(self, piece: Piece) -> bool:
+        """Return whether a wanted file shares its device with another of the same code."""
+        here = self.present.here
+        if len(here) == 1 or piece not in self.wanted.own:
+            return False
+        others = [p for p in self.wanted.own if p in here and p != piece and p.k == piece.k]
+        return any(here[other].device == here[piece].device for other in others)
+
+    # Dropping files
+
+    @cached_property
+    def spare(self) -> list[Piece]:
+        """This node's files that can go when the wanted ones exist."""
+        for_later = self.wanted.pieces.get(self._region.own, ())
+        return sorted(self.present.here.keys() - {*self.wanted.own, *for_later})
+
+    @property
+    def gives_up_form(self) -> bool:
+        """Whether pieces replace another form here, so that they must be known to give the body."""
+        return self.wanted.are_coded and any(p.k != self._region.k for p in self.body.files)
+
+    @property
+    def _can_all_confirm(self) -> bool:
+        states = map(self._region.members.get, (self._region.own, *self.wanted.files))
+        return all(state and state.is_up and state.is_known for state in states)
+
+    def is_proven_by(self, confirmed: Mapping[str, Collection[Piece]]) -> bool:
+        """Return whether all other files may go once nodes have found these on separate disks."""
+        files = self.wanted.files
+        has_all = all(set(confirmed.get(node, ())).issuperset(own) for node, own in files.items())
+        return has_all and self.wanted.are_enough(files)
+
+    def may_drop(self, confirmed: Mapping[str, Collection[Piece]]) -> bool:
+        """Return whether the marked files may go; the others were `confirmed` since the mark."""
+        return self.step is Step.DROP and self.is_proven_by(confirmed)

@@ -1,0 +1,52 @@
+"""The files that a body has now, by the tables of the members."""
+
+from collections.abc import Collection
+
+from rs3gw.bodies.core import holdings
+from rs3gw.bodies.core.body_facts import COUNTED_PLACES, BodyState, Place, RegionState
+from rs3gw.bodies.core.holdings import Holdings
+
+
+def strength(held: Holdings, live: Collection[str], region: RegionState) -> int:
+    """Return how many whole copies the files on the live nodes are worth."""
+    return holdings.copies_in(holdings.group_of(held), live, region.copies, region.node_copies)
+
+
+class PresentFiles:
+    """What exists of one body.
+
+    Attributes:
+        held: The files on the working disks of each member.
+        here: This node's files on working disks.
+        failed: This node's files on failed or replaced disks.
+        codes: The k of each form that has a file; 1 for whole copies.
+        live_copies: How many whole copies the files on the members that are up are worth.
+    """
+
+    __slots__ = ("_body", "_region", "codes", "failed", "held", "here", "live_copies")
+
+    def __init__(self, body: BodyState, region: RegionState) -> None:
+        self._body, self._region = body, region
+        self.held = {node: own for node, own in body.held.items() if node in region.members}
+        self.here = {p: file for p, file in body.files.items() if file.place in COUNTED_PLACES}
+        self.failed = sorted(body.files.keys() - self.here.keys())
+        self.codes = {piece.k for own in self.held.values() for disk in own for piece in disk}
+        self.live_copies = strength(self.held, region.up, region)
+
+    @property
+    def has_whole_copy(self) -> bool:
+        return 1 in self.codes
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether too few files are left, even with those of the members that are down."""
+        return not self.live_copies and not strength(self.held, self._region.members, self._region)
+
+    def has_file_in(self, place: Place) -> bool:
+        """Return whether this node has a file in such a place."""
+        return any(file.place is place for file in self._body.files.values())
+
+    def nodes_with_other_form(self, k: int) -> list[str]:
+        """Return the members that have a file with another k."""
+        held = self.held.items()
+        return [node for node, own in held if any(p.k != k for p in holdings.pieces_in(own))]

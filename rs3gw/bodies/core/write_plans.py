@@ -1,0 +1,270 @@
+"""Decides which files a write stores on which nodes, and whether they are enough to answer.
+
+A write aims at the final form of its body. Where a node is full or down, another stands in. If the
+pieces still cannot all be stored, the reason decides: without room the write is refused, and after
+a failure it stores whole copies, which the queue codes later.
+"""
+
+import math
+from collections.abc import Collection, Mapping
+from collections.abc import Set as AbstractSet
+from dataclasses import dataclass, field, replace
+
+from rs3gw.bodies.core import file_sets, holdings
+from rs3gw.bodies.core.body_placement import Plan
+from rs3gw.bodies.core.file_sets import Files, StandIns
+from rs3gw.bodies.core.holdings import Holdings, disks_with_code
+from rs3gw.storage.core.pieces import CODED_BYTES_MIN, WHOLE
+
+
+@dataclass(frozen=True, slots=True)
+class CopyRule:
+    """On how many nodes a large body must be before its write is acknowledged."""
+
+    copies: int
+    needs_two_zones: bool = False
+
+
+@dataclass(slots=True)
+class Obstacles:
+    """What a write knows about the nodes, and learns from their answers.
+
+    Attributes:
+        down: The nodes that do not answer.
+        free_bytes: The room that a node has reported. One that is not named is simply tried.
+        full_disks: By node and k: how many disks have no room for such a file.
+        files_max: By node and k: how many files it has, after it could not store them all.
+    """
+
+    down: set[str] = field(default_factory=set)
+    free_bytes: Mapping[str, int] = field(default_factory=dict)
+    full_disks: dict[tuple[str, int], int] = field(default_factory=dict)
+    files_max: dict[tuple[str, int], int] = field(default_factory=dict)
+
+
+class NoRoom(Exception):
+    """The region has room for only `fitting` of the `needed` copies or pieces of a body."""
+
+    def __init__(self, *, fitting: int, needed: int, files: str = "copies") -> None:
+        self.fitting, self.needed, self.files = fitting, needed, files
+
+
+def code_for(plan: Plan, size_bytes: int) -> int:
+    """Return the k of a body's final form; 1 for whole copies."""
+    scheme = plan.pieces and plan.pieces.scheme
+    return scheme.k if scheme and size_bytes >= CODED_BYTES_MIN else 1
+
+
+@dataclass(slots=True, kw_only=True)
+class WritePlanner:
+    """The plans for one body.
+
+    Attributes:
+        name: Its hash, or else a text of the same kind by which the map chooses its nodes.
+        k: That of its final form, or 1 if it has to be stored as copies for now.
+        factor: How many nodes get a whole copy; 0 for all.
+        is_accepted: An object has it already, so it takes whatever room there is.
+    """
+
+    plan: Plan
+    own: str
+    name: str
+    size_bytes: int
+    k: int
+    factor: int
+    rule: CopyRule
+    obstacles: Obstacles
+    is_accepted: bool = False
+
+    def next_files(self, stored: Holdings) -> Files:
+        """Return the set that the write should complete now; none if it can do no more.
+
+        Raises:
+            NoRoom: The final form would not fit, even with the nodes and disks that have failed.
+        """
+        if self.k > 1:
+            pieces = self._pieces(stored)
+            if pieces and file_sets.missing_from(pieces, stored):
+                return pieces
+            if pieces is None:
+                self._require_room_for_pieces(stored)
+            if self.is_safe(stored):
+                return {}
+        copies = self.copies(stored)
+        if not file_sets.are_held(copies, stored) or not self._is_whole(copies):
+            self._require_room_for_copies(stored)
+        return copies if file_sets.missing_from(copies, stored) else {}
+
+    def is_safe(self, stored: Holdings) -> bool:
+        """Return whether the write may be acknowledged with these files."""
+        return self._has_enough_copies(stored) or self._has_enough_pieces(stored)
+
+    def can_do_without(self, nodes: Collection[str], stored: Holdings) -> bool:
+        """Return whether the write can become safe if these nodes take nothing more."""
+        without = replace(self.obstacles, down=self.obstacles.down.union(nodes))
+        try:
+            files = replace(self, obstacles=without).next_files(stored)
+        except NoRoom:
+            return False
+        return self.is_safe({**stored, **file_sets.as_held(files)})
+
+    def is_kept_out_by_room(self) -> bool:
+        """Return whether the write would be unsafe even if all nodes answered."""
+        repaired = replace(self.obstacles, down=set(), files_max={})
+        return not replace(self, obstacles=repaired).can_do_without((), {})
+
+    def takes_copy(self, node: str) -> bool:
+        return self._usable(node, 1) > 0
+
+    @property
+    def is_alone(self) -> bool:
+        """Whether no other node takes bodies."""
+        return self._order == [self.own]
+
+    def depends_on_hash(self) -> bool:
+        """Return whether another hash would give other nodes more or fewer files."""
+        takers, pieces = len(self._order), self.plan.pieces
+        if pieces and pieces.scheme and self.k > 1:
+            return takers > 1 and len(pieces.seats) > pieces.scheme.pieces
+        return takers > 1 and (0 < self.factor < takers or self._copy_count % takers != 0)
+
+    def may_lose(self, files: Files) -> int:
+        """Return how many of these files the write can give up because their disks are slow."""
+        k = next(iter(files.values()))[0].k
+        return sum(map(len, files.values())) - (k if k > 1 else self._disks_min)
+
+    # The two forms
+
+    def _pieces(self, stored: Holdings, *, if_repaired: bool = False) -> Files | None:
+        assert self.plan.pieces is not None
+        seated = file_sets.pieces_on(self.plan.pieces.slots(self.name), self.k, stored)
+        if "" in seated or not seated:
+            return None
+        stand_ins = StandIns(self._order, self._zones, self.plan.pieces.node_copies)
+        count = self._with_room if if_repaired else self._usable
+
+        def fitting(node: str) -> int:
+            return max(count(node, self.k), disks_with_code(stored.get(node, ()), self.k))
+
+        return stand_ins.planned(stand_ins.present(seated, stored), stored, fitting)
+
+    def copies(self, stored: Holdings) -> Files:
+        """Return the body's set of whole copies, as far as the obstacles allow."""
+
+        def fitting(node: str) -> int:
+            return max(self._usable(node, 1), disks_with_code(stored.get(node, ()), 1))
+
+        order = self._order
+        nodes = file_sets.spread_over_zones(
+            list(filter(fitting, order)), self._zones, self.factor or len(order)
+        )
+        if len(nodes) < self.rule.copies and self.own not in order and fitting(self.own):
+            # A node that takes no bodies still keeps its own write, if no other can.
+            nodes.append(self.own)
+        return file_sets.copies_on(nodes, self._copy_count, fitting, stored)
+
+    def _is_whole(self, copies: Files) -> bool:
+        return sum(map(len, copies.values())) >= self._copy_count
+
+    # Room
+
+    def _require_room_for_pieces(self, stored: Holdings) -> None:
+        if self.is_accepted or self._pieces(stored, if_repaired=True):
+            return
+        # Machines that are too few for their scheme keep new bodies as copies.
+        if replace(self, obstacles=Obstacles())._pieces({}, if_repaired=True):
+            assert self.plan.pieces is not None and self.plan.pieces.scheme is not None
+            scheme = self.plan.pieces.scheme
+            fitting = sum(min(scheme.per_node, self._with_room(n, self.k)) for n in self._order)
+            raise NoRoom(
+                fitting=min(fitting, scheme.pieces - 1), needed=scheme.pieces, files="pieces"
+            )
+
+    def _require_room_for_copies(self, stored: Holdings) -> None:
+        order, pieces = self._order, self.plan.pieces
+        rooms = [max(self._with_room(n, 1), disks_with_code(stored.get(n, ()), 1)) for n in order]
+        # If every node is to have a copy, a majority will do.
+        nodes = min(
+            len(order), pieces.node_copies if pieces else self.factor or len(order) // 2 + 1
+        )
+        copies = (
+            min(pieces.copies, sum(self._disks(node, 1) for node in order)) if pieces else nodes
+        )
+        for fitting, needed in ((sum(map(bool, rooms)), nodes), (sum(rooms), copies)):
+            if fitting < needed and not self.is_accepted:
+                raise NoRoom(fitting=fitting, needed=needed)
+
+    def _disks(self, node: str, k: int) -> int:
+        """Failed disks count too. A node without disks of its own can keep one whole copy."""
+        return (self.plan.pieces and self.plan.pieces.disk_counts.get(node)) or int(k == 1)
+
+    def _with_room(self, node: str, k: int) -> int:
+        """Return how many files a node could take if it were up, and all its disks worked."""
+        disks = self._disks(node, k) - self.obstacles.full_disks.get((node, k), 0)
+        by_report = self.obstacles.free_bytes.get(node, math.inf) * k / max(1, self.size_bytes)
+        return max(0, int(min(disks, by_report)))
+
+    def _usable(self, node: str, k: int) -> int:
+        if node in self.obstacles.down:
+            return 0
+        usable, pieces = self._with_room(node, k), self.plan.pieces
+        if pieces and pieces.disk_counts.get(node):
+            full = self.obstacles.full_disks.get((node, k), 0)
+            usable = min(usable, pieces.working_disks.get(node, 0) - full)
+        return max(0, min(usable, self.obstacles.files_max.get((node, k), usable)))
+
+    # Safety
+
+    def _has_enough_copies(self, stored: Holdings) -> bool:
+        disks = {node: disks_with_code(holding, 1) for node, holding in stored.items()}
+        nodes = {node for node, count in disks.items() if count}
+        is_spread = not missing_copies(self.rule, self._zones, nodes)
+        return is_spread and sum(disks.values()) >= self._disks_min
+
+    def _has_enough_pieces(self, stored: Holdings) -> bool:
+        """The pieces must outlast as many failures as the copies of the rule, or be complete."""
+        if (plan := self.plan.pieces) is None:
+            return False
+        coded = frozenset(word for word in holdings.group_of(stored) if holdings.is_coded(word))
+        disks, nodes = holdings.failures_to_lose(coded, stored.keys())
+        zones = self._zones_to_lose(stored) if self.rule.needs_two_zones else 2
+        if disks >= plan.copies and nodes >= plan.node_copies:
+            return True
+        nodes_min = min(self.rule.copies, plan.node_copies)
+        disks_min = min(max(self.rule.copies, self._disks_min), plan.copies)
+        return disks >= disks_min and nodes >= nodes_min and zones >= min(2, nodes_min)
+
+    def _zones_to_lose(self, stored: Holdings) -> int:
+        pieces = {n: [p for p in holdings.pieces_in(own) if p.k > 1] for n, own in stored.items()}
+        return file_sets.domains_to_lose(pieces, lambda node: self._zones.get(node, node))
+
+    @property
+    def _disks_min(self) -> int:
+        """A protected lone node needs two disks, unless the failures that it survives leave one."""
+        if self.plan.pieces is None or not self.is_alone:
+            return 1
+        copies, disks = self.plan.pieces.copies, self._disks(self.own, 1)
+        return min(2, copies, disks if disks > copies else max(1, self._usable(self.own, 1)))
+
+    @property
+    def _copy_count(self) -> int:
+        takers = len(self._order)
+        return self.plan.pieces.copies if self.plan.pieces else min(self.factor or takers, takers)
+
+    @property
+    def _order(self) -> list[str]:
+        return self.plan.holders(self.name, 0)
+
+    @property
+    def _zones(self) -> Mapping[str, str]:
+        return self.plan.zones
+
+
+def missing_copies(rule: CopyRule, zones: Mapping[str, str], nodes: AbstractSet[str]) -> int:
+    """Return how many copies are needed besides those on these nodes."""
+    lacks_zone = rule.needs_two_zones and len(set(map(zones.get, nodes))) < 2
+    return max(rule.copies - len(nodes), int(lacks_zone))
+
+
+def only_here(own: str) -> Files:
+    return {own: [WHOLE]}

@@ -1,0 +1,78 @@
+"""The room of each member: this node's as it is now, the others' as they last reported it."""
+
+from collections.abc import Sequence
+
+from django.conf import settings
+
+from cluster import selectors as cluster_selectors
+from cluster.services import disk_space
+from rs3gw.bodies.core.node_room import UNLIMITED, Room
+from rs3gw.common import identity
+from rs3gw.storage.core.disk_states import (
+    Disk,
+    DiskUse,
+    separate_sizes,
+    space_of,
+    sum_by_file_system,
+)
+from rs3gw.storage.disks import disk_devices, disk_list, disk_reserve
+from rs3gw.storage.disks.body_folders import disk_folder
+
+
+def room_of(node_id: str) -> Room:
+    """Return a member's room, without a query and without waiting for a disk of bodies."""
+    if node_id == identity.load().node_id:
+        return own_room()
+    row = cluster_selectors.snapshot().rows.get(node_id)
+    if row is None or row.disk_total_bytes is None:
+        return UNLIMITED
+    free_bytes = row.room_bytes
+    if free_bytes is None:
+        free_bytes = _above_reserve(row.disk_free_bytes or 0, row.disk_total_bytes)
+    return Room(free_bytes, row.disk_total_bytes)
+
+
+def own_room() -> Room:
+    if settings.RS3GW_BODY_STORE == "s3":
+        return UNLIMITED
+    disks = disk_list.all_disks()
+    if not disks:
+        free_bytes, total_bytes = disk_space.measure()
+        free_bytes -= disk_reserve.index_room_bytes(total_bytes)
+        has_inodes = disk_reserve.has_free_inodes(settings.RS3GW_DATA_DIR)
+        return Room(_above_reserve(free_bytes, total_bytes) if has_inodes else 0, total_bytes)
+    in_use = [disk for disk in disks if disk.is_working and disk.use == DiskUse.IN_USE]
+    return room_on_all(sorted(in_use, key=lambda disk: disk.free_bytes))
+
+
+def own_disk_sizes() -> list[int]:
+    disks = disk_list.all_disks()
+    return separate_sizes(disks) if disks else [disk_space.measure_data_directory()[1]]
+
+
+def own_devices() -> dict[int, Room]:
+    """Return the room for a file on each device that takes bodies: that of its emptiest disk."""
+    if not (disks := disk_list.all_disks()):
+        return {0: own_room()}
+    rooms: dict[int, list[Room]] = {}
+    for disk in (disk for disk in disks if disk.takes_writes):
+        rooms.setdefault(disk_devices.device_of(disk_folder(disk)), []).append(room_on(disk))
+    return {
+        device: max(own, key=lambda room: (room.coding_bytes, room.free_bytes))
+        for device, own in rooms.items()
+    }
+
+
+def room_on_all(disks: Sequence[Disk]) -> Room:
+    """Return the room on some disks together, counting each file system once."""
+    writable = [disk for disk in disks if disk.takes_writes]
+    free_bytes = sum_by_file_system(writable, lambda disk: room_on(disk).free_bytes)
+    return Room(free_bytes, space_of(disks)[1])
+
+
+def room_on(disk: Disk) -> Room:
+    return Room(_above_reserve(disk.free_bytes, disk.total_bytes), disk.total_bytes)
+
+
+def _above_reserve(free_bytes: int, total_bytes: int) -> int:
+    return max(0, free_bytes - int(disk_reserve.reserve_bytes(total_bytes)))

@@ -1,0 +1,201 @@
+"""This node's share of a body: it writes its files, and says which ones a write can count on."""
+
+from collections.abc import Collection, Mapping, Sequence
+from concurrent.futures import FIRST_COMPLETED, wait
+from dataclasses import dataclass, field
+from functools import partial
+
+from cluster import selectors as cluster_selectors
+from cluster.errors import PeerUnreachable
+from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
+from cluster.rpc import peer_threads
+from rs3gw.bodies import awaited_objects, copy_proofs
+from rs3gw.bodies.core import holdings
+from rs3gw.bodies.core.holdings import Holding, Report
+from rs3gw.bodies.placing import file_endpoints
+from rs3gw.bodies.placing.file_endpoints import SegmentWrite, WriteAnswer
+from rs3gw.common import clock, database
+from rs3gw.storage.core import pieces
+from rs3gw.storage.core.checksums import is_hash
+from rs3gw.storage.core.pieces import Piece
+from rs3gw.storage.disks import (
+    blobs,
+    body_locations,
+    disk_devices,
+    disk_list,
+    disk_priority,
+    segment_writes,
+)
+from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, Folder
+from rs3gw.storage.disks.new_files import NewFiles, record_together
+from rs3gw.storage.disks.parallel_disks import BEHIND_FACTOR
+from rs3gw.storage.disks.segment_writes import TemporaryFile
+from rs3gw.storage.errors import BodyStoreDown
+
+_THREADS = ("own", "WRITE", "files")
+# So long, the bodies of a request are written one after the other. A hard disk needs about as long
+# for the two syncs of a single body.
+IN_TURN_SECONDS_MAX = 0.025
+# A request waits this long for its next body, plus `BEHIND_FACTOR` times as long as the earlier
+# bodies took. It is well below the two seconds after which a writer gives this node up.
+BEHIND_SECONDS = 0.5
+
+
+@dataclass(slots=True)
+class Result:
+    """What a node has made of a segment.
+
+    Attributes:
+        files: The temporary files that have taken it; none after the last segment.
+        holding: After the last segment, its files of the body.
+        new_files: Those of this node, whose rows are left to the caller.
+        error: Why this node has not written a file.
+        unreachable: Why a member has not answered.
+    """
+
+    files: Mapping[Piece, TemporaryFile] = field(default_factory=dict)
+    full_disks: int = 0
+    holding: Holding = ()
+    new_files: NewFiles | None = None
+    error: OSError | BodyStoreDown | None = None
+    unreachable: PeerUnreachable | None = None
+
+
+def write(request: SegmentWrite) -> Result:
+    segment, terms = request.segment, request.terms
+    if request.files is None:
+        written = segment_writes.begin(segment, sorted(segment.data), terms)
+    else:
+        written = segment_writes.append(segment, request.files, terms)
+    if segment.ending is None or not written.files:
+        return Result(written.files, written.full_disks, error=written.error)
+    sha256 = segment.ending.sha256
+    is_lone_node = not cluster_selectors.snapshot().peers
+    new = NewFiles(sha256, segment.offset + segment.size_bytes, terms, is_lone_node=is_lone_node)
+    try:
+        new.install(written.files)
+    except (OSError, BodyStoreDown) as error:
+        return Result(full_disks=written.full_disks, error=error)
+    holding = _holding_with(sha256, new.folders) if new.has_older_files else _holding(new.folders)
+    return Result({}, written.full_disks, holding, new, new.error or written.error)
+
+
+def _holding(folders: Mapping[Piece, Folder]) -> Holding:
+    if len(folders) == 1:
+        return (tuple(folders),)
+    return holdings.holding_of({p: disk_devices.device_of(one) for p, one in folders.items()})
+
+
+def _holding_with(sha256: str, new: Mapping[Piece, Folder]) -> Holding:
+    """A file that was just written counts even if the older one of its name was a suspect."""
+    devices = _lasting_devices([sha256]).get(sha256, {})
+    return holdings.holding_of(devices | {p: disk_devices.device_of(f) for p, f in new.items()})
+
+
+def keep(hashes: Sequence[str]) -> dict[str, Holding]:
+    """Return the files of some bodies that a new object may count on, and renew their age."""
+    return {name: holdings.holding_of(own) for name, own in _lasting_devices(hashes).items()}
+
+
+def _lasting_devices(hashes: Sequence[str]) -> dict[str, dict[Piece, int]]:
+    recorded = body_locations.file_names(hashes)
+    disks = {name: disk for files in recorded.values() for name, disk in files.items()}
+    device_of, found = disk_devices.by_disk(), dict[str, dict[Piece, int]]()
+    for name in lasting_among({*hashes, *disks}):
+        device = device_of.get(disks.get(name, DATA_DIRECTORY_ID), -1)
+        found.setdefault(pieces.hash_of(name), {})[pieces.piece_of(name)] = device
+    return found
+
+
+def lasting_among(names: Collection[str]) -> set[str]:
+    """Return the files that a write may count on: on a disk, not suspect, and not about to go."""
+    present = list(filter(blobs.is_on_disk, names))
+    if not present:
+        return set()
+    awaited_objects.expect(set(map(pieces.hash_of, present)))
+    for name in present:
+        blobs.reset_age(name)
+    doubtful = copy_proofs.doubtful_among(present)
+    # Again, because a file may have been marked, dropped and unmarked meanwhile.
+    return {name for name in present if name not in doubtful and blobs.is_on_disk(name)}
+
+
+@serve(file_endpoints.WRITE_FILES)
+def handle_write_request(_: Caller, requests: Sequence[SegmentWrite]) -> list[WriteAnswer]:
+    """Write the segments of a request, and record the bodies that they complete in one commit."""
+    if cluster_selectors.snapshot().is_closed_by_leave:
+        raise RequestRefused("This node has handed over its files, and takes no more.")
+    with disk_priority.behind_clients(applies=requests[0].is_background):
+        results = _write_all(requests)
+    if not _record(results):
+        database.answer_without_sync()
+    return list(map(_answer_for, results))
+
+
+def _write_all(requests: Sequence[SegmentWrite]) -> list[Result]:
+    """Write the bodies of one request in this thread, or in several threads if that saves waits.
+
+    Threads cost more processor time than a quick disk's syncs. They pay if the bodies go to
+    different disks, or if the only disk is slow, because concurrent syncs share journal commits.
+    """
+    if len(requests) > 1 and len(disk_list.all_disks()) > 1:
+        return _write_side_by_side(requests)
+    results, ends_at = list[Result](), clock.monotonic() + IN_TURN_SECONDS_MAX
+    for number, request in enumerate(requests):
+        if number < len(requests) - 1 and clock.monotonic() > ends_at:
+            return results + _write_side_by_side(requests[number:])
+        results.append(write(request))
+    return results
+
+
+def _write_side_by_side(requests: Sequence[SegmentWrite]) -> list[Result]:
+    """Write the bodies of one request in parallel threads, and return a result for each body.
+
+    A body that takes much longer than the others gets an empty result, which means "not stored".
+    A slow disk must not hold up the bodies on the other disks. The sender repeats a body that was
+    left behind in a request of its own.
+    """
+    started = [peer_threads.start(_THREADS, partial(write, one)) for one in requests]
+    database.release_connections()
+    began_at, seconds = clock.monotonic(), file_endpoints.WRITE_FILES.timeout_seconds
+    late = set(started)
+    if not wait(late, BEHIND_SECONDS, FIRST_COMPLETED).done:
+        # A disk that hangs may have taken all threads.
+        late = {future for future in late if not future.cancel()}
+    while late and (done := wait(late, seconds, FIRST_COMPLETED).done):
+        late -= done
+        seconds = BEHIND_SECONDS + BEHIND_FACTOR * (clock.monotonic() - began_at)
+    for future in late:
+        if not future.cancel():
+            future.add_done_callback(lambda ended: _record([ended.result()]))
+    return [Result() if one in late or one.cancelled() else one.result() for one in started]
+
+
+def _record(results: Sequence[Result]) -> bool:
+    """Record the files of the complete bodies in one commit; return whether there were any."""
+    complete = [result.new_files for result in results if result.new_files]
+    awaited_objects.expect([one.sha256 for one in complete])
+    record_together(complete)
+    return bool(complete)
+
+
+def _answer_for(result: Result) -> WriteAnswer:
+    return WriteAnswer(
+        files={str(piece): (file.disk, file.name) for piece, file in result.files.items()},
+        full_disks=result.full_disks,
+        holding=holdings.to_report(0, result.holding),
+    )
+
+
+@serve(file_endpoints.DISCARD_FILES)
+def handle_discard_request(_: Caller, files: list[tuple[str, str]]) -> None:
+    with reject_parse_errors():
+        segment_writes.discard(list(map(file_endpoints.parse_file, files)))
+
+
+@serve(file_endpoints.KEEP_FILES)
+def handle_keep_request(_: Caller, hashes: list[str]) -> dict[str, Report]:
+    if cluster_selectors.snapshot().is_closed_by_leave:
+        return {}
+    asked = list(filter(is_hash, hashes[: file_endpoints.KEPT_BODIES_MAX]))
+    return {name: holdings.to_report(0, holding) for name, holding in keep(asked).items()}

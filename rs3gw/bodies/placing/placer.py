@@ -1,0 +1,258 @@
+"""Stores the files of one body at their places, in rounds: plan, send, and learn from the answers.
+
+In a healthy region the first round stores all. Further ones give the files of a node or a disk that
+has failed to others, and read the body again for that.
+"""
+
+import hashlib
+import logging
+from collections.abc import Callable, Collection, Iterable, Iterator
+
+from cluster import selectors as cluster_selectors
+from rs3gw.bodies import body_reads, write_room
+from rs3gw.bodies.core import file_sets, holdings, write_plans
+from rs3gw.bodies.core.file_sets import Files
+from rs3gw.bodies.core.holdings import Holding
+from rs3gw.bodies.core.write_plans import NoRoom, Obstacles, WritePlanner
+from rs3gw.bodies.errors import TooFewHolders
+from rs3gw.bodies.placing import member_files, planners
+from rs3gw.bodies.placing.file_stream import FileStream, Share
+from rs3gw.bodies.placing.planners import Need
+from rs3gw.common import clock, identity
+from rs3gw.storage.core.erasure_code import CodeBroken
+from rs3gw.storage.core.pieces import Stripes
+from rs3gw.storage.disks import body_locations
+from rs3gw.storage.disks.body_locations import Body
+from rs3gw.storage.disks.new_files import NewFiles
+from rs3gw.storage.disks.segment_writes import Purpose, Terms
+from rs3gw.storage.errors import (
+    BodyMismatch,
+    BodyMissing,
+    BodyStoreDown,
+    RegionFull,
+    StorageError,
+    StorageFull,
+)
+
+logger = logging.getLogger(__name__)
+ROUNDS_MAX = 8
+# A nearly full node deletes a file that nothing refers to after a minute.
+RENEW_SECONDS = 20.0
+Read = Callable[[], Iterable[bytes]]
+
+
+class Placer:
+    """Its user must call `record_own_files` at the end, also after an error.
+
+    Attributes:
+        stored: The files that each node has synced.
+    """
+
+    def __init__(self, need: Need, stored: holdings.Holdings | None = None) -> None:
+        self.need, self.own = need, identity.load().node_id
+        self.stored: dict[str, Holding] = dict(stored or {})
+        self._learnt = Obstacles()
+        self._own_files: list[NewFiles] = []
+        self._own_error: OSError | BodyStoreDown | None = None
+        self._renewed_at, self._can_code = clock.monotonic(), True
+
+    def planner(self, name: str, size_bytes: int) -> WritePlanner:
+        planner = planners.for_body(name, size_bytes, self.need, self._learnt)
+        planner.k = planner.k if self._can_code else 1
+        return planner
+
+    def give_up_coding(self, error: CodeBroken) -> None:
+        """Store whole copies from now on; the queue of another node can code them."""
+        logger.error("a body is stored as copies: %s", error)
+        self._can_code = False
+
+    def next_files(self, planner: WritePlanner) -> Files:
+        """Return the set of files to complete now; raises `RegionFull`."""
+        if self._may_keep_here(planner):
+            return {} if self.stored.get(self.own) else write_plans.only_here(self.own)
+        try:
+            return planner.next_files(self.stored)
+        except NoRoom as error:
+            raise RegionFull.of(
+                needed=error.needed, with_room=error.fitting, files=error.files
+            ) from None
+
+    def _may_keep_here(self, planner: WritePlanner) -> bool:
+        if self.need.waits or not planner.takes_copy(self.own) or planner.is_alone:
+            return False
+        return self.stored.keys() <= {self.own} and planners.has_ample_room(planner)
+
+    def complete(self, body: Body, read: Read) -> None:
+        """Store the files that are missing, as far as the nodes take them.
+
+        Raises:
+            RegionFull: The region has no room for the final form.
+            TooFewHolders, StorageFull, BodyStoreDown: Too few nodes or disks work.
+        """
+        planner = self.planner(*body)
+        for _ in range(ROUNDS_MAX):
+            self._renew_if_due(body[0])
+            if not (files := self.next_files(planner)):
+                break
+            try:
+                is_complete = self._store(files, planner, read)
+            except CodeBroken as error:
+                self.give_up_coding(error)
+                is_complete = False
+            except BodyMissing:
+                break
+            if is_complete and clock.monotonic() - self._renewed_at < RENEW_SECONDS:
+                break
+            planner = self.planner(*body)
+        if not planner.is_safe(self.stored):
+            raise self.refusal(planner)
+
+    def _store(self, files: Files, planner: WritePlanner, read: Read) -> bool:
+        """Return whether the nodes have all these files now."""
+        missing = file_sets.missing_from(files, self.stored)
+        if rest := {node: own for node, own in files.items() if node in missing}:
+            stream = self.open_stream(rest, planner, may_lose=planner.may_lose(files))
+            stream.send_all(self._renewing(planner.name, read()), planner.name)
+            self.learn(stream)
+        return file_sets.are_held(files, self.stored)
+
+    def store_exactly(self, files: Files, body: Body, chunks: Iterable[bytes]) -> None:
+        """Store these files in one round, without stand-ins; raises `PeerUnreachable`."""
+        if not file_sets.missing_from(files, self.stored):
+            return
+        stream = self.open_stream(files, self.planner(*body))
+        stream.send_all(chunks, body[0])
+        self.learn(stream)
+        for share in stream.shares:
+            if share.result.unreachable:
+                raise share.result.unreachable
+
+    def _give_up(self, node: str) -> None:
+        planners.record_overdue(node)
+        self._learnt.down.add(node)
+
+    def open_stream(
+        self,
+        files: Files,
+        planner: WritePlanner,
+        *,
+        may_lose: int = 0,
+        purpose: Purpose = Purpose.WRITE,
+        is_named: bool = True,
+        can_read_again: bool = True,
+    ) -> FileStream:
+        """Return a stream for those of these files that are missing.
+
+        Args:
+            can_read_again: False if these files will be the only source for a further round.
+        """
+        self.record_own_files()
+        missing = file_sets.missing_from(files, self.stored)
+        file_bytes = Stripes(next(iter(missing.values()))[0].k, planner.size_bytes).file_bytes
+        terms = {
+            node: Terms(
+                name=planner.name,
+                file_bytes=file_bytes,
+                purpose=purpose,
+                apart_from=tuple(piece for piece in files[node] if piece not in own),
+                may_lose=may_lose,
+            )
+            for node, own in missing.items()
+        }
+
+        def may_give_up(nodes: Collection[str]) -> bool:
+            is_readable = can_read_again or stream.file_count(nodes) >= stream.k
+            return is_readable and planner.can_do_without(nodes, self.stored)
+
+        stream = FileStream(
+            missing,
+            terms,
+            expected_bytes=planner.size_bytes,
+            is_named=is_named,
+            may_give_up=None if self.need.is_patient else may_give_up,
+        )
+        return stream
+
+    def learn(self, stream: FileStream) -> None:
+        """Take note of what a stream has stored, and of the nodes that have lost files."""
+        if not self.stored:
+            # The first node may have had its files long before the last one answered.
+            self._renewed_at = stream.ended_at
+        for share in stream.shares:
+            if share.is_overdue:
+                self._give_up(share.node_id)
+            elif len(share.pieces) < len(share.asked):
+                self._learn_from(share, stream.k)
+
+    def _learn_from(self, share: Share, k: int) -> None:
+        """Record which files a node has stored, and why it has taken fewer than it was asked to."""
+        node, result = share.node_id, share.result
+        wanted = len(share.asked) + len(share.terms.apart_from)
+        if result.holding:
+            self.stored[node] = result.holding
+        if result.new_files:
+            self._own_files.append(result.new_files)
+        if node == self.own:
+            self._own_error = result.error or self._own_error
+        taken = holdings.disks_with_code(self.stored.get(node, ()), k)
+        taken += len(share.pieces)
+        if taken >= wanted:
+            return
+        self._learnt.files_max[node, k] = taken
+        if result.full_disks:
+            self._learnt.full_disks[node, k] = result.full_disks
+            planners.record_full_disk(node)
+            if not taken and node != self.own:
+                write_room.record_refusal(node, max(1, share.terms.file_bytes))
+        elif not taken and node != self.own:
+            self._learnt.down.add(node)
+
+    def _renewing(self, sha256: str, chunks: Iterable[bytes]) -> Iterator[bytes]:
+        for chunk in chunks:
+            self._renew_if_due(sha256)
+            yield chunk
+
+    def _renew_if_due(self, sha256: str) -> None:
+        """No row refers to the files of earlier rounds yet, so a nearly full node deletes them."""
+        if self.stored and clock.monotonic() - self._renewed_at >= RENEW_SECONDS:
+            self.record_own_files()
+            self.stored = member_files.keep([sha256], self.stored.keys())[sha256]
+            self._renewed_at = clock.monotonic()
+
+    def read_stored(self, body: Body) -> Iterator[bytes]:
+        """Yield a body from the files that the region has; raises `BodyMissing`."""
+        self.record_own_files()
+        try:
+            yield from read_checked(body)
+        except BodyMismatch as error:
+            raise BodyMissing from error
+
+    def refusal(self, planner: WritePlanner) -> StorageError:
+        is_alone = not cluster_selectors.registered_peers() or self.need.rule.copies == 1
+        if is_alone and isinstance(self._own_error, BodyStoreDown):
+            return self._own_error
+        if planner.is_kept_out_by_room():
+            return RegionFull()
+        if is_alone and isinstance(self._own_error, OSError):
+            return StorageFull.because("The body cannot be stored safely", self._own_error)
+        return TooFewHolders.of(needed=self.need.rule.copies, taken=len(self.stored))
+
+    def record_in_transaction(self) -> None:
+        """Add the rows of this node's new files to the caller's transaction."""
+        for files in self._own_files:
+            files.record_in_transaction()
+
+    def record_own_files(self) -> None:
+        for files in self._own_files:
+            with body_locations.if_possible():
+                files.record()
+
+
+def read_checked(body: Body) -> Iterator[bytes]:
+    """Yield a stored body; raise `BodyMismatch` at its end if it does not have its hash."""
+    digest = hashlib.sha256()
+    for chunk in body_reads.read_body_range(*body, 0, body[1]):
+        digest.update(chunk)
+        yield chunk
+    if digest.hexdigest() != body[0]:
+        raise BodyMismatch("the bytes that were read do not match its hash")

@@ -1,0 +1,153 @@
+"""Makes sure of a body's wanted files, before a node lets any other go."""
+
+import hashlib
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import Endpoint, call_many, json_of, start_calls
+from rs3gw.bodies import body_queue, body_requests, checked_codes, copy_proofs
+from rs3gw.bodies.core.body_spans import Span
+from rs3gw.bodies.core.body_steps import Decision
+from rs3gw.bodies.sources import piece_places, piece_reads
+from rs3gw.bodies.sources.piece_places import StoredPiece
+from rs3gw.common import identity, stopping
+from rs3gw.common.json_codec import Count
+from rs3gw.storage.core import erasure_code, pieces
+from rs3gw.storage.core.checksums import is_hash
+from rs3gw.storage.core.file_segments import StripeBuffer
+from rs3gw.storage.core.pieces import Block, Piece, Stripes
+from rs3gw.storage.disks import body_locations
+from rs3gw.storage.disks.body_locations import Body
+from rs3gw.storage.errors import BodyMismatch
+
+Confirmed = dict[str, set[Piece]]
+#: Has this node check its pieces of the body with this SHA-256 and size: they did not give it.
+CHECK_PIECES = Endpoint(
+    "POST", "/_cluster/pieces/check", request=json_of(tuple[str, Count]), answer=json_of(bool)
+)
+
+
+def confirm(decisions: Mapping[Body, Decision]) -> dict[Body, Confirmed]:
+    """Return the wanted files of the bodies for which the nodes have them all, and will keep them.
+
+    Each node reads its own. But if this node gives up a whole copy or another code, the pieces must
+    also give the body. Then their nodes only look for them, and one node reads them all, once.
+    """
+    recoded = {body: one for body, one in decisions.items() if one.gives_up_form}
+    others = {body: one for body, one in decisions.items() if body not in recoded}
+    confirmed, found = _ask_holders(others, reads=True), _ask_holders(recoded, reads=False)
+    checked = checked_codes.among([sha256 for sha256, _ in found]) if found else {}
+    read_back = {}
+    for body, files in found.items():
+        if checked.get(body[0]) == _code_of(recoded[body]):
+            confirmed[body] = files
+        elif _is_read_back(body, recoded[body]):
+            confirmed[body], read_back[body[0]] = files, recoded[body]
+    _tell_of_read_back(read_back)
+    return confirmed
+
+
+def _ask_holders(decisions: Mapping[Body, Decision], *, reads: bool) -> dict[Body, Confirmed]:
+    asked, own = defaultdict(list), identity.load().node_id
+    for (sha256, size_bytes), decision in decisions.items():
+        for node, files in decision.wanted.files.items():
+            for piece in files:
+                asked[piece.file_name(sha256), Stripes(piece.k, size_bytes).file_bytes].append(node)
+    held = {node: one.held for node, one in copy_proofs.ask_targets(asked, reads=reads).items()}
+    if here := dict(file for file, nodes in asked.items() if own in nodes):
+        held[own] = frozenset(copy_proofs.prove(here, reads=reads)["needed"])
+    confirmed = {}
+    for body, decision in decisions.items():
+        found = {
+            node: {piece for piece in files if piece.file_name(body[0]) in held.get(node, ())}
+            for node, files in decision.wanted.files.items()
+        }
+        if decision.is_proven_by(found):
+            confirmed[body] = found
+    return confirmed
+
+
+def _code_of(decision: Decision) -> int:
+    return next(iter(decision.wanted.files.values()))[0].k
+
+
+def _tell_of_read_back(decisions: Mapping[str, Decision]) -> None:
+    """A node that does not hear of it reads the pieces back itself."""
+    notices: dict[str, dict[str, int]] = defaultdict(dict)
+    for sha256, decision in decisions.items():
+        for node in decision.present.nodes_with_other_form(k := _code_of(decision)):
+            notices[node][sha256] = k
+    peers = body_requests.reachable_peers()
+    calls = [(node, notices[node.node_id]) for node in peers if node.node_id in notices]
+    start_calls(checked_codes.PIECES_CHECKED, calls)
+
+
+def _is_read_back(body: Body, decision: Decision) -> bool:
+    wanted = decision.wanted
+    stored = piece_places.in_folders({p: decision.body.files[p].disk for p in wanted.own})
+    stored += piece_places.at_members(wanted.files)
+    try:
+        return len(stored) == sum(map(len, wanted.files.values())) and _give_body(body, stored)
+    except BodyMismatch:
+        _report_own_pieces(body)
+        call_many(body_requests.reachable_peers(), CHECK_PIECES, body)
+        return False
+
+
+def _give_body(body: Body, stored: Sequence[StoredPiece]) -> bool:
+    """Return whether all pieces could be read; raises `BodyMismatch` if any is wrong."""
+    layout, digest, done = Stripes(stored[0].piece.k, body[1]), hashlib.sha256(), 0
+    for blocks in piece_reads.read_each(body, stored):
+        stripe = b"".join(blocks[n] for n in range(layout.k))[: layout.stripe_bytes(done)]
+        digest.update(stripe)
+        if _different(blocks, erasure_code.encode(layout.k, stripe, blocks.keys())):
+            raise BodyMismatch
+        if stopping.is_stopping():
+            return False
+        done += 1
+    if done == len(layout.all) and digest.hexdigest() != body[0]:
+        raise BodyMismatch
+    return done == len(layout.all)
+
+
+def _different(some: Mapping[int, Block], others: Mapping[int, Block]) -> bool:
+    # Views are compared byte by byte, which is far slower than copying them.
+    return any(bytes(block) != bytes(others[number]) for number, block in some.items())
+
+
+def is_miscoded(body: Body, piece: Piece) -> bool:
+    """Return whether a piece here is not what another form of its body gives, despite its sums."""
+    own = piece_places.in_folders(body_locations.search_pieces(body[0]))
+    others = [one for one in own + piece_places.by_census(body[0]) if one.piece.k != piece.k]
+    if not others or not (checked := [one for one in own if one.piece == piece]):
+        return False
+    right = _compute(body, piece, piece_reads.read(Span(*body, 0, body[1]), others))
+    with suppress(BodyMismatch, ValueError):
+        pairs = zip(right, piece_reads.read_each(body, checked), strict=True)
+        # To the end, where the hash of the other form is checked.
+        return sum(_different(*pair) for pair in pairs) > 0
+    return False
+
+
+def _compute(body: Body, piece: Piece, chunks: Iterable[bytes]) -> Iterator[Mapping[int, Block]]:
+    """Yield a piece's block of each stripe; at the end, raise `BodyMismatch` if need be."""
+    digest = hashlib.sha256()
+    for stripe in StripeBuffer(piece.k).take(chunks, is_last=True):
+        digest.update(stripe)
+        yield erasure_code.encode(piece.k, stripe, [piece.number])
+    if digest.hexdigest() != body[0]:
+        raise BodyMismatch
+
+
+def _report_own_pieces(body: Body) -> bool:
+    names = body_locations.file_names([body[0]]).get(body[0], ())
+    if name := next(filter(pieces.is_coded, names), ""):
+        body_queue.report_damage(name, body[1], "its pieces do not give the body")
+    return bool(name)
+
+
+@serve(CHECK_PIECES)
+def handle_check_request(_: Caller, body: Body) -> bool:
+    return is_hash(body[0]) and _report_own_pieces(body)

@@ -1,0 +1,188 @@
+"""Asks another region which bodies it needs, and sends those. New bodies are sent at once."""
+
+import contextlib
+import math
+from collections import defaultdict
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
+from functools import partial
+
+from cluster.errors import PeerError
+from cluster.rpc import call, peer_threads
+from cluster.transport import PeerClient
+from rs3gw.bodies import body_reads
+from rs3gw.bodies.body_endpoints import (
+    WANTED_BODIES,
+    OfferedBodies,
+    WantedBodies,
+)
+from rs3gw.bodies.errors import TransferInterrupted
+from rs3gw.bodies.transfers import bodies_under_way, body_proofs, transfer_runs
+from rs3gw.bodies.transfers.body_transfers import CarriedBatch, Push, SentBytes
+from rs3gw.bodies.transfers.stream_encoding import StreamEncoding
+from rs3gw.bodies.transfers.transfer_runs import Pacing
+from rs3gw.common import clock
+from rs3gw.storage.disks.body_locations import Body
+
+OFFERED_MAX = 1000
+OFFER_SECONDS = 30.0
+# A nearly full node deletes a file that nothing refers to after a minute.
+RENEW_SECONDS = 20.0
+NewPush = Callable[[PeerClient, Sequence[Body], WantedBodies], Push]
+
+
+def send_bodies(
+    client: PeerClient,
+    offered: Sequence[Body],
+    pacing: Pacing,
+    coding: StreamEncoding | None = None,
+    *,
+    are_new: bool = False,
+    carried: CarriedBatch | None = None,
+) -> SentBytes:
+    """Send the bodies that a peer wants, many at once.
+
+    A body that this region no longer has is left out: the peer will answer that it needs it.
+
+    Args:
+        are_new: The peer cannot have the bodies yet, so they are sent without an offer. Only those
+            that the peer has not stored then are offered.
+        carried: The batch of these bodies. It gets its results if the peer has applied it.
+
+    Raises:
+        PeerError: The peer does not answer, or refuses them.
+        TransferInterrupted: The transfer had to end. The peer keeps what it has got.
+    """
+    files, sent = _distinct_files(offered), SentBytes()
+    pacing = _renewing(client, files, pacing) if len(files) > 1 else pacing
+    new_push = partial(Push, coding=coding, carried=carried)
+    if are_new:
+        with bodies_under_way.claim(_peer_key(client, pacing), files) as ours:
+            push = new_push(client, ours, None)
+            sent = _run([push], pacing)
+        stored = set(push.take_stored())
+        files = [body for body in files if body not in stored]
+    for group, other_bytes in _offers(files):
+        sent = sent.plus(_push(client, group, pacing, new_push, other_bytes))
+    return sent
+
+
+def _peer_key(client: PeerClient, pacing: Pacing) -> tuple[str, bool]:
+    """Return the key under which `bodies_under_way` keeps two transfers from sending one body.
+
+    Transfers with and without a bandwidth limit have different keys, so that a transfer without a
+    limit never waits for a slow transfer of the same body.
+    """
+    return client.address, pacing.bytes_per_second() < math.inf
+
+
+def _renewing(client: PeerClient, files: Sequence[Body], pacing: Pacing) -> Pacing:
+    """Offer bodies again now and then, so that the first are kept until the last has arrived."""
+    due_at = clock.monotonic() + RENEW_SECONDS
+
+    def renew() -> None:
+        nonlocal due_at
+        for group, other_bytes in _offers(files):
+            with contextlib.suppress(PeerError):
+                _offer_group(client, group, other_bytes)
+        due_at = clock.monotonic() + RENEW_SECONDS
+
+    def must_end() -> bool:
+        nonlocal due_at
+        if clock.monotonic() >= due_at:
+            due_at = math.inf
+            peer_threads.start((client.address, "POST", "renew"), renew)
+        return pacing.must_end()
+
+    return replace(pacing, must_end=must_end)
+
+
+def _offers(files: Sequence[Body]) -> list[tuple[Sequence[Body], tuple[int, int]]]:
+    """Split bodies into groups, each with the bytes of those before and after it."""
+    groups = _groups(files, OFFERED_MAX)
+    totals = [sum(size_bytes for _, size_bytes in group) for group in groups]
+    return [(group, (sum(totals[:i]), sum(totals[i + 1 :]))) for i, group in enumerate(groups)]
+
+
+def _offer_group(
+    client: PeerClient, group: Sequence[Body], other_bytes: tuple[int, int]
+) -> WantedBodies:
+    question = OfferedBodies(bodies=list(group), take=[])
+    if any(other_bytes):
+        question["other_bytes"] = other_bytes
+    # The question may wait behind bodies on a slow line.
+    return call(client, WANTED_BODIES, question, timeout_seconds=OFFER_SECONDS)
+
+
+def _push(
+    client: PeerClient,
+    offered: Sequence[Body],
+    pacing: Pacing,
+    new_push: NewPush,
+    other_bytes: tuple[int, int],
+) -> SentBytes:
+    peer, sent = _peer_key(client, pacing), SentBytes()
+    while offered:
+        peer_threads.release_database()
+        with bodies_under_way.claim(peer, offered) as ours:
+            if ours:
+                answer = _offer_group(client, ours, other_bytes)
+                answer = _without_proven(client, ours, answer, pacing)
+                sent = sent.plus(_run(_pushes(client, ours, answer, new_push), pacing))
+            elif pacing.must_end():
+                raise TransferInterrupted
+        done = set(ours)
+        offered = [body for body in offered if body not in done]
+    return sent
+
+
+def _without_proven(
+    client: PeerClient, offered: Sequence[Body], answer: WantedBodies, pacing: Pacing
+) -> WantedBodies:
+    """Prove the bodies that the peer has already; return its answer without those it accepts.
+
+    A transfer that has begun goes on without a proof, which may have failed in another process.
+    """
+    begun = (answer.get("missing", {}), *answer.get("missing_at", {}).values())
+    provable = set(answer.get("provable", ())).difference(*begun)
+    proven = body_proofs.prove(client, [b for b in offered if b[0] in provable], pacing.must_end)
+    return {**answer, "wanted": [name for name in answer["wanted"] if name not in proven]}
+
+
+def _run(pushes: Sequence[Push], pacing: Pacing) -> SentBytes:
+    transfer_runs.run(pushes, pacing)
+    sent = SentBytes()
+    for push in pushes:
+        if push.error is not None:
+            raise push.error
+        sent = sent.plus(push.sent)
+    return sent
+
+
+def _pushes(
+    client: PeerClient, offered: Sequence[Body], answer: WantedBodies, new_push: NewPush
+) -> list[Push]:
+    """Return a transfer to the peer, and one to each other node that its answer names."""
+    wanted, shares = set(answer["wanted"]), defaultdict[str, list[Body]](list)
+    for body in (body for body in offered if body[0] in wanted):
+        shares[answer.get("receivers", {}).get(body[0], "")].append(body)
+    pushes = [new_push(client, shares.pop("", []), answer)]
+    for node_id, bodies in shares.items():
+        begun = WantedBodies(wanted=[], missing=answer.get("missing_at", {}).get(node_id, {}))
+        pushes.append(new_push(client.for_receiver(node_id), bodies, begun))
+    return pushes
+
+
+def offer(
+    client: PeerClient, offered: Sequence[Body], must_take: Collection[str] = ()
+) -> WantedBodies:
+    question = OfferedBodies(bodies=list(offered), take=sorted(must_take))
+    return call(client, WANTED_BODIES, question)
+
+
+def _distinct_files(offered: Sequence[Body]) -> list[Body]:
+    return [body for body in dict(offered).items() if not body_reads.is_inline(body[1])]
+
+
+def _groups(offered: Sequence[Body], count_max: int) -> list[Sequence[Body]]:
+    return [offered[first : first + count_max] for first in range(0, len(offered), count_max)]

@@ -1,0 +1,129 @@
+"""Proves to a paired region that this one has a body, so that the body need not be sent.
+
+A proof is an HMAC of all the body's bytes. It cannot be derived from the body's hash, and it names
+the region that gives it, so it is of no use to another region.
+"""
+
+import hashlib
+import hmac
+import logging
+from collections import OrderedDict, deque
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+
+from django.conf import settings
+
+from cluster.errors import PeerError, PeerRefused
+from cluster.rpc import call
+from cluster.transport import PeerClient
+from rs3gw.bodies import body_reads
+from rs3gw.bodies.body_endpoints import PROVE_BODIES, BodyProof
+from rs3gw.bodies.errors import TransferInterrupted
+from rs3gw.common import process_state, stopping
+from rs3gw.storage.disks.body_folders import BYTES_PER_SECOND_MIN
+from rs3gw.storage.disks.body_locations import Body
+from rs3gw.storage.errors import BodyMissing, BodyStoreDown
+
+logger = logging.getLogger(__name__)
+# The bodies of one request, which its receiver reads in one thread within a few seconds. A larger
+# body gets a request of its own.
+REQUEST_BODIES_MAX = 100
+REQUEST_BYTES_MAX = 256 * 2**20
+# How many failed proofs a process remembers. That covers two objects with the most parts that S3
+# allows, in a few megabytes.
+FAILURES_MAX = 20_000
+# The address and the hash of each proof that has failed, the oldest first.
+_failures: OrderedDict[tuple[str, str], None] = process_state.resettable(OrderedDict())
+
+
+def prove(client: PeerClient, bodies: Sequence[Body], must_end: Callable[[], bool]) -> set[str]:
+    """Give a region the proofs of some bodies, and return the hashes of those that it accepts.
+
+    A proof cannot be resumed, so it may outlast the sender's turn. A proof that has failed is not
+    tried again, or it could use up every turn before the first byte of its body is sent.
+
+    Raises:
+        PeerError: The region does not answer, or its answer is broken.
+        TransferInterrupted: `must_end` said so between two requests, or the process stops. The
+            region keeps the proofs.
+    """
+    accepted = set[str]()
+    waiting = deque(body for body in bodies if (client.address, body[0]) not in _failures)
+    while waiting:
+        group = _take_request(waiting)
+        try:
+            accepted.update(_send_proofs(client, group, must_end))
+        except PeerRefused as error:
+            logger.info("%s takes no proofs, and gets the bodies: %s", client.name, error)
+            _remember_failures(client, [*group, *waiting])
+            break
+        except PeerError:
+            _remember_failures(client, group)
+            raise
+        _remember_failures(client, [body for body in group if body[0] not in accepted])
+        if waiting and must_end():
+            raise TransferInterrupted
+    return accepted
+
+
+def _send_proofs(
+    client: PeerClient, group: Sequence[Body], keep_lease: Callable[[], object]
+) -> list[str]:
+    """Compute and send the proofs of one request; return the hashes that the region accepts."""
+
+    def on_chunk() -> None:
+        keep_lease()
+        if stopping.is_stopping():
+            raise TransferInterrupted
+
+    proofs = [
+        BodyProof(body=body, proof=proof)
+        for body in group
+        if (proof := compute(settings.RS3GW_REGION, body, on_chunk))
+    ]
+    seconds = PROVE_BODIES.timeout_seconds + _total_bytes(group) / BYTES_PER_SECOND_MIN
+    accepted: list[str] = call(client, PROVE_BODIES, proofs, timeout_seconds=seconds)
+    return accepted
+
+
+def _remember_failures(client: PeerClient, bodies: Iterable[Body]) -> None:
+    """Record that the proofs of some bodies have failed, and forget the oldest failures."""
+    for sha256, _ in bodies:
+        _failures[client.address, sha256] = None
+        if len(_failures) > FAILURES_MAX:
+            _failures.popitem(last=False)
+
+
+def compute(region: str, body: Body, on_chunk: Callable[[], None] = lambda: None) -> str:
+    """Return a region's proof of a body from the copy in this region; "" if that is unreadable.
+
+    Args:
+        on_chunk: Called after each chunk. It can keep a lease, or raise an error to end the read.
+    """
+    sha256, size_bytes = body
+    digest = hmac.new(f"rs3gw body proof {region}".encode(), digestmod="sha256")
+    with suppress(BodyMissing, BodyStoreDown):
+        chunks = body_reads.read_body_range(sha256, size_bytes, 0, size_bytes, asks_regions=False)
+        # A size that is too small must not turn the first bytes into a proof of the whole body.
+        content = hashlib.sha256()
+        for chunk in chunks:
+            digest.update(chunk)
+            content.update(chunk)
+            on_chunk()
+        if content.hexdigest() == sha256:
+            return digest.hexdigest()
+    return ""
+
+
+def _take_request(waiting: deque[Body]) -> list[Body]:
+    """Remove and return the bodies of the next request; there is at least one."""
+    group = [waiting.popleft()]
+    while waiting and len(group) < REQUEST_BODIES_MAX:
+        if _total_bytes([*group, waiting[0]]) > REQUEST_BYTES_MAX:
+            break
+        group.append(waiting.popleft())
+    return group
+
+
+def _total_bytes(bodies: Iterable[Body]) -> int:
+    return sum(size_bytes for _, size_bytes in bodies)
