@@ -13,13 +13,13 @@ BENCH_OUTPUT := $(if $(BEFORE),--before $(BEFORE),--write-docs)
 # Static checks import the settings; they need a key that nobody uses and no database of a node.
 LINT_ENV := env RS3GW_DATA_DIR=$(CURDIR)/.mypy_cache/data RS3GW_SECRET_KEY=for-static-checks-only-0123456789abcdef RS3GW_DATABASE_URL=sqlite:///$(CURDIR)/.mypy_cache/lint.sqlite3
 
-# The tiers of tests. The first is `testpaths` in pyproject.toml; tests/slow_suites.py lists the slow suites.
-IN_PROCESS := $(addprefix tests/,simulation mutants project fuzz integration property/cluster property/replication) \
-	$(addprefix tests/stories/test_,day_costs_its_changes.py many_buckets.py power_lost_in_coding.py trickle.py team_life.py) \
-	$(addprefix tests/stories/test_,bytes_written_once.py bodies_without_a_client.py stored_copies_are_coded_once.py wrong_parity.py) \
-	$(addprefix tests/stories/test_,one_answer.py pages_of_the_region.py) \
+# The tiers of tests. The first is `testpaths` in pyproject.toml; tests/tools/slow_suites.py lists the slow suites.
+IN_PROCESS := $(addprefix tests/,simulation/mutants simulation/bodies simulation/cluster simulation/regions simulation/test_*.py project property/fuzz integration property/cluster property/replication) \
+	$(addprefix tests/simulation/stories/test_,day_costs_its_changes.py many_buckets.py power_lost_in_coding.py trickle.py team_life.py) \
+	$(addprefix tests/simulation/stories/test_,bytes_written_once.py bodies_without_a_client.py stored_copies_are_coded_once.py wrong_parity.py) \
+	$(addprefix tests/simulation/stories/test_,one_answer.py pages_of_the_region.py) \
 	--ignore-glob="tests/integration/s3/test_*.py"
-CI_SUITES := $(addprefix tests/,probe/one_node probe/shared_cluster probe/two_sites browser/short clients/from_pypi clients/from_elsewhere)
+CI_SUITES := $(addprefix tests/,real_nodes/one_node real_nodes/shared_cluster real_nodes/two_sites browser/short clients/from_pypi clients/from_elsewhere)
 # CI repeats these on PostgreSQL.
 WITH_OWN_SQL := $(addprefix tests/integration/,replication/clocks replication/jobs replication/log replication/repair storage \
 	backup/test_backup.py console/test_overview.py monitoring/test_metrics.py replication/regions/copying/test_copy_jobs.py \
@@ -28,7 +28,7 @@ WITH_OWN_SQL := $(addprefix tests/integration/,replication/clocks replication/jo
 	$(addprefix server/test_,check.py commit_markers.py direct_statements.py traffic_tables.py)) \
 	$(addprefix --ignore tests/integration/storage/,disks s3_bodies test_storage_classes.py)
 # `make test-all` repeats these with the lowest versions of packages.
-BUILT_ON_PACKAGES := tests/probe/async_mode/test_celery.py $(addprefix tests/integration/,api/test_api.py api/test_released_api.py \
+BUILT_ON_PACKAGES := tests/real_nodes/async_mode/test_celery.py $(addprefix tests/integration/,api/test_api.py api/test_released_api.py \
 	console/test_admin_pages.py people/test_people.py people/test_single_sign_on.py s3/test_objects_api.py s3/test_versions.py \
 	replication/regions/s3_endpoints/test_failures.py replication/regions/s3_endpoints/test_sending.py)
 
@@ -56,7 +56,7 @@ fmt: setup ## format the code
 ##@ Static checks, and more tests
 
 test-all: test-tools ## everything, in hours; goes on where it stopped; needs root and micromamba
-	@$(BIN)/python -m tests.all_parts $(CI_SUITES)
+	@$(BIN)/python -m tests.tools.all_parts $(CI_SUITES)
 
 life: setup $(if $(ON),apt) ## live the whole product for MINUTES=10; SEED=7 replays, ON=sqlite or postgresql uses real processes, WORDS=--help
 	$(BIN)/python -m tests.life $(SEED) $(if $(MINUTES),--minutes $(MINUTES)) $(if $(ON),--on $(ON)) $(WORDS)
@@ -72,11 +72,11 @@ style: setup ## format and style only
 	$(BIN)/ruff check .
 
 audit: setup .venv-schema/.installed ## check the dependencies for known vulnerabilities
-	$(BIN)/python -m tests.audit
+	$(BIN)/python -m tests.tools.audit
 
 # Status 77: the advisories cannot be fetched, which breaks no build.
 audit-offline: setup
-	$(BIN)/python -m tests.audit --offline || test $$? -eq 77
+	$(BIN)/python -m tests.tools.audit --offline || test $$? -eq 77
 
 ##@ One kind of test
 
@@ -87,7 +87,7 @@ tours: test-tools ## the fixed lives, and the check of what they reach
 	$(NEWEST_PYTEST) tests/life/tours
 
 # Two runs of pytest that end together would both clean up its usual folder, so each suite gets its own.
-suites: test-tools $(if $(filter tests/machines,$(SUITES)),debian) ## suites with real nodes, one by one: SUITES="tests/probe/tls tests/browser/pages"
+suites: test-tools $(if $(filter tests/real_nodes/installations,$(SUITES)),debian) ## suites with real nodes, one by one: SUITES="tests/real_nodes/tls tests/browser/pages"
 	@failed=; for suite in $(SUITES); do \
 		echo "== $$suite"; folder=$$(mktemp -d); \
 		if $(NEWEST_PYTEST) --basetemp $$folder $$suite; then rm -rf $$folder; else failed+=" $$suite"; fi; \
@@ -113,14 +113,14 @@ lowest: apt programs .venv-lowest/.installed ## some tests with the lowest versi
 	.venv-lowest/bin/python -m pytest -q $(BUILT_ON_PACKAGES)
 
 coverage: setup apt programs ## write a coverage report to .coverage-html
-	$(BIN)/coverage run -m pytest -q -n0 tests/unit tests/property tests/simulation tests/stories tests/integration
+	$(BIN)/coverage run -m pytest -q -n0 tests/unit tests/property tests/simulation tests/integration
 	$(BIN)/coverage html
 	$(BIN)/coverage report --skip-covered --sort=cover
 
 ##@ Longer tests, not in CI
 
 stories: test-tools ## scripted stories that look inside nodes
-	$(NEWEST_PYTEST) tests/stories
+	$(NEWEST_PYTEST) tests/simulation/stories
 
 takeovers: setup programs ## compare takeovers with a real MinIO after random histories, for MINUTES=10; SEED=n replays one
 	$(BIN)/python -m tests.integration.minio.oracle $(SEED) $(if $(MINUTES),--minutes $(MINUTES))
@@ -131,30 +131,30 @@ foreign: setup apt .venv-foreign/.installed ## replication to other S3 servers: 
 	FOREIGN_SERVER=seaweedfs $(PYTEST) $(S3_ENDPOINT_TESTS)
 
 fuzz: setup ## fuzz every parser of network input; RUNS=10000 inputs for each
-	RS3GW_FUZZ_RUNS=$(or $(RUNS),10000) $(PYTEST) tests/fuzz -o timeout=0
+	RS3GW_FUZZ_RUNS=$(or $(RUNS),10000) $(PYTEST) tests/property/fuzz -o timeout=0
 
 fuzz-api: setup .venv-schema/.installed ## fuzz the REST API from its OpenAPI schema with Schemathesis; RUNS=n for each operation
-	$(BIN)/python -m tests.fuzz.schema --runs $(or $(RUNS),20)
+	$(BIN)/python -m tests.property.fuzz.schema --runs $(or $(RUNS),20)
 
 crash: setup apt ## kill a node under load and in each operation, then check its data; SEED=n replays one
-	$(BIN)/python -m tests.crash.points $(if $(SEED),--seed $(SEED))
-	$(BIN)/python -m tests.crash.copies $(if $(SEED),--seed $(SEED))
-	EVERY_CUT=1 $(PYTEST) tests/stories/test_power_lost_in_coding.py tests/stories/test_power_lost_in_writes.py
-	$(BIN)/python -m tests.crash.transfers $(if $(SEED),--seed $(SEED))
-	$(BIN)/python -m tests.crash.run --kills 200 --prove $(if $(SEED),--seed $(SEED))
-	$(BIN)/python -m tests.crash.run --kills 50 --database postgres $(if $(SEED),--seed $(SEED))
+	$(BIN)/python -m tests.faults.crash.points $(if $(SEED),--seed $(SEED))
+	$(BIN)/python -m tests.faults.crash.copies $(if $(SEED),--seed $(SEED))
+	EVERY_CUT=1 $(PYTEST) tests/simulation/stories/test_power_lost_in_coding.py tests/simulation/stories/test_power_lost_in_writes.py
+	$(BIN)/python -m tests.faults.crash.transfers $(if $(SEED),--seed $(SEED))
+	$(BIN)/python -m tests.faults.crash.run --kills 200 --prove $(if $(SEED),--seed $(SEED))
+	$(BIN)/python -m tests.faults.crash.run --kills 50 --database postgres $(if $(SEED),--seed $(SEED))
 
 # With mounts of its own: a namespace that other tests make would keep its disks in use.
 chaos: setup apt ## test nodes with failing networks, disks and clocks, as root; WORDS="-k killed" runs a part
-	$(BIN)/python -m tests.chaos.lab.able && unshare --mount $(PYTEST) $(or $(FILES),tests/chaos) $(WORDS) || test $$? -eq 77
+	$(BIN)/python -m tests.faults.chaos.lab.able && unshare --mount $(PYTEST) $(or $(FILES),tests/faults/chaos) $(WORDS) || test $$? -eq 77
 
 soak: setup apt ## check that MINUTES=20 of load mark no node as failed, as root; SEED=n repeats
-	$(BIN)/python -m tests.chaos.lab.able && $(BIN)/python -m tests.chaos.calm $(or $(MINUTES),20) $(if $(SEED),--seed $(SEED)) $(WORDS) || test $$? -eq 77
+	$(BIN)/python -m tests.faults.chaos.lab.able && $(BIN)/python -m tests.faults.chaos.calm $(or $(MINUTES),20) $(if $(SEED),--seed $(SEED)) $(WORDS) || test $$? -eq 77
 
 ##@ Write pages and pictures of docs/
 
 docs: setup ## the tables of the manual that come from the code
-	@$(LINT_ENV) $(BIN)/python -m tests.docs
+	@$(LINT_ENV) $(BIN)/python -m tests.tools.docs
 
 s3-clients: all-clients ## all S3 clients over HTTP and TLS, and against three nodes; writes docs/reference/s3-clients.md
 	$(BIN)/python -m tests.clients.matrix --write-docs
@@ -164,44 +164,44 @@ screenshots: setup apt ## pictures of every page from real nodes, into .screensh
 	for shown in docs/screenshots/*; do test ! -f .$${shown#docs/} || cp .$${shown#docs/} $$shown; done
 
 readme-pictures: setup apt ## the README's pictures, from a demo
-	$(BIN)/python -m tests.probe.readme_pictures
+	$(BIN)/python -m tests.tools.readme_pictures
 
 ##@ Benchmarks
 
 bench: setup ## compare five nodes with MinIO and Garage; BEFORE=commit only prints a comparison, WORDS=--help lists options; writes into docs/reference/benchmarks.md
 	PROGRAMS_DIR=.programs-bench bash .ci/conda.sh garage minio-server
-	$(BIN)/python -m tests.bench.cluster_bench $(BENCH_OUTPUT) $(WORDS)
+	$(BIN)/python -m tests.tools.bench.cluster_bench $(BENCH_OUTPUT) $(WORDS)
 
 bench-nodes: setup ## compute the throughput of 1 to 15 nodes from measured costs; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.node_count_bench --write-docs $(WORDS)
+	$(BIN)/python -m tests.tools.bench.node_count_bench --write-docs $(WORDS)
 
 bench-scale: setup apt ## measure a node with up to a million objects, OBJECTS=10000000 for more; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.scale_bench --write-docs $(if $(OBJECTS),--objects $(OBJECTS))
+	$(BIN)/python -m tests.tools.bench.scale_bench --write-docs $(if $(OBJECTS),--objects $(OBJECTS))
 
 bench-day: setup ## what each task costs in a day of two sites, beside up to ten million objects; WORDS=--help lists options; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.day_bench --write-docs $(WORDS)
+	$(BIN)/python -m tests.tools.bench.day_bench --write-docs $(WORDS)
 
 bench-regions: setup ## a mirror on a long line beside MinIO; BEFORE=commit only prints a comparison, WORDS=--help lists options; writes into docs/reference/benchmarks.md
 	bash .ci/conda.sh minio-server minio-client
-	$(BIN)/python -m tests.bench.distance $(BENCH_OUTPUT) $(WORDS)
+	$(BIN)/python -m tests.tools.bench.distance $(BENCH_OUTPUT) $(WORDS)
 
 bench-backup: setup apt ## a backup beside rclone and restic, and its restore; WORDS=--help lists options; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.backup_bench --write-docs $(WORDS)
+	$(BIN)/python -m tests.tools.bench.backup_bench --write-docs $(WORDS)
 
 bench-coding: setup apt ## erasure coding on slowed disks, as root; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.coding_bench --write-docs $(WORDS)
+	$(BIN)/python -m tests.tools.bench.coding_bench --write-docs $(WORDS)
 
 bench-journal: setup apt programs ## writes to four slowed drives beside MinIO, and a recovery, as root; BEFORE=commit only prints a comparison; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.journal_bench $(BENCH_OUTPUT) $(WORDS)
+	$(BIN)/python -m tests.tools.bench.journal_bench $(BENCH_OUTPUT) $(WORDS)
 
 bench-takeover: setup apt programs ## a start on MinIO's four drives with 100,000 objects, and their copy, as root; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.takeover_bench --write-docs $(WORDS)
+	$(BIN)/python -m tests.tools.bench.takeover_bench --write-docs $(WORDS)
 
 bench-heal: setup ## how fast a lost disk is filled again and a backlog arrives; writes docs/internals/failure-tests.md
-	$(BIN)/python -m tests.bench.heal_bench --write-docs
+	$(BIN)/python -m tests.tools.bench.heal_bench --write-docs
 
 trips: setup ## how many functions and files a request or an event passes
-	$(BIN)/python -m tests.bench.trips
+	$(BIN)/python -m tests.tools.bench.trips
 
 ##@ Install and release
 
@@ -220,7 +220,7 @@ lock: setup ## pin the dependencies of pyproject.toml and the clients from PyPI
 	$(COMPILE) pyproject.toml --generate-hashes --constraint requirements.txt --extra dev --output-file requirements-dev.txt
 	$(COMPILE) tests/clients/requirements.in --no-annotate --output-file tests/clients/requirements.txt
 
-debian: .machines/.installed ## make the file systems of Debian that tests/machines boots, as root
+debian: .machines/.installed ## make the file systems of Debian that tests/real_nodes/installations boots, as root
 
 release: setup programs ## wheel, chart, archives for machines without a network, images and checksums, into dist/
 	bash docker/release.sh
@@ -265,7 +265,7 @@ $(CLIENTS)/.installed: tests/clients/requirements.txt | $(VENV)/.installed
 	@bash .ci/install.sh .venv-foreign $<
 	@touch $@
 
-.venv-schema/.installed: tests/fuzz/requirements.txt
+.venv-schema/.installed: tests/property/fuzz/requirements.txt
 	@bash .ci/install.sh .venv-schema $<
 	@touch $@
 

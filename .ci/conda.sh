@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Install packages of conda-forge into .programs, those that are not there yet:
 # .ci/conda.sh PACKAGE[=VERSION]...
-# Their programs are then in .programs/bin; tests/programs.py finds them. PROGRAMS_DIR names another folder.
+# Their programs are then in .programs/bin; tests/helpers/programs.py finds them. PROGRAMS_DIR names another folder.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 folder=${PROGRAMS_DIR:-.programs}

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Make the file systems that tests/machines boots, in .machines. Needs root.
+# Make the file systems that tests/real_nodes/installations boots, in .machines. Needs root.
 #   server   Debian 12 with systemd, Podman and aws. Like a new server, it has Python without python3-venv.
 #   python   takes the place of the image python:3.14-slim-bookworm, so that no registry of images is needed.
 # The machines have no way out, so each holds the packages that an installation will ask for.

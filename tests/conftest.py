@@ -8,10 +8,10 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from rs3gw.common import clock
-from tests import background_calls
-from tests.cache_checks import checked_caches  # noqa: F401  (a fixture)
-from tests.environment import DATA_DIR
-from tests.guard.sitecustomize import QUICK_PASSWORDS
+from tests.helpers import background_calls
+from tests.helpers.cache_checks import checked_caches  # noqa: F401  (a fixture)
+from tests.helpers.environment import DATA_DIR
+from tests.helpers.guard.sitecustomize import QUICK_PASSWORDS
 
 # How long an example takes says how busy the machine is, not whether the code is right.
 settings.register_profile(
@@ -64,7 +64,7 @@ def _quick_clients():
 
 @pytest.fixture(autouse=True, scope="session")
 def _quick_emptying():
-    from tests import emptying
+    from tests.helpers import emptying
 
     emptying.install()
 

@@ -23,7 +23,7 @@ from rs3gw.server.app import s3_port_app
 from rs3gw.server.http import HttpServer, ListenerConfig
 from rs3gw.storage import clock_shards
 from tests.browser.page_setup import LISTEN, PASSWORD, TIMEOUT_MS
-from tests.programs import program
+from tests.helpers.programs import program
 
 # Playwright runs an event loop in this thread; the tests use the ORM beside it.
 os.environ["DJANGO_ALLOW_ASYNC_UNSAFE"] = "true"

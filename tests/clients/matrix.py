@@ -19,8 +19,8 @@ from tests.clients.node import ACCESS_KEY, SECRET_KEY, Node
 from tests.clients.region import Region
 from tests.clients.roster import ROOT, ROSTER
 from tests.clients.step_names import STEP_NAMES
-from tests.guard.plugin import refused_calls
-from tests.servers import patience, python_path
+from tests.helpers.guard.plugin import refused_calls
+from tests.helpers.servers import patience, python_path
 
 CLIENT_SECONDS = 150
 REGION = "us-east-1"

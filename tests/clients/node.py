@@ -11,8 +11,8 @@ from collections import Counter
 from pathlib import Path
 
 from rs3gw.server.devcluster import dev_authority
-from tests.server_process import ServerProcess, without_settings
-from tests.servers import (
+from tests.helpers.server_process import ServerProcess, without_settings
+from tests.helpers.servers import (
     free_port,
     scratch_directory,
     write_empty_database,

@@ -8,8 +8,8 @@ from collections import Counter
 import requests
 
 from tests.clients.node import DOMAIN, FIRST_KEY, Node
-from tests.probe.proxies import Proxy
-from tests.servers import free_port, wait_until
+from tests.helpers.nodes.proxies import Proxy
+from tests.helpers.servers import free_port, wait_until
 
 NODES = 3
 JOIN_SECONDS = 90

@@ -6,7 +6,7 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.programs import INSTALLED
+from tests.helpers.programs import INSTALLED
 
 ROOT = Path(__file__).resolve().parents[2]
 HERE = Path(__file__).parent

@@ -4,8 +4,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from tests.helpers.source_files import ROOT
 from tests.life.outcomes import Outcome
-from tests.source_files import ROOT
 
 HERE = Path(__file__).parent
 # Together, they take each step.

@@ -1,6 +1,6 @@
 """The audit of dependencies finds known vulnerabilities."""
 
-from tests import audit
+from tests.tools import audit
 
 
 def test_audit_reports_vulnerable_pinned_version():

@@ -8,9 +8,9 @@ import tomllib
 import yaml
 
 from rs3gw.common.environment import env_file
-from tests.programs import program
-from tests.setting_names import read_settings
-from tests.source_files import ROOT
+from tests.helpers.programs import program
+from tests.helpers.setting_names import read_settings
+from tests.helpers.source_files import ROOT
 
 DOCKER = ROOT / "docker"
 COMPOSE = yaml.safe_load((DOCKER / "compose.yaml").read_text(encoding="utf-8"))

@@ -6,7 +6,7 @@ import pytest
 
 from replication.core.events import EventKind
 from rs3gw.command_line.catalog import FORMER_NAMES
-from tests.setting_names import ROOT, read_settings, text_of
+from tests.helpers.setting_names import ROOT, read_settings, text_of
 
 PACKAGES = ("rs3gw", "cluster", "replication")
 DOCUMENTS = sorted(
@@ -140,10 +140,10 @@ def test_decision_record_numbers_are_unique():
 
 
 def test_s3_compatibility_page_is_up_to_date():
-    from tests import s3_model
+    from tests.tools import s3_model
 
     assert text_of("docs/reference/s3-compatibility.md") == s3_model.page(), (
-        "write it with: python -m tests.s3_model"
+        "write it with: python -m tests.tools.s3_model"
     )
 
 

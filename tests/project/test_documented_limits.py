@@ -6,7 +6,7 @@ import re
 from django.conf import settings
 
 from rs3gw.common import typed_values
-from tests.source_files import ROOT
+from tests.helpers.source_files import ROOT
 
 PAGE = ROOT / "docs/reference/limits.md"
 ROW = re.compile(r"^\| (?!Limit )([^|]+) \| ([^|]+) \|(?: `(RS3GW_\w+)`)?", re.M)

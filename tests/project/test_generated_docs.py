@@ -7,10 +7,10 @@ from django.urls import URLResolver
 
 from cluster.peer.serving import PATH_PREFIX
 from rs3gw import peer_urls
-from tests.docs import metrics, settings
-from tests.docs.declarations import Source
-from tests.docs.generated_parts import stale_pages
-from tests.setting_names import text_of
+from tests.helpers.setting_names import text_of
+from tests.tools.docs import metrics, settings
+from tests.tools.docs.declarations import Source
+from tests.tools.docs.generated_parts import stale_pages
 
 
 def test_generated_parts_are_up_to_date():

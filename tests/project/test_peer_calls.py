@@ -12,7 +12,7 @@ from cluster.rpc import Endpoint
 from cluster.rpc import membership_endpoints as membership
 from replication.log import member_endpoints as members
 from replication.regions import region_endpoints as regions
-from tests.source_files import ROOT
+from tests.helpers.source_files import ROOT
 
 SOURCES = {
     str(path.relative_to(ROOT)): path.read_text()

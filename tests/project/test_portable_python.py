@@ -5,7 +5,7 @@ from importlib import import_module
 
 import pytest
 
-from tests.setting_names import ROOT
+from tests.helpers.setting_names import ROOT
 
 MODULES = ("errno", "fcntl", "mmap", "os", "resource", "select", "signal", "socket")
 

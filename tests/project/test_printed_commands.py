@@ -8,7 +8,7 @@ from django.core.management import get_commands, load_command_class
 
 from rs3gw.command_line import commands, routing
 from rs3gw.setup.command import setup
-from tests.source_files import ROOT
+from tests.helpers.source_files import ROOT
 
 PROPOSED = re.compile(r"(?:^|[`>“]|: |  |sudo )rs3gw ([a-z](?:(?!\. |, | &&)[^`<”\n])*)", re.M)
 

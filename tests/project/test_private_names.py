@@ -2,7 +2,7 @@
 
 import ast
 
-from tests.source_files import PACKAGES, name_of, sources
+from tests.helpers.source_files import PACKAGES, name_of, sources
 
 # Documented in spite of the underscore: named tuples, `os._exit`, and Django's models.
 PUBLIC = {

@@ -6,7 +6,7 @@ from functools import lru_cache
 
 from rs3gw.common import process_state
 from rs3gw.common.cache import Expiring
-from tests.source_files import ROOT
+from tests.helpers.source_files import ROOT
 
 EMPTY = re.compile(r"\{\}|\[\]|set\(\)|(defaultdict|WeakSet|deque|shared_state\.in_supervisor)\(")
 NOT_RESET = {

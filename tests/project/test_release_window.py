@@ -5,7 +5,7 @@ import re
 
 from rs3gw.common.releases import CURRENT, OLDEST_NEIGHBOUR, Level
 from rs3gw.version import VERSION
-from tests.source_files import ROOT, name_of, sources
+from tests.helpers.source_files import ROOT, name_of, sources
 
 # These tell all releases apart, to name one that is too old.
 NAME_ALL_LEVELS = {"rs3gw/common/releases.py", "cluster/core/announced_levels.py"}

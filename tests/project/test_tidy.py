@@ -6,7 +6,7 @@ import subprocess
 from collections import Counter
 from pathlib import Path
 
-from tests.source_files import ROOT, name_of, sources
+from tests.helpers.source_files import ROOT, name_of, sources
 
 CONFLICT_MARKER = re.compile(rb"^(<{7}|>{7}|\|{7})( |$)|^={7}$", re.MULTILINE)
 LEFTOVERS = ("TODO", "FIXME", "XXX", "breakpoint(")

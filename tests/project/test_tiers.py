@@ -4,9 +4,10 @@ import subprocess
 
 import pytest
 
-from tests import all_parts, programs
-from tests.slow_suites import GUARDED, changed_suites, suite_of_day
-from tests.source_files import ROOT, name_of
+from tests.helpers import programs
+from tests.helpers.source_files import ROOT, name_of
+from tests.tools import all_parts
+from tests.tools.slow_suites import GUARDED, changed_suites, suite_of_day
 
 
 def paths_in(*variables):
@@ -18,7 +19,7 @@ def paths_in(*variables):
 
 def test_every_test_file_lies_in_the_folder_of_a_tier(pytestconfig):
     in_ci = [*pytestconfig.getini("testpaths"), *paths_in("IN_PROCESS", "CI_SUITES")]
-    with_own_targets = ("tests/chaos", "tests/life/tours", "tests/stories")
+    with_own_targets = ("tests/faults/chaos", "tests/life/tours", "tests/simulation/stories")
     folders = tuple(f"{one}/" for one in (*in_ci, *GUARDED, *all_parts.LIVES, *with_own_targets))
     files = map(name_of, (ROOT / "tests").rglob("test_*.py"))
     assert [file for file in files if not file.startswith(folders)] == []
@@ -31,8 +32,8 @@ def test_tiers_name_only_paths_that_exist():
 
 
 def test_suite_with_the_most_changed_lines_comes_first():
-    changes = {"rs3gw/backup/retention.py": 5, "tests/probe/tls/test_tls.py": 9, "LICENSE": 99}
-    assert changed_suites(changes) == ["tests/probe/tls", "tests/probe/backups"]
+    changes = {"rs3gw/backup/retention.py": 5, "tests/real_nodes/tls/test_tls.py": 9, "LICENSE": 99}
+    assert changed_suites(changes) == ["tests/real_nodes/tls", "tests/real_nodes/backups"]
 
 
 def test_each_slow_suite_gets_its_turn():

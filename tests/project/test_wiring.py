@@ -12,7 +12,7 @@ from replication.models import CopyKind, JobKind
 from replication.regions.sync_status import region_reports
 from replication.repair.healing import disk_moves, queue_jobs
 from rs3gw.common.slots import Slot
-from tests.source_files import ROOT
+from tests.helpers.source_files import ROOT
 
 WIRING = "rs3gw.wiring"
 SOURCES = {

@@ -14,9 +14,9 @@ from rs3gw.bodies.core.schemes import Goal
 from rs3gw.storage.disks import disk_probes
 from tests.browser.axe import violations_in_both_schemes
 from tests.browser.page_checks import overflow, shoot
+from tests.helpers.servers import wait_until
 from tests.integration.storage.disks import disk_helpers
 from tests.integration.storage.disks.named_drives import drive_at, own_drive
-from tests.servers import wait_until
 
 
 def work():

@@ -5,7 +5,7 @@ from playwright.sync_api import expect
 
 from tests.browser import axe
 from tests.browser.page_checks import overflow, shoot
-from tests.team_members import PASSWORD, make_member
+from tests.helpers.team_members import PASSWORD, make_member
 
 pytestmark = pytest.mark.timeout(1200)
 

@@ -10,10 +10,10 @@ from playwright.sync_api import expect
 from tests.browser.axe import violations_in_both_schemes
 from tests.browser.page_checks import overflow, shoot
 from tests.browser.page_setup import LISTEN
+from tests.helpers.nodes.balancer import Balancer
+from tests.helpers.nodes.cluster import LightCluster, wait_until
+from tests.helpers.nodes.objects import read
 from tests.integration.storage.disks.disk_helpers import unmount
-from tests.probe.balancer import Balancer
-from tests.probe.cluster import LightCluster, wait_until
-from tests.probe.objects import read
 
 pytestmark = pytest.mark.timeout(1200)
 

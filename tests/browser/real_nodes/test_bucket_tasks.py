@@ -15,7 +15,7 @@ from playwright.sync_api import Locator
 from tests.browser.keyboard import focused
 from tests.browser.page_checks import overflow, shoot
 from tests.browser.page_setup import LISTEN, TIMEOUT_MS
-from tests.probe.cluster import LightCluster, wait_until
+from tests.helpers.nodes.cluster import LightCluster, wait_until
 
 pytestmark = pytest.mark.timeout(1200)
 

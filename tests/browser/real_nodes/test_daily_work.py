@@ -16,8 +16,8 @@ from tests.browser.object_reads import read
 from tests.browser.one_time_codes import code_of
 from tests.browser.page_checks import overflow, shoot
 from tests.browser.page_setup import PASSWORD
-from tests.probe.cluster import LightCluster, wait_until
-from tests.probe.machines import Machine
+from tests.helpers.nodes.cluster import LightCluster, wait_until
+from tests.helpers.nodes.machines import Machine
 
 pytestmark = pytest.mark.timeout(1200)
 SECONDS = 90

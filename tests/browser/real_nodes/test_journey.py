@@ -10,7 +10,7 @@ import pytest
 from tests.browser.object_reads import read
 from tests.browser.page_checks import SHOTS, shoot
 from tests.browser.page_setup import LISTEN
-from tests.probe.cluster import LightCluster, wait_until
+from tests.helpers.nodes.cluster import LightCluster, wait_until
 
 pytestmark = pytest.mark.timeout(1200)
 

@@ -6,7 +6,7 @@ from playwright.sync_api import expect
 from tests.browser import axe
 from tests.browser.page_checks import overflow, shoot
 from tests.browser.page_setup import TIMEOUT_MS
-from tests.probe.machines import new_regions
+from tests.helpers.nodes.machines import new_regions
 
 pytestmark = pytest.mark.timeout(1200)
 

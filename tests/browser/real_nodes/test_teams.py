@@ -9,8 +9,8 @@ from playwright.sync_api import expect
 from tests.browser import axe
 from tests.browser.page_checks import overflow, shoot
 from tests.browser.page_setup import PASSWORD, TIMEOUT_MS
-from tests.probe.cluster import wait_until
-from tests.probe.machines import new_regions, token_in
+from tests.helpers.nodes.cluster import wait_until
+from tests.helpers.nodes.machines import new_regions, token_in
 
 pytestmark = pytest.mark.timeout(1200)
 OWNERS = {"blue": "ada", "green": "gus"}

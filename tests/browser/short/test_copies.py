@@ -12,7 +12,7 @@ from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import Bucket
 from tests.browser import axe
 from tests.browser.page_checks import overflow, shoot
-from tests.mirrors import activate_mirror
+from tests.helpers.mirrors import activate_mirror
 
 pytestmark = pytest.mark.timeout(600)
 SOURCE = "eu-west-1"

@@ -15,7 +15,7 @@ from replication.regions.failover.core import BucketReport, RegionSummary
 from rs3gw.common import clock
 from tests.browser import axe
 from tests.browser.page_checks import overflow, shoot
-from tests.mirrors import activate_mirror
+from tests.helpers.mirrors import activate_mirror
 
 WEST = "eu-west-1"
 

@@ -15,10 +15,10 @@ from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import ClockShard
 from rs3gw.storage.selectors import get_bucket
-from tests.answers import peers_answer
 from tests.browser.axe import violations_in_both_schemes
 from tests.browser.page_checks import overflow, shoot
-from tests.mirrors import activate_mirror
+from tests.helpers.answers import peers_answer
+from tests.helpers.mirrors import activate_mirror
 
 pytestmark = pytest.mark.timeout(1200)
 

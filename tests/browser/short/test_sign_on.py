@@ -8,7 +8,7 @@ from django.contrib.auth.models import User
 from rs3gw.django_settings import oidc_provider_settings
 from rs3gw.people.core.roles import Role
 from rs3gw.people.services import role_of
-from tests.servers import SignOnServer
+from tests.helpers.servers import SignOnServer
 
 pytestmark = pytest.mark.timeout(1200)
 

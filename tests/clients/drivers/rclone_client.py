@@ -3,7 +3,7 @@
 import json
 
 from tests.clients.protocol import CannotDo, Listing, Program
-from tests.programs import INSTALLED
+from tests.helpers.programs import INSTALLED
 
 
 class Rclone:

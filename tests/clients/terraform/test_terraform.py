@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.probe.cluster import ROOT, LightCluster
-from tests.programs import INSTALLED, program
-from tests.vault_server import VaultServer
+from tests.helpers.nodes.cluster import ROOT, LightCluster
+from tests.helpers.programs import INSTALLED, program
+from tests.helpers.vault_server import VaultServer
 
 pytestmark = pytest.mark.timeout(1800)
 

@@ -22,7 +22,7 @@ from rs3gw.common import clock
 from rs3gw.common.environment.mail_server import mail_server
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.people import services as people
-from tests.command_lines import call_rs3gw
+from tests.helpers.command_lines import call_rs3gw
 from tests.integration.alerts.chat_services import Answering
 from tests.integration.alerts.receivers import Receiver, serving
 

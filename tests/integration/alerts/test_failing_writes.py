@@ -15,9 +15,9 @@ from rs3gw.storage import write_health
 from rs3gw.storage.disks import blobs, body_locations
 from rs3gw.storage.errors import StorageFull
 from rs3gw.storage.tasks import check_data_directory
-from tests import collector
+from tests.helpers import collector
+from tests.helpers.webhooks import webhook
 from tests.integration.s3.in_process import client_of_views
-from tests.webhooks import webhook
 
 HEALTHY = ("all_clear", 200, 200)
 

@@ -8,7 +8,7 @@ from rs3gw.alerts import alert_delivery, alert_registers, channel_list, selector
 from rs3gw.alerts.core import alert_message
 from rs3gw.alerts.core.decisions import AlertState, Notification, Transition
 from rs3gw.alerts.core.service_formats import format_of_address
-from tests.command_lines import run
+from tests.helpers.command_lines import run
 from tests.integration.alerts.chat_services import STAND_INS, Answering
 from tests.integration.alerts.receivers import serving
 

@@ -20,7 +20,7 @@ from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.s3.models import AccessKey
 from rs3gw.storage.models import Bucket, BucketState
-from tests.fixtures.operator_node import PASSWORD
+from tests.helpers.fixtures.operator_node import PASSWORD
 
 READS = ["regions", "rules", "lanes", "deliveries", "events", "buckets", "access-keys"]
 

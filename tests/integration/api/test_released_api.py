@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests import released_names
+from tests.tools import released_names
 
 
 @pytest.mark.parametrize("kind", released_names.KINDS)

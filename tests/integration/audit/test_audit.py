@@ -13,8 +13,8 @@ from rs3gw.audit.models import AuditChain, AuditEntry
 from rs3gw.common.logs import audit_trail
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
-from tests.command_lines import CommandFailed, call_rs3gw
-from tests.fixtures.operator_node import PASSWORD
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.fixtures.operator_node import PASSWORD
 
 
 @pytest.fixture(autouse=True)

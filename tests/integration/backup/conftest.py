@@ -11,9 +11,9 @@ from rs3gw.common import identity
 from rs3gw.common.environment import restored_settings
 from rs3gw.storage import clock_shards
 from rs3gw.storage.disks import disk_probes
+from tests.helpers.servers import free_port
 from tests.integration.backup.index_disks import disks as disks
 from tests.integration.backup.schedules import KEY
-from tests.servers import free_port
 
 collect_ignore = [] if connection.vendor == "sqlite" else ["test_room_for_index.py"]
 

@@ -11,9 +11,9 @@ from rs3gw.backup_status import node_backups
 from rs3gw.common import clock
 from rs3gw.console.machine_findings import machine_findings
 from rs3gw.storage import selectors
-from tests import collector
+from tests.helpers import collector
+from tests.helpers.servers import wait_until
 from tests.integration.storage.disks.disk_helpers import put
-from tests.servers import wait_until
 
 KEY = "k" * 64
 LARGE, SMALL = 2**21 + 5, 900

@@ -4,7 +4,8 @@ from datetime import timedelta
 
 from rs3gw.backup_status import kept_backups
 from rs3gw.common import clock
-from tests.crash.client import SECRET_KEY
+from tests.faults.crash.client import SECRET_KEY
+from tests.helpers.minio_server import ROOT_USER, MinioServer
 from tests.integration.backup.schedules import (
     LARGE,
     SMALL,
@@ -18,7 +19,6 @@ from tests.integration.backup.schedules import (
     work,
 )
 from tests.integration.storage.disks.disk_helpers import read_all
-from tests.minio_server import ROOT_USER, MinioServer
 
 
 def test_backup_is_written_with_and_without_a_prefix(folder, settings):

@@ -27,10 +27,10 @@ from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import blobs
 from rs3gw.storage.live_usage import LiveUsage
 from rs3gw.storage.models import Bucket, ObjectVersion
+from tests.helpers.servers import free_port
 from tests.integration.s3.in_process import client_with
 from tests.integration.s3.sample_policies import READ, allowed
 from tests.integration.s3.session_clients import using
-from tests.servers import free_port
 
 KEY = BackupKey("k" * 64, is_passphrase=False)
 LARGE = secrets.token_bytes(300_000)

@@ -12,10 +12,10 @@ from replication.regions.agreed import region_instance
 from rs3gw.backup import confirming, scheduling, tasks
 from rs3gw.backup_status import kept_backups, other_instances
 from rs3gw.common import clock
-from tests.command_lines import run
+from tests.helpers.command_lines import run
+from tests.helpers.servers import wait_until
 from tests.integration.backup.schedules import back_up, command, conditions, schedule, work
 from tests.integration.storage.disks.disk_helpers import put
-from tests.servers import wait_until
 
 either_scope = pytest.mark.parametrize("scope", ["region", "node"])
 

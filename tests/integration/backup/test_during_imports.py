@@ -16,8 +16,9 @@ from rs3gw.backup.region import object_restore
 from rs3gw.backup.region.index_copy import IndexCopy
 from rs3gw.backup.region.region_run import RegionRun
 from rs3gw.backup_status import kept_backups, node_backups
-from tests.command_lines import CommandFailed, call_rs3gw
-from tests.fixtures.staged_imports import advance_import, start_import
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.fixtures.staged_imports import advance_import, start_import
+from tests.helpers.servers import wait_until
 from tests.integration.backup.schedules import (
     KEY,
     SMALL,
@@ -31,7 +32,6 @@ from tests.integration.backup.schedules import (
     work,
 )
 from tests.integration.backup.spare_machines import logged_in, move_to_spare_machine
-from tests.servers import wait_until
 
 LACKS = "incomplete: it lacks objects of photos that an import had not copied yet"
 each_scope = pytest.mark.parametrize("scope", ["region", "node"])

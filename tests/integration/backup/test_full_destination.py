@@ -11,6 +11,7 @@ from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.destinations import FolderDestination
 from rs3gw.backup.packs import packer
 from rs3gw.common import clock
+from tests.helpers.servers import wait_until
 from tests.integration.backup.schedules import (
     back_up,
     command,
@@ -21,7 +22,6 @@ from tests.integration.backup.schedules import (
     work,
 )
 from tests.integration.storage.disks.disk_helpers import entry, read
-from tests.servers import wait_until
 
 SIZE = 100_000
 

@@ -33,8 +33,9 @@ from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import PartInfo
 from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import InlineBody, ObjectVersion, RowChange
-from tests.command_lines import run
-from tests.crash.client import ACCESS_KEY, SECRET_KEY
+from tests.faults.crash.client import ACCESS_KEY, SECRET_KEY
+from tests.helpers.command_lines import run
+from tests.helpers.large_data import add_small_objects
 from tests.integration.backup.schedules import (
     LARGE,
     back_up,
@@ -50,7 +51,6 @@ from tests.integration.backup.schedules import (
 )
 from tests.integration.replication.regions.s3_endpoints.servers import client_of
 from tests.integration.storage.disks.disk_helpers import entry, put, read, read_all
-from tests.large_data import add_small_objects
 
 
 @pytest.fixture(autouse=True)

@@ -23,6 +23,7 @@ from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import disk_changes, disk_list, disk_probes
 from rs3gw.storage.errors import DiskError
 from rs3gw.storage.models import DiskStamp, RowFollower
+from tests.helpers.large_data import add_small_objects
 from tests.integration.backup import schedules
 from tests.integration.backup.index_disks import (
     FILE,
@@ -35,7 +36,6 @@ from tests.integration.backup.index_disks import (
 )
 from tests.integration.backup.schedules import SMALL, delete, flip, packs, put_some
 from tests.integration.storage.disks.disk_helpers import read_all
-from tests.large_data import add_small_objects
 
 
 def test_disk_with_a_backup_that_the_database_does_not_know_is_not_added(disks):

@@ -28,12 +28,12 @@ from rs3gw.storage import selectors
 from rs3gw.storage.core.disk_states import Marker
 from rs3gw.storage.disks import disk_probes, unknown_files
 from rs3gw.storage.models import JournalNote, ObjectVersion
-from tests import starts
+from tests.helpers import starts
+from tests.helpers.large_data import add_small_objects
 from tests.integration.backup import schedules
 from tests.integration.backup.index_disks import FILE, back_up, conditions, files, recover
 from tests.integration.backup.schedules import SMALL, collect, delete, flip, put_some
 from tests.integration.storage.disks.disk_helpers import entry, read_all
-from tests.large_data import add_small_objects
 
 # A recovery gives the node a new writer id, and removes the former one.
 CHANGED_BY_RECOVERY = (

@@ -17,7 +17,8 @@ from rs3gw.common import clock, process_state
 from rs3gw.console.machine_findings import machine_findings
 from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import Bucket
-from tests.command_lines import run
+from tests.helpers.command_lines import run
+from tests.helpers.servers import wait_until
 from tests.integration.backup.schedules import (
     LARGE,
     MONTH_SECONDS,
@@ -33,7 +34,6 @@ from tests.integration.backup.schedules import (
     work,
 )
 from tests.integration.storage.disks.disk_helpers import entry, read
-from tests.servers import wait_until
 
 
 def healths():

@@ -10,7 +10,7 @@ from rs3gw.backup import tasks
 from rs3gw.backup_status.backup_registers import REPORTS, SCHEDULES, SOURCES
 from rs3gw.common import process_state
 from rs3gw.storage.disks import blobs
-from tests.command_lines import run
+from tests.helpers.command_lines import run
 from tests.integration.backup.schedules import back_up, collect, command, delete, schedule, work
 from tests.integration.storage.disks.disk_helpers import entry, put
 

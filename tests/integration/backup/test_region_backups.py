@@ -29,8 +29,9 @@ from rs3gw.console.checklist import readiness
 from rs3gw.monitoring import task_list
 from rs3gw.storage import selectors
 from rs3gw.storage.disks import blobs
-from tests.command_lines import run
-from tests.crash.client import ACCESS_KEY, SECRET_KEY
+from tests.faults.crash.client import ACCESS_KEY, SECRET_KEY
+from tests.helpers.command_lines import run
+from tests.helpers.servers import wait_until
 from tests.integration import healing_rounds
 from tests.integration.backup.schedules import (
     LARGE,
@@ -49,7 +50,6 @@ from tests.integration.backup.schedules import (
 )
 from tests.integration.replication.regions.s3_endpoints.servers import client_of
 from tests.integration.storage.disks.disk_helpers import entry, put, read, read_all
-from tests.servers import wait_until
 
 
 def file_of(key):

@@ -28,7 +28,7 @@ from rs3gw.people.core.roles import Role
 from rs3gw.storage import selectors
 from rs3gw.storage.disks import disk_changes
 from rs3gw.storage.errors import DiskError
-from tests.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
 from tests.integration.backup.schedules import command, schedule, work
 from tests.integration.backup.spare_machines import logged_in, move_to_spare_machine
 from tests.integration.storage.disks.disk_helpers import put, read_all

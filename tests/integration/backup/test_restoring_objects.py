@@ -32,11 +32,11 @@ from rs3gw.s3.objects.selection import Selection
 from rs3gw.storage import keyring_check, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import blobs
-from tests.command_lines import run
+from tests.helpers.command_lines import run
+from tests.helpers.servers import wait_until
 from tests.integration.backup.schedules import back_up, collect, command, delete, schedule, work
 from tests.integration.s3.in_process import client_of_views
 from tests.integration.storage.disks.disk_helpers import entry, put, put_many, read, read_all
-from tests.servers import wait_until
 
 
 @pytest.fixture(autouse=True)

@@ -38,8 +38,9 @@ from rs3gw.people import current_login
 from rs3gw.s3.accounts import access_keys
 from rs3gw.server import secret_key_change
 from rs3gw.storage.disks import blobs, collector_lock, disk_list, disk_reserve
-from tests.command_lines import run
-from tests.crash.client import ACCESS_KEY, SECRET_KEY
+from tests.faults.crash.client import ACCESS_KEY, SECRET_KEY
+from tests.helpers.command_lines import run
+from tests.helpers.servers import python_path
 from tests.integration.backup import schedules
 from tests.integration.backup.schedules import (
     KEY,
@@ -53,7 +54,6 @@ from tests.integration.backup.schedules import (
 )
 from tests.integration.replication.regions.s3_endpoints.servers import client_of
 from tests.integration.storage.disks.disk_helpers import entry, put, put_many, read_all
-from tests.servers import python_path
 
 schedule = partial(schedules.schedule, scope="node")
 

@@ -23,8 +23,15 @@ from rs3gw.notifications import webhook_and_broker_clients
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.tasks import expire_objects
-from tests.command_lines import CommandFailed, call_rs3gw
-from tests.fixtures.operator_node import api, bucket, console, no_worker_wakeups, node, operator  # noqa: F401
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.fixtures.operator_node import (  # noqa: F401
+    api,
+    bucket,
+    console,
+    no_worker_wakeups,
+    node,
+    operator,
+)
 from tests.integration.cluster.peer_caller import PeerCaller
 from tests.integration.replication.regions.region_pair import put, texts
 from tests.integration.s3.in_process import client_of_views

@@ -8,7 +8,7 @@ from cluster import selectors
 from cluster.core.node import Lifecycle
 from cluster.models import Node
 from cluster.services import joining, member_table
-from tests import command_lines
+from tests.helpers import command_lines
 
 
 @pytest.fixture

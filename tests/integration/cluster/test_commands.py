@@ -13,7 +13,7 @@ from cluster.models import LeaveRun, Node
 from cluster.services import member_table
 from rs3gw.command_line.procedures import node_commands
 from rs3gw.common import clock
-from tests.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
 
 
 def _run(*words):

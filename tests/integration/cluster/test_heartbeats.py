@@ -15,8 +15,8 @@ from cluster.services import hooks as service_hooks
 from cluster.services import member_table
 from cluster.services.worker_memory import worker_memory
 from rs3gw.common import clock
+from tests.helpers.servers import patience
 from tests.integration.cluster.network import deliver
-from tests.servers import patience
 from tests.unit.cluster.nodes import record
 
 

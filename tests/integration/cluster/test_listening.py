@@ -11,7 +11,7 @@ from cluster.transport import PeerClient
 from replication.regions.connections import pairing
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.server import web_process
-from tests.servers import free_port
+from tests.helpers.servers import free_port
 
 # Reserved for documentation, so no machine has it. The tests only try to bind it.
 ELSEWHERE = "192.0.2.1"

@@ -1,7 +1,7 @@
 """A request outlasts the loss of its connection, and a slow member keeps its connections.
 
 Loopback loses no packets. But the kernel also gives up a connection whose receiver reads nothing,
-and reports that in the same way. `tests/chaos/test_end_of_a_cut.py` cuts a network.
+and reports that in the same way. `tests/faults/chaos/test_end_of_a_cut.py` cuts a network.
 """
 
 import threading

@@ -17,8 +17,8 @@ from rs3gw.common import identity, process_state
 from rs3gw.common.releases import OLDEST_NEIGHBOUR
 from rs3gw.server.app import cluster_port_app
 from rs3gw.storage.disks import blobs
+from tests.helpers.nodes.cluster import wait_until
 from tests.integration.server.raw import Servers
-from tests.probe.cluster import wait_until
 
 DATA = bytes(range(256)) * 4096
 

@@ -18,7 +18,7 @@ from rs3gw.common.node_confirmation import CannotConfirm
 from rs3gw.monitoring.health_checks import why_not_ready
 from rs3gw.storage import clock_shards
 from rs3gw.storage.models import Bucket
-from tests import starts
+from tests.helpers import starts
 
 
 @pytest.fixture

@@ -18,7 +18,7 @@ from rs3gw.common.web.node_urls import at_node, without_node
 from rs3gw.people import services, sources
 from rs3gw.people.core.roles import Role
 from rs3gw.people.relayed_logins import RelayedLogin, RelayedToken
-from tests.team_members import logged_in, make_member
+from tests.helpers.team_members import logged_in, make_member
 
 AUDIT_LOG = "/admin/audit/auditentry/"
 

@@ -12,7 +12,7 @@ from cluster.core.signing_secrets import SecretUsage
 from cluster.models import ClusterSecret, Node
 from cluster.services import secret_rotation
 from rs3gw.common.environment import join_grant
-from tests.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
 from tests.integration.cluster.peer_caller import PeerCaller
 from tests.unit.cluster.nodes import record
 

@@ -10,7 +10,7 @@ from rest_framework.test import APIClient
 
 from cluster.core.token_states import parse_token, region_and_seeds
 from cluster.models import JoinToken
-from tests.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
 from tests.integration.cluster.newcomer import Newcomer
 
 LIST = "admin:cluster_jointoken_changelist"

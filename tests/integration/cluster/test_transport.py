@@ -12,7 +12,7 @@ from cluster.transport import PeerClient, PeerRefused, PeerUnreachable
 from rs3gw.common import clock, identity
 from rs3gw.common.allowed_addresses import refusal_reason
 from rs3gw.common.file_ranges import FileRange
-from tests.servers import free_port, patience
+from tests.helpers.servers import free_port, patience
 
 
 class Handler(BaseHTTPRequestHandler):

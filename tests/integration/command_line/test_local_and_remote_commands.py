@@ -15,7 +15,7 @@ from rs3gw.command_line.client import Client, RemoteError, error_from_response
 from rs3gw.command_line.commands import remote
 from rs3gw.common import clock
 from rs3gw.s3.models import S3Policy
-from tests.command_lines import call_rs3gw
+from tests.helpers.command_lines import call_rs3gw
 
 ELSEWHERE = ["--url", "http://127.0.0.1:9", "--token", "secret"]
 

@@ -4,7 +4,7 @@ import pytest
 from drf_spectacular.generators import SchemaGenerator
 
 from rs3gw.command_line.operations import OPERATIONS
-from tests.command_lines import described
+from tests.helpers.command_lines import described
 
 
 @pytest.fixture(scope="module")

@@ -13,7 +13,13 @@ from rs3gw.command_line.node_routes import is_node_owned
 from rs3gw.command_line.operations import OPERATIONS
 from rs3gw.command_line.outcomes.outcome_table import OUTCOMES
 from rs3gw.common import terminal
-from tests.command_lines import described, listed_commands, management_commands, run, too_wide
+from tests.helpers.command_lines import (
+    described,
+    listed_commands,
+    management_commands,
+    run,
+    too_wide,
+)
 
 COMMANDS = dict(listed_commands())
 # They run before Django.

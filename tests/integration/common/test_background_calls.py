@@ -5,7 +5,7 @@ import threading
 from replication.log.visibility import promise_table
 from replication.log.visibility.promise_requests import renewer
 from rs3gw.common import clock
-from tests import background_calls
+from tests.helpers import background_calls
 
 
 def test_renewals_end_with_a_test_and_start_again_with_the_next_client(db, monkeypatch):

@@ -5,7 +5,7 @@ import pytest
 from cluster.models import SeedContact
 from rs3gw.common import cache, clock
 from rs3gw.common.commit_detection import Marks, cached_while_quiet
-from tests import cache_checks
+from tests.helpers import cache_checks
 
 
 def cached_for_ever(read):

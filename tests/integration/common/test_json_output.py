@@ -7,7 +7,7 @@ from io import StringIO
 import pytest
 from django.core.management import get_commands, load_command_class
 
-from tests.command_lines import call_rs3gw
+from tests.helpers.command_lines import call_rs3gw
 
 OURS = {name for name, app in get_commands().items() if app in ("cluster", "replication")}
 OURS |= {name for name, app in get_commands().items() if app.startswith("rs3gw.")}

@@ -33,8 +33,8 @@ from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
 from rs3gw.s3.sts import oidc_token_checks
 from rs3gw.server.devcluster import dev_authority
 from rs3gw.storage.disks.s3_body_client import S3Endpoint
+from tests.helpers.programs import program
 from tests.integration.alerts.receivers import MailServer, serving
-from tests.programs import program
 
 ROOT = Path(__file__).parents[3]
 BACKEND = "rs3gw.alerts.mail_backend.EmailBackend"

@@ -15,7 +15,7 @@ from rs3gw.common.environment import env
 from rs3gw.common.typed_arguments import Number
 from rs3gw.config import services
 from rs3gw.config.core.document import BadConfiguration, coerce_fields
-from tests.command_lines import CommandFailed, call_rs3gw, management_commands
+from tests.helpers.command_lines import CommandFailed, call_rs3gw, management_commands
 
 # Numbers without a unit. The name of any other numeric field must end in its unit.
 PLAIN = {

@@ -17,7 +17,7 @@ from rs3gw.people.core.roles import Role
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.models import AccessKey, S3User
 from rs3gw.storage.models import Bucket
-from tests.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
 
 SECRETS = {"ALICE_KEY": "alice's own secret", "EU_KEY": "k" * 40, "COLD_KEY": "cold secret"}
 READING = {

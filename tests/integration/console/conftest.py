@@ -2,6 +2,6 @@
 
 from django.db import connection
 
-from tests.fixtures.operator_node import *  # noqa: F403
+from tests.helpers.fixtures.operator_node import *  # noqa: F403
 
 collect_ignore = [] if connection.vendor == "sqlite" else ["test_page_costs.py"]

@@ -14,7 +14,7 @@ from rs3gw.common import clock, database
 from rs3gw.kms import admin as key_pages
 from rs3gw.s3.objects import selection
 from rs3gw.storage import index_window, listing, usage
-from tests.large_data import add_buckets, add_objects, add_small_objects, add_versions
+from tests.helpers.large_data import add_buckets, add_objects, add_small_objects, add_versions
 
 OBJECTS = "/admin/storage/objectversion/"
 

@@ -8,7 +8,7 @@ from replication.regions.rules import rule_writes
 from rs3gw.storage import local_writes, selectors, usage
 from rs3gw.storage.core.copy_wanted import STAND_IN
 from rs3gw.storage.models import Bucket, ObjectVersion
-from tests.mirrors import activate_mirror, fail_over
+from tests.helpers.mirrors import activate_mirror, fail_over
 
 SOURCE = "eu-west-1"
 PAGES = (

@@ -3,9 +3,9 @@
 import pytest
 
 from rs3gw.common import process_state
+from tests.helpers.large_data import sqlite_steps
+from tests.helpers.mirrors import activate_mirror
 from tests.integration.console import page_tour
-from tests.large_data import sqlite_steps
-from tests.mirrors import activate_mirror
 
 ROWS = 3000
 # Reading a tenth of the rows takes more instructions than this.

@@ -13,7 +13,7 @@ from replication.regions.sync_status import remote_copies
 from rs3gw.common import clock
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.storage.models import Bucket
-from tests.mirrors import activate_mirror
+from tests.helpers.mirrors import activate_mirror
 
 
 @pytest.fixture

@@ -20,7 +20,7 @@ from rs3gw.usage import member_figures, request_rates
 from rs3gw.usage.core.capacity import daily_growth, days_until_full
 from rs3gw.usage.models import SIZES, UsageDay
 from rs3gw.usage.region_figures import storage_figures
-from tests.answers import members_answer
+from tests.helpers.answers import members_answer
 from tests.integration.s3.in_process import client_of_views
 
 GIB = 2**30

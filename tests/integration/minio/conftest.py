@@ -7,11 +7,11 @@ import pytest
 from replication.regions.importing import fetch_on_read, import_jobs
 from rs3gw.minio import services
 from rs3gw.minio.import_request import ImportRequest
-from tests.crash.client import SECRET_KEY
-from tests.fixtures.s3_endpoint import node  # noqa: F401
+from tests.faults.crash.client import SECRET_KEY
+from tests.helpers.fixtures.s3_endpoint import node  # noqa: F401
+from tests.helpers.minio_server import ROOT_USER, MinioServer
 from tests.integration.replication.import_steps import run_import
 from tests.integration.s3.in_process import client_with
-from tests.minio_server import ROOT_USER, MinioServer
 
 _numbers = count()
 

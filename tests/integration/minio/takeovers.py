@@ -19,11 +19,11 @@ from replication.repair.healing import healing_jobs
 from rs3gw.common import clock, process_state
 from rs3gw.minio import volume_import
 from rs3gw.storage.models import ObjectState, ObjectVersion
-from tests import minio_volumes
-from tests.crash.client import SECRET_KEY
+from tests.faults.crash.client import SECRET_KEY
+from tests.helpers import minio_volumes
+from tests.helpers.minio_server import ROOT_USER, MinioServer
 from tests.integration.replication.import_steps import run_import
 from tests.integration.s3.in_process import client_with
-from tests.minio_server import ROOT_USER, MinioServer
 
 
 @dataclass

@@ -4,7 +4,7 @@ import pytest
 
 from rs3gw.common.environment.body_endpoint import body_endpoint
 from rs3gw.storage import checks
-from tests.crash.client import SECRET_KEY
+from tests.faults.crash.client import SECRET_KEY
 
 USER = "objects-only"
 PLACES = ["s3://store", "s3://store/a", "s3://store/b/c/"]

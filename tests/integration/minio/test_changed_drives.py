@@ -10,9 +10,9 @@ from replication.regions.importing.drives import takeover_status, traces
 from replication.regions.importing.drives.takeover_status import Stage
 from rs3gw.console.minio_findings import minio_findings
 from rs3gw.minio.volume_survey import MinioRuns, Refused
+from tests.helpers.minio_server import MinioServer
+from tests.helpers.minio_volumes import content, everything
 from tests.integration.minio.takeovers import takeover  # noqa: F401
-from tests.minio_server import MinioServer
-from tests.minio_volumes import content, everything
 
 # ruff: noqa: F811
 

@@ -20,11 +20,11 @@ from replication.regions.importing.drives.volume import Found, open_volume
 from rs3gw.minio.volume_survey import Refused
 from rs3gw.notifications.models import NotificationTarget
 from rs3gw.storage.core.checksums import crt
-from tests.crash.client import SECRET_KEY
+from tests.faults.crash.client import SECRET_KEY
+from tests.helpers.minio_volumes import MIB, PART_SIZES, content, everything, files_of
 from tests.integration.minio.takeovers import filled, takeover  # noqa: F401
 from tests.integration.replication.import_steps import run_import
 from tests.integration.s3.in_process import client_with
-from tests.minio_volumes import MIB, PART_SIZES, content, everything, files_of
 
 # ruff: noqa: F811
 

@@ -13,9 +13,9 @@ from replication.regions.importing.drives.takeover_status import Stage
 from replication.regions.importing.takeover import file_deletion, file_removal, removal_plan
 from rs3gw.storage import selectors
 from rs3gw.storage.disks import blobs
+from tests.helpers.minio_volumes import MIB, content, everything, files_of
 from tests.integration.healing_rounds import settle
 from tests.integration.minio.takeovers import filled, takeover  # noqa: F401
-from tests.minio_volumes import MIB, content, everything, files_of
 
 # ruff: noqa: F811
 

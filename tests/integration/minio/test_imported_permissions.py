@@ -6,7 +6,7 @@ from botocore.credentials import Credentials
 from botocore.exceptions import ClientError
 
 from rs3gw.s3.accounts import access_keys
-from tests.crash.client import SECRET_KEY
+from tests.faults.crash.client import SECRET_KEY
 from tests.integration.s3.in_process import client_of_views, client_with
 
 

@@ -20,8 +20,8 @@ from rs3gw.bodies.core.schemes import Goal
 from rs3gw.common import clock
 from rs3gw.s3.lifecycle.expiry_run import Checkpoint, LifecycleScan
 from rs3gw.s3.views import endpoint
-from tests.command_lines import call_rs3gw
-from tests.minio_server import history
+from tests.helpers.command_lines import call_rs3gw
+from tests.helpers.minio_server import history
 
 LATER = datetime.now(UTC).replace(microsecond=0) + timedelta(days=9)
 

@@ -18,10 +18,10 @@ from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.accounts import access_keys, groups_and_policies, users
 from rs3gw.storage import selectors
-from tests.command_lines import call_rs3gw
-from tests.crash.client import SECRET_KEY
+from tests.faults.crash.client import SECRET_KEY
+from tests.helpers.command_lines import call_rs3gw
+from tests.helpers.minio_server import HOOK_TOKEN, MinioServer
 from tests.integration.s3.in_process import client_of_views
-from tests.minio_server import HOOK_TOKEN, MinioServer
 
 PAGE = "/admin/move-from-minio/"
 EVERYTHING = '{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}'

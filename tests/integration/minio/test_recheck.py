@@ -1,7 +1,7 @@
 """A node checks and repairs what release 0.5.0 has taken over from MinIO's drives.
 
-`tests/probe/other_stores` lets that release do the damage. Here, a source that garbles some objects
-and a catalog that lacks others stand in for it.
+`tests/real_nodes/other_stores` lets that release do the damage. Here, a source that garbles some
+objects and a catalog that lacks others stand in for it.
 """
 
 import shutil
@@ -29,8 +29,8 @@ from rs3gw.console.minio_findings import minio_findings
 from rs3gw.storage import past_versions
 from rs3gw.storage.models import ObjectVersion, UploadPart
 from rs3gw.storage.selectors import find_entry, get_bucket
+from tests.helpers.minio_volumes import MIB, content, everything, put_in_parts
 from tests.integration.minio.takeovers import filled, takeover  # noqa: F401
-from tests.minio_volumes import MIB, content, everything, put_in_parts
 
 # ruff: noqa: F811
 WRONG = {"kept", "held", "large", "parts", "retyped/5000", "retyped/5001", "gone/ä b+c"}

@@ -24,12 +24,12 @@ from rs3gw.minio.core.server_config import ServerConfig
 from rs3gw.minio.running_minio import RunningMinio
 from rs3gw.minio.volume_survey import Refused
 from rs3gw.s3.accounts import access_keys
-from tests.command_lines import call_rs3gw
-from tests.crash.client import SECRET_KEY
+from tests.faults.crash.client import SECRET_KEY
+from tests.helpers.command_lines import call_rs3gw
+from tests.helpers.minio_server import ROOT_USER, MinioServer
+from tests.helpers.servers import wait_until
 from tests.integration.minio.takeovers import takeover  # noqa: F401
 from tests.integration.s3.in_process import client_with
-from tests.minio_server import ROOT_USER, MinioServer
-from tests.servers import wait_until
 
 # ruff: noqa: F811
 PAGE = "/admin/move-from-minio/"

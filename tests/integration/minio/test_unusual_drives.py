@@ -3,12 +3,12 @@
 import pytest
 
 from rs3gw.minio.volume_survey import Refused
-from tests import minio_volumes
-from tests.crash.client import SECRET_KEY
+from tests.faults.crash.client import SECRET_KEY
+from tests.helpers import minio_volumes
+from tests.helpers.minio_server import ROOT_USER, MinioServer
+from tests.helpers.minio_volumes import BUCKETS, content, everything
+from tests.helpers.servers import wait_until
 from tests.integration.minio.takeovers import takeover  # noqa: F401
-from tests.minio_server import ROOT_USER, MinioServer
-from tests.minio_volumes import BUCKETS, content, everything
-from tests.servers import wait_until
 
 # ruff: noqa: F811
 RELEASES = pytest.mark.parametrize("is_oldest", [False, True], ids=["newest", "oldest"])

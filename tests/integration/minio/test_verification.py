@@ -11,9 +11,9 @@ from botocore.exceptions import ClientError
 
 from replication.regions.importing.drives import drive_source, scan, takeover_status
 from replication.regions.importing.drives.takeover_status import Stage
+from tests.helpers.minio_server import ROOT_USER, MinioServer
+from tests.helpers.minio_volumes import MIB, content, everything
 from tests.integration.minio.takeovers import takeover  # noqa: F401
-from tests.minio_server import ROOT_USER, MinioServer
-from tests.minio_volumes import MIB, content, everything
 
 # ruff: noqa: F811
 MISMATCH = "do not match their entity tags there"

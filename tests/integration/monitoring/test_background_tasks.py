@@ -24,7 +24,7 @@ from rs3gw.common import clock, node_confirmation, process_state
 from rs3gw.common.background_tasks import declarations, message_threads, run_records, task_states
 from rs3gw.common.background_tasks.status_socket import Role, StatusSocket
 from rs3gw.monitoring import task_list
-from tests.probe.cluster import wait_until
+from tests.helpers.nodes.cluster import wait_until
 
 END_PAUSES = "rs3gw.console.tasks.end_pauses"
 DRAIN = "replication.tasks.drain_lane"

@@ -5,7 +5,7 @@ from importlib import import_module
 
 from django.test import Client
 
-from tests.monitoring import ROOT, alerts, dashboard_expressions, metrics_in
+from tests.helpers.monitoring import ROOT, alerts, dashboard_expressions, metrics_in
 
 
 def test_alerts_and_dashboards_use_only_exported_metrics(node, settings):

@@ -10,7 +10,7 @@ from django.test import Client
 from cluster import selectors as cluster
 from cluster.core.node import Lifecycle, NodeState
 from rs3gw.storage.models import ConflictCount
-from tests.fixtures.operator_node import PASSWORD
+from tests.helpers.fixtures.operator_node import PASSWORD
 
 SPECIFIED = {
     "rs3gw_cluster_nodes_total": "gauge",

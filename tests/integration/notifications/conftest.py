@@ -6,8 +6,8 @@ from replication.log.sending.worker_wakeup import WorkerNotifier
 from rs3gw.common import identity
 from rs3gw.notifications import targets
 from rs3gw.storage import clock_shards
+from tests.helpers.webhooks import webhook
 from tests.integration.s3.in_process import client_of_views
-from tests.webhooks import webhook
 
 
 @pytest.fixture

@@ -11,8 +11,8 @@ import redis
 from rs3gw.notifications import status, targets
 from rs3gw.notifications.delivery import deliver_to_target
 from rs3gw.server.devcluster import dev_authority
-from tests.servers import NatsServer, RabbitServer, RedisServer, free_port
-from tests.webhooks import rule, subscribe
+from tests.helpers.servers import NatsServer, RabbitServer, RedisServer, free_port
+from tests.helpers.webhooks import rule, subscribe
 
 
 @pytest.fixture

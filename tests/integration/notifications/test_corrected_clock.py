@@ -4,8 +4,8 @@ from datetime import datetime, timedelta
 
 from rs3gw.common import clock
 from rs3gw.notifications.delivery import deliver_to_target
-from tests.webhooks import rule, subscribe
-from tests.wrong_clock import Machine
+from tests.helpers.webhooks import rule, subscribe
+from tests.helpers.wrong_clock import Machine
 
 
 def test_queued_notifications_get_their_real_time_and_order(s3, hook, monkeypatch):

@@ -15,8 +15,8 @@ from rs3gw.notifications.delivery import deliver_to_target
 from rs3gw.s3 import tasks
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.storage import commit
+from tests.helpers.webhooks import rule, subscribe
 from tests.integration.s3.in_process import client_with
-from tests.webhooks import rule, subscribe
 
 KEY = {"Bucket": "photos", "Key": "k"}
 

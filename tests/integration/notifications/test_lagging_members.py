@@ -27,8 +27,8 @@ from rs3gw.notifications.core.wait_for_replicas import HoldPeriod
 from rs3gw.storage import selectors as stored
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import ClockShard
-from tests.answers import peers_answer
-from tests.webhooks import rule, subscribe
+from tests.helpers.answers import peers_answer
+from tests.helpers.webhooks import rule, subscribe
 
 OTHER_ACTOR = 5 << 8
 _numbers = count(1)

@@ -14,7 +14,7 @@ from rs3gw.notifications.core.target_settings import BadTarget
 from rs3gw.notifications.delivery import deliver_to_target
 from rs3gw.s3 import tasks
 from rs3gw.storage import selectors
-from tests.webhooks import rule, subscribe
+from tests.helpers.webhooks import rule, subscribe
 
 KEY = {"Bucket": "photos", "Key": "a b/ü.txt"}
 NAMES = sorted(set().union(*EVENTS.values()))

@@ -12,8 +12,8 @@ from rs3gw.notifications import delivery, queue, status, targets
 from rs3gw.notifications.delivery import deliver_to_target
 from rs3gw.notifications.webhook_and_broker_clients import TargetFailed
 from rs3gw.people import services as people
+from tests.helpers.webhooks import rule, subscribe
 from tests.integration.admin_messages import said_after
-from tests.webhooks import rule, subscribe
 
 API = "/api/notification-targets/"
 JSON = "application/json"

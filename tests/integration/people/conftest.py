@@ -16,7 +16,7 @@ from rs3gw.common import cache
 from rs3gw.people.models import ApiToken, EndedSource, Person
 from rs3gw.shared_people import people_registers
 from rs3gw.storage.core.siblings import Stamp
-from tests.fixtures.operator_node import *  # noqa: F403
+from tests.helpers.fixtures.operator_node import *  # noqa: F403
 
 _TABLES = (
     *(User, User.groups.through, Person, Authenticator, SocialAccount, LogEntry),

@@ -19,7 +19,7 @@ from django.test import Client
 from replication.log.writes import bucket_writes
 from rs3gw.people import services
 from rs3gw.people.core.roles import STAFF_ROLES, Role
-from tests.fixtures.operator_node import PASSWORD
+from tests.helpers.fixtures.operator_node import PASSWORD
 
 SECRET = "JBSWY3DPEHPK3PXP"
 

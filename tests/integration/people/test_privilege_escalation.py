@@ -15,7 +15,7 @@ from rs3gw.common.web.proxy_headers import parse_networks
 from rs3gw.people import services
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.accounts import access_keys
-from tests.fixtures.operator_node import PASSWORD
+from tests.helpers.fixtures.operator_node import PASSWORD
 
 JSON = "application/json"
 ABROAD = "https://evil.example/"

@@ -17,7 +17,7 @@ from rs3gw.people import passwords, services
 from rs3gw.people.models import ApiToken, Person
 from rs3gw.shared_people import people_registers
 from rs3gw.storage.core.siblings import Stamp
-from tests import starts
+from tests.helpers import starts
 
 TABLES = (User, User.groups.through, Person, Authenticator, ApiToken, Register, RegisterRevision)
 

@@ -20,10 +20,10 @@ from rs3gw.s3.accounts import cached_users, users
 from rs3gw.s3.models import AccessKey
 from rs3gw.shared_people import login_registers
 from rs3gw.shared_people.people_registers import publish_changes
+from tests.helpers.servers import SignOnServer
+from tests.helpers.team_members import logged_in, make_member
 from tests.integration.admin_messages import said_after
 from tests.integration.rest_requests import send
-from tests.servers import SignOnServer
-from tests.team_members import logged_in, make_member
 
 PEOPLE = (
     '{"sub": "1", "preferred_username": "ada", "groups": ["staff", "storage"]}',

@@ -5,8 +5,8 @@ import shutil
 import sys
 from pathlib import Path
 
-from tests.server_process import ServerProcess
-from tests.servers import (
+from tests.helpers.server_process import ServerProcess
+from tests.helpers.servers import (
     free_port,
     python_path,
     scratch_directory,

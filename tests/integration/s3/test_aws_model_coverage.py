@@ -13,8 +13,8 @@ from rs3gw.common import identity
 from rs3gw.s3.core import control_routing, operation_routing
 from rs3gw.s3.operations import OPERATIONS
 from rs3gw.storage import clock_shards
-from tests import s3_model
 from tests.integration.s3.in_process import client_of_views
+from tests.tools import s3_model
 
 MODEL = s3_model.model()
 ANSWERS = {name: answer for name, (answer, _) in s3_model.operations().items()}
@@ -108,7 +108,7 @@ def test_every_operation_and_member_of_aws_model_is_classified():
     unknown = sorted(set(MODEL.operation_names) - set(ANSWERS))
     for name in SERVED:
         list(s3_model.walk(name, unknown))
-    assert unknown == [], "say in tests/s3_model.py what becomes of these"
+    assert unknown == [], "say in tests/tools/s3_model.py what becomes of these"
 
 
 def test_operations_classified_as_served_are_implemented():

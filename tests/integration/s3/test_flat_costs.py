@@ -54,9 +54,8 @@ from rs3gw.storage.core.quotas import Quota
 from rs3gw.storage.core.siblings import causal_context
 from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import Bucket, MultipartUpload, ObjectVersion, UploadPart
-from tests.fixtures.operator_node import no_worker_wakeups  # noqa: F401  (a fixture)
-from tests.integration.s3.in_process import client_of_views
-from tests.large_data import (
+from tests.helpers.fixtures.operator_node import no_worker_wakeups  # noqa: F401  (a fixture)
+from tests.helpers.large_data import (
     add_buckets,
     add_objects,
     add_small_objects,
@@ -64,6 +63,7 @@ from tests.large_data import (
     new_writers,
     sqlite_steps,
 )
+from tests.integration.s3.in_process import client_of_views
 
 DENY_DELETES = (
     '{"Statement": [{"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteObject", '

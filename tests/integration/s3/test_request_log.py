@@ -7,7 +7,7 @@ import requests
 from botocore.exceptions import ClientError
 
 from rs3gw.common.logs import request_log
-from tests.servers import wait_until
+from tests.helpers.servers import wait_until
 
 
 def log_line(node, request_id):

@@ -7,8 +7,8 @@ import re
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.fuzz import documents
 from tests.integration.s3.signing import Signed, send
+from tests.property.fuzz import documents
 
 BODY = b"line1\n"
 

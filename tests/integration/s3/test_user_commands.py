@@ -18,9 +18,9 @@ from rs3gw.common import identity
 from rs3gw.common.cache import forget
 from rs3gw.s3.models import AccessKey, S3User
 from rs3gw.storage import clock_shards
-from tests import command_lines
+from tests.helpers import command_lines
+from tests.helpers.servers import wait_until
 from tests.integration.s3.node_process import ROOT
-from tests.servers import wait_until
 
 ALICE = {
     "id": "alice",

@@ -23,7 +23,7 @@ from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.models import AccessKey, S3User
 from rs3gw.storage import clock_shards
 from rs3gw.storage.core.siblings import Stamp
-from tests import cache_checks
+from tests.helpers import cache_checks
 
 POLICY = '{ "Statement": [{"Effect": "Allow", "Action": "s3:*", "Resource": "*"}] }\n'
 ELSEWHERE = 256

@@ -13,8 +13,8 @@ from replication.regions.agreed import mirror_terms
 from rs3gw.common import clock, hlc
 from rs3gw.storage import clock_shards, selectors
 from rs3gw.storage.core.siblings import Stamp
+from tests.helpers.mirrors import activate_mirror, fail_over
 from tests.integration.s3.in_process import client_of_views
-from tests.mirrors import activate_mirror, fail_over
 
 MAIN = "eu-west-1"
 

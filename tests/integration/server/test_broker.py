@@ -8,7 +8,7 @@ import redis
 
 from rs3gw.common.environment.broker_url import redis_program, socket_path
 from rs3gw.server.broker import EmbeddedBroker
-from tests.servers import wait_until
+from tests.helpers.servers import wait_until
 
 
 @pytest.fixture

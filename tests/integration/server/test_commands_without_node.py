@@ -11,7 +11,7 @@ import pytest
 from packaging.requirements import Requirement
 
 from rs3gw.command_line import help_page
-from tests.servers import python_path, write_empty_database
+from tests.helpers.servers import python_path, write_empty_database
 
 AS_NAMELESS_USER = """
 import pwd

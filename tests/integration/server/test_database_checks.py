@@ -14,9 +14,9 @@ from django.db.utils import ConnectionHandler
 
 from rs3gw.common.environment.database_url import database_settings
 from rs3gw.start import database_checks
-from tests.crash.client import Client
-from tests.crash.node import CrashNode
-from tests.servers import PostgresServer, python_path
+from tests.faults.crash.client import Client
+from tests.faults.crash.node import CrashNode
+from tests.helpers.servers import PostgresServer, python_path
 
 
 def test_old_sqlite_is_refused_with_advice(monkeypatch):

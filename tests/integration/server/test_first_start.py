@@ -12,7 +12,7 @@ from rs3gw.common import clock, identity, process_state
 from rs3gw.s3.models import AccessKey
 from rs3gw.start import first_login
 from rs3gw.start.starting import StartRefused
-from tests import starts
+from tests.helpers import starts
 
 KEY = {"scope": "access_key", "name": "AKREGION", "value": {"is_enabled": True}}
 

@@ -3,7 +3,7 @@
 import subprocess
 import sys
 
-from tests.source_files import ROOT
+from tests.helpers.source_files import ROOT
 
 STAYS_BUSY_AFTER_A_BURST = """
 import time, psutil

@@ -17,7 +17,7 @@ from rs3gw.start.starting import StartRefused
 from rs3gw.storage.core.disk_states import MARKER_NAME
 from rs3gw.storage.disks import disk_changes
 from rs3gw.storage.errors import DiskError
-from tests import starts
+from tests.helpers import starts
 
 
 @pytest.fixture(autouse=True)

@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from cluster import member_sockets
 from rs3gw.server.http import HttpServer, ListenerConfig
+from tests.helpers.servers import patience
 from tests.integration.server.blocking_app import GET, Gate
 from tests.integration.server.raw import PATIENCE_SECONDS, Client, Recorder, Servers, wait_until
-from tests.servers import patience
 
 
 def test_busy_clients_do_not_starve_the_others(servers):

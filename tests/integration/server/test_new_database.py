@@ -9,7 +9,7 @@ import pytest
 from django.db.utils import ConnectionHandler
 
 from rs3gw.common.environment.database_url import database_settings
-from tests.servers import python_path
+from tests.helpers.servers import python_path
 
 LISTS = (
     "SELECT app, name FROM django_migrations",

@@ -7,9 +7,9 @@ import time
 import pytest
 
 from rs3gw.server.request_admission import Admission, AdmissionConfig
+from tests.helpers.servers import patience
 from tests.integration.server.blocking_app import shed_response
 from tests.integration.server.raw import PATIENCE_SECONDS, Client, wait_until
-from tests.servers import patience
 
 GET = b"GET /a HTTP/1.1\r\nHost: a\r\n\r\n"
 HEALTH = b"GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n"

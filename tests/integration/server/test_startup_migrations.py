@@ -11,7 +11,7 @@ from rs3gw.start import folder_locks, migrating, starting
 from rs3gw.start.core.evidence import Way
 from rs3gw.start.core.verdict import Action, decide
 from rs3gw.start.starting import StartRefused
-from tests import starts
+from tests.helpers import starts
 
 
 def test_waiting_for_migrations_times_out_with_advice(db, monkeypatch):

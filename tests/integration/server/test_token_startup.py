@@ -13,8 +13,8 @@ from rs3gw.server import token_startup
 from rs3gw.start.core import verdict
 from rs3gw.start.core.evidence import Way
 from rs3gw.start.starting import StartRefused
-from tests import starts
-from tests.probe.cluster import free_base_port
+from tests.helpers import starts
+from tests.helpers.nodes.cluster import free_base_port
 
 
 class Replaced(BaseException):

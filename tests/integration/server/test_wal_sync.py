@@ -18,8 +18,8 @@ from rs3gw.storage import clock_shards, commit
 from rs3gw.storage.disks import body_references
 from rs3gw.storage.errors import NotSynced
 from rs3gw.storage.models import ClockShard
+from tests.helpers.servers import wait_until
 from tests.integration.server.raw import Recorder
-from tests.servers import wait_until
 
 pytestmark = pytest.mark.django_db(transaction=True)
 

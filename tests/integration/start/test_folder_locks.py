@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from rs3gw.start import folder_locks
-from tests.source_files import ROOT
+from tests.helpers.source_files import ROOT
 
 # The threads of other tests are idle, and the child processes only lock files.
 pytestmark = pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")

@@ -14,7 +14,7 @@ from rs3gw.storage.disks import blobs, body_locations, file_sums, writeback
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import EntityTooLarge
 from rs3gw.storage.models import InlineBody, ObjectVersion
-from tests import collector
+from tests.helpers import collector
 
 LARGE = os.urandom(300_000)
 LARGE_SHA256 = hashlib.sha256(LARGE).hexdigest()

@@ -7,7 +7,7 @@ from django.db import connection
 from rs3gw.bodies import indexed_sizes, tiered_bodies
 from rs3gw.common import clock
 from rs3gw.storage import rows
-from tests import collector
+from tests.helpers import collector
 
 
 def test_lookups_by_hash_use_the_index(db, settings, tmp_path):

@@ -5,8 +5,8 @@ import pytest
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import bucket_rows, commit
 from rs3gw.storage.models import ObjectVersion
+from tests.helpers.large_data import add_versions
 from tests.integration.storage.row_damage import other_bucket
-from tests.large_data import add_versions
 
 
 def dots(bucket):

@@ -7,7 +7,7 @@ from cluster import selectors
 from cluster.models import SeedContact
 from rs3gw.common import clock, commit_detection, identity
 from rs3gw.storage import commit
-from tests import cache_checks
+from tests.helpers import cache_checks
 
 
 def write(address):

@@ -37,7 +37,7 @@ from rs3gw.storage.models import (
     KeptBody,
     ObjectVersion,
 )
-from tests import collector
+from tests.helpers import collector
 
 BASE_MS = clock.now_ms() - 60_000
 FIRST, MERGE, LARGEST = (

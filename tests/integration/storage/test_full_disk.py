@@ -12,7 +12,7 @@ from rs3gw.common import clock
 from rs3gw.storage.disks import blobs, body_locations, disk_reserve
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import StorageFull
-from tests import collector
+from tests.helpers import collector
 
 
 @pytest.mark.parametrize(

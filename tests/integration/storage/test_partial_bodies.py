@@ -8,7 +8,7 @@ import pytest
 from rs3gw.storage.disks import blobs, body_locations, file_sums, partial_bodies
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyBusy, BodyMismatch
-from tests import collector
+from tests.helpers import collector
 
 pytestmark = pytest.mark.usefixtures("db")
 DATA = bytes(range(250)) * 400

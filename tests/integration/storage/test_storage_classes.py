@@ -44,12 +44,12 @@ from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import blobs, body_locations
 from rs3gw.storage.errors import BodyLost
-from tests import webhooks
-from tests.crash.client import SECRET_KEY
+from tests.faults.crash.client import SECRET_KEY
+from tests.helpers import webhooks
+from tests.helpers.minio_server import ROOT_USER, MinioServer
+from tests.helpers.servers import free_port
 from tests.integration import healing_rounds
 from tests.integration.s3.in_process import client_of_views
-from tests.minio_server import ROOT_USER, MinioServer
-from tests.servers import free_port
 
 DATA = secrets.token_bytes(200_000)
 KEY = BackupKey("k" * 64, is_passphrase=False)

@@ -22,7 +22,7 @@ from rs3gw.storage.models import (
     UsageSum,
 )
 from rs3gw.storage.usage_triggers import SPAN_ROWS
-from tests.large_data import add_buckets, add_objects, add_small_objects, add_versions
+from tests.helpers.large_data import add_buckets, add_objects, add_small_objects, add_versions
 
 
 def measure():

@@ -7,12 +7,12 @@ from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.accounts import groups_and_policies, memberships, users
 from rs3gw.storage.selectors import get_bucket
+from tests.helpers.site_visits import visit
+from tests.helpers.team_members import logged_in, make_member
 from tests.integration.admin_messages import said_after
 from tests.integration.rest_requests import send
 from tests.integration.s3.iam.iam_clients import iam_of, new_user
 from tests.integration.s3.sample_policies import READ, client_of, outcome, policy
-from tests.site_visits import visit
-from tests.team_members import logged_in, make_member
 
 PUBLIC = policy("s3:GetObject", "arn:aws:s3:::site/*", Principal="*")
 BLOCK = (

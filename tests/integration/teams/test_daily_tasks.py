@@ -13,11 +13,11 @@ from rs3gw.s3.accounts import access_keys, iam_entities, memberships, users
 from rs3gw.s3.lifecycle.expiry_run import run_now
 from rs3gw.storage import selectors
 from rs3gw.storage.core.quotas import Quota
+from tests.helpers.site_visits import visit
+from tests.helpers.team_members import logged_in, make_member
 from tests.integration.rest_requests import send
 from tests.integration.s3.in_process import client_with
 from tests.integration.teams.team_files import deny, keys_in, versioned_bucket
-from tests.site_visits import visit
-from tests.team_members import logged_in, make_member
 
 APPLICATIONS = "/admin/my-keys/applications/?team=blue"
 SHOP = {"name": "shop", "buckets": ["files"], "access": "read-write"}

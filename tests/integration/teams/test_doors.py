@@ -13,10 +13,10 @@ from rs3gw.people.models import ApiToken
 from rs3gw.s3.accounts import access_keys, memberships
 from rs3gw.storage import selectors
 from rs3gw.usage import spool
+from tests.helpers.team_members import PASSWORD, logged_in, make_member
 from tests.integration.rest_requests import send
 from tests.integration.s3.in_process import client_with
 from tests.integration.teams.team_files import deny, finished, keys_in, versioned_bucket
-from tests.team_members import PASSWORD, logged_in, make_member
 
 PHOTOS = "/api/buckets/photos"
 KEYS = ["a/cat", "a/pay"]

@@ -12,9 +12,9 @@ from replication.regions.rules import rule_writes
 from rs3gw.common import clock
 from rs3gw.s3.accounts import access_keys
 from rs3gw.usage.models import SIZES, UsageDay
+from tests.helpers.team_members import logged_in, make_member
 from tests.integration.rest_requests import send
 from tests.integration.teams.team_files import versioned_bucket
-from tests.team_members import logged_in, make_member
 
 METHODS = ("get", "post", "put", "patch", "delete")
 PARAMETER = re.compile(r"\(\?P<(\w+)>[^)]*\)|<(?:\w+:)?(\w+)>")

@@ -10,8 +10,8 @@ from rs3gw.common import clock
 from rs3gw.people import members, passwords
 from rs3gw.people import services as people
 from rs3gw.s3.models import AccessKey
+from tests.helpers.team_members import PASSWORD, logged_in, make_member
 from tests.integration.rest_requests import send
-from tests.team_members import PASSWORD, logged_in, make_member
 
 INVITATIONS, ADA = "/api/teams/blue/invitations", "/api/teams/blue/members/ada"
 

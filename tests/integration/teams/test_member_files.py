@@ -17,10 +17,10 @@ from rs3gw.s3.setting_handlers import handlers
 from rs3gw.storage import selectors
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.usage.models import SIZES, UsageDay
+from tests.helpers.team_members import logged_in, make_member
 from tests.integration.rest_requests import send
 from tests.integration.s3.in_process import client_with
 from tests.integration.teams.team_files import deny, finished, keys_in, versioned_bucket
-from tests.team_members import logged_in, make_member
 
 PHOTOS = "/api/buckets/photos"
 KEYS = ["a/cat", "a/pay/list"]

@@ -10,10 +10,10 @@ from rs3gw.config.core.document import BadConfiguration
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.accounts import memberships, users
+from tests.helpers.team_members import PASSWORD, logged_in, make_member
 from tests.integration.rest_requests import send
 from tests.integration.s3.in_process import client_with
 from tests.integration.s3.sample_policies import allowed, outcome
-from tests.team_members import PASSWORD, logged_in, make_member
 
 BOB = "/api/teams/blue/members/bob"
 

@@ -4,9 +4,9 @@ import pytest
 
 from replication.log.writes import bucket_writes
 from rs3gw.s3.accounts import cached_users, memberships, users
+from tests.helpers.team_members import make_member
 from tests.integration.s3.iam.iam_clients import iam_of
 from tests.integration.s3.sample_policies import allowed, client_of, outcome, policy
-from tests.team_members import make_member
 
 ARN = "arn:aws:iam::blue:user/"
 

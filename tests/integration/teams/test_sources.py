@@ -16,9 +16,9 @@ from rs3gw.s3.authentication import require_usable_key
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.models import AccessKey
 from rs3gw.s3.views import endpoint
+from tests.helpers.team_members import PASSWORD, logged_in, make_member
 from tests.integration.rest_requests import send
 from tests.integration.s3.in_process import client_with
-from tests.team_members import PASSWORD, logged_in, make_member
 
 OWN = "only bob knows this"
 ALL = {"token", "key", "link", "temporary"}

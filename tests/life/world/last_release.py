@@ -3,8 +3,8 @@
 import tempfile
 from pathlib import Path
 
-from tests.probe.released_code import FORMAT_7, code_of
-from tests.source_files import ROOT
+from tests.helpers.nodes.released_code import FORMAT_7, code_of
+from tests.helpers.source_files import ROOT
 
 VARIABLE = "LIFE_RELEASE"
 FOLDER = ROOT / ".lives" / f"release-{FORMAT_7[:8]}"

@@ -8,7 +8,7 @@ import time
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from tests.servers import postgres_program
+from tests.helpers.servers import postgres_program
 
 START_SECONDS = 60
 OPTIONS = ("shared_buffers=16MB", "min_wal_size=2MB", "max_wal_size=16MB", "max_connections=120")

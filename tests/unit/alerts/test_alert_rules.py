@@ -11,7 +11,7 @@ from rs3gw.alerts.core.firing_periods import Span
 from rs3gw.common.environment.mail_server import mail_server
 from rs3gw.common.errors import SettingError
 from rs3gw.conditions.core.condition import Unit
-from tests.monitoring import alerts
+from tests.helpers.monitoring import alerts
 
 # Only the web process counts these, or nobody who could tell.
 ONLY_PROMETHEUS = {

@@ -4,9 +4,9 @@ import shutil
 
 import pytest
 
-from tests.bench import cluster_bench, cluster_tables, node_count_bench, report
-from tests.bench.cluster_loads import Measurement
-from tests.chaos.report import read_table
+from tests.faults.chaos.report import read_table
+from tests.tools.bench import cluster_bench, cluster_tables, node_count_bench, report
+from tests.tools.bench.cluster_loads import Measurement
 
 
 def rows_of(table):

@@ -5,7 +5,7 @@ import threading
 
 import pytest
 
-from tests.bench import generator
+from tests.tools.bench import generator
 
 REQUEST = b"GET / HTTP/1.1\r\nHost: test\r\n\r\n"
 PLAIN = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"

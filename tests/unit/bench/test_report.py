@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.bench import report
+from tests.tools.bench import report
 
 
 @pytest.mark.parametrize(

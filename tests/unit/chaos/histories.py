@@ -2,7 +2,7 @@
 
 import itertools
 
-from tests.chaos.history import ABSENT, DELETE, GET, OK, PUT, Op, Shown, Snapshot, Version
+from tests.faults.chaos.history import ABSENT, DELETE, GET, OK, PUT, Op, Shown, Snapshot, Version
 
 BUCKET, KEY = "plain", "k"
 _numbers = itertools.count(1)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.chaos.checkers import (
+from tests.faults.chaos.checkers import (
     BODY_OUT_OF_REACH,
     KeyOrder,
     all_accepted,
@@ -18,7 +18,7 @@ from tests.chaos.checkers import (
     versions_are_made_once,
     write_gap_seconds,
 )
-from tests.chaos.history import FAILED, UNKNOWN, doubted
+from tests.faults.chaos.history import FAILED, UNKNOWN, doubted
 from tests.unit.chaos.histories import delete, put, read, shows, shows_versions
 
 ALL = (0, 1, 2)

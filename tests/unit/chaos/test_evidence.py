@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.chaos.one_store.evidence import Attempt, Change, Race, Sight, Surprise, violations
+from tests.faults.chaos.one_store.evidence import Attempt, Change, Race, Sight, Surprise, violations
 
 
 def race(*statuses):

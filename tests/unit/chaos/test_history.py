@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.chaos.history import DamageError, body_of, value_of
+from tests.faults.chaos.history import DamageError, body_of, value_of
 
 
 @pytest.mark.parametrize("size_bytes", [30, 200, 90_000])

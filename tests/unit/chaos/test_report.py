@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.chaos.experiment import Figures
-from tests.chaos.report import (
+from tests.faults.chaos.experiment import Figures
+from tests.faults.chaos.report import (
     HEAD,
     merged,
     percentile,

@@ -9,7 +9,7 @@ import pytest
 from rs3gw.command_line.client import Client, RemoteError
 from rs3gw.command_line.node_owned.address_kinds import Address, kind_of
 from rs3gw.command_line.node_routes import naming_node
-from tests.command_lines import Pipe, run
+from tests.helpers.command_lines import Pipe, run
 
 NAMES = ("a", "b", "c")
 BALANCER = "--url http://balancer:9000 --token t"

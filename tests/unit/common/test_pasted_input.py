@@ -17,7 +17,7 @@ from rs3gw.common.web.form_fields import PastedKeyField
 from rs3gw.config.yaml_text import read_yaml
 from rs3gw.setup import questions
 from rs3gw.setup.core.choices import Address, SetupError, Token, parse_setting
-from tests.command_lines import Terminal
+from tests.helpers.command_lines import Terminal
 
 PAIRING = PairingToken(invite_id="1", secret="s" * 40, region="east", endpoint="localhost:9001")
 SECRET = "a--b" * 10

@@ -9,9 +9,9 @@ from rs3gw.alerts.models import AlertRule
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import PROBLEM_TONES, Condition
 from rs3gw.conditions.core.declared import CONDITIONS
-from tests.chaos import faults
-from tests.chaos.fault_signs import SIGNS, WITHOUT_SIGN
-from tests.monitoring import ROOT, alerts
+from tests.faults.chaos import faults
+from tests.faults.chaos.fault_signs import SIGNS, WITHOUT_SIGN
+from tests.helpers.monitoring import ROOT, alerts
 
 
 def test_each_warning_has_an_alert_or_a_written_reason():

@@ -9,11 +9,11 @@ import sys
 
 import pytest
 
-from tests.guard import sitecustomize as guard
+from tests.helpers.guard import sitecustomize as guard
 
 REAL_CALLS = """
 import socket, sys
-from tests.guard.sitecustomize import host_of
+from tests.helpers.guard.sitecustomize import host_of
 seen = []
 sys.addaudithook(lambda event, arguments: seen.append(host_of(event, arguments)))
 with socket.socket() as stream, socket.socket(type=socket.SOCK_DGRAM) as datagrams:
@@ -99,7 +99,7 @@ def test_blocked_call_fails_its_test_and_is_reported(tmp_path):
     ours = {guard.NAMESPACE, guard.REFUSED, "PYTHONPATH"}
     words = ["-m", "pytest", "-q", "-c", os.devnull, "-p", "no:django", "-p", "no:cacheprovider"]
     done = subprocess.run(
-        [sys.executable, *words, "-p", "tests.guard.plugin", str(tmp_path / "test_it.py")],
+        [sys.executable, *words, "-p", "tests.helpers.guard.plugin", str(tmp_path / "test_it.py")],
         env={name: text for name, text in os.environ.items() if name not in ours},
         cwd=guard.ROOT,
         capture_output=True,

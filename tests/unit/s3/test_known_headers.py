@@ -5,7 +5,7 @@ import pytest
 from rs3gw.s3 import ignored_headers
 from rs3gw.s3.core import known_headers, operation_routing
 from rs3gw.s3.core.errors import S3Error
-from tests import s3_model
+from tests.tools import s3_model
 
 FAMILIES = (
     "object-lock", "server-side-encryption", "checksum", "copy-source", "grant", "if", "write",

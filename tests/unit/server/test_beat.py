@@ -11,7 +11,7 @@ from rs3gw.common.background_tasks.declarations import Declaration, Every
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.server import beat as beat_module
 from rs3gw.server.beat import Beat
-from tests.probe.cluster import wait_until
+from tests.helpers.nodes.cluster import wait_until
 
 INTERVAL_SECONDS = 5.0
 

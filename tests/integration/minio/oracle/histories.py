@@ -4,6 +4,7 @@ import random
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
+from tests.helpers.minio_server import MinioServer
 from tests.integration.minio.oracle import (
     bucket_steps,
     drive_steps,
@@ -16,7 +17,6 @@ from tests.integration.minio.oracle.answers import answer_to
 from tests.integration.minio.oracle.layouts import Ending, draw_layout
 from tests.integration.minio.oracle.minio_session import IDENTITIES, Session
 from tests.integration.minio.oracle.signed_requests import ANONYMOUS, Request
-from tests.minio_server import MinioServer
 
 STEPS_PER_PERIOD = 40
 STEP_WEIGHTS = {

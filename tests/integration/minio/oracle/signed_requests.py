@@ -17,7 +17,7 @@ from xml.etree import ElementTree
 from django.test import RequestFactory
 
 from rs3gw.s3.views import endpoint
-from tests.crash.client import SECRET_KEY
+from tests.faults.crash.client import SECRET_KEY
 
 # This user may do everything. It is not root, because some seeds turn root off.
 OPERATOR = "operator"

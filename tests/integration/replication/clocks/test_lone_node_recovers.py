@@ -19,8 +19,8 @@ from rs3gw.people import services as people
 from rs3gw.s3.accounts import access_keys, sessions, users
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.storage import clock_shards, key_heads, selectors
+from tests.helpers.wrong_clock import DAY_SECONDS, Machine
 from tests.integration.replication.regions.region_pair import put, texts
-from tests.wrong_clock import DAY_SECONDS, Machine
 
 HOUR_SECONDS = 3600
 

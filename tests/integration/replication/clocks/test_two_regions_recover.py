@@ -18,8 +18,8 @@ from rs3gw.common import hlc
 from rs3gw.console.region_findings import reachability_findings
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.siblings import Stamp
+from tests.helpers.wrong_clock import DAY_SECONDS, Machine
 from tests.integration.replication.regions.region_pair import EAST, WEST, deliver, put, texts
-from tests.wrong_clock import DAY_SECONDS, Machine
 
 
 @pytest.fixture

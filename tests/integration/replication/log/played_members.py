@@ -13,7 +13,7 @@ from rs3gw.common import identity
 from rs3gw.storage import clock_shards, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import blobs
-from tests.answers import members_answer
+from tests.helpers.answers import members_answer
 from tests.integration.replication.member_nodes import node
 
 PEERS = ("east-2", "east-3")

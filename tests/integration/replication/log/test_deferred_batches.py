@@ -16,8 +16,8 @@ from replication.log.sending import deferral, link_breakers
 from replication.log.writes import quorum_writes
 from replication.log.writes.quorum_writes import PendingWrite, Pusher
 from rs3gw.common import identity
+from tests.helpers.servers import patience
 from tests.integration.replication.member_nodes import node
-from tests.servers import patience
 
 PEERS = ["east-2", "east-3"]
 WRITES = 60

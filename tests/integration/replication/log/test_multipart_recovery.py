@@ -21,7 +21,7 @@ from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import NodesUnreachable, NoSuchUpload
 from rs3gw.storage.models import EndedUpload
 from rs3gw.storage.multipart_parts import NewUpload
-from tests.answers import members_answer
+from tests.helpers.answers import members_answer
 
 
 @pytest.fixture

@@ -27,8 +27,8 @@ from rs3gw.common.identity import IdentityError
 from rs3gw.start.starting import StartRefused
 from rs3gw.storage import clock_shards
 from rs3gw.storage.models import ClockShard
-from tests import starts
-from tests.answers import own_response
+from tests.helpers import starts
+from tests.helpers.answers import own_response
 
 
 @pytest.fixture

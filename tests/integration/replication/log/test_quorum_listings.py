@@ -10,7 +10,7 @@ from replication.log.writes import bucket_writes
 from replication.repair import catch_up, read_repair
 from rs3gw.common import clock
 from rs3gw.storage import selectors
-from tests.answers import members_answer
+from tests.helpers.answers import members_answer
 
 WRITER = 77 << 8
 

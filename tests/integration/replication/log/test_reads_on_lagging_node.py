@@ -14,7 +14,7 @@ from rs3gw.bodies import body_reads
 from rs3gw.common import clock
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket, ObjectVersion
-from tests.answers import members_answer
+from tests.helpers.answers import members_answer
 
 FOREIGN = 77 << 8
 

@@ -35,7 +35,7 @@ from rs3gw.storage.disks import blobs
 from rs3gw.storage.errors import InvalidPart, NodesUnreachable, NoSuchUpload
 from rs3gw.storage.models import EndedUpload, InlineBody, MultipartUpload, UploadPart
 from rs3gw.storage.multipart_parts import NewUpload, PartRecord
-from tests.answers import members_answer, own_response
+from tests.helpers.answers import members_answer, own_response
 
 NEW = NewUpload(key="k", headers=ObjectHeaders())
 SECOND, THIRD = 0x200, 0x300

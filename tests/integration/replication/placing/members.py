@@ -32,8 +32,8 @@ from rs3gw.storage.disks import abandoned_files, blobs, body_locations
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.disks.segment_writes import TemporaryFile, Terms
 from rs3gw.storage.errors import BodyMissing
+from tests.helpers.servers import wait_until
 from tests.integration.replication.member_nodes import node
-from tests.servers import wait_until
 
 MIB = 2**20
 PEERS = ["first", "second", "third"]

@@ -23,7 +23,7 @@ from rs3gw.storage.core.pieces import WHOLE, Piece, Stripes
 from rs3gw.storage.disks import blobs, body_locations, piece_files
 from rs3gw.storage.disks.body_folders import Wait, data_folder
 from rs3gw.storage.disks.segment_writes import TemporaryFile, Terms
-from tests.collector import collect
+from tests.helpers.collector import collect
 from tests.integration.cluster.peer_caller import PeerCaller
 from tests.integration.replication.placing.members import (
     MIB,

@@ -16,6 +16,7 @@ from rs3gw.bodies.placing import async_writes, placer
 from rs3gw.common import clock
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import RegionFull
+from tests.helpers.servers import patience
 from tests.integration.replication.placing.members import (
     ASYNC,
     MIB,
@@ -26,7 +27,6 @@ from tests.integration.replication.placing.members import (
     name_of,
     receive,
 )
-from tests.servers import patience
 
 NO_ROOM = Room(0, 2**40)
 each_kind = pytest.mark.parametrize(

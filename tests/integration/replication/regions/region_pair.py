@@ -20,7 +20,7 @@ from rs3gw.storage import selectors as stored
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import blobs
 from rs3gw.storage.models import Bucket, ClockShard, InlineBody, ObjectVersion, VersionAttribute
-from tests.answers import own_response
+from tests.helpers.answers import own_response
 
 TABLES = (
     ClockShard,

@@ -18,7 +18,7 @@ from rs3gw.common import clock
 from rs3gw.storage import selectors, versions
 from rs3gw.storage.core.conflict_winner import BadStrategy
 from rs3gw.storage.models import Bucket, ConflictRecord, ConflictState
-from tests.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
 
 MERGE = "vector_clock_merge"
 

@@ -11,7 +11,7 @@ from replication.log.core.batch_encoding import Batch, encode_batch
 from replication.log.receiving import applier
 from replication.log.sending import event_transport
 from replication.regions.connections import region_writes
-from tests.answers import peers_answer
+from tests.helpers.answers import peers_answer
 from tests.integration.cluster.peer_caller import PeerCaller
 
 KEY, PING, EVENTS = "p" * 43, "/_cluster/ping", "/_cluster/events"

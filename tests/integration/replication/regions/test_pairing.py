@@ -21,7 +21,7 @@ from replication.regions.sharing import share_agreements
 from rs3gw.common import clock
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.models import AccessKey
-from tests.answers import peers_answer
+from tests.helpers.answers import peers_answer
 from tests.integration.cluster.peer_caller import PeerCaller
 
 HERE, THERE = "us-east-1", "eu-west-1"

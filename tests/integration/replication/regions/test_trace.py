@@ -21,8 +21,8 @@ from replication.regions.rules import rule_writes
 from replication.regions.tracing.key_trace import TraceQuery, find_traced_entry, served_version_of
 from rs3gw.common import clock, json_codec, process_state
 from rs3gw.storage.models import ClockShard
-from tests.answers import peers_answer
-from tests.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.answers import peers_answer
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
 
 MEMBER = 7 << 8
 PAIRING_KEY = "k" * 40

@@ -44,8 +44,8 @@ from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.core.copy_wanted import encode_placing
 from rs3gw.storage.models import Bucket, InlineBody, ObjectVersion, VersionAttribute
 from rs3gw.storage.versions import merge_replica
-from tests.answers import own_response
-from tests.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.answers import own_response
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
 from tests.integration.replication.index_rows import LOST_WRITER, add_rows, put
 
 TABLES = (Bucket, Register, RegisterRevision, ObjectVersion, VersionAttribute, AppliedActor)

@@ -34,7 +34,7 @@ from rs3gw.common import clock
 from rs3gw.storage import selectors as storage_selectors
 from rs3gw.storage.disks import body_references
 from rs3gw.storage.models import ClockShard, KeptBody, ObjectVersion
-from tests import collector
+from tests.helpers import collector
 
 PEER = 7 << 8
 THIRD = 9 << 8

@@ -20,8 +20,8 @@ from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import ObjectVersion
-from tests.answers import members_answer
-from tests.command_lines import call_rs3gw
+from tests.helpers.answers import members_answer
+from tests.helpers.command_lines import call_rs3gw
 from tests.integration import healing_rounds
 from tests.integration.storage.row_damage import COLUMNS, corrupt_column
 

@@ -5,7 +5,7 @@ import pytest
 from replication.log.core.batch_encoding import decode_batch
 from replication.log.receiving import copy_on_join
 from rs3gw.storage.models import ObjectVersion, VersionAttribute
-from tests.large_data import add_buckets, add_small_objects
+from tests.helpers.large_data import add_buckets, add_small_objects
 
 
 @pytest.mark.parametrize("few", [1, 100])

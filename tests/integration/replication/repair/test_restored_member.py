@@ -17,7 +17,7 @@ from replication.log.writes import bucket_writes, quorum_reads
 from replication.models import QuarantinedVersion
 from replication.repair import catch_up, eviction
 from rs3gw.storage.selectors import find_bucket, find_entry
-from tests.answers import members_answer
+from tests.helpers.answers import members_answer
 
 PEER, THIRD = 7 << 8, 9 << 8
 HELD, FORGOTTEN = ["row", "version", "applied"], ["applied"]

@@ -17,7 +17,7 @@ from rs3gw.s3.objects import moving
 from rs3gw.s3.views import endpoint
 from rs3gw.storage import quota_usage, selectors, usage
 from rs3gw.storage.models import Bucket
-from tests.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
 from tests.integration.s3.in_process import client_of_views
 
 

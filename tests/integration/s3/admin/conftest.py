@@ -1,3 +1,3 @@
 """The fixtures of this folder: a node with an operator."""
 
-from tests.fixtures.operator_node import *  # noqa: F403
+from tests.helpers.fixtures.operator_node import *  # noqa: F403

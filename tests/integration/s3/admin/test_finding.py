@@ -21,7 +21,7 @@ from rs3gw.s3.finding.core import space_tally
 from rs3gw.storage import multipart_parts, selectors, usage
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import blobs
-from tests.team_members import logged_in, make_member
+from tests.helpers.team_members import logged_in, make_member
 
 OBJECTS, SPACE = "/api/buckets/photos/objects/", "/api/buckets/photos/space/"
 SIZES = {"a/": 0, "a/1": 1, "a/2": 2, "a/x/3": 3, "b": 40, "c/": 0, "c/1": 5, "c/x": 6, "d/1": 7}

@@ -3,7 +3,7 @@
 import pytest
 
 from rs3gw.s3.accounts import users
-from tests.fixtures.operator_node import *  # noqa: F403
+from tests.helpers.fixtures.operator_node import *  # noqa: F403
 from tests.integration.s3.iam.iam_clients import iam_of
 
 

@@ -11,6 +11,7 @@ from replication.log.writes.register_writes import write_register
 from rs3gw.common import cache, clock
 from rs3gw.s3.accounts import access_keys, groups_and_policies, memberships, users
 from rs3gw.s3.models import AccessKey, S3User
+from tests.helpers.team_members import make_member
 from tests.integration.s3.iam.iam_clients import (
     as_user,
     iam_of,
@@ -29,7 +30,6 @@ from tests.integration.s3.sample_policies import (
     policy,
 )
 from tests.integration.s3.session_clients import using
-from tests.team_members import make_member
 
 DENIED, MISSING = "AccessDenied", "NoSuchEntity"
 ROLE = {"RoleArn": "arn:aws:iam::root:role/default", "RoleSessionName": "test"}

@@ -28,7 +28,7 @@ from rs3gw.storage.core.attribute_merging import LEGAL_HOLD, TAGGING
 from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import ObjectVersion
 from rs3gw.storage.versions import merge_replica
-from tests import large_data
+from tests.helpers import large_data
 from tests.integration.s3.lifecycle.ruled_buckets import (
     EXPIRES,
     TIDIES,

@@ -8,8 +8,8 @@ import boto3
 import pytest
 from botocore.config import Config
 
+from tests.helpers.servers import wait_until
 from tests.integration.s3.node_process import ACCESS_KEY, ROOT, SECRET_KEY, Node
-from tests.servers import wait_until
 
 DUE_SECONDS = 40
 RULES = [

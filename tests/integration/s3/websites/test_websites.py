@@ -14,9 +14,9 @@ from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.websites.core.host_names import NodeNames
 from rs3gw.storage.selectors import get_bucket
+from tests.helpers.site_visits import visit
+from tests.helpers.team_members import logged_in, make_member
 from tests.integration.s3.in_process import client_of_views
-from tests.site_visits import visit
-from tests.team_members import logged_in, make_member
 
 SITE, OWN = "docs.web.test", "www.example.org"
 FORM = "/admin/buckets/setting/?name=website&bucket="

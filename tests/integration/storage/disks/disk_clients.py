@@ -7,7 +7,7 @@ from django.test import Client
 
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
-from tests.command_lines import call_rs3gw
+from tests.helpers.command_lines import call_rs3gw
 
 
 def logged_in(role):

@@ -11,7 +11,7 @@ from rs3gw.common.background_tasks import run_records
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import blobs, disk_changes, disk_probes, location_fill
-from tests.servers import wait_until
+from tests.helpers.servers import wait_until
 
 SIZE_BYTES = 20_000
 

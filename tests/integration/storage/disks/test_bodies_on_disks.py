@@ -26,7 +26,8 @@ from rs3gw.storage.core.pieces import Piece
 from rs3gw.storage.disks import blobs, body_locations, disk_probes, partial_bodies, unused_bodies
 from rs3gw.storage.disks.incoming_files import folders_for_writing
 from rs3gw.storage.models import BodyLocation, ObjectVersion
-from tests import collector
+from tests.helpers import collector
+from tests.helpers.servers import free_port, wait_until
 from tests.integration.storage.disks.disk_helpers import (
     checked,
     entry,
@@ -39,7 +40,6 @@ from tests.integration.storage.disks.disk_helpers import (
     unmount,
     work_once,
 )
-from tests.servers import free_port, wait_until
 
 KEY = BackupKey("k" * 64, is_passphrase=False)
 

@@ -33,6 +33,7 @@ from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import blobs, body_locations, disk_changes, disk_list
 from rs3gw.storage.errors import BodyMissing, DiskError, StorageFull
 from rs3gw.storage.models import BodyLocation
+from tests.helpers.servers import wait_until
 from tests.integration.storage.disks.disk_helpers import (
     checked,
     entry,
@@ -48,7 +49,6 @@ from tests.integration.storage.disks.disk_helpers import (
     wait_for_workers,
     work_once,
 )
-from tests.servers import wait_until
 
 
 @pytest.fixture

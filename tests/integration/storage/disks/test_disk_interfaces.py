@@ -14,6 +14,7 @@ from rs3gw.alerts import measuring
 from rs3gw.monitoring.prometheus_metrics import render_metrics
 from rs3gw.storage.core.drives import Drive
 from rs3gw.storage.disks import disk_list
+from tests.helpers.servers import free_port
 from tests.integration.replication.repair.healing.region import create_row
 from tests.integration.storage.disks.disk_clients import command, logged_in
 from tests.integration.storage.disks.disk_helpers import (
@@ -24,7 +25,6 @@ from tests.integration.storage.disks.disk_helpers import (
     run_jobs,
     unmount,
 )
-from tests.servers import free_port
 
 
 @pytest.fixture

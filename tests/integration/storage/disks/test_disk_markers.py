@@ -9,6 +9,7 @@ from rs3gw.common import identity
 from rs3gw.storage.core.disk_states import sharing_file_system
 from rs3gw.storage.disks import disk_changes, disk_list, disk_probes
 from rs3gw.storage.errors import DiskError
+from tests.helpers.servers import wait_until
 from tests.integration.storage.disks.disk_helpers import (
     checked,
     files_on,
@@ -18,7 +19,6 @@ from tests.integration.storage.disks.disk_helpers import (
     run_jobs,
     unmount,
 )
-from tests.servers import wait_until
 
 
 def swap(one, other):

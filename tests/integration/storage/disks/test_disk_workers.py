@@ -13,6 +13,7 @@ from rs3gw.common import clock
 from rs3gw.storage.disks import body_upkeep, disk_list, disk_priority, disk_reserve
 from rs3gw.storage.disks.body_folders import disk_folder
 from rs3gw.storage.errors import DiskError
+from tests.helpers.servers import wait_until
 from tests.integration.storage.disks.disk_helpers import (
     SIZE_BYTES,
     checked,
@@ -21,7 +22,6 @@ from tests.integration.storage.disks.disk_helpers import (
     wait_for_workers,
     work_once,
 )
-from tests.servers import wait_until
 
 
 def test_slow_disk_delays_neither_scrub_nor_checks_of_the_others(mounts, monkeypatch, settings):

@@ -8,10 +8,10 @@ from rs3gw.common import process_state
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.storage.disks import blobs, disk_list, move_bodies, s3_bodies, s3_body_client
 from rs3gw.storage.errors import StorageFull
+from tests.helpers.servers import wait_until
 from tests.integration.replication.regions.s3_endpoints.standins import PROVIDERS, StandIn
 from tests.integration.storage.disks.disk_helpers import checked, entry, files_on, put, read
 from tests.integration.storage.disks.faulty_reads import FaultyReads
-from tests.servers import wait_until
 
 MIB = 2**20
 

@@ -23,9 +23,9 @@ from rs3gw.storage.disks import (
 )
 from rs3gw.storage.disks.body_folders import disk_folder
 from rs3gw.storage.models import UnknownFile
-from tests import collector, starts
+from tests.helpers import collector, starts
+from tests.helpers.servers import wait_until
 from tests.integration.storage.disks.disk_helpers import entry, files_on, put, read
-from tests.servers import wait_until
 
 
 class Killed(BaseException):

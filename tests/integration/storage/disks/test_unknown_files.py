@@ -25,9 +25,9 @@ from rs3gw.storage.disks import (
     disk_reserve,
 )
 from rs3gw.storage.models import BodyLocation, ClockShard, ObjectVersion
-from tests import collector, starts
+from tests.helpers import collector, starts
+from tests.helpers.servers import free_port
 from tests.integration.storage.disks.disk_helpers import entry, files_on, put, put_many, run_jobs
-from tests.servers import free_port
 
 KEY = BackupKey("k" * 64, is_passphrase=False)
 

@@ -7,7 +7,7 @@ import pytest
 
 from rs3gw.storage.disks import disk_list, disk_probes, mount_checks
 from rs3gw.storage.disks.shared_space import Space
-from tests.command_lines import CommandFailed
+from tests.helpers.command_lines import CommandFailed
 from tests.integration.storage.disks.disk_clients import command, logged_in
 from tests.integration.storage.disks.disk_helpers import checked, unmount
 

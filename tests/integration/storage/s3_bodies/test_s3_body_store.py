@@ -40,12 +40,12 @@ from rs3gw.storage.disks.blobs import open_local
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyMissing, BodyStoreDown, BodyStoreRefused
 from rs3gw.storage.models import ClockShard, ObjectVersion
-from tests import collector, starts
-from tests.answers import watch_s3
-from tests.crash.client import ACCESS_KEY, SECRET_KEY
-from tests.crash.node import CrashNode
+from tests.faults.crash.client import ACCESS_KEY, SECRET_KEY
+from tests.faults.crash.node import CrashNode
+from tests.helpers import collector, starts
+from tests.helpers.answers import watch_s3
+from tests.helpers.servers import free_port, wait_until
 from tests.integration.replication.regions.s3_endpoints.servers import client_of
-from tests.servers import free_port, wait_until
 
 HOUR_SECONDS = 3600.0
 MIB = 2**20

@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 
 from rs3gw.common.background_tasks import run_records
-from tests.large_data import row_count, tables_counted_by
+from tests.helpers.large_data import row_count, tables_counted_by
 
 _VALUES = re.compile(r"(?:(?:x?'[^']*'?|-?\b\d[\d.]*|NULL)(?:, ?)?)+")
 _COLUMNS = re.compile(r'^SELECT ".*? FROM ')

@@ -10,8 +10,8 @@ from rs3gw.backup.region import trial_restore
 from rs3gw.backup.scheduled_run import Run
 from rs3gw.common import clock
 from rs3gw.monitoring import task_list
-from tests.fixtures.mirror_lives import run_on_nodes
-from tests.fixtures.one_thread import use_one_thread
+from tests.helpers.fixtures.mirror_lives import run_on_nodes
+from tests.helpers.fixtures.one_thread import use_one_thread
 from tests.simulation.regions.mirror_life.scheduled_nodes import TICK_SECONDS, Line, Node
 from tests.simulation.regions.mirror_life.simulated_machine import Machine
 

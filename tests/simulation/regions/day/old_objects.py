@@ -13,7 +13,7 @@ from rs3gw.storage import rows
 from rs3gw.storage.core import row_sums
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, data_folder
 from rs3gw.storage.models import BodyLocation, ObjectVersion, VersionAttribute
-from tests.large_data import DAY_MS
+from tests.helpers.large_data import DAY_MS
 
 MODEL_KEY = "model"
 AGE_DAYS = 30

@@ -14,7 +14,7 @@ from replication.repair.healing import scrub_budget, scrub_jobs
 from rs3gw.backup import scheduling
 from rs3gw.backup_status.backup_registers import REPORTS
 from rs3gw.common import clock
-from tests import cache_checks
+from tests.helpers import cache_checks
 from tests.simulation.regions.day import old_objects
 from tests.simulation.regions.day.measured_nodes import CountingLine, NodeOnDisk, simulate
 from tests.simulation.regions.day.old_objects import AGE_DAYS, MODEL_KEY, OldObjects

@@ -24,7 +24,7 @@ from rs3gw.people import services as people
 from rs3gw.start import serving_steps
 from rs3gw.start.core.evidence import Way
 from rs3gw.storage import clock_shards
-from tests import starts
+from tests.helpers import starts
 from tests.simulation.regions.mirror_life.node_memory import Memory
 from tests.simulation.regions.sites import BACKUP_KEY, EU, US, Network, Site
 

@@ -6,7 +6,7 @@ import pytest
 
 from rs3gw.bodies import hot_bodies
 from rs3gw.bodies.hot_bodies import HotBodies
-from tests.probe.cluster import wait_until
+from tests.helpers.nodes.cluster import wait_until
 
 
 @pytest.fixture

@@ -19,8 +19,8 @@ from replication.regions.sync_status.core.rule_loops import Edge, Place
 from rs3gw.common import clock
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import blobs
-from tests.answers import peers_answer
-from tests.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.answers import peers_answer
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
 
 
 def ask(console, path, data):

@@ -19,7 +19,7 @@ from replication.regions.agreed import definitions
 from replication.regions.region_endpoints import SPACE
 from replication.regions.rules import rule_revisions, rule_writes
 from rs3gw.s3.replication_rules.core.replication_xml import parse_replication
-from tests.answers import peers_answer
+from tests.helpers.answers import peers_answer
 
 NAME = "replication_bucketreplicationconfig"
 LINES = {

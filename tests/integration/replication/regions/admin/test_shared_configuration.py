@@ -8,7 +8,7 @@ from replication.models import BucketReplicationConfig, RegionPairing
 from replication.regions import region_endpoints
 from replication.regions.agreed import definitions
 from replication.regions.connections.region_writes import S3Options, save_s3_region
-from tests.answers import peers_answer
+from tests.helpers.answers import peers_answer
 
 SHARES = "/api/regions/eu-west-1/shares/"
 

@@ -11,7 +11,7 @@ from replication.regions.region_endpoints import TRACE
 from replication.regions.rules import rule_writes
 from rs3gw.common.logs import request_ids
 from rs3gw.common.web.admin import trace_url
-from tests.answers import peers_answer
+from tests.helpers.answers import peers_answer
 
 KEY = 'a/"<b>\u202e'
 

@@ -10,7 +10,7 @@ from replication.models import CopyJob, DeleteHold
 from replication.regions.copying import job_scheduler
 from replication.regions.rules import rule_writes
 from rs3gw.common import clock
-from tests.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
 from tests.integration.replication.regions.region_pair import WEST, deliver
 
 

@@ -38,7 +38,7 @@ from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock
 from rs3gw.people import services as people
 from rs3gw.storage import selectors
-from tests.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
 from tests.integration.replication.regions.region_pair import EAST, WEST, deliver, put, texts
 
 OTHER = {EAST: WEST, WEST: EAST}

@@ -26,9 +26,9 @@ from rs3gw.common import clock
 from rs3gw.storage import selectors
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.storage.models import Bucket
+from tests.helpers.mirrors import activate_mirror, fail_over
 from tests.integration.alerts.due_alerts import due_alerts
 from tests.integration.replication.regions.region_pair import EAST, WEST, deliver, put, texts
-from tests.mirrors import activate_mirror, fail_over
 
 OTHER = {EAST: WEST, WEST: EAST}
 THIRD = "ap-south-1"

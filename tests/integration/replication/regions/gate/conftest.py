@@ -1,3 +1,3 @@
 """The fixtures of this folder: two regions in one process."""
 
-from tests.fixtures.two_regions import *  # noqa: F403
+from tests.helpers.fixtures.two_regions import *  # noqa: F403

@@ -23,9 +23,9 @@ from rs3gw.s3.lifecycle import expiry_run
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.storage.models import ObjectVersion
 from rs3gw.storage.selectors import find_bucket, find_entry, get_bucket
+from tests.helpers.mirrors import activate_mirror, fail_over
 from tests.integration.alerts.due_alerts import due_alerts
 from tests.integration.replication.regions.region_pair import EAST, WEST, deliver, put, texts
-from tests.mirrors import activate_mirror, fail_over
 
 EXPIRE = (
     "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/>"

@@ -1,3 +1,3 @@
 """The fixtures of this folder: a node and an S3 endpoint."""
 
-from tests.fixtures.s3_endpoint import *  # noqa: F403
+from tests.helpers.fixtures.s3_endpoint import *  # noqa: F403

@@ -15,8 +15,8 @@ from replication.regions.importing import fetch_on_read, import_jobs
 from replication.regions.importing.core.import_plan import Options
 from rs3gw.storage import selectors
 from rs3gw.storage.models import ObjectVersion
-from tests.command_lines import call_rs3gw
-from tests.fixtures.s3_endpoint import Far
+from tests.helpers.command_lines import call_rs3gw
+from tests.helpers.fixtures.s3_endpoint import Far
 from tests.integration.replication.import_steps import (
     entry_of,
     put_large,

@@ -7,7 +7,7 @@ from django.conf import settings as current
 from django.db import connection
 
 from cluster import certificates, cluster_port, connections
-from tests.fixtures.one_thread import *  # noqa: F403
+from tests.helpers.fixtures.one_thread import *  # noqa: F403
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, Region, pair
 from tests.simulation.regions.sites import Network
 

@@ -2,8 +2,8 @@
 
 import re
 
+from tests.helpers.team_members import PASSWORD
 from tests.integration.replication.regions.mirrors.mirrored_regions import US
-from tests.team_members import PASSWORD
 
 API, PAGE = "/api/buckets/files", "/admin/buckets"
 KEY = "/api/encryption-keys/alice/pay/"

@@ -7,7 +7,7 @@ import pytest
 
 from rs3gw.audit.models import AuditEntry
 from rs3gw.command_line.operations import OPERATIONS
-from tests import command_lines
+from tests.helpers import command_lines
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,

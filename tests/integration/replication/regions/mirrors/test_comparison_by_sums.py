@@ -35,6 +35,7 @@ from rs3gw.common import clock, process_state
 from rs3gw.storage import selectors, usage
 from rs3gw.storage.core.attribute_merging import RETENTION, retention_value
 from rs3gw.storage.models import Bucket, ObjectVersion, VersionAttribute
+from tests.helpers.large_data import add_small_objects, add_versions, sqlite_steps
 from tests.integration import healing_rounds
 from tests.integration.replication.lock_settings import configure
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
@@ -44,7 +45,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     mirror,
     work,
 )
-from tests.large_data import add_small_objects, add_versions, sqlite_steps
 
 TAGS = "<Tagging><TagSet><Tag><Key>a</Key><Value>1</Value></Tag></TagSet></Tagging>"
 VERSIONED = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"

@@ -11,7 +11,7 @@ from rs3gw.alerts.models import AlertStanding
 from rs3gw.bodies import body_reads
 from rs3gw.common import clock
 from rs3gw.storage import tasks as storage_tasks
-from tests import collector
+from tests.helpers import collector
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     VERSIONING,
     findings,

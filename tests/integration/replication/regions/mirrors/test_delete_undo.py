@@ -29,7 +29,9 @@ from rs3gw.people import services as people
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
 from rs3gw.storage.models import Bucket, InlineBody, ObjectVersion
-from tests import collector
+from tests.helpers import collector
+from tests.helpers.large_data import add_objects, sqlite_steps
+from tests.helpers.mirrors import fail_over
 from tests.integration.replication.regions.mirrors.contents import ALICE, HOLD, TAGS, contents
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
@@ -43,8 +45,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     work,
 )
 from tests.integration.s3 import signing
-from tests.large_data import add_objects, sqlite_steps
-from tests.mirrors import fail_over
 
 KEYS = "abcd"
 READ = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject"}

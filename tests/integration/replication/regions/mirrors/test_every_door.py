@@ -29,6 +29,8 @@ from rs3gw.s3.iam import iam_endpoint
 from rs3gw.s3.models import AccessKey, S3User
 from rs3gw.storage.models import Bucket, ObjectVersion
 from rs3gw.teams import invitations
+from tests.helpers.mirrors import fail_over
+from tests.helpers.team_members import make_member
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
@@ -50,9 +52,7 @@ from tests.integration.replication.regions.mirrors.standby_requests import (
     WITHOUT_REFUSAL,
 )
 from tests.integration.s3.in_process import client_with
-from tests.mirrors import fail_over
 from tests.simulation.regions.sites import SECRET, key_of
-from tests.team_members import make_member
 
 REFUSAL = re.compile(f"(main region is|standby of) ({US}|{EU})|cannot remove the copy")
 PARAMETER = re.compile(r"\(\?P<\w+>[^)]*\)|<(?:\w+:)?\w+>")

@@ -11,8 +11,8 @@ from replication.models.register import Register, RegisterRevision
 from replication.regions.agreed import own_people
 from replication.repair.anti_entropy import index_comparison, index_queries
 from rs3gw.people import services as people
+from tests.helpers.mirrors import fail_over
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, mirror, work
-from tests.mirrors import fail_over
 from tests.simulation.regions.sites import key_of
 
 HISTORY = "buckets/photos/history/"

@@ -9,6 +9,8 @@ import pytest
 
 from replication.regions.grants import services as grants
 from rs3gw.people import services as people
+from tests.helpers.mirrors import fail_over
+from tests.helpers.team_members import logged_in, make_member
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
@@ -17,8 +19,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     repair,
     work,
 )
-from tests.mirrors import fail_over
-from tests.team_members import logged_in, make_member
 
 RULE = {"name": "copy", "bucket": "files", "region": EU}
 

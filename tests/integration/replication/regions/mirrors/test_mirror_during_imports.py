@@ -6,7 +6,7 @@ import pytest
 
 from replication.jobs import controls
 from rs3gw.command_line import printing
-from tests.fixtures.staged_imports import advance_import, start_import
+from tests.helpers.fixtures.staged_imports import advance_import, start_import
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,

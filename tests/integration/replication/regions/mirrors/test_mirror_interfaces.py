@@ -9,7 +9,7 @@ from django.test import Client
 
 from rs3gw.audit.models import AuditEntry
 from rs3gw.config import services as config
-from tests.command_lines import call_rs3gw
+from tests.helpers.command_lines import call_rs3gw
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, mirror, work
 
 

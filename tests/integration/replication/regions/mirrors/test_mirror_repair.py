@@ -17,6 +17,7 @@ from rs3gw.backup import services as backups
 from rs3gw.common import commit_detection
 from rs3gw.common.background_tasks.next_run import IDLE
 from rs3gw.storage.models import Bucket
+from tests.helpers.mirrors import fail_over
 from tests.integration.alerts.due_alerts import due_alerts
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
@@ -28,7 +29,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     synchronize,
     work,
 )
-from tests.mirrors import fail_over
 from tests.simulation.regions.sites import BACKUP_KEY, key_of
 
 

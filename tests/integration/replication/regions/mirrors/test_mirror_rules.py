@@ -3,6 +3,7 @@
 import pytest
 
 from replication.regions.mirrors import mirror_rules
+from tests.helpers.mirrors import fail_over
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
@@ -11,7 +12,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     mirror,
     work,
 )
-from tests.mirrors import fail_over
 from tests.simulation.regions.sites import key_of
 from tests.simulation.regions.world import policy_document
 

@@ -26,7 +26,9 @@ from rs3gw.shared_people.people_registers import publish_changes
 from rs3gw.storage.clock_shards import CONTROL_SHARD
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.storage.models import ClockShard
-from tests.command_lines import call_rs3gw
+from tests.helpers.command_lines import call_rs3gw
+from tests.helpers.mirrors import fail_over
+from tests.helpers.team_members import PASSWORD, make_member
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     AP,
     EU,
@@ -39,8 +41,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     synchronize,
     work,
 )
-from tests.mirrors import fail_over
-from tests.team_members import PASSWORD, make_member
 
 TOTP_SECRET = "JBSWY3DPEHPK3PXP"
 

@@ -9,8 +9,8 @@ from rs3gw.people import members, passwords, services, sso_roles
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.accounts import users
 from rs3gw.shared_people.people_registers import publish_changes
+from tests.helpers.team_members import make_member
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, mirror, work
-from tests.team_members import make_member
 
 # A standby gives a member no new key.
 both_take_writes = pytest.mark.parametrize("sites", ["both"], indirect=True)

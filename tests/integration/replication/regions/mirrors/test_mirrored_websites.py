@@ -7,6 +7,7 @@ from django.db import connection
 
 from rs3gw.s3.websites.core import public_statement
 from rs3gw.s3.websites.core.website_xml import Website, website_xml
+from tests.helpers.site_visits import visit
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
@@ -16,7 +17,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     restore,
     work,
 )
-from tests.site_visits import visit
 
 SITE, OWN = "docs.web.test", "www.example.org"
 

@@ -11,7 +11,8 @@ from replication.repair.healing import disk_jobs
 from rs3gw.common import clock
 from rs3gw.common.background_tasks import status_socket
 from rs3gw.storage.disks import disk_probes
-from tests import collector
+from tests.helpers import collector
+from tests.helpers.servers import wait_until
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, mirror, work
 from tests.integration.replication.regions.mirrors.regions_with_disks import (
     add_disk,
@@ -20,7 +21,6 @@ from tests.integration.replication.regions.mirrors.regions_with_disks import (
     replicate,
 )
 from tests.integration.storage.disks.disk_helpers import remount, run_jobs, unmount
-from tests.servers import wait_until
 from tests.simulation.regions.sites import key_of
 
 LOCK = (

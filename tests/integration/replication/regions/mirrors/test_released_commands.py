@@ -19,6 +19,7 @@ from rs3gw.common import clock, node_confirmation
 from rs3gw.s3.accounts import users
 from rs3gw.storage.disks import disk_list, disk_probes
 from rs3gw.storage.models import ConflictRecord
+from tests.helpers.released_output import WAYS, Story
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
@@ -27,7 +28,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     work,
 )
 from tests.integration.storage.disks.disk_helpers import unmount
-from tests.released_output import WAYS, Story
 
 
 def answer_in_this_process(_, request):

@@ -10,6 +10,7 @@ from replication.regions.failover import main_sites
 from replication.regions.mirrors import mirror_rules
 from rs3gw.people import services as people
 from rs3gw.shared_people.people_registers import publish_changes
+from tests.helpers.mirrors import fail_over
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
@@ -18,7 +19,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     repair,
     work,
 )
-from tests.mirrors import fail_over
 from tests.simulation.regions.sites import key_of
 
 

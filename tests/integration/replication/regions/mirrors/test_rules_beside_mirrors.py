@@ -12,7 +12,8 @@ from replication.regions.copying import small_buckets
 from replication.regions.mirrors import mirror_rules, mirror_steps
 from replication.regions.sync_status import remote_copies
 from rs3gw.people import services as people
-from tests import command_lines
+from tests.helpers import command_lines
+from tests.helpers.team_members import make_member
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
@@ -25,7 +26,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     work,
 )
 from tests.simulation.regions.sites import key_of
-from tests.team_members import make_member
 
 FIELDS = {"bucket": "app", "region": EU, "filter": {"prefix": "logs/"}}
 RULE = {"name": "logs", **FIELDS}

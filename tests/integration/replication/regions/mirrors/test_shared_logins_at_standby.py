@@ -10,8 +10,8 @@ from replication.regions.agreed import own_people
 from replication.regions.connections.region_writes import S3Options, save_s3_region
 from replication.repair import log_and_tombstone_cleanup
 from rs3gw.people import services as people
+from tests.helpers.mirrors import fail_over
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, mirror, work
-from tests.mirrors import fail_over
 
 HISTORY = "buckets/photos/history/"
 

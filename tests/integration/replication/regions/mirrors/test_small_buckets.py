@@ -5,6 +5,7 @@ import pytest
 from replication.models import CopyJob
 from replication.regions.copying import small_buckets
 from replication.regions.mirrors import mirror_rules
+from tests.helpers.mirrors import fail_over
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
@@ -12,7 +13,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     mirror,
     work,
 )
-from tests.mirrors import fail_over
 
 NAMES = [f"bucket-{number:02}" for number in range(12)]
 

@@ -12,10 +12,10 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
-from tests.crash.client import ACCESS_KEY, SECRET_KEY
-from tests.crash.node import CrashNode
-from tests.programs import program
-from tests.servers import ENDS_WITH_US, free_port, scratch_directory, wait_until
+from tests.faults.crash.client import ACCESS_KEY, SECRET_KEY
+from tests.faults.crash.node import CrashNode
+from tests.helpers.programs import program
+from tests.helpers.servers import ENDS_WITH_US, free_port, scratch_directory, wait_until
 
 PROGRAMS = Path(__file__).resolve().parents[5] / ".venv-foreign" / "bin"
 START_SECONDS = 90

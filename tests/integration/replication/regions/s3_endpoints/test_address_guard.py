@@ -7,7 +7,7 @@ import pytest
 
 from replication.log.errors import DestinationRefused
 from replication.regions.s3_endpoints import endpoint_client
-from tests.servers import free_port
+from tests.helpers.servers import free_port
 
 NAME = "rebind.test"
 

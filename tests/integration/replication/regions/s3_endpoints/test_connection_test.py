@@ -11,7 +11,7 @@ from replication.models import RegionTest, ReplicationRegion
 from replication.regions.connections import region_writes
 from replication.regions.connections.connecting import overall_verdict, run_region_test
 from replication.regions.core.region_checks import Verdict
-from tests.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
 
 PASSWORD = "open sesame 42"
 
@@ -45,7 +45,7 @@ def test_connection_test_tries_every_feature_and_cleans_up(far):
 
 
 def test_region_without_rules_is_tested_in_temporary_bucket(node, server):
-    from tests.fixtures.s3_endpoint import Far
+    from tests.helpers.fixtures.s3_endpoint import Far
 
     far = Far(server)
     before = len(far.client.list_buckets()["Buckets"])

@@ -3,7 +3,7 @@
 from replication.log.writes import bucket_writes
 from replication.models import BucketReplicationConfig
 from replication.regions.rules import rule_writes
-from tests.wrong_clock import Machine
+from tests.helpers.wrong_clock import Machine
 
 
 def test_copy_with_a_future_timestamp_is_overwritten(far, monkeypatch):

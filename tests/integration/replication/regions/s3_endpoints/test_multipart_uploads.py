@@ -7,10 +7,10 @@ from botocore.exceptions import EndpointConnectionError
 
 from replication.models import ForeignUpload
 from replication.regions.s3_endpoints import core
-from tests.answers import watch_s3
+from tests.helpers.answers import watch_s3
+from tests.helpers.servers import wait_until
 from tests.integration.replication.multipart_objects import put_in_parts
 from tests.integration.replication.regions.s3_endpoints.servers import rclone
-from tests.servers import wait_until
 
 MIB = 2**20
 

@@ -25,8 +25,8 @@ from replication.regions.sync_status import canaries
 from rs3gw.start.core.evidence import Way
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.models import ClockShard, ObjectVersion
-from tests import starts
-from tests.command_lines import call_rs3gw
+from tests.helpers import starts
+from tests.helpers.command_lines import call_rs3gw
 from tests.integration.replication.verify_jobs import verify, work
 
 KEYS = ("a", "b", "c", "d")

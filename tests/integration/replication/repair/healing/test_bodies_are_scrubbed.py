@@ -39,7 +39,7 @@ from rs3gw.storage.disks import (
 )
 from rs3gw.storage.errors import BodyLost, BodyMissing
 from rs3gw.storage.models import BodyLocation, ClockShard, InlineBody, ObjectVersion
-from tests.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
 from tests.integration.healing_rounds import settle
 
 

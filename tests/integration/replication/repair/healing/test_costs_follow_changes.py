@@ -19,7 +19,7 @@ from rs3gw.storage import tasks as storage_tasks
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, data_folder
 from rs3gw.storage.models import BodyLocation
-from tests.large_data import sqlite_steps
+from tests.helpers.large_data import sqlite_steps
 
 CHANGES = 100
 HOLE = bytes(20_000)

@@ -27,7 +27,7 @@ from rs3gw.console.placement_findings import placement_findings
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
 from rs3gw.storage.disks import blobs, disk_list, disk_reserve, incoming_files, unused_bodies
 from rs3gw.storage.disks.body_folders import data_folder
-from tests.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
 
 GIB = 2**30
 SIZES = {"node-1": 48, "node-2": 48, "node-3": 48, "node-4": 144}

@@ -25,7 +25,7 @@ from rs3gw.common import clock
 from rs3gw.console.assessment import own_findings
 from rs3gw.storage import usage
 from rs3gw.storage.disks import blobs, body_locations, disk_probes, location_fill
-from tests.command_lines import CommandFailed, call_rs3gw
+from tests.helpers.command_lines import CommandFailed, call_rs3gw
 from tests.integration import healing_rounds
 from tests.integration.replication.repair.healing.region import lose
 from tests.integration.s3.in_process import client_of_views

@@ -16,7 +16,7 @@ from replication.repair.healing.scrub_budget import REGULAR_SCRUB
 from replication.repair.log_and_tombstone_cleanup import purge_obsolete_rows
 from rs3gw.common import process_state
 from rs3gw.storage.models import InlineBody, ObjectVersion, VersionAttribute
-from tests.command_lines import call_rs3gw
+from tests.helpers.command_lines import call_rs3gw
 
 scrubs = HealingJob.objects.filter(kind=JobKind.SCRUB)
 

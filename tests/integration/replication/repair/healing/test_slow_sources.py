@@ -9,11 +9,11 @@ from replication.repair.healing import disk_workers, healing_jobs
 from rs3gw.bodies.core.node_room import Room
 from rs3gw.bodies.sources import member_disks
 from rs3gw.storage.disks import blobs, body_locations
+from tests.helpers.servers import wait_until
 from tests.integration.healing_rounds import skip_backoff
 from tests.integration.replication import span_stand_in
 from tests.integration.replication.repair.healing.region import lose
 from tests.integration.storage.disks.disk_helpers import wait_for_workers
-from tests.servers import wait_until
 
 SIZE_BYTES = 50_000
 

@@ -8,7 +8,7 @@ from replication.log.writes import object_writes
 from rs3gw.bodies.placing import own_files
 from rs3gw.common import clock
 from rs3gw.storage.disks import blobs
-from tests.collector import collect
+from tests.helpers.collector import collect
 from tests.integration.healing_rounds import skip_backoff
 
 

@@ -16,6 +16,8 @@ from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role, TeamRole
 from rs3gw.s3.accounts import users
 from rs3gw.storage import selectors
+from tests.helpers.large_data import add_objects
+from tests.helpers.team_members import PASSWORD, logged_in, make_member
 from tests.integration.replication.regions.mirrors.encryption_keys.key_requests import (
     PAY,
     create,
@@ -30,8 +32,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     restore,
     work,
 )
-from tests.large_data import add_objects
-from tests.team_members import PASSWORD, logged_in, make_member
 
 DELETION, SURE = f"{PAY}deletion/", {"wait_days": 7, "loses_objects": True}
 PAGE = "/admin/encryption-keys/key/?account=alice&name=pay"

@@ -14,6 +14,7 @@ from rs3gw.s3 import encryption
 from rs3gw.s3.accounts import users
 from rs3gw.s3.objects import put as put_operation
 from rs3gw.storage.models import Bucket, ObjectVersion
+from tests.helpers.team_members import logged_in, make_member
 from tests.integration.replication.regions.mirrors.encryption_keys.key_requests import (
     CONTEXT,
     KEY_ID,
@@ -27,7 +28,6 @@ from tests.integration.replication.regions.mirrors.encryption_keys.key_requests 
     set_default,
 )
 from tests.simulation.regions.sites import key_of
-from tests.team_members import logged_in, make_member
 
 A_CONTEXT, ANOTHER_CONTEXT = (b64encode(one).decode() for one in (b'{"a":"1"}', b'{"a":"2"}'))
 

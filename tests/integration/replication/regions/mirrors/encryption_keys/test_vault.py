@@ -13,6 +13,7 @@ from cluster.rpc import Replies
 from replication.models import CopyJob, CopyKind
 from rs3gw.common import private_file
 from rs3gw.kms import login_turns, vault_http
+from tests.helpers.vault_server import VaultServer
 from tests.integration.replication.regions.mirrors.encryption_keys.key_requests import (
     PAY,
     code,
@@ -26,7 +27,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     mirror,
     work,
 )
-from tests.vault_server import VaultServer
 
 
 @pytest.fixture(scope="module")

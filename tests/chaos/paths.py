@@ -1,6 +1,0 @@
-"""Where the chaos tests are, and the page that has their results."""
-
-from pathlib import Path
-
-HERE = Path(__file__).parent
-PAGE = HERE.parents[1] / "docs/internals/failure-tests.md"

@@ -1,0 +1,1 @@
+"""Real nodes keep their promises while processes, disks, networks and clocks fail."""

@@ -1,0 +1,1 @@
+"""What the tests of several folders share: servers, fixtures, clients and stand-ins."""

@@ -1,0 +1,1 @@
+"""Starts real nodes as processes on loopback, and drives them as users do."""

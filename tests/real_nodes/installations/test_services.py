@@ -1,0 +1,224 @@
+"""The guide's commands, pasted into new Debian machines with systemd."""
+
+import json
+import re
+import subprocess
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from rs3gw.version import VERSION
+from tests.helpers.nodes.machines import HOSTS, commands_in, token_in
+from tests.helpers.nodes.released_code import FORMAT_7
+from tests.helpers.source_files import ROOT
+from tests.real_nodes.installations.debian import blocks_after, s3_curl
+
+pytestmark = pytest.mark.timeout(1800)
+CHAT = "10.2.0.5"
+# Too large for the database.
+FILE = "requirements.txt"
+MOUNT_BACKUPS = """
+    rs3gw systemd --install
+    install -d -o rs3gw /share/backups
+    echo '/share/backups /var/backups/rs3gw none bind' >> /etc/fstab && mount /var/backups/rs3gw
+"""
+
+
+def key_in(printed):
+    return re.search(r"access key (\S+) secret (\S+)", printed).groups()
+
+
+def wait_until_ready(machine):
+    machine.wait_for(f"curl -sS --fail-with-body http://{machine.address}:9000/healthz/ready")
+
+
+def upload(machine, key, name):
+    url = f"http://{machine.address}:9000/photos/{name}"
+    machine.run(f"(echo {name}; cat {FILE}) > /tmp/body; {s3_curl(*key)} -T /tmp/body {url}")
+
+
+def has_object(machine, key, name):
+    body = machine.run(f"{s3_curl(*key)} http://{machine.address}:9000/photos/{name}")
+    return body == f"{name}\n{(ROOT / FILE).read_text()}".strip()
+
+
+def mount_disk(machine, path):
+    machine.run(f"""
+        mkdir -p {path}; echo "$(mktemp -d -p /share) {path} none bind" >> /etc/fstab
+        mount {path}; chown rs3gw: {path}
+    """)
+
+
+def start_chat(machine):
+    machine.write("/root/chat.py", Path(__file__).with_name("chat_server.py").read_text())
+    machine.run("""
+        openssl req -x509 -newkey rsa:2048 -nodes -keyout /root/chat.key -out /share/chat.crt \
+            -subj /CN=chat -addext subjectAltName=DNS:chat.example.com
+        systemd-run python3 /root/chat.py
+    """)
+    return machine
+
+
+def test_installer_names_the_package_that_debian_lacks(installation):
+    status, printed = installation.first_try
+    assert status == 1
+    assert "apt-get install -y python3-venv" in printed
+
+
+@pytest.fixture(scope="class")
+def sites(new_server):
+    """The page "Two sites", with nothing but its tokens and its key filled in."""
+    chat, steps = start_chat(new_server("chat", CHAT)), commands_in("two-sites.md")
+    machines = {name: new_server(name, HOSTS[name]) for name in dict(steps)}
+    for machine in machines.values():
+        machine.run(f"echo {CHAT} chat.example.com >> /etc/hosts")
+        machine.run("cat /share/chat.crt >> /etc/ssl/certs/ca-certificates.crt")
+    machines["east-1"].run(MOUNT_BACKUPS)
+    printed = []
+    for name, script in steps:
+        token = token_in(printed[-1]) if "TOKEN" in script else ""
+        printed.append(machines[name].run(script.replace("TOKEN", token)))
+        key = key_in(printed[0])
+        machines[name].variables |= {"AWS_ACCESS_KEY_ID": key[0], "AWS_SECRET_ACCESS_KEY": key[1]}
+    return SimpleNamespace(machines=machines, chat=chat, key=key, printed="\n".join(printed))
+
+
+class TestTwoSites:
+    def test_page_leads_to_tls_backup_alerts_and_a_passed_drill(self, sites):
+        assert re.search("^hello$", sites.printed, re.MULTILINE) and "passed" in sites.printed
+        messages = map(json.loads, sites.chat.run("cat /root/messages").splitlines())
+        assert {message["region"] for message in messages} == {"us-east-1", "eu-west-1"}
+        certificates = {
+            sites.chat.run(f"openssl s_client {machine.address}:9001 2>&1 | openssl x509")
+            for machine in sites.machines.values()
+        }
+        assert len(certificates) == 4
+
+        first = sites.machines["east-1"]
+        ask = f"curl -sS -u admin:$(cat /etc/rs3gw/admin_password) http://{first.address}:9000/api"
+        left = "{one['id'] for one in json.load(sys.stdin)['items'] if not one['is_done']}"
+        check = f"import json, sys; left = {left}; assert left == {{'tls', 'second_factor'}}, left"
+        first.wait_for(f'{ask}/checklist | python3 -c "{check}"')
+        check = (
+            "import json, sys; found = json.load(sys.stdin); assert found['level'] == 'ok', found"
+        )
+        first.wait_for(f'{ask}/overview | python3 -c "{check}"')
+
+    def test_lost_region_comes_back_from_its_backup(self, sites, new_server):
+        upload(sites.machines["east-1"], sites.key, "saved")
+        sites.machines["east-1"].run("rs3gw backup now")
+        for machine in sites.machines.values():
+            machine.cut_power()
+
+        machine = new_server("new", HOSTS["east-1"])
+        machine.run(MOUNT_BACKUPS)
+        machine.write("backup.key", re.search(r"\b[0-9a-f]{64}\b", sites.printed)[0])
+        (_, restore), (_, confirm) = commands_in("backups.md", "Bring a lost region back")
+        machine.run(restore)
+        machine.run(f"{confirm.strip()} --yes")
+
+        assert has_object(machine, sites.key, "saved")
+        upload(machine, sites.key, "afterwards")
+
+
+@pytest.fixture(scope="class")
+def upgraded(network, new_server):
+    """A node that the release before this one has set up without disks; and its key."""
+    words = ["git", "archive", "--prefix=old/", "-o", network.share / "old.tar", FORMAT_7]
+    subprocess.run([*words, ":!tests", ":!docs/screenshots"], cwd=ROOT, check=True)
+    machine = new_server("one", "10.0.0.9")
+    # The machine offers only the packages that this release pins.
+    machine.run("tar -xf /share/old.tar -C /root; cp requirements.txt /root/old")
+    machine.run("cd /root/old; sh docker/systemd/install.sh")
+    key = key_in(machine.run("rs3gw setup --region home --address 10.0.0.9 --systemd"))
+    machine.run(f"{s3_curl(*key)} -X PUT http://10.0.0.9:9000/photos")
+    upload(machine, key, "old")
+    assert VERSION not in machine.run("rs3gw --version")
+
+    machine.run(blocks_after("upgrading.md", "As a service under systemd")[0])
+    wait_until_ready(machine)
+    return machine, key
+
+
+class TestOneNode:
+    def test_upgrade_keeps_objects_and_keys(self, upgraded):
+        machine, key = upgraded
+        assert VERSION in machine.run("rs3gw --version")
+        assert has_object(machine, key, "old")
+        assert not machine.run("systemd-analyze verify --man=no rs3gw-{web,worker}.service")
+
+    def test_reload_and_second_setup_restart_nothing(self, upgraded):
+        machine, _ = upgraded
+        started = "systemctl show --property InvocationID rs3gw-web rs3gw-worker"
+        before = machine.run(started)
+        machine.run("systemctl reload rs3gw-web")
+        assert "is set up already" in machine.run("rs3gw setup --region home --address 10.0.0.9")
+        assert machine.run(started) == before
+
+    def test_added_disks_take_objects_after_a_reboot(self, upgraded):
+        machine, key = upgraded
+        for path in ("/mnt/c", "/data1"):
+            mount_disk(machine, path)
+            # Both are folders of one file system.
+            machine.run(f"rs3gw disks add {path} --yes")
+        machine.reboot()
+        wait_until_ready(machine)
+
+        machine.run("touch /root/booted")
+        for number in range(30):
+            upload(machine, key, f"new-{number}")
+        for path in ("/mnt/c", "/data1"):
+            assert machine.run(f"find {path} -ignore_readdir_race -size +50k -newer /root/booted")
+        assert has_object(machine, key, "old")
+
+    def test_disk_that_the_services_cannot_see_is_refused(self, upgraded):
+        machine, _ = upgraded
+        printed = machine.run("install -d -o rs3gw /home/disk; ! rs3gw disks add /home/disk")
+        assert "cannot see /home/disk" in printed
+
+    def test_data_and_secrets_are_the_nodes_alone(self, upgraded):
+        machine, _ = upgraded
+        assert not machine.run("find /var/lib/rs3gw -ignore_readdir_race ! -user rs3gw")
+        assert not machine.run("find /etc/rs3gw -perm /007")
+
+
+def test_first_page_leads_to_a_protected_and_watched_store(new_server):
+    """The machine has no drives to format, so four file systems in memory stand in for step 1."""
+    machine = new_server("four-drives", "10.0.0.11")
+    _, _, setup, save_key, _, check = blocks_after("install.md", "## One machine")[:6]
+    for number in range(1, 5):
+        machine.run(f"mkdir /mnt/disk{number}; mount -t tmpfs -o size=1g none /mnt/disk{number}")
+
+    key = key_in(machine.run(setup.replace("10.0.0.5", machine.address)))
+
+    machine.run(f"cd /root; {save_key}test -s disk.key")
+    machine.variables |= dict(zip(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"), key, strict=True))
+    machine.run(check.replace("10.0.0.5", machine.address))
+    machine.wait_for("rs3gw protection | grep 'Every object is readable; 2 disks may fail'")
+
+
+def test_service_without_its_database_logs_the_way_back(new_server):
+    machine = new_server("lone", "10.0.0.10")
+    for path in ("/mnt/a", "/mnt/b"):
+        machine.run(f"mkdir -p {path}; mount -t tmpfs -o size=1g none {path}")
+    key = key_in(
+        machine.run(f"rs3gw setup --address {machine.address} --disks /mnt/a,/mnt/b --systemd")
+    )
+    machine.run(f"{s3_curl(*key)} -X PUT http://{machine.address}:9000/photos")
+    upload(machine, key, "saved")
+    machine.run("rs3gw protection set --disks 1 --yes --wait")
+    machine.wait_for("ls /mnt/a/*/index/*.rs3gw-region /mnt/b/*/index/*.rs3gw-region")
+    last_advice = (
+        "journalctl -u rs3gw-web -S $(cat /root/lost-at) | grep -o 'rs3gw setup --recover.*'"
+    )
+    for lost in ("rs3gw.sqlite3*", "*"):
+        machine.run(f"""
+            systemctl stop rs3gw-web rs3gw-worker; rm -r /var/lib/rs3gw/{lost}
+            date +@%s > /root/lost-at
+            systemctl start rs3gw-web rs3gw-worker
+        """)
+        machine.wait_for(last_advice)
+        machine.run(machine.run(last_advice).splitlines()[-1])
+        machine.run("rs3gw confirm --yes")
+        assert has_object(machine, key, "saved")

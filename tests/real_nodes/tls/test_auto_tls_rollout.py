@@ -1,0 +1,65 @@
+"""A running mirror turns TLS on, node by node."""
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+from tests.helpers.line.lines import FAR
+from tests.helpers.line.sites import START_SECONDS, create_bucket, wait_until_mirrored
+from tests.helpers.nodes.cluster import wait_until
+from tests.helpers.nodes.tapped_nodes import (
+    BUCKET,
+    MARK,
+    TappedNodes,
+    refuses_plain,
+    restart,
+    wait_for_copies,
+    write,
+)
+
+
+def restart_during_writes(node, writer):
+    """Return the written keys; a failed request raises."""
+    done = threading.Event()
+
+    def keep_writing():
+        keys = []
+        while not done.wait(0.3):
+            keys.append(write(writer))
+        return [*keys, write(writer)]
+
+    with ThreadPoolExecutor(1) as threads:
+        writing = threads.submit(keep_writing)
+        try:
+            restart(node, "auto")
+        finally:
+            done.set()
+        return writing.result()
+
+
+def test_mirror_turns_tls_on_without_a_failed_request_and_then_sends_nothing_in_plain():
+    with TappedNodes() as net:
+        first, far = net.start("first", "off"), net.start("far", "off", side=FAR)
+        first.wait_until_ready()
+        second = net.start("second", "off", seed=first)
+        nodes = [first, second, far]
+        for node in nodes:
+            node.wait_until_ready()
+        create_bucket(first, BUCKET)
+        first.mirror_to(far)
+        wait_until_mirrored(first, far, BUCKET)
+        plain, encrypted = net.seen_during_write(first, nodes)
+        assert MARK in plain
+        assert not encrypted
+
+        for node, writer in ((first, second), (second, first), (far, second)):
+            wait_for_copies(restart_during_writes(node, writer), nodes)
+
+        doors = [(node, "") for node in nodes]
+        doors += [(first, "pair:eu-west-1"), (second, "pair:eu-west-1"), (far, "pair:us-east-1")]
+        wait_until(
+            lambda: all(refuses_plain(*door) for door in doors), START_SECONDS, "TLS is required"
+        )
+        plain, encrypted = net.seen_during_write(first, nodes)
+        assert not plain
+        assert len(encrypted) > 1000 * len(MARK)
+        assert MARK not in encrypted

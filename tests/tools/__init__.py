@@ -1,0 +1,1 @@
+"""Programs for maintainers: they run the tests, measure, and write parts of the manual."""
