@@ -1,7 +1,13 @@
-"""Finds the addresses of this machine on which the cluster port listens.
+"""Finds the addresses on which the cluster port listens, and checks that others can reach the port.
 
-Without a bind address, the port listens on the advertised address. It listens on loopback too,
-because proxies and tunnels on the same machine forward to that.
+The cluster port is the port on which a node answers other nodes and paired regions. The advertised
+address is the `host:port` that the node tells them to call. Without a configured bind address, the
+port listens on the advertised address. It listens on loopback too, because proxies and tunnels on
+the same machine forward to loopback.
+
+The web process calls `listening` to open its sockets. `why_unreachable` is called before a join
+token is issued or a region is paired. This module does the name resolution and the socket calls;
+the wording of the problems is in `cluster.core.listening`.
 """
 
 import ipaddress
@@ -15,7 +21,10 @@ from django.conf import settings
 from cluster.core.listening import Address, Listening, is_loopback, is_wildcard
 from rs3gw.common import process_state
 
+# The timeout, in seconds, of the test connection to this node's own advertised address. A person is
+# waiting for the result.
 CONNECT_SECONDS_MAX = 3.0
+# The message for a node whose cluster port is turned off.
 CLOSED = (
     "This node's cluster port is closed, so no other node or region can connect to it. To open it, "
     "set RS3GW_CLUSTER_ENABLED=true, RS3GW_CLUSTER_ADVERTISE_ADDR to the host:port at which others "
@@ -26,7 +35,10 @@ CLOSED = (
 
 
 def listening() -> Listening:
-    """Return where the cluster port listens with this node's settings. It may resolve names."""
+    """Return the addresses on which the cluster port listens with this node's settings.
+
+    The first call may resolve the advertised host name, which can be slow.
+    """
     advertised = Address.parse(settings.RS3GW_CLUSTER_ADVERTISE_ADDR)
     bound = Address.parse(settings.RS3GW_CLUSTER_BIND_ADDR)
     if settings.RS3GW_HAS_BIND_ADDR:
@@ -38,9 +50,10 @@ def listening() -> Listening:
 
 
 def why_unreachable() -> str:
-    """Return why no other node or region can call this node, and how to change that; else "".
+    """Return a message that says why others cannot reach the cluster port, or "" if they can.
 
-    A loopback address may be advertised: it serves nodes and regions on the same machine.
+    The message also says which settings to change. Advertising a loopback address is not a problem,
+    because that address serves nodes and regions on the same machine.
     """
     if not settings.RS3GW_CLUSTER_ENABLED:
         return CLOSED
@@ -62,7 +75,11 @@ def why_unreachable() -> str:
 
 
 def _is_forwarded(advertised: Address) -> bool:
-    """Return whether a proxy or tunnel takes connections at this node's own advertised address."""
+    """Return whether a TCP connection to this node's own advertised address succeeds.
+
+    The caller knows that the node does not listen there itself, so a success means that a proxy or
+    tunnel takes the connections.
+    """
     try:
         socket.create_connection((advertised.host, advertised.port), CONNECT_SECONDS_MAX).close()
     except (OSError, UnicodeError):
@@ -71,7 +88,7 @@ def _is_forwarded(advertised: Address) -> bool:
 
 
 def known_listening() -> Listening | None:
-    """Return what `listening` does; None if a name would have to be resolved, which can be slow."""
+    """Return the result of `listening`, or None if that would need a slow name resolution."""
     advertised = Address.parse(settings.RS3GW_CLUSTER_ADVERTISE_ADDR)
     is_resolved = _own_hosts.cache_info().currsize > 0 or _is_ip_address(advertised.host)
     return listening() if settings.RS3GW_HAS_BIND_ADDR or is_resolved else None
@@ -80,7 +97,11 @@ def known_listening() -> Listening | None:
 @process_state.resettable
 @lru_cache(maxsize=1)
 def _own_hosts(advertised_host: str, seeds: tuple[str, ...]) -> tuple[str, ...]:
-    """Return the IP addresses of this machine that the advertised host stands for."""
+    """Return the IP addresses of this machine that the advertised host name stands for.
+
+    Args:
+        seeds: The `host:port` addresses of the nodes that this node contacts to join its region.
+    """
     resolved = _resolve(advertised_host)
     if resolved and all(map(is_loopback, resolved)) and not is_loopback(advertised_host):
         # Debian maps a machine's own name to 127.0.1.1. Other machines get its real address for
@@ -98,6 +119,7 @@ def _is_ip_address(host: str) -> bool:
 
 
 def _resolve(host: str) -> list[str]:
+    """Return the IP addresses of a host, or an empty list if its name cannot be resolved."""
     if _is_ip_address(host):
         return [host]
     try:
@@ -112,6 +134,7 @@ def _family_of(host: str) -> socket.AddressFamily:
 
 
 def _is_own(host: str) -> bool:
+    """Return whether an IP address belongs to this machine, by trying to bind a socket to it."""
     try:
         with socket.socket(_family_of(host)) as probe:
             probe.bind((host, 0))
@@ -121,7 +144,10 @@ def _is_own(host: str) -> bool:
 
 
 def _source_hosts(seeds: tuple[str, ...]) -> Iterator[str]:
-    """Yield this machine's address on the route to each seed. Connecting by UDP sends nothing."""
+    """Yield the source address that this machine would use to reach each seed node.
+
+    Connecting a UDP socket makes the kernel choose the route, and sends no packet.
+    """
     for seed in map(Address.parse, seeds):
         for host in _resolve(seed.host):
             with suppress(OSError), socket.socket(_family_of(host), socket.SOCK_DGRAM) as probe:

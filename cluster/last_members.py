@@ -1,7 +1,9 @@
-"""Keeps the addresses of the other members in the data directory.
+"""Keeps the addresses of the region's other nodes in a file, so that they outlast the database.
 
-A region's first node has no seeds. If it lost its database, it would otherwise serve as a new and
-empty region, and confirm writes alone.
+A node normally finds its region through its seeds, the addresses in its settings. The first node of
+a region has no seeds. If that node lost its database, it would take itself for a new and empty
+region, and would confirm writes alone. The file `last-members` in the data directory prevents this:
+the membership code keeps the file current, and a starting node reads it.
 """
 
 from collections.abc import Iterable
@@ -14,7 +16,8 @@ from rs3gw.common import process_state
 from rs3gw.common.private_file import write_durably
 
 FILE_NAME = "last-members"
-# What this process has last seen in the file. An idle node must not use its disk.
+# A cache of the file's contents, so that an idle node does not touch its disk. It is empty before
+# the first call of `remember`, and afterwards has one element: the sorted list of addresses.
 _stored: list[list[str]] = process_state.resettable([])
 
 
@@ -23,6 +26,7 @@ def _path() -> Path:
 
 
 def addresses() -> list[str]:
+    """Return the stored `host:port` addresses of the other nodes; an empty list without a file."""
     try:
         return _path().read_text(encoding="utf-8", errors="replace").split()
     except FileNotFoundError:
@@ -30,7 +34,10 @@ def addresses() -> list[str]:
 
 
 def remember(members: Iterable[str]) -> None:
-    """If the disk is full or fails, the next call tries again."""
+    """Write the addresses of the other nodes to the file, unless the file has them already.
+
+    An error of the disk is ignored, and the next call tries again.
+    """
     wanted = sorted(members)
     with suppress(OSError):
         if _stored != [wanted] and addresses() != wanted:

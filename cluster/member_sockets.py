@@ -1,9 +1,10 @@
-"""Opens TCP connections to members in such a way that a network cut ends them within seconds.
+"""Opens TCP connections to other nodes with options that make a network cut end them quickly.
 
-TCP doubles its pause after each lost packet. A connection that has lived through a cut therefore
-stays silent for up to as long again after the network is back, and holds up every request that
-waits behind it. So the kernel is told to give up a connection on which the member's machine
-acknowledges nothing, and `cluster.rpc` sends the request again over a new connection.
+A member is another node of the same region. TCP doubles its retransmission pause after each lost
+packet. A connection that has lived through a network cut therefore stays silent for up to as long
+again after the network is back, and holds up every request that waits behind it. So the kernel is
+told to give up a connection on which the member's machine acknowledges nothing for a few seconds,
+and `cluster.rpc` sends the request again over a new connection.
 
 A member that is only slow or frozen keeps its connections, because its kernel still acknowledges,
 unless a large request has filled its buffers.
@@ -21,14 +22,19 @@ LOST_AFTER_SECONDS = 5
 # Seconds of silence before the first keep-alive probe; one follows each second. Without probes, a
 # request that waits for its answer would not notice a cut. Two are sent, since one may be lost.
 PROBE_AFTER_SECONDS = LOST_AFTER_SECONDS - 2
+# A `struct linger` with lingering on and a time of zero, which makes `close` send a TCP reset.
 _RESET_AT_CLOSE = struct.pack("ii", 1, 0)
 
 
 def connect(host: str, port: int, timeout_seconds: float) -> socket.socket:
-    """Return a connection to a member, whose operations have this timeout.
+    """Open a connection to a member, with keep-alive probes and a limit on unacknowledged data.
+
+    The attempt to connect takes at most `LOST_AFTER_SECONDS`. Later operations on the socket have
+    the timeout `timeout_seconds`.
 
     Raises:
-        OSError: There is no connection. `is_lost` says whether time is left for another attempt.
+        OSError: The connection failed. If `is_lost` is true for the error, the attempt was given
+            up before `timeout_seconds` had passed, so the caller has time for another attempt.
     """
     try:
         sock = socket.create_connection((host, port), min(timeout_seconds, LOST_AFTER_SECONDS))
@@ -46,15 +52,19 @@ def connect(host: str, port: int, timeout_seconds: float) -> socket.socket:
 
 
 def is_lost(error: Exception) -> bool:
-    """Return whether an error says that a connection was given up before its caller's timeout."""
+    """Return whether an error means that a silent connection was given up early.
+
+    Such an error has the number `ETIMEDOUT`. The ordinary timeout of a Python socket has no number.
+    """
     return isinstance(error, TimeoutError) and error.errno == errno.ETIMEDOUT
 
 
 @contextmanager
 def allowing_pauses(sock: socket.socket, seconds: float) -> Iterator[None]:
-    """Keep a connection through a longer pause, for a body that cannot be sent a second time.
+    """Let a connection survive `seconds` without an acknowledgement while the block runs.
 
-    The kernel also gives up a connection whose receiver stops reading, as with a slow disk.
+    Use this to send a request body that cannot be sent a second time. Without it, the kernel would
+    also give up the connection when the receiver merely stops reading, as it does with a slow disk.
     """
     _give_up_after(sock, max(seconds, LOST_AFTER_SECONDS))
     yield
@@ -62,15 +72,17 @@ def allowing_pauses(sock: socket.socket, seconds: float) -> Iterator[None]:
 
 
 def discard_unsent(sock: socket.socket) -> None:
-    """Make closing a connection drop the bytes that the member has not acknowledged.
+    """Make the later closing of a connection drop the bytes that the member has not acknowledged.
 
-    Otherwise the kernel delivers an abandoned request when a cut ends. The claim of a key could
-    then arrive after its release, and would block the key until it expires. The reset also lets a
-    member that was frozen skip the requests for which nobody waits any more.
+    Otherwise the kernel delivers an abandoned request when a network cut ends. A request that locks
+    an object's key could then arrive after the request that unlocks it, and the key would be
+    blocked until the lock expires. The reset also lets a member that was frozen skip the requests
+    for which nobody waits any more.
     """
     with suppress(OSError):
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_AT_CLOSE)
 
 
 def _give_up_after(sock: socket.socket, seconds: float) -> None:
+    """Make the kernel end the connection when sent data stays unacknowledged for `seconds`."""
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(seconds * 1000))

@@ -1,9 +1,12 @@
-"""Admin pages that show, for the whole region, things that belong to single nodes.
+"""Helps to build admin pages that show data of single nodes, such as disks, for the whole region.
 
-Such a page has two addresses. `/admin/disks/` shows every node, and `/admin/node/<id>/disks/` only
-the node that it names. The page is drawn from one typed value for each node, such as its disks.
-The node that draws the page asks each member for that value at the page's own address, so every
-member checks the person's rights as the page does.
+A region is the group of nodes that serve the same buckets. Such a page has two addresses:
+`/admin/disks/` shows every node, and `/admin/node/<id>/disks/` shows only the node that it names.
+
+The page is rendered from one typed value for each node, such as the list of its disks. The node
+that renders the page fetches the other nodes' values by relaying a request for the same page to
+each of them, with `VALUE_PARAMETER` added. Every node therefore checks the person's permissions as
+it would for the page itself.
 """
 
 from collections.abc import Callable, Mapping
@@ -21,7 +24,7 @@ from rs3gw.common.web.node_urls import at_node
 from rs3gw.common.web.pages import View
 
 T = TypeVar("T")
-# With this query parameter, a page answers with the value of the node as JSON.
+# With this query parameter, a page answers with the node's value as JSON instead of HTML.
 VALUE_PARAMETER = "node-value"
 NO_NODE_NAMED = (
     "Nothing was done, because the address named no node. Open the page again, and use the button "
@@ -31,12 +34,13 @@ NO_NODE_NAMED = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeValues(Generic[T]):
-    """What each node has reported for one admin page, such as its disks or its settings.
+    """The value that each node has reported for one admin page, such as its disks or its settings.
 
     Attributes:
-        known: The value of each node that has answered, in the order of the node IDs.
+        known: The value of each node that has answered, by node ID and in the order of the IDs.
         unknown: For each other node, a sentence that says why its value is not known.
-        names_nodes: False on a lone node, whose pages need not say whose things they show.
+        names_nodes: Whether the page should show the name of the node beside each value. It is
+            False in a region of one node.
     """
 
     known: Mapping[str, T]
@@ -45,12 +49,19 @@ class NodeValues(Generic[T]):
 
 
 def is_for_one_node(request: HttpRequest) -> bool:
-    """Return whether a request means this node: its address names it, or there is no other."""
+    """Return whether a request concerns only this node, and not the whole region.
+
+    That is the case if the request's address names this node, or if the region has no other node.
+    """
     return relay.is_relayed(request) or not selectors.peers()
 
 
 def needs_named_node(view: View) -> View:
-    """Make a view refuse a request whose address names no node, unless this node is alone."""
+    """Decorate a view that acts on one node, so that it refuses a request that names no node.
+
+    A refused request is redirected to the list of nodes, with an error message. In a region of one
+    node, every request is admitted.
+    """
 
     @wraps(view)
     def admit(request: HttpRequest, **arguments: str) -> HttpResponse:
@@ -63,20 +74,22 @@ def needs_named_node(view: View) -> View:
 
 
 def page_url(name: str, *args: object, node_id: str = "") -> str:
-    """Return the address of an admin page at a node, by default this one.
+    """Return the address of the admin page `name` on a given node, by default on this node.
 
-    The addresses of a lone node do not name it.
+    In a region of one node, the result is the plain address without a node's name.
     """
     url = reverse(name, args=args)
     return at_node(url, node_id or identity.load().node_id) if selectors.peers() else url
 
 
 def with_node_values(shape: type[T], read: Callable[[HttpRequest], T]) -> Callable[[View], View]:
-    """Pass a view the `NodeValues` of its nodes, and answer other nodes that ask for this one's.
+    """Return a decorator that passes a view the `NodeValues` of its page as a second argument.
 
-    Put the decorator below the check of permissions.
+    The decorated view also answers the requests in which other nodes ask for this node's value. Put
+    the decorator below the check of permissions, so that the check covers those requests too.
 
     Args:
+        shape: The type of the value, by which the JSON from other nodes is decoded.
         read: Returns the value of this node.
     """
 
@@ -96,7 +109,11 @@ def with_node_values(shape: type[T], read: Callable[[HttpRequest], T]) -> Callab
 def gather(
     request: HttpRequest, path: str, shape: type[T], read: Callable[[HttpRequest], T]
 ) -> NodeValues[T]:
-    """Return the values that the page at `path` has on the nodes which a request means."""
+    """Collect the values of the page at `path`: from this node only, or from all nodes.
+
+    `is_for_one_node` decides between the two. A node that does not answer, or whose answer cannot
+    be decoded, is listed in `unknown`. `shape` and `read` are as in `with_node_values`.
+    """
     if is_for_one_node(request):
         own = {identity.load().node_id: read(request)}
         return NodeValues(known=own, names_nodes=bool(selectors.peers()))
@@ -118,5 +135,8 @@ def gather(
 
 
 def with_own_node(words: str) -> str:
-    """Return words such as " on node-1" for a message about this node; "" on a lone node."""
+    """Return a suffix that names this node in a message: " on node-1" for the `words` "on".
+
+    In a region of one node the result is "".
+    """
     return f" {words} {identity.load().node_id}" if selectors.peers() else ""

@@ -1,8 +1,12 @@
-"""The report in which a node tells its state to the other members and to paired regions.
+"""Defines the status report that a node sends to other nodes and to paired regions.
 
-A report consists of sections. Each is declared once, as a `Section`, and listed in `rs3gw.wiring`.
-Gossip carries the sections for members, and the probe of a paired region those for regions.
-A section that cannot be produced, read or applied is left out, and the others still count.
+A report is a JSON object of sections, one for each subject, such as the state of the node's
+replication links. Each section is declared once, as a `Section`, and listed in `rs3gw.wiring`.
+
+A section has one of two audiences. Members, the other nodes of the same region, get their sections
+with gossip, the exchange of state that runs about once a second; one round is called a tick. A
+paired region asks for its sections in its periodic probe of this region. A section that cannot be
+produced, parsed or applied is left out, and the other sections still take effect.
 """
 
 import json
@@ -21,15 +25,20 @@ from rs3gw.common.commit_detection import cached_while_quiet
 
 logger = logging.getLogger(__name__)
 T = TypeVar("T")
-# A section that has not been repeated for this long is unknown.
+# A received value counts as unknown if its sender has not repeated it for this many seconds.
 UNKNOWN_AFTER_SECONDS = 180.0
-# The sections whose last production failed. Each failure is logged once, and not at every tick.
+# The names of the sections whose last production failed. With this set, a failure is logged once
+# and not at every tick.
 _failing: set[str] = process_state.resettable(set())
 
 
 @dataclass(frozen=True, slots=True)
 class Codec(Generic[T]):
-    """Converts a value whose JSON differs from its fields. `decode` raises a parse error."""
+    """A pair of functions that convert a section's value from and to JSON values.
+
+    A section needs its own codec if its JSON differs from the fields of its type. `decode` must
+    raise one of `PARSE_ERRORS` for malformed input.
+    """
 
     decode: Callable[[Any], T]
     encode: Callable[[T], object]
@@ -37,7 +46,10 @@ class Codec(Generic[T]):
 
 @dataclass(frozen=True, slots=True)
 class Received(Generic[T]):
-    """What a sender last reported in a section. `value` is None while that is unknown."""
+    """The value that a sender last reported in a section, and how long ago it arrived.
+
+    `value` is None if nothing has arrived, or if the value is older than `UNKNOWN_AFTER_SECONDS`.
+    """
 
     value: T | None = None
     age_seconds: float = float("inf")
@@ -45,23 +57,25 @@ class Received(Generic[T]):
 
 @dataclass(eq=False)
 class Section(Generic[T]):
-    """One subject of the report. It has either `for_members` or `for_region`.
+    """One subject of the report: how its value is produced, encoded, received and kept.
+
+    Exactly one of `for_members` and `for_region` must be given.
 
     Attributes:
-        shape: The type of the value, for `json_codec`, or a `Codec`.
-        version: Raise it when the shape changes by more than an optional field. A node ignores the
-            versions that it does not declare.
+        shape: The type of the value, which `json_codec` then converts, or a `Codec`.
+        version: Raise it when the shape changes by more than an optional field. The version is part
+            of the section's name on the wire, so a node ignores versions that it does not declare.
         for_members: Returns the value that gossip sends to the members.
-        for_region: Returns the value for the paired region of this name.
-        on_arrival: Gets the sender's name and each value that arrives.
-        is_kept: Whether each sender's last value stays in memory, for `received`.
-        is_urgent: Returns whether members must hear of a change at the next tick, also if the
-            change comes with traffic or without a commit.
+        for_region: Returns the value for the paired region with the given name.
+        on_arrival: Is called with the sender's name and the value, whenever a value arrives.
+        is_kept: Whether each sender's last value stays in memory, where `received` finds it.
+        is_urgent: Returns whether a changed value must go to the members at the next tick, even if
+            the change was caused only by replication traffic or by no database commit at all.
         is_for_all: Returns whether each tick must reach all members, and not only a few.
-        uses_only_database: Whether `for_members` and `on_arrival` depend on nothing else, so that
-            an idle node can skip them.
+        uses_only_database: Whether `for_members` and `on_arrival` depend on nothing but the
+            database. Their calls are then cached until the next commit, which spares an idle node.
         age_seconds_max: Returns how old the kept value of the named region may get before that
-            region is asked again; None if this node does not need the value.
+            region is asked again, or None if this node does not need the value.
     """
 
     name: str
@@ -91,7 +105,7 @@ class Section(Generic[T]):
             self._receive_cached = cached_while_quiet(self._receive_text)
 
     def produce(self, region: str = "") -> Any:
-        """Return this node's value as JSON values, for the members or for a paired region."""
+        """Return this node's current value as JSON values, for the members or for `region`."""
         return self._produce_cached(region) if self.uses_only_database else self._produce(region)
 
     def _produce(self, region: str) -> object:
@@ -101,13 +115,18 @@ class Section(Generic[T]):
         return self.codec.encode(self.for_members())
 
     def receive(self, sender: str, sent: object) -> None:
-        """Check, keep and apply the JSON values that a member or a paired region has sent."""
+        """Decode the JSON values that a member or a paired region has sent, and apply them.
+
+        The value is kept if `is_kept` is set, and passed to `on_arrival`. A malformed value is
+        logged and dropped.
+        """
         if self.uses_only_database:
             self._receive_cached(sender, json.dumps(sent))
         else:
             self._receive(sender, sent)
 
     def _receive_text(self, sender: str, text: str) -> None:
+        """Call `_receive` with a value given as JSON text, which can be the key of a cache."""
         self._receive(sender, json.loads(text))
 
     def _receive(self, sender: str, sent: object) -> None:
@@ -121,7 +140,12 @@ class Section(Generic[T]):
         self.on_arrival(sender, value)
 
     def received(self, sender: str, *, asks_others: bool = True) -> Received[T]:
-        """Return what a sender last reported to any process of this node, and how long ago."""
+        """Return the value that a sender last reported in this section, with its age.
+
+        Args:
+            asks_others: Whether to fetch the values that other processes of this node have
+                received. If False, only what this process already has is used.
+        """
         assert self.is_kept, self.name
         kept = live_columns.find_value(self._key(sender), asks_others=asks_others)
         if kept is None:
@@ -131,16 +155,17 @@ class Section(Generic[T]):
         return Received(self.codec.decode(kept[1]) if is_known else None, age_seconds)
 
     def _key(self, sender: str) -> str:
+        """Return the name under which a sender's last value is kept in memory."""
         return f"{self.wire_name} of {'node' if self.for_members else 'region'} {sender}"
 
 
 def always() -> bool:
-    """Return True, for a section that is always urgent."""
+    """Return True. Pass this function as `is_urgent` for a section that is always urgent."""
     return True
 
 
 def is_any_for_all(sections: Iterable[Section[Any]]) -> bool:
-    """Return whether a section must reach all members now."""
+    """Return whether any of the sections must reach all members at this tick."""
     try:
         return any(section.is_for_all() for section in sections)
     except Exception:  # noqa: BLE001  (gossip must go on, and `produce_all` logs the failure)
@@ -148,7 +173,10 @@ def is_any_for_all(sections: Iterable[Section[Any]]) -> bool:
 
 
 def produce_all(sections: Iterable[Section[Any]], region: str = "") -> dict[str, object]:
-    """Return the JSON values of sections by their names on the wire, without those that fail."""
+    """Build a report: the JSON value of each section, by the section's name on the wire.
+
+    A section that raises an error is logged and left out.
+    """
     report = {}
     for section in sections:
         try:
@@ -163,7 +191,7 @@ def produce_all(sections: Iterable[Section[Any]], region: str = "") -> dict[str,
 
 
 def receive_all(sections: Iterable[Section[Any]], sender: str, sent: Mapping[str, object]) -> None:
-    """Give each section its part of a report, and ignore the parts that no section declares.
+    """Pass each part of a received report to its section, and ignore the unknown parts.
 
     Raises:
         OperationalError: The database was busy or full, so the report should be sent again.
@@ -173,6 +201,7 @@ def receive_all(sections: Iterable[Section[Any]], sender: str, sent: Mapping[str
 
 
 def _receive_or_log(section: Section[Any], sender: str, sent: object) -> None:
+    """Let a section receive its value, and log every error except a busy or full database."""
     try:
         section.receive(sender, sent)
     except OperationalError:

@@ -1,4 +1,9 @@
-"""The addresses `/admin/node/NAME/...`, which that node answers whichever node gets the request."""
+"""Serves the admin addresses `/admin/node/NAME/...` by forwarding each request to the node NAME.
+
+Some admin pages show things that belong to one node, such as its disks. Behind a load balancer any
+node of the region may receive the request, so the address of such a page names its node, and
+`cluster.relay` carries the request there.
+"""
 
 from http import HTTPStatus
 
@@ -15,7 +20,15 @@ from rs3gw.common.web import pages
 
 @pages.page("node/<str:node_id>/<path:rest>", "at-node")
 def page_at_node(request: HttpRequest, node_id: str, rest: str) -> HttpResponse:
-    """Return the page of a node, or say why that node has not answered."""
+    """Forward a request to the node in its address, and return that node's response.
+
+    If the node does not exist or does not answer, the result is an error page. The exception is a
+    button that was pressed on another page while the node is unavailable: the browser then goes
+    back to that page, which shows the error as a message.
+
+    Args:
+        rest: The remainder of the address. It is unused, because the whole request is forwarded.
+    """
     try:
         return relay.forward(request, node_id)
     except Rs3gwError as error:

@@ -1,8 +1,13 @@
-"""The label in which a node names its machine and its drives, so that members see what they share.
+"""Encodes and parses the label in which a node describes its machine and its physical drives.
 
-Its words are the machine, the data directory, and then each disk that fails on its own. All but
-the first have the form `file systems/drives`, such as `Xk3f/9bQa,Lm0p`. Each name is a short hash,
-and means something only on its machine.
+A label is a short text in the membership table, which every node of the region has. By comparing
+labels, the nodes find out that two of them run on the same machine, or that two of their disks (the
+directories that store objects) lie on the same drive and would fail together.
+
+The label is a list of words, separated by spaces: the machine, the data directory, and then each
+disk that fails on its own. Every word but the first has the form `file systems/drives`, such as
+`Xk3f/9bQa,Lm0p`. Each name in a word is a short hash, and can be compared only with names from the
+same machine.
 """
 
 import base64
@@ -13,9 +18,12 @@ from functools import lru_cache
 
 from cluster.core.membership import TEXT_CHARS_MAX
 
+# The length of a machine's name, in base64 characters. It must be unique in the whole region.
 _MACHINE_CHARS = 12
+# The length of the name of a file system or drive. It must be unique only on one machine.
 _PART_CHARS = 4
-# A disk that is a large RAID names only its first drives.
+# The longest word of a label, in characters: twelve names and their separators. A disk on a large
+# RAID therefore names only its first drives.
 _WORD_CHARS_MAX = 12 * (_PART_CHARS + 1) - 1
 
 
@@ -37,7 +45,13 @@ class Hardware:
 
 @dataclass(frozen=True, slots=True)
 class NodeHardware:
-    """The machine of a node, and what its data directory and its working disks are on."""
+    """The contents of a label: a node's machine, and the hardware of its directories.
+
+    Attributes:
+        machine: The result of `machine_name`.
+        data_directory: The hardware beneath the node's data directory.
+        disks: The hardware beneath each working disk.
+    """
 
     machine: str
     data_directory: Hardware
@@ -45,15 +59,20 @@ class NodeHardware:
 
 
 def machine_name(boot_id: str) -> str:
-    """Return the name of a machine. Its containers have the same boot ID, and so the same name."""
+    """Return the short name of the machine that has this kernel boot ID.
+
+    All containers on a machine see the same boot ID, and so get the same name.
+    """
     return _hash(boot_id, _MACHINE_CHARS)
 
 
 def file_system_name(device: int) -> str:
+    """Return the short name of the file system that has this device number."""
     return _hash(f"file system {device}", _PART_CHARS)
 
 
 def drive_name(key: str) -> str:
+    """Return the short name of the drive that `key` identifies on this machine."""
     return _hash(f"drive {key}", _PART_CHARS)
 
 
@@ -71,7 +90,7 @@ def to_label(hardware: NodeHardware) -> str:
 
 @lru_cache(maxsize=256)
 def parse(label: str) -> NodeHardware | None:
-    """Return None for a node that has no such label."""
+    """Decode a label that `to_label` has made. Return None if the label is empty or incomplete."""
     words = label.split()
     if len(words) < 2:
         return None
@@ -80,10 +99,12 @@ def parse(label: str) -> NodeHardware | None:
 
 
 def _to_word(hardware: Hardware) -> str:
+    """Encode the hardware of one disk as `file systems/drives`."""
     return f"{_joined(hardware.file_systems)}/{_joined(hardware.drives)}"
 
 
 def _from_word(word: str) -> Hardware:
+    """Decode a word of the form `file systems/drives`."""
     file_systems, _, drives = word.partition("/")
     return Hardware(_names_in(file_systems), _names_in(drives))
 
@@ -97,4 +118,5 @@ def _names_in(text: str) -> frozenset[str]:
 
 
 def _hash(text: str, chars: int) -> str:
+    """Return the first `chars` characters of a text's SHA-256 in base64."""
     return base64.urlsafe_b64encode(hashlib.sha256(text.encode()).digest()).decode()[:chars]

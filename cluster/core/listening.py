@@ -1,4 +1,9 @@
-"""Decides where the cluster port listens, and says why other nodes may not reach it there."""
+"""Describes where the cluster port listens, and words the reasons why others may not reach it.
+
+The cluster port is the port on which a node answers other nodes. A node tells the others to call
+its advertised address, which may differ from the addresses on which it really listens. This module
+compares the two without any I/O; `cluster.cluster_port` supplies the addresses.
+"""
 
 import ipaddress
 from collections.abc import Sequence
@@ -14,6 +19,7 @@ class Address:
 
     @classmethod
     def parse(cls, text: str) -> "Address":
+        """Parse `host:port` or `[IPv6 address]:port`."""
         host, _, port = text.rpartition(":")
         return cls(host.strip("[]"), int(port))
 
@@ -39,13 +45,14 @@ def is_wildcard(host: str) -> bool:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Listening:
-    """Where a node's cluster port listens.
+    """The addresses on which a node's cluster port listens, and the address that it advertises.
 
     Attributes:
         advertised: The address that other nodes are told to call.
-        bound: The address from the settings. The node does not start without it.
-        added: The addresses of this machine that `advertised` stands for, if no bind address is
-            set. The node also starts without them.
+        bound: The listening address from the settings. The node does not start if it cannot bind
+            this address.
+        added: Further listening addresses: those of this machine that `advertised` resolves to.
+            The list is empty if a bind address is set. The node starts even if binding them fails.
         is_bind_set: Whether the operator has set a bind address.
     """
 
@@ -56,14 +63,19 @@ class Listening:
 
     @property
     def addresses(self) -> list[Address]:
+        """All addresses on which the port listens."""
         return [self.bound, *self.added]
 
     @property
     def is_loopback_only(self) -> bool:
+        """Whether the port can be reached only from this machine."""
         return all(is_loopback(address.host) for address in self.addresses)
 
     def loopback_problem(self) -> str:
-        """Return a sentence if only loopback is open while another address is advertised."""
+        """Return a warning if the port listens only on loopback but advertises another host.
+
+        The result is "" if there is no such problem.
+        """
         if not self.is_loopback_only or is_loopback(self.advertised.host):
             return ""
         if self.is_bind_set:
@@ -78,9 +90,11 @@ class Listening:
         )
 
     def port_problem(self) -> str:
-        """Return a sentence if the advertised port is not open.
+        """Return a warning if the node does not listen on the port number that it advertises.
 
-        A container listens on all addresses, and often has its port published under another number.
+        The result is "" if there is no such problem. It is also "" for a node that listens on all
+        addresses, because a container does that and often has its port published under another
+        number.
         """
         is_open = any(address.port == self.advertised.port for address in self.addresses)
         if is_open or is_wildcard(self.bound.host):
@@ -91,7 +105,7 @@ class Listening:
         )
 
     def advice(self) -> str:
-        """Return how to open the advertised port on all addresses."""
+        """Return a sentence that says how to open the advertised port on all addresses."""
         wildcard = "::" if ":" in self.advertised.host else "0.0.0.0"  # noqa: S104  (only advised)
         return (
             "Unless a proxy or tunnel forwards to it, set "

@@ -1,7 +1,11 @@
-"""Carries a request for something that belongs to one node to that node, with the person's rights.
+"""Forwards a request to the admin or the REST API to the node whose data the request concerns.
 
-Disks, lanes, events and the audit log belong to a node, but behind a load balancer any node may get
-a request. So such a request names its node, and is never answered by another one.
+Disks, replication queues (lanes), events and the audit log belong to one node, but behind a load
+balancer any node of the region may receive a request. So a request for such data names its node.
+The receiving node checks the login and relays the request, and the named node runs the view with
+the same person's rights. No other node ever answers in its place.
+
+How to use the relay:
 
 - **REST.** A view that derives from `node_views.NodeOwnedView` takes `?node=NAME`, and for GET also
   `?node=all`.
@@ -9,9 +13,10 @@ a request. So such a request names its node, and is never answered by another on
   with `node_urls.at_node(url, node_id)`, the template filter `at_node`, or `Button(node=...)`.
   While a node answers such an address, `reverse()` and `{% url %}` name that node in the addresses
   of all node-owned pages. Messages and redirects work as usual. There is no session.
-- **A list of node-owned rows** derives from `region_lists.NodeOwnedAdmin`.
-- **A page for the whole region** gathers with `cluster.region_pages` or `ask_all`, and acts on each
-  node with `post_to_all`.
+- **An admin list of rows that each node has for itself** derives from
+  `region_lists.NodeOwnedAdmin`.
+- **A page for the whole region** collects the nodes' data with `cluster.region_pages` or `ask_all`,
+  and sends a form to each node with `post_to_all`.
 """
 
 from cluster.relay.sending import (

@@ -1,4 +1,12 @@
-"""Carries out a relayed request at the node that it names."""
+"""Runs the view for a request that another node has relayed to this node.
+
+A request for data that belongs to one node, such as its disks, may reach any node of the region.
+That node checks the login, packs the request into a `RequestEnvelope` and sends it here
+(`cluster.relay.sending`). This module rebuilds a Django request from the envelope, runs the admin
+or REST view as the same person, and packs the response. Of Django's middleware, only the audit log,
+the current login and messages apply. A node that relays a request to itself calls `answer`
+directly.
+"""
 
 import io
 from collections.abc import Callable
@@ -24,7 +32,12 @@ from rs3gw.people import current_login, relayed_logins
 
 
 def answer(envelope: RequestEnvelope) -> ResponseEnvelope:
-    """Run the view that a relayed request names, and record a change in this node's audit log."""
+    """Run the view that a relayed request names, and return the response in an envelope.
+
+    A change is recorded in this node's audit log. Django messages that the response has not
+    displayed are returned as `notices`. The request is refused if it was meant for another node, or
+    if this node does not know the person with the same rights.
+    """
     node_id = identity.load().node_id
     if envelope.node_id != node_id:
         refusal = f"is not at its address, where {node_id} answers"
@@ -50,6 +63,11 @@ def answer(envelope: RequestEnvelope) -> ResponseEnvelope:
 
 
 def _build_request(envelope: RequestEnvelope) -> RelayedRequest:
+    """Build a Django request from an envelope, with its user and its pending messages.
+
+    Raises:
+        LoginUnknown: This node does not know the person, or knows them with other rights.
+    """
     headers = {name.upper().replace("-", "_"): value for name, value in envelope.headers.items()}
     request = RelayedRequest(
         {
@@ -80,6 +98,11 @@ def _build_request(envelope: RequestEnvelope) -> RelayedRequest:
 
 
 def _call_view(request: HttpRequest) -> HttpResponse:
+    """Resolve a request's path, call the view, and return the rendered response.
+
+    Raises:
+        Http404: There is no such view, or the view cannot be used through the relay.
+    """
     match = request.resolver_match = resolve(request.path_info, settings.ROOT_URLCONF)
     if match.namespace == admin.site.name and not _may_name_a_node(match.route):
         raise Http404
@@ -91,15 +114,19 @@ def _call_view(request: HttpRequest) -> HttpResponse:
 
 
 _View = Callable[[HttpRequest], HttpResponse]
+# The view call, wrapped in middleware. A command that was run on a node has no login, so its
+# requests skip the middleware for the current login.
 _call_view_safely = cast("_View", convert_exception_to_response(_call_view))
 _respond_to_command: _View = AuditMiddleware(_call_view_safely)
 _respond: _View = AuditMiddleware(current_login.middleware(_call_view_safely))
 
 
 def _may_name_a_node(route: str) -> bool:
-    """Return whether an admin page is one of ours, or belongs to a node's list.
+    """Return whether the admin page with this route may be reached through the relay.
 
-    The pages of Django and allauth need a session, which a relayed request does not have.
+    That holds for the pages that the project has registered itself, and for the pages of lists
+    whose rows belong to a node. The pages of Django and allauth need a session, which a relayed
+    request does not have.
     """
     route = route.removeprefix("admin/")
     is_ours = any(route == own for own, _ in pages.registered.values())
@@ -110,7 +137,11 @@ def _may_name_a_node(route: str) -> bool:
 
 
 class _UrlConf:
-    """The addresses of the admin and the REST API, in which node-owned pages name one node."""
+    """A URL configuration in which the pages that belong to a node lie under `node/<node_id>/`.
+
+    It is active while a relayed admin request runs. `reverse()` then makes links that name this
+    node, so the person's next click comes back here.
+    """
 
     def __init__(self, root: Any, node_id: str) -> None:
         patterns = admin.site.get_urls()
@@ -124,4 +155,5 @@ class _UrlConf:
 
 @lru_cache(maxsize=1)
 def _urlconf_at_node(root_name: str, node_id: str) -> Any:
+    """Return the cached `_UrlConf` for a node, built on the root URL module `root_name`."""
     return _UrlConf(import_module(root_name), node_id)

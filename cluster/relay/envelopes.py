@@ -1,4 +1,10 @@
-"""A request to the admin or the REST API, and its response, as they travel between two members."""
+"""Defines the messages in which an HTTP request and its response travel between two nodes.
+
+A request to the admin or the REST API for data that belongs to one node, such as its disks, may
+reach any node of the region. That node checks the login and relays the request to the owning node
+as a `RequestEnvelope`, through the endpoint `RELAY`. The owning node runs the view and returns a
+`ResponseEnvelope`. The two sides are `cluster.relay.sending` and `cluster.relay.answering`.
+"""
 
 from dataclasses import dataclass, field
 from functools import partial
@@ -23,6 +29,7 @@ class Notice:
 
     @classmethod
     def from_message(cls, message: Any) -> Self:
+        """Convert a Django message, and remember whether its text is safe HTML."""
         # `str` would return a `SafeString` as it is, and the codec takes no subclass of `str`.
         text = "".join(str(message.message))
         return cls(message.level, text, isinstance(message.message, SafeData))
@@ -35,13 +42,16 @@ class Notice:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RequestEnvelope:
-    """A relayed request. The node that sends it has checked the login and the CSRF token.
+    """A relayed HTTP request. The sending node has already checked the login and the CSRF token.
 
     Attributes:
         node_id: The only node that may answer.
-        host: With `is_secure`, the address that the client has used, for links in the response.
-        client_address: For the audit log.
-        csrf_token: For the forms of the page that answers.
+        login: The person, or the command, as whom the view runs.
+        host: The host name that the client has used, for links in the response.
+        is_secure: Whether the client has used HTTPS, for the same links.
+        client_address: The client's IP address, for the audit log.
+        csrf_token: The token to put into the forms of the returned page.
+        notices: The messages that are waiting to be shown on the returned page.
     """
 
     node_id: str
@@ -60,10 +70,13 @@ class RequestEnvelope:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ResponseEnvelope:
-    """The response to a relayed request.
+    """The HTTP response to a relayed request.
 
-    If the node has not admitted the request, `refusal` says why, in words that follow the node's
-    name.
+    Attributes:
+        notices: The messages that the response has not shown. The relaying node keeps them for the
+            person's next page.
+        refusal: Why the node has not run the view, as words that complete a sentence which begins
+            with the node's name. It is empty if the view has run.
     """
 
     status: int
@@ -74,14 +87,20 @@ class ResponseEnvelope:
 
 
 class RelayedRequest(WSGIRequest):
-    """The request that the views of the addressed node get."""
+    """The Django request that a view gets when its request was relayed from another node.
 
-    # The node that the browser has reached has checked the token.
+    Attributes:
+        envelope: The message from which this request was built.
+        relayed_token: The API token that limits the request, if the client has used a token.
+    """
+
+    # Django skips its CSRF check. The node that the browser has reached has checked the token.
     csrf_processing_done = True
     envelope: RequestEnvelope
     relayed_token: ApiToken | None = None
 
     def get_host(self) -> str:
+        """Return the host name that the client has used at the relaying node."""
         return self.envelope.host
 
     @property

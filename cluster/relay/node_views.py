@@ -1,4 +1,10 @@
-"""The base of REST views whose things belong to one node, and which therefore take `?node=`."""
+"""Provides the base class for REST views whose data belong to one node, such as its disks.
+
+Behind a load balancer any node of the region may receive a request, so these views take the query
+parameter `?node=NAME`. The receiving node checks the login and relays the request to the named
+node. With `?node=all`, a GET is sent to every node and the answers are returned in one list.
+Without the parameter, the receiving node answers for itself.
+"""
 
 from typing import Any
 
@@ -14,7 +20,9 @@ from cluster.relay import sending
 from cluster.relay.sending import ALL_NODES, NODE_PARAMETER
 from rs3gw.common import identity
 
+# The response header that names the node for which the view has run.
 NODE_HEADER = "X-Rs3gw-Node"
+# The descriptions of the parameter `node` in the OpenAPI document.
 _ONE_NODE = (
     "The node that answers, whichever node gets the request. By default the one that gets it."
 )
@@ -25,6 +33,8 @@ _ALL_NODES = (
 
 
 class _SchemaWithNode(AutoSchema):
+    """Adds the parameter `node` to the OpenAPI description of each operation of a view."""
+
     def get_override_parameters(self) -> list[Any]:
         text = _ONE_NODE + _ALL_NODES if self.method == "GET" else _ONE_NODE
         return [
@@ -34,7 +44,10 @@ class _SchemaWithNode(AutoSchema):
 
 
 class _Answered(Exception):
-    """Other nodes have answered the request, so this node's view must not run."""
+    """Carries the response of other nodes out of `initial`, so that the local view does not run.
+
+    REST framework has no other way to end a request from there. `handle_exception` unpacks it.
+    """
 
     def __init__(self, response: HttpResponse) -> None:
         self.response = response
@@ -45,6 +58,7 @@ class NodeOwnedView(APIView):
     schema = _SchemaWithNode()
 
     def initialize_request(self, request: Any, *args: Any, **kwargs: Any) -> Request:
+        """Keep Django's own request and its raw body, because relaying needs both."""
         self._http_request = request
         if NODE_PARAMETER in request.GET:
             # Reading the body keeps it, also if the check of a CSRF token parses it.
@@ -52,7 +66,11 @@ class NodeOwnedView(APIView):
         return super().initialize_request(request, *args, **kwargs)
 
     def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
-        """Check the login and its rights here, and then pass the request on to its node."""
+        """Check the login and its permissions, and relay the request if it is for other nodes.
+
+        Raises:
+            _Answered: The request was relayed, and the exception holds the response.
+        """
         super().initial(request, *args, **kwargs)
         node_id = request.query_params.get(NODE_PARAMETER) or identity.load().node_id
         if node_id == ALL_NODES and not sending.is_relayed(self._http_request):
@@ -62,13 +80,15 @@ class NodeOwnedView(APIView):
         self.headers[NODE_HEADER] = node_id
 
     def is_answered_here(self, node_id: str) -> bool:
-        """Return whether this node's view runs for a request that names a node."""
+        """Return whether this node runs the view itself for a request that names `node_id`."""
         return node_id == identity.load().node_id
 
     def handle_exception(self, exc: Exception) -> Any:
+        """Return the response of a relayed request, and handle real errors as usual."""
         return exc.response if isinstance(exc, _Answered) else super().handle_exception(exc)
 
     def _answers_of_all(self, request: Request) -> Response:
+        """Send a GET to every node, and return each node's answer or why it is unknown."""
         if request.method != "GET":
             raise ValidationError({NODE_PARAMETER: ["A change needs the name of one node."]})
         query = dict(request.query_params.lists())

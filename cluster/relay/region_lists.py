@@ -1,7 +1,10 @@
-"""Admin lists of rows that each node has for itself, shown as one list for the region.
+"""Shows admin lists whose rows each node stores for itself as one list for the whole region.
 
-Each node renders its own rows, so their links and checkboxes name that node. The node that got the
-request merges them, and passes an action on to the nodes of the ticked rows.
+Events and audit entries are examples: every node has its own table and its own primary keys. The
+node that receives the browser's request asks all nodes of the region for their first rows, through
+the relay (`cluster.relay.sending`). Each node renders its rows as HTML, so their links and
+checkboxes name that node. The receiving node merges and pages the rows, and passes a bulk action on
+to the nodes that own the ticked rows.
 """
 
 from collections import defaultdict
@@ -27,18 +30,30 @@ from rs3gw.common.units import parse_count
 from rs3gw.common.web import list_cells, node_urls, pages
 from rs3gw.common.web.admin import ReadOnlyModelAdmin
 
-# Asks a node for its first rows as JSON; the value is the number of pages that they fill.
+# The query parameter that asks a node for its first rows as JSON. Its value is the number of pages
+# that the rows should fill.
 PAGES_PARAMETER = "first_pages"
-# To find the rows of a page, each node renders all pages up to that one.
+# The number of pages that the merged list offers. To show page N, every node must render its first
+# N pages, so later pages cost more and more.
 PAGES_MAX = 10
 
 
 class _Row(TypedDict):
+    """A rendered row: the HTML of its cells, and the Unix time by which rows are merged."""
+
     cells: list[str]
     time: float
 
 
 class _NodeRows(TypedDict):
+    """One node's answer to a request for its first rows.
+
+    Attributes:
+        count: The number of rows on the node that match the filters.
+        is_capped: Whether counting stopped at a limit, so that there may be more rows.
+        warnings: The node's result of `list_warnings`.
+    """
+
     rows: list[_Row]
     count: int
     is_capped: bool
@@ -47,16 +62,21 @@ class _NodeRows(TypedDict):
 
 @dataclass(frozen=True, slots=True)
 class _NodeTab:
+    """A tab above the list, which leads to the rows of one node or of all nodes."""
+
     label: str
     url: str
     is_current: bool
 
 
 class NodeOwnedAdmin(ReadOnlyModelAdmin):
-    """A list whose rows belong to one node. Its address without a node lists those of all nodes.
+    """The base class of a read-only admin list whose rows belong to single nodes.
+
+    An address that names a node lists that node's rows. The plain address lists those of all nodes.
 
     Attributes:
-        time_field: The region's list has the newest rows first. Without it, rows go by their node.
+        time_field: The model's date field by which the merged list is sorted, newest first. If it
+            is empty, the rows are grouped by node.
         node_label: The heading of the column that names the node.
     """
 
@@ -69,11 +89,11 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
         pages.node_owned_routes.add(f"{self.opts.app_label}/{self.opts.model_name}/")
 
     def list_warnings(self) -> list[str]:
-        """Return what this node has to say above the list."""
+        """Return the warnings of this node to show above the list. Subclasses may override this."""
         return []
 
     def action_checkbox(self, obj: Any) -> SafeString:
-        """Return a row's checkbox. Its value names the node, because each one numbers its rows."""
+        """Return a row's checkbox, with the value `NODE/PK`, because each node has its own keys."""
         node_id = identity.load().node_id
         attributes = {"class": "action-select", "aria-label": f"Select {obj} on {node_id}"}
         checkbox = forms.CheckboxInput(attributes, lambda _: False)
@@ -82,6 +102,7 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
     def changelist_view(
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
+        """Answer a bulk action, a request for rows as JSON, or a request for the list itself."""
         if not self.has_view_permission(request):
             raise PermissionDenied
         if request.method == "POST":
@@ -96,11 +117,12 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
         return super().changelist_view(request, context)
 
     def get_paginator(self, request: Any, queryset: Any, per_page: int, *args: Any) -> Any:
+        """Return a paginator whose first page holds all the rows that `_first_rows` must send."""
         rows = per_page * getattr(request, "first_pages", 1)
         return super().get_paginator(request, queryset, rows, *args)
 
     def _act(self, request: HttpRequest, context: dict[str, Any] | None) -> HttpResponse:
-        """Carry out an action at the nodes of the ticked rows."""
+        """Run a bulk action on the ticked rows: locally, or relayed to the nodes that own them."""
         own_id, values = identity.load().node_id, request.POST.getlist(ACTION_CHECKBOX_NAME)
         ticked: dict[str, list[str]] = defaultdict(list)
         for value in values:
@@ -118,6 +140,7 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
         return HttpResponseRedirect(request.get_full_path())
 
     def _first_rows(self, request: HttpRequest) -> HttpResponse:
+        """Return this node's first rows as JSON (`_NodeRows`), for the node that merges them."""
         request.first_pages = _page_number(request.GET[PAGES_PARAMETER])  # type: ignore[attr-defined]
         request.GET = _with(request.GET, {PAGES_PARAMETER: []})  # type: ignore[assignment]
         page = self.get_changelist_instance(request)
@@ -134,10 +157,15 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
         return JsonResponse(answer)
 
     def _time_of(self, row: Any) -> float:
+        """Return a row's `time_field` in Unix seconds, or 0.0 if the row has no time."""
         moment = getattr(row, self.time_field) if self.time_field else None
         return moment.timestamp() if moment else 0.0
 
     def _region_list(self, request: HttpRequest, context: dict[str, Any]) -> HttpResponse:
+        """Return the requested page of the list that merges the rows of all nodes.
+
+        Django builds this node's own list first. Its template and rows are then replaced.
+        """
         number = _page_number(request.GET.get(PAGE_VAR, ""))
         request.GET = _with(request.GET, {PAGE_VAR: [], ORDER_VAR: []})  # type: ignore[assignment]
         # This node's own page has the filters, the search and the actions.
@@ -171,7 +199,14 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
     def _merge(
         self, own_page: Any, known: dict[str, _NodeRows]
     ) -> tuple[list[dict[str, Any]], list[list[str]]]:
-        """Return the headers and the rows of all nodes, with the node after the first column."""
+        """Return the column headers, and the cells of all nodes' rows with the newest row first.
+
+        A column with the node's name is inserted after the first column of data.
+
+        Args:
+            own_page: Django's `ChangeList` of this node, which supplies the headers.
+            known: The rows of each node that has answered, by node ID.
+        """
         own_headers, _ = list_cells.headers_and_rows(own_page)
         position = 2 if "action_checkbox" in own_page.list_display else 1
         headers = [{"text": header["text"]} for header in own_headers]
@@ -189,11 +224,12 @@ class NodeOwnedAdmin(ReadOnlyModelAdmin):
 
 
 def _is_for_region(request: HttpRequest) -> bool:
+    """Return whether a request names no node, in a region that has several nodes."""
     return bool(selectors.peers()) and not sending.is_relayed(request)
 
 
 def _node_tabs(request: HttpRequest) -> list[_NodeTab]:
-    """Return the links to the region's list and to each node's; none on a lone node."""
+    """Return the tabs for all nodes and for each node; an empty list if there is only one node."""
     if not selectors.peers():
         return []
     path, names = request.path_info, sorted(node.node_id for node in selectors.members())
@@ -202,11 +238,12 @@ def _node_tabs(request: HttpRequest) -> list[_NodeTab]:
 
 
 def _page_number(text: str) -> int:
+    """Parse a page number, and clamp it to the range from 1 to `PAGES_MAX`."""
     return min(max(parse_count(text) or 1, 1), PAGES_MAX)
 
 
 def _with(fields: QueryDict, changes: dict[str, list[str]]) -> QueryDict:
-    """Return a copy of a query or a form with other values; an empty list removes a field."""
+    """Return a copy of a query or a form with some fields replaced; an empty list removes one."""
     changed = fields.copy()
     for name, values in changes.items():
         changed.pop(name, None)

@@ -1,4 +1,14 @@
-"""Sends a person's request to one member or to all, and says why a member has not answered."""
+"""Relays a person's admin or REST request to one node of the region, or to all nodes.
+
+Data such as disks and the audit log belong to one node, but behind a load balancer any node may
+receive the request. That node checks the login, packs the request into an envelope, and sends it to
+the owning node, where `cluster.relay.answering` runs the view as the same person. A member is any
+node of the region, including this node.
+
+`forward` relays one request unchanged, `ask_all` sends a GET to every member, and `post_to_all`
+sends a form to several members. Where a member gives no response, the functions here use a string
+in its place: a sentence for the person that begins with the member's name and gives the reason.
+"""
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
@@ -35,15 +45,19 @@ from rs3gw.people import relayed_logins
 from rs3gw.people.relayed_logins import RelayedLogin
 
 NODE_PARAMETER, ALL_NODES = "node", "all"
-# How long a list of the region waits for its slowest node, which may first have to load the admin.
+# How many seconds `ask_all` waits for the slowest node, which may first have to import the admin.
 LIST_SECONDS = 5.0
-# How long a node that was silent a moment ago gets to show that it is back.
+# The timeout, in seconds, of a ping to a node that has recently failed to answer. It is short, so
+# that a dead node does not slow down every page.
 SILENT_NODE_SECONDS = 1.0
+# For how many seconds after a failed request a node counts as having recently failed to answer.
 SILENCE_COUNTS_SECONDS = 30.0
-# How long a request to one node may take. Scripts of the admin give up after 30 seconds.
+# How many seconds a forwarded request or a posted form may take. The admin's JavaScript gives up
+# after 30 seconds, and the error message must arrive before that.
 WORK_SECONDS = 24.0
 FORM_TYPE = "application/x-www-form-urlencoded"
 NOTHING_CHANGED = "Nothing was changed."
+# The only request headers that are relayed. Cookies and credentials are not among them.
 _PASSED_HEADERS = ("Accept", "Content-Type", "Referer", "HX-Request")
 
 
@@ -66,27 +80,36 @@ class FilesNotRelayed(Rs3gwError):
 
 @dataclass(frozen=True, slots=True)
 class NodeAnswer:
-    """What one member has answered; without an answer, `unknown` says why in a sentence."""
+    """One member's answer to `ask_all`.
+
+    Attributes:
+        body: The body of the member's response, if its status was 200.
+        unknown: Otherwise a sentence that says why there is no answer.
+    """
 
     node_id: str
     body: bytes = b""
     unknown: str = ""
 
     def json(self) -> Any:
-        """Return the parsed body; None if the node's answer is unknown."""
+        """Return the body parsed as JSON, or None if the member gave no answer."""
         return None if self.unknown else json.loads(self.body)
 
 
 def is_relayed(request: HttpRequest) -> bool:
-    """Return whether a request names this node, and so asks for nothing of other nodes."""
+    """Return whether a request came through the relay, and so concerns only this node."""
     return isinstance(request, RelayedRequest)
 
 
 def forward(request: HttpRequest, node_id: str) -> HttpResponse:
-    """Return the response of one member, which may be this node, to a request.
+    """Relay a request to one member, which may be this node, and return the member's response.
+
+    Pending Django messages travel with the request for a page, and the messages that come back are
+    kept for the next page. The member writes the entry in the audit log, and this node writes none.
 
     Raises:
-        NoSuchNode, NodeUnavailable: The node is no member, or has not answered.
+        NoSuchNode: The region has no member of this name.
+        NodeUnavailable: The member has not answered, or has refused the request.
     """
     node = selectors.member(node_id)
     if node is None:
@@ -108,9 +131,10 @@ def forward(request: HttpRequest, node_id: str) -> HttpResponse:
 def ask_all(
     request: HttpRequest, path: str, query: Mapping[str, Any] | None = None
 ) -> list[NodeAnswer]:
-    """Return each member's answer to a GET of a REST or admin path, in the order of their names.
+    """Send a GET for a REST or admin path to every member, and return the answers.
 
-    The members are asked at once, as the person of `request`, and for at most `LIST_SECONDS`.
+    The members are asked concurrently, as the person who sent `request`, and for at most
+    `LIST_SECONDS`. The result has one element for each member, in the order of their names.
     """
     nodes = selectors.members()
     common = _new_envelope(request, "GET", path, headers={"Accept": "application/json"})
@@ -124,11 +148,15 @@ def ask_all(
 def post_to_all(
     request: HttpRequest, path: str, forms: Mapping[str, Mapping[str, Any]] | None = None
 ) -> None:
-    """Post a form to an admin path at several members, and show each one's messages by its name.
+    """Post a form to an admin path on several members, and show the results as messages.
+
+    Each member's messages are added to `request` with the member's name in front. A member that
+    fails or does not answer gets an error message.
 
     Args:
-        path: It may have a query.
-        forms: The fields for each node. By default every member gets those of `request`.
+        path: The admin path, which may have a query.
+        forms: The form fields for each member, by node ID. By default every member gets the
+            fields of `request`.
     """
     if forms is None:
         forms = {node.node_id: dict(request.POST.lists()) for node in selectors.members()}
@@ -153,12 +181,15 @@ def post_to_all(
 
 
 def show_problem(request: HttpRequest, sentence: str) -> None:
-    """Show a sentence that begins with a node's name, which the admin would capitalise."""
+    """Add an error message for a sentence that begins with a node's name.
+
+    The words "The node" are put in front, because the admin would capitalise the name.
+    """
     messages.error(request, f"The node {sentence}")
 
 
 def _new_envelope(request: HttpRequest, method: str, path: str, **fields: Any) -> RequestEnvelope:
-    """Return a request of the person of `request`, which names no node yet."""
+    """Return an envelope with the login and client of `request`, not yet addressed to a node."""
     is_page = path.startswith(node_urls.ADMIN)
     return RequestEnvelope(
         node_id="",
@@ -174,6 +205,7 @@ def _new_envelope(request: HttpRequest, method: str, path: str, **fields: Any) -
 
 
 def _login_of(request: HttpRequest) -> RelayedLogin:
+    """Return the description of the person, or the local command, that has made a request."""
     if isinstance(request, RelayedRequest):
         return request.envelope.login
     if command_recording.is_command(request.user):
@@ -182,6 +214,11 @@ def _login_of(request: HttpRequest) -> RelayedLogin:
 
 
 def _copy_of(request: HttpRequest) -> RequestEnvelope:
+    """Return an envelope with the method, path, query and body of a request.
+
+    Raises:
+        FilesNotRelayed: The request uploads files, and its raw body has been consumed.
+    """
     headers = {name: request.headers[name] for name in _PASSED_HEADERS if name in request.headers}
     try:
         body = request.body
@@ -205,6 +242,7 @@ def _query_for(node_id: str, query: Mapping[str, Any]) -> str:
 
 
 def _addressed(envelope: RequestEnvelope, node_id: str) -> RequestEnvelope:
+    """Return a copy of an envelope for one node. The path of an admin page gets the node's name."""
     is_page = envelope.path.startswith(node_urls.ADMIN)
     path = node_urls.at_node(envelope.path, node_id) if is_page else envelope.path
     return replace(envelope, node_id=node_id, path=path)
@@ -213,7 +251,15 @@ def _addressed(envelope: RequestEnvelope, node_id: str) -> RequestEnvelope:
 def _exchange(
     envelopes: Mapping[str, RequestEnvelope], nodes: Sequence[NodeInfo], seconds: float
 ) -> dict[str, ResponseEnvelope | str]:
-    """Send each node its request; return its response, or a sentence on why there is none."""
+    """Send each node its envelope concurrently, and wait for the responses.
+
+    This node's own envelope is answered in the current thread. A node is not asked if its release
+    has no relay, or if it fails a ping. All other nodes are pinged before a change, and before a
+    read only those that have recently been silent.
+
+    Returns:
+        For each node ID, the response, or a sentence that says why there is none.
+    """
     # Imported here because an idle node does not load the admin.
     from cluster.relay import answering
 
@@ -264,25 +310,28 @@ def _older_nodes(peers: Iterable[NodeInfo]) -> dict[str, str]:
 
 
 def _was_silent(node: NodeInfo) -> bool:
+    """Return whether a node is not known to be alive, or has recently failed a request."""
     return node.liveness != Liveness.ALIVE or recent_failures.is_failing(
         node.node_id, within_seconds=SILENCE_COUNTS_SECONDS
     )
 
 
 def _silent_nodes(nodes: Sequence[NodeInfo]) -> dict[str, str]:
-    """Ping nodes; return a sentence for each one that does not answer."""
+    """Ping nodes, and return an explaining sentence for each node that fails, by node ID."""
     seconds = SILENT_NODE_SECONDS if all(map(_was_silent, nodes)) else LIST_SECONDS
     errors = call_many(nodes, PING, None, timeout_seconds=seconds).errors if nodes else {}
     return {node_id: _why_no_answer(node_id, error) for node_id, error in errors.items()}
 
 
 def _why_no_answer(node_id: str, error: PeerError) -> str:
+    """Return the sentence that tells a person why a call to a node has failed."""
     if isinstance(error, PeerRefused):
         return f"{node_id} refuses this node's request. {error.message}"
     return f"{node_id} does not answer."
 
 
 def _as_answer(node_id: str, reply: ResponseEnvelope | str) -> NodeAnswer:
+    """Convert a result of `_exchange` into a `NodeAnswer`. Only status 200 counts as an answer."""
     if isinstance(reply, str):
         return NodeAnswer(node_id, unknown=reply)
     if reply.status == HTTPStatus.OK:

@@ -1,4 +1,12 @@
-"""Tells people before a join what it means for the objects. `rs3gw.wiring` connects the slots."""
+"""Produces the notice that tells an operator how the joining of a node will affect stored objects.
+
+A new node can change the way in which the region protects its objects, for example which erasure
+code it uses. So the joining node describes its storage in labels (`own_labels`) and sends them with
+its join request, and the node that admits it answers with a notice (`for_request`).
+
+The text of the notice is made in a higher layer, which this package may not import. It is reached
+through slots: callbacks that `rs3gw.wiring` connects at the start.
+"""
 
 from collections.abc import Mapping
 
@@ -11,18 +19,23 @@ from rs3gw.common import json_codec
 from rs3gw.common.environment import env
 from rs3gw.common.slots import Slot
 
+# A join request that lists more disks than this gets no notice. The limit bounds the work that a
+# request can cause.
 DISKS_MAX = 1000
 
-# The sizes of this node's disks, before its first start.
+# Returns the sizes of this node's disks in bytes. It works before the node's first start.
 disk_sizes: Slot[[], list[int]] = Slot()
-# What changes if the node with this name and these labels joins; "" if nothing does.
+# Returns the notice for the join of a node with this name and these labels; "" if nothing changes.
 for_node: Slot[[str, Mapping[str, str]], str] = Slot()
-# The same for a node whose disks are not known.
+# Returns the notice for the join of a node whose disks are not known yet, as when a token is made.
 for_any_node: Slot[[], str] = Slot()
 
 
 def own_labels() -> dict[str, str]:
-    """Return what a new node says about its storage; nothing if its disks cannot be measured."""
+    """Return the labels that describe this node's disks, zone and weight in a join request.
+
+    The result is empty if the disks cannot be measured.
+    """
     try:
         labels = {LABEL_DISKS: disk_labels.to_label(disk_sizes()), "zone": settings.RS3GW_ZONE}
     except OSError:
@@ -33,7 +46,15 @@ def own_labels() -> dict[str, str]:
 
 
 def for_request(node_id: str, request: object) -> dict[str, str]:
-    """Return the `notice` for the answer to a join request, if there is anything to tell."""
+    """Return `{"notice": text}` to add to the answer to a join request, or {} without a notice.
+
+    Args:
+        node_id: The name of the joining node.
+        request: The parsed JSON of the request, which has not been validated.
+
+    Raises:
+        MalformedMessage: The request's `labels` are not a mapping of texts.
+    """
     if not isinstance(request, dict) or not request.get("labels"):
         return {}
     try:

@@ -1,4 +1,9 @@
-"""The view "All changes" of the page "Events": the logs of all nodes, the newest change first."""
+"""Renders the tab "All changes" of the admin page "Events", with the newest change first.
+
+Every node records each write, delete and change of a setting as an event in its own log, from which
+the event is replicated. This page merges one page of each node's log. `with_node_values` fetches
+the other nodes' pages, by running `_own_log` on each of them.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -18,7 +23,10 @@ from replication.regions.tracing.core.timeline import KINDS
 from rs3gw.common.web.pages import respond
 from rs3gw.storage.selectors import bucket_names
 
+# The most bucket names that the drop-down filter offers.
 BUCKETS_MAX = 500
+# The label and the colour of the badge for each replication state of an event. A parked event was
+# refused by its destination, and waits for an operator.
 STATES = {
     "parked": ("Needs you", "bad"),
     "retry": ("Retrying", "warn"),
@@ -28,7 +36,7 @@ STATES = {
 
 
 class LogForm(forms.Form):
-    """Filters and page position of the log view."""
+    """The query parameters of the page: its filters, and the position `before` for paging."""
 
     bucket = forms.CharField(max_length=63, required=False)
     key = forms.CharField(max_length=1024, strip=False, required=False)
@@ -39,7 +47,15 @@ class LogForm(forms.Form):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogLine:
-    """A change in the log of a node; `pk` is its row there."""
+    """One event of a node's log, as the page shows it.
+
+    Attributes:
+        pk: The event's primary key on that node.
+        what: The kind of the change, in words.
+        state: The label and the colour from `STATES`.
+        why_not_sent: Why the change is not sent to other regions, or "".
+        origin_node: The node on which the change was first made.
+    """
 
     pk: int
     bucket: str
@@ -54,10 +70,11 @@ class LogLine:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeLog:
-    """A page of one node's log.
+    """One page of one node's log.
 
     Attributes:
-        origin_nodes: The nodes that wrote the newest part of the log.
+        has_older: Whether the log goes on after this page.
+        origin_nodes: The nodes on which recent events were made, for the filter "Written on".
     """
 
     lines: list[LogLine]
@@ -66,13 +83,14 @@ class NodeLog:
 
 
 def _asked(request: HttpRequest) -> dict[str, Any]:
-    """Return the filters that a request sets; none if one of them is invalid."""
+    """Return the non-empty query parameters of a request, or {} if any of them is invalid."""
     form = LogForm(request.GET)
     values = form.cleaned_data if form.is_valid() else {}
     return {name: value for name, value in values.items() if value}
 
 
 def _own_log(request: HttpRequest) -> NodeLog:
+    """Read the page of this node's log that a request asks for."""
     found = recent_events.read_page(LogFilter(**_asked(request)))
     return NodeLog(
         lines=list(map(_line, found.changes)),
@@ -82,6 +100,7 @@ def _own_log(request: HttpRequest) -> NodeLog:
 
 
 def _line(change: Change) -> LogLine:
+    """Convert an event and its replication state into a line of the page."""
     event = change.event
     return LogLine(
         pk=event.pk,
@@ -98,6 +117,7 @@ def _line(change: Change) -> LogLine:
 
 @with_node_values(NodeLog, _own_log)
 def log_page(request: HttpRequest, nodes: NodeValues[NodeLog]) -> HttpResponse:
+    """Render the merged logs of the nodes, with the filters and the links to older events."""
     asked = _asked(request)
     wanted = LogFilter(**asked)
     given = {name: value for name, value in asked.items() if name != "before"}
@@ -130,7 +150,11 @@ def log_page(request: HttpRequest, nodes: NodeValues[NodeLog]) -> HttpResponse:
 def _dropdown_filter(
     title: str, name: str, choices: list[str], given: Mapping[str, Any]
 ) -> dict[str, object]:
-    """Return a drop-down filter whose choices keep the other filters."""
+    """Return the template context of the drop-down filter for the query parameter `name`.
+
+    Each choice is a tuple of its label, its link, and whether it is selected. The links keep the
+    other filters in `given`.
+    """
     others = {key: value for key, value in given.items() if key != name}
     chosen = given.get(name, "")
     shown = [("All", _query_string(others), not chosen)]
@@ -142,4 +166,5 @@ def _dropdown_filter(
 
 
 def _query_string(values: Mapping[str, Any]) -> str:
+    """Return a link to this tab with the given query parameters."""
     return f"?{urlencode({'log': 1, **values})}"

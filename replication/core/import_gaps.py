@@ -1,11 +1,17 @@
-"""Decides which buckets lack objects that an import has not copied yet."""
+"""Decides which buckets are incomplete because an import has not copied all their objects yet.
+
+An import is a background job that copies a bucket into this store, either from another S3 server or
+directly from the drives of a stopped MinIO. It makes repeated passes over its source. Status
+reports and backups use this module, so that they do not present such a bucket as complete.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
 
 _OPEN_STATES = ("running", "paused")
 _CANCELLED, _DONE = "cancelled", "done"
-# An import waits for a person in the phase "ready", and for protection in the phase "protect".
+# The phases that follow the copying. In "ready", the import waits for a person to finish it. In
+# "protect", it waits until the copied objects have their redundancy.
 _READY, _PROTECT = "ready", "protect"
 
 
@@ -30,16 +36,18 @@ class ImportProgress:
 
     @property
     def has_copied_all(self) -> bool:
-        """Whether the bucket has all that the source had at the import's last pass."""
+        """Whether the bucket has every object that the source had at the import's last pass."""
         return self.phase == _PROTECT or (self.phase == _READY and not self.left)
 
 
 def buckets_lacking_objects(imports: Iterable[ImportProgress]) -> frozenset[str]:
-    """Return the buckets for which one of these imports still has objects to copy.
+    """Return the names of the buckets that still lack objects of one of these imports.
 
-    A person who finishes an import, or cancels one over S3, gives up the remaining objects. The
-    objects on MinIO's drives belong to the store that the node has taken over. So they are still
-    missing after their import was cancelled, until a later import of the bucket is done.
+    A bucket lacks objects while a running or paused import has not copied everything. A person who
+    finishes an import, or cancels an import from an S3 server, gives up the remaining objects, so
+    the bucket no longer counts. Objects on MinIO's drives are different, because they belong to the
+    store that this node has taken over. They are still missing after their import was cancelled,
+    until a later import of the same bucket is done.
     """
     lacking: set[str] = set()
     abandoned: set[str] = set()

@@ -1,8 +1,14 @@
-"""Keeps the keys with which nodes sealed shared secrets before they had a cluster secret.
+"""Shares with the whole region the encryption keys that a node used before it had a cluster secret.
 
-Such secrets and data keys lie in registers, events, index rows and backups. None of these is
-rewritten: the keys become a register, sealed with the cluster secret. Every node hands its keys
-over, because it cannot know without reading all its data and backups whether they were ever used.
+A node without a cluster secret seals (encrypts) shared secrets and the data keys of objects with
+keys that it derives from its own secret key. The sealed values lie in settings, events, index rows
+and backups, and a node that joins later must be able to open them. None of these values is
+rewritten. Instead the node hands over its derived keys: it seals them with the cluster secret and
+stores them in a register, which is a setting that is replicated to all nodes of the region.
+
+Every node hands its keys over, because it cannot know without reading all its data and backups
+whether they were ever used. `replication.log.writes.key_handover` writes the registers, and
+`secretbox` tries the keys from `of_region` when it decrypts.
 """
 
 import base64
@@ -19,11 +25,15 @@ from rs3gw.common.crypto import secretbox
 from rs3gw.common.crypto.secretbox import KeySet
 from rs3gw.common.errors import SealError
 
+# Separates the key that seals these registers from other keys derived from the cluster secret.
 PURPOSE = "handed-keys"
+# The length of a register's name in hexadecimal digits, which makes 128 bits.
 NAME_CHARS = 32
 
 
 class HandedValue(TypedDict):
+    """The value of a register: one set of keys, sealed with the cluster secret."""
+
     sealed: str
 
 
@@ -36,7 +46,10 @@ def of_region() -> Sequence[KeySet]:
 
 
 def _read_sets(cluster_secret: str) -> list[KeySet]:
-    """Open the registers; a former cluster secret may be among this node's former secret keys."""
+    """Decrypt all registers and return their sets of keys, skipping any that cannot be opened.
+
+    This node's own secret keys are tried too, because a former cluster secret may be among them.
+    """
     masters, key_sets = [cluster_secret, *secretbox.node_secrets()], []
     for value in KEYS.read_all().values():
         with suppress(SealError):
@@ -50,7 +63,11 @@ _cached_sets = cache.cached(_read_sets)
 
 
 def missing_registers() -> Mapping[str, HandedValue]:
-    """Return, by name, the registers for the sets of keys that only this node has."""
+    """Return the registers that this node still has to write, as values by register name.
+
+    There is one for each set of keys that this node knows and that has no register under the
+    current cluster secret. Without a cluster secret the result is empty.
+    """
     secret = settings.RS3GW_CLUSTER_SECRET
     if not secret:
         return {}
@@ -64,12 +81,16 @@ def missing_registers() -> Mapping[str, HandedValue]:
 
 
 def _name_of(keys: KeySet) -> str:
-    """Return a name that reveals no key, and is another one under another cluster secret."""
+    """Return the register name for a set of keys: a keyed hash that reveals nothing about them.
+
+    The name depends on the cluster secret, so the keys are handed over again after a new secret.
+    """
     purpose = f"{PURPOSE}/{_encode(keys).decode()}"
     return secretbox.derive_key(settings.RS3GW_CLUSTER_SECRET, purpose).hex()[:NAME_CHARS]
 
 
 def _encode(keys: KeySet) -> bytes:
+    """Serialize a set of keys, which maps purposes to keys, as JSON in a fixed order."""
     texts = {purpose: base64.b64encode(key).decode() for purpose, key in keys.items()}
     return json.dumps(texts, sort_keys=True).encode()
 

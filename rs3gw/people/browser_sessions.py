@@ -1,7 +1,12 @@
-"""Sessions and messages that work at every node of the region; this is Django's SESSION_ENGINE.
+"""Implements Django sessions and messages that work on every node of a region.
 
-A session's data travel in its cookie, sealed for the region, so showing a page writes nothing.
-Who is logged in is never taken from those data, but from the record in `login_records`.
+This module is Django's `SESSION_ENGINE`. Behind a load balancer each request of a browser may reach
+another node, and every node has its own database. So a session's data travel in its cookie, sealed
+(encrypted and authenticated) with a key that all nodes have. Showing a page writes nothing.
+
+Who is logged in is never taken from those data. The cookie names a login record, which is stored on
+the server (`login_records`), and holds a random secret that must match the record. A logout ends
+the record, and so makes the cookie worthless on every node.
 """
 
 import base64
@@ -30,9 +35,11 @@ from rs3gw.common.errors import SealError
 from rs3gw.people import login_records, session_contents
 from rs3gw.people.login_records import LoginRecord
 
+# Separates the key that seals sessions from other keys that are derived from the same secret.
 PURPOSE = "browser-session"
 LOGOUT_PATH = "/admin/logout/"
-# Both cookies and the other headers must fit into the 4 KiB that nginx allows for a response's.
+# The greatest length of the session cookie, and of the message cookie. Both cookies and the other
+# headers must fit into the 4 KiB that nginx allows for the headers of a response.
 COOKIE_CHARS_MAX = 1400
 
 
@@ -40,7 +47,11 @@ COOKIE_CHARS_MAX = 1400
 class _Cookie:
     """The decrypted contents of a browser's session cookie.
 
-    `data` is None if the session was too large for the cookie, and is in the login's record.
+    Attributes:
+        data: The session's data. None if they were too large, and are in the login record instead.
+        record_name: The name of the login record; empty if nobody is logged in.
+        secret: The random secret that proves that this browser owns the login record.
+        node_id: The node that created the login.
     """
 
     data: dict[str, Any] | None = None
@@ -49,25 +60,28 @@ class _Cookie:
     node_id: str = ""
 
     def sealed(self) -> str:
+        """Return the encrypted text of the cookie."""
         # Without its padding, the text needs no quotes in a header.
         return secretbox.seal_for_cluster(_pack(asdict(self)), purpose=PURPOSE).rstrip("=")
 
 
 @dataclass(frozen=True, slots=True)
 class _Login:
+    """A login that this node has verified: the person, and the record of the login."""
+
     user: User
     record: LoginRecord
 
 
 class SessionStore(SessionBase):
-    """A session whose key is the whole text of its cookie.
+    """A Django session whose session key is the whole encrypted text of its cookie.
 
-    A cookie that this node cannot confirm counts as no login, but stays in the browser: the next
-    node may know it.
+    A cookie whose login this node cannot verify counts as no login. It stays in the browser,
+    because the next node may know the login.
 
     Attributes:
-        is_for_region: Whether a new login is made known to the other nodes.
-        other_node_id: The node that alone knows the browser's login, if it is not this one.
+        is_for_region: Whether a new login record is replicated to the other nodes.
+        other_node_id: If the cookie's login is stored only on another node, the ID of that node.
     """
 
     def __init__(self, session_key: str | None = None) -> None:
@@ -84,21 +98,27 @@ class SessionStore(SessionBase):
         return self._text
 
     def is_empty(self) -> bool:
+        """Return whether the session has neither a cookie nor data."""
         return self._text is None and not self.keys()
 
     def person(self) -> User | AnonymousUser:
-        """Return who is logged in."""
+        """Return the logged-in user; an anonymous one if the login is incomplete or blocked."""
         login = self._loaded_login()
         if login and login.record["is_complete"] and login.user.is_active:
             return login.user
         return AnonymousUser()
 
     def _loaded_login(self) -> _Login | None:
+        """Load the session if necessary, and return its verified login, if it has one."""
         # Django calls `load` at the first access to the data.
         self.keys()
         return self._login
 
     def load(self) -> dict[str, Any]:
+        """Decrypt the cookie, verify its login, and return the session's data.
+
+        The result is empty if the cookie names a login that has ended or is unknown on this node.
+        """
         cookie = _open(self._text or "")
         if not cookie.record_name:
             return session_contents.with_person(cookie.data or {}, None, is_complete=False)
@@ -116,6 +136,11 @@ class SessionStore(SessionBase):
         return session_contents.with_person(data, user, is_complete=record["is_complete"])
 
     def save(self, must_create: bool = False) -> None:  # noqa: FBT001, FBT002
+        """Encode the session's data into a new cookie text, and keep the login record in step.
+
+        If the data name another person than before, or the second factor has just been completed,
+        the old login record is ended and a new one is created.
+        """
         data = dict(self.items())
         user, is_complete = session_contents.person_in(data)
         login = self._login
@@ -126,6 +151,7 @@ class SessionStore(SessionBase):
         self._text = self._fitting_text(session_contents.without_person(data))
 
     def _begin_login(self, user: User, *, is_complete: bool) -> None:
+        """Create a login record with a new random secret, and make the cookie refer to it."""
         secret = secrets.token_urlsafe(32)
         record = login_records.new_record(user, secret, is_complete=is_complete)
         name = login_records.create(record, for_region=self.is_for_region)
@@ -134,7 +160,11 @@ class SessionStore(SessionBase):
         self._login = _Login(user, record)
 
     def _fitting_text(self, data: dict[str, Any]) -> str:
-        """Return the cookie's text. Data that are too large for it go into the login's record."""
+        """Return the cookie's text for these data, shortened to `COOKIE_CHARS_MAX` if possible.
+
+        Old attempts at single sign-on are dropped first. If the data are still too large and
+        somebody is logged in, they are moved into the login record.
+        """
         cookie = replace(self._cookie, data=data)
         while len(cookie.sealed()) > COOKIE_CHARS_MAX:
             if not session_contents.drop_oldest_sign_on(data):
@@ -146,42 +176,47 @@ class SessionStore(SessionBase):
         return replace(cookie, data=None).sealed()
 
     def delete(self, session_key: str | None = None) -> None:
-        """End the login at every node, and keep the data."""
+        """End the login on every node, but keep the session's data."""
         if self._loaded_login() is not None:
             login_records.end(self._cookie.record_name)
         self._text, self._cookie, self._login = None, _Cookie(), None
         self.modified = True
 
     def flush(self) -> None:
+        """End the login, and remove the session's data."""
         self.delete()
         self.clear()
 
     def log_out(self) -> None:
-        """End the browser's login, also if this node has not heard of the login yet."""
+        """End the browser's login, even if its record has not reached this node yet."""
         self.flush()
         if self._unknown_record:
             login_records.end(self._unknown_record)
 
     def cycle_key(self) -> None:
+        """End the current login record, so that the next `save` makes a new record and secret."""
         self.delete()
 
     def create(self) -> None:
+        """Begin a session without a login. Nothing is stored until `save` is called."""
         self.delete()
 
     def exists(self, session_key: str) -> bool:
+        """Return False, because there is no table of session keys in which a key could collide."""
         return False
 
     @classmethod
     def clear_expired(cls) -> None:
-        """Do nothing: each login removes the records that have expired."""
+        """Do nothing, because expired records are removed or reused when somebody logs in."""
 
 
 def _pack(value: object) -> bytes:
+    """Serialize a value as compressed JSON."""
     return zlib.compress(json.dumps(value, separators=(",", ":")).encode())
 
 
 def _open(text: str) -> _Cookie:
-    """Return the contents of a cookie; none if it is damaged or was not made in this region."""
+    """Decrypt a cookie. Return an empty `_Cookie` if it is damaged or from another region."""
     try:
         packed = secretbox.unseal_from_cluster(f"{text}==", purpose=PURPOSE)
         return _Cookie(**json.loads(zlib.decompress(packed)))
@@ -190,6 +225,7 @@ def _open(text: str) -> _Cookie:
 
 
 def _overflow_of(record: LoginRecord, secret: str) -> dict[str, Any]:
+    """Decrypt the session data that were too large for the cookie and are in the login record."""
     if not record["overflow"]:
         # It has not reached this node yet.
         return {}
@@ -198,9 +234,10 @@ def _overflow_of(record: LoginRecord, secret: str) -> dict[str, Any]:
 
 
 class SessionMiddleware(middleware.SessionMiddleware):
-    """Django's middleware; a login that it saves is made known to the whole region."""
+    """Django's session middleware, which here also replicates a new login to the whole region."""
 
     def process_response(self, request: HttpRequest, response: HttpResponse) -> HttpResponse:
+        """Mark the session for replication, complete a logout, and let Django save the session."""
         session = getattr(request, "session", None)
         if isinstance(session, SessionStore):
             session.is_for_region = True
@@ -212,7 +249,7 @@ class SessionMiddleware(middleware.SessionMiddleware):
 
 
 class AuthenticationMiddleware(auth_middleware.AuthenticationMiddleware):
-    """Django's middleware, without a second query for the person whom the session has read."""
+    """Sets `request.user` to the user that the session has loaded, which saves a second query."""
 
     def process_request(self, request: HttpRequest) -> None:
         assert isinstance(request.session, SessionStore)
@@ -220,7 +257,7 @@ class AuthenticationMiddleware(auth_middleware.AuthenticationMiddleware):
 
 
 class _MessageCookie(CookieStorage):
-    """Django's cookie of messages, with the region's name for it and the region's key."""
+    """Django's cookie for messages, with a name and a signing key that all nodes share."""
 
     max_cookie_size = COOKIE_CHARS_MAX
 
@@ -232,4 +269,6 @@ class _MessageCookie(CookieStorage):
 
 
 class MessageStorage(FallbackStorage):
+    """Stores Django's messages in a cookie, and in the session if they do not fit there."""
+
     storage_classes = (_MessageCookie, SessionStorage)

@@ -1,8 +1,12 @@
-"""The record of a browser's login, without which its cookie is worthless.
+"""Stores the server-side record of a browser's login, without which its cookie is worthless.
 
-A record holds no secret, only a proof that the browser's secret makes of the person's password
-hash. So no key of a node or a region is enough to make a cookie, and a new password ends the login.
-The record is a register if the region can take one, and otherwise a row of this node.
+The session cookie (`browser_sessions`) holds the name of a record and a random secret. The record
+holds no secret, only a proof: the HMAC of the person's password hash under the cookie's secret. So
+no key of a node or a region is enough to forge a cookie, and a new password ends the login.
+
+If possible, a record is stored as a register, a small value that is replicated to all nodes of the
+region. Otherwise it is a row in Django's session table on this node. The name of a replicated
+record contains a slash, and the name of a local record does not.
 """
 
 import hmac
@@ -16,10 +20,14 @@ from rs3gw.people import services
 
 
 class LoginRecord(TypedDict):
-    """`is_complete` is False while the code of the second factor is still missing.
+    """The stored facts about one login.
 
-    `overflow` has the session's data, sealed with the browser's secret, if they were too large for
-    the cookie.
+    Attributes:
+        sign_on_id: The person's ID from single sign-on, or "" for a person with a password.
+        proof: The HMAC of the person's password hash under the secret in the cookie.
+        is_complete: False while the code of the second factor is still missing.
+        overflow: The session's data, encrypted with the cookie's secret, if they were too large
+            for the cookie. Otherwise "".
     """
 
     username: str
@@ -29,15 +37,17 @@ class LoginRecord(TypedDict):
     overflow: str
 
 
-# Returns the name of the new record, which has a slash; "" if the region cannot take it now.
+# The replicated records are kept by a higher layer, and `rs3gw.wiring` connects these callbacks to
+# it. This callback returns the name of the new record, or "" if the region cannot store it now.
 create_in_region: Slot[[LoginRecord], str] = Slot()
-# These take the name of a record.
+# The first argument of these callbacks is the name of a record.
 read_in_region: Slot[[str], LoginRecord | None] = Slot()
 update_in_region: Slot[[str, LoginRecord], None] = Slot()
 end_in_region: Slot[[str], None] = Slot()
 
 
 def new_record(user: User, secret: str, *, is_complete: bool) -> LoginRecord:
+    """Return the record, not yet stored, for a login of `user` with the cookie's `secret`."""
     return LoginRecord(
         username=user.username,
         sign_on_id=services.person_for_user(user).sign_on_id,
@@ -48,7 +58,11 @@ def new_record(user: User, secret: str, *, is_complete: bool) -> LoginRecord:
 
 
 def holder_of(record: LoginRecord, secret: str) -> User | None:
-    """Return this node's row of the person who has logged in with this secret."""
+    """Return the user whom a record names, if `secret` matches the record's proof.
+
+    The result is None if this node has no such user, the secret is wrong, or the password has
+    changed since the login.
+    """
     if record["sign_on_id"]:
         user = User.objects.filter(person__sign_on_id=record["sign_on_id"]).first()
     else:
@@ -59,15 +73,21 @@ def holder_of(record: LoginRecord, secret: str) -> User | None:
 
 
 def _proof(user: User, secret: str) -> str:
+    """Return the HMAC of a user's password hash under a cookie's secret."""
     return hmac.new(secret.encode(), user.password.encode(), "sha256").hexdigest()
 
 
 def is_in_region(name: str) -> bool:
+    """Return whether a record's name is that of a replicated record, and not of a local one."""
     return "/" in name
 
 
 def create(record: LoginRecord, *, for_region: bool) -> str:
-    """Store a record, and return its name."""
+    """Store a new record and return its name.
+
+    The record is replicated if `for_region` is set and the region can store it now. Otherwise it
+    stays on this node, and expired local records are deleted on this occasion.
+    """
     if for_region and (name := create_in_region(record)):
         return name
     LocalRow.clear_expired()
@@ -78,7 +98,7 @@ def create(record: LoginRecord, *, for_region: bool) -> str:
 
 
 def read(name: str) -> LoginRecord | None:
-    """Return the record of a login; None if the login has ended, or is unknown at this node."""
+    """Return the record with this name, or None if the login has ended or is unknown here."""
     if is_in_region(name):
         return read_in_region(name)
     stored = LocalRow(name).load()
@@ -86,6 +106,7 @@ def read(name: str) -> LoginRecord | None:
 
 
 def update(name: str, record: LoginRecord) -> None:
+    """Replace the contents of a record. A login that has ended is not brought back."""
     if is_in_region(name):
         update_in_region(name, record)
         return
@@ -96,6 +117,7 @@ def update(name: str, record: LoginRecord) -> None:
 
 
 def end(name: str) -> None:
+    """End the login that has this record, so that its cookie no longer works."""
     if is_in_region(name):
         end_in_region(name)
     else:

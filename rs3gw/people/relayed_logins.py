@@ -1,6 +1,9 @@
-"""Describes who sent a request, so that another node of the region can answer it as that person.
+"""Passes the identity of a request's sender to another node, which then answers as that person.
 
-The node that the client has reached checks the password, token or session. None of them travels.
+A request for data that belongs to one node is relayed there by whichever node received it
+(`cluster.relay`). The receiving node checks the password, API token or session, and calls
+`describe`. The owning node calls `admit` with that description. No password, token or cookie
+travels between the nodes.
 """
 
 from dataclasses import dataclass, field
@@ -15,14 +18,20 @@ from rs3gw.people.models import ApiToken
 
 
 class LoginUnknown(Rs3gwError):
-    """This node does not know a person as the node that has relayed their request does."""
+    """This node does not know the person of a relayed request, or knows them with other rights."""
 
     code = "AccessDenied"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RelayedToken:
-    """The fields of an API token that limit a request."""
+    """The fields of an API token that limit a request.
+
+    Attributes:
+        digest: The hash by which the token is stored.
+        sources: The IDs of the login and the tokens from which this token was made. The token is
+            invalid once any of them has been ended.
+    """
 
     digest: str
     role: str
@@ -32,13 +41,15 @@ class RelayedToken:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RelayedLogin:
-    """A person of the staff, or a command on a node.
+    """The sender of a relayed request: a person of the staff, or a command that was run on a node.
 
     Attributes:
         name: The person's user name; for a command, the user of the operating system.
-        role: Empty for a person with individual `permissions`.
-        is_shared: Whether a paired region knows the login. A standby allows such a login less.
-        is_command: Commands on a node need no login, and have all rights.
+        role: The person's role. It is empty for a person with individual `permissions`.
+        is_shared: Whether the login is replicated between paired regions. A standby region allows
+            such a login less than its own logins.
+        is_command: Whether the sender is a command, which needs no login and has all rights.
+        token: The API token with which the person has authenticated, if any.
     """
 
     name: str
@@ -50,7 +61,11 @@ class RelayedLogin:
 
 
 def describe(request: HttpRequest) -> RelayedLogin:
-    """Return the person who has sent a request; raises `NotForMember` unless they are staff."""
+    """Return the description of a request's authenticated user, for sending to another node.
+
+    Raises:
+        NotForMember: The user is not of the staff, who alone may see the state of nodes.
+    """
     user, used = request.user, getattr(request, "auth", None)
     if not isinstance(user, User) or not user.is_staff:
         raise members.NotForMember("Only the staff can ask for the state of a node.")
@@ -72,14 +87,16 @@ def describe(request: HttpRequest) -> RelayedLogin:
 
 
 def _individual_permissions(user: User) -> list[str]:
+    """Return a user's sorted Django permissions, or an empty list if the user has a role."""
     return [] if services.role_of(user) else sorted(user.get_all_permissions())
 
 
 def admit(login: RelayedLogin) -> tuple[User, ApiToken | None]:
-    """Return this node's row of a relayed person, and the token that limits the request.
+    """Return this node's user for a relayed login, and the API token that limits the request.
 
-    Both nodes must agree on the person's rights. So nobody can do more through another node, also
-    not while a demotion spreads, or where two people have the same name.
+    The token is an unsaved copy, or None if the person has used none. Both nodes must agree on the
+    person's rights. So nobody gains rights by going through another node, not even while a demotion
+    is still being replicated, or where two different people have the same name.
 
     Raises:
         LoginUnknown: The person is unknown or blocked here, or has other rights here.

@@ -1,8 +1,10 @@
-"""Translates what Django and allauth keep in a session, so that every node can read it.
+"""Converts Django session data between a node's own form and a form that any node can read.
 
-Both name a person by primary key, which differs from node to node, and Django adds a hash that is
-made with the node's own secret key. These parts never enter the cookie: each node fills them in
-from the record of the login.
+Session data travel in a cookie (`browser_sessions`), and the next request may reach another node
+with another database. Django and allauth name the logged-in person by primary key, which differs
+from node to node, and Django adds a hash that is made with the node's own secret key. These parts
+are removed before the data enter the cookie (`without_person`). Each node fills them in again for
+the user whom the server-side login record names (`with_person`).
 """
 
 from collections.abc import Mapping
@@ -12,16 +14,23 @@ from django.contrib.auth import HASH_SESSION_KEY, SESSION_KEY
 from django.contrib.auth.models import User
 from django.utils.http import base36_to_int, int_to_base36
 
-# allauth's keys: a login that waits for its code, and whose passwords and codes were checked.
+# The session key under which allauth keeps a login that waits for its second factor.
 _PENDING_LOGIN = "account_login"
+# The key under which allauth notes the user whose password or code it has checked.
 _CHECKED_PERSON = "account_authentication_methods_user"
+# The key under which allauth keeps the unfinished attempts at single sign-on, oldest first.
 _SIGN_ON_STATES = "socialaccount_states"
+# The keys whose values are valid only on one node.
 _OF_NODE = (SESSION_KEY, HASH_SESSION_KEY, _CHECKED_PERSON)
 Data = Mapping[str, Any]
 
 
 def person_in(data: Data) -> tuple[User | None, bool]:
-    """Return the person whom a session names, and whether their login is complete."""
+    """Return the user whom a session's data name, and whether the login is complete.
+
+    A login is incomplete while it waits for the second factor. The user is None if the data name
+    nobody, or if the password has changed since it was checked.
+    """
     if SESSION_KEY in data:
         user = User.objects.filter(pk=data[SESSION_KEY]).first()
         # The password may have been replaced while this request's was being checked.
@@ -33,6 +42,7 @@ def person_in(data: Data) -> tuple[User | None, bool]:
 
 
 def without_person(data: Data) -> dict[str, Any]:
+    """Return a copy of a session's data without the parts that are valid only on this node."""
     portable = {name: value for name, value in data.items() if name not in _OF_NODE}
     if _PENDING_LOGIN in portable:
         # The arguments of signals are rows of the node, and nothing here receives those signals.
@@ -41,7 +51,11 @@ def without_person(data: Data) -> dict[str, Any]:
 
 
 def with_person(portable: Data, user: User | None, *, is_complete: bool) -> dict[str, Any]:
-    """Return the data of a session for this node. Only `user` is named, whatever the data say."""
+    """Return a copy of a cookie's data with this node's references to `user` filled in.
+
+    Any person that the data themselves name is removed first, so a cookie cannot choose its user.
+    If `user` is None, the session is anonymous.
+    """
     data = without_person(portable)
     pending = data.pop(_PENDING_LOGIN, None)
     if user is None:
@@ -55,7 +69,10 @@ def with_person(portable: Data, user: User | None, *, is_complete: bool) -> dict
 
 
 def drop_oldest_sign_on(portable: Data) -> bool:
-    """Forget the oldest attempt at single sign-on; return False if at most one is left."""
+    """Remove the oldest unfinished attempt at single sign-on from the data, in place.
+
+    The last remaining attempt is never removed. The result says whether anything was removed.
+    """
     states = portable.get(_SIGN_ON_STATES, {})
     if len(states) <= 1:
         return False

@@ -1,7 +1,13 @@
-"""Gives all nodes of a region the records of browsers' logins. Paired regions get none.
+"""Replicates the records of browser logins to all nodes of a region, but not to paired regions.
 
-Each node numbers its own registers, and uses one again when its login has ended or expired, so
-their number does not grow with time. A record's name is that of its register and its `turn` there.
+A browser's session cookie is valid only together with a login record
+(`rs3gw.people.login_records`). So that the login works on every node, the record is stored in a
+register: a small named value that the replication log copies to all nodes.
+
+Each node numbers its own registers, as `NODE/0`, `NODE/1` and so on. It reuses a register when the
+login in it has ended or expired, so the number of registers does not grow with time. Each use of a
+register has a higher `turn`, and a record's name is `NODE/NUMBER/TURN`. An old cookie therefore
+never matches a later login in the same register.
 """
 
 import hashlib
@@ -26,12 +32,19 @@ from rs3gw.people.login_records import LoginRecord
 from rs3gw.storage.clock_shards import CONTROL_SHARD
 from rs3gw.storage.rows import lock_shard
 
-# A further login of the same person at the same node ends their oldest one.
+# The most logins that one person can have from one node. A further login ends the oldest one.
 LOGINS_PER_PERSON_MAX = 100
 
 
 class LoginValue(TypedDict):
-    """`turn` grows with each login in the register. `record` is None after a logout."""
+    """The value of a login's register.
+
+    Attributes:
+        turn: Identifies one use of the register. It is the time of the login in Unix milliseconds,
+            or higher if that is needed to exceed the previous turn.
+        expires_ms: When the login expires, in Unix milliseconds.
+        record: The login record, or None after a logout.
+    """
 
     turn: int
     expires_ms: int
@@ -39,14 +52,21 @@ class LoginValue(TypedDict):
 
 
 def can_share() -> bool:
-    """Return whether this node may write now, and all other nodes know these registers."""
+    """Return whether logins can be replicated now.
+
+    That needs a node in a cluster that accepts changes, and a release on all other nodes that knows
+    these registers.
+    """
     if not settings.RS3GW_CLUSTER_ENABLED:
         return False
     return not cluster.write_refusal_reason() and not cluster.nodes_below(Level.V0_6_0)
 
 
 def create(record: LoginRecord) -> str:
-    """Store a login at all nodes that are up; return its name, or "" if it must stay here."""
+    """Store a login record on all nodes that are up, and return the record's name.
+
+    The result is "" if the record cannot be replicated now. The caller then stores it locally.
+    """
     if not can_share():
         return ""
     now_ms, expires_ms = clock.now_ms(), clock.now_ms() + 1000 * settings.SESSION_COOKIE_AGE
@@ -62,6 +82,10 @@ def create(record: LoginRecord) -> str:
 
 
 def _free_register(username: str) -> str:
+    """Return the name of the register for a new login: this node's first unused register.
+
+    If the person has reached `LOGINS_PER_PERSON_MAX`, it is the register of their oldest login.
+    """
     prefix = f"{identity.load().node_id}/"
     used, of_person = set(), []
     for write in LOGINS.current(name__startswith=prefix):
@@ -76,10 +100,12 @@ def _free_register(username: str) -> str:
 
 
 def _valid_record(value: LoginValue) -> LoginRecord | None:
+    """Return the record in a register, or None if the login has expired or was ended."""
     return value["record"] if value["expires_ms"] > clock.now_ms() else None
 
 
 def read(name: str) -> LoginRecord | None:
+    """Return the login record with this name, or None if it is unknown or no longer valid."""
     _, value = _find(name)
     if value is None or value["turn"] < _restored_ms() or sources.has_ended([_source_of(name)]):
         return None
@@ -87,12 +113,16 @@ def read(name: str) -> LoginRecord | None:
 
 
 def _restored_ms() -> float:
-    """Return when this node or its region was restored: a backup lacks the later logouts."""
+    """Return when this node or its region was last restored from a backup, in Unix milliseconds.
+
+    Logins from before that time are refused, because the backup lacks the later logouts.
+    """
     mark = node_confirmation.unconfirmed_mark()
     return max(cluster.snapshot().removals.restored_ms, 1000 * mark.since if mark else 0)
 
 
 def update(name: str, record: LoginRecord) -> None:
+    """Replace the record of a login that has not ended. A refused write is ignored."""
     register, value = _find(name)
     if value and value["record"]:
         with suppress(WriteRefused):
@@ -100,6 +130,7 @@ def update(name: str, record: LoginRecord) -> None:
 
 
 def end(name: str) -> None:
+    """End a login on all nodes, by emptying its register or else by revoking its source ID."""
     register, value = _find(name)
     if value is not None:
         with suppress(WriteRefused):
@@ -112,17 +143,22 @@ def end(name: str) -> None:
 
 
 def _find(name: str) -> tuple[str, LoginValue | None]:
-    """Return a record's register, and its value unless that is of another login."""
+    """Return the register's name for a record's name, and the register's value.
+
+    The value is None if the register is unknown here, or holds another turn than the name says.
+    """
     register, _, turn = name.rpartition("/")
     value = LOGINS.read(register)
     return register, value if value and str(value["turn"]) == turn else None
 
 
 def _source_of(name: str) -> str:
+    """Return the ID under which `sources` can revoke a login without writing its register."""
     return hashlib.sha256(f"login/{name}".encode()).hexdigest()
 
 
 def _write(register: str, value: LoginValue) -> None:
+    """Write a login's register, and after the commit wait briefly for the other nodes."""
     # The audit log has the login and the logout themselves.
     with audit_trail.collect_changes():
         event = write_register(LOGINS, register, value)

@@ -1,7 +1,13 @@
-"""Gives all nodes of a region a row for each person of single sign-on, as one node last saw them.
+"""Replicates the users who log in by single sign-on (OpenID Connect) to all nodes of a region.
 
-So their login and their API tokens work at nodes that the provider has never sent them to. These
-registers stay in the region: a paired region can take rights away, but never give any.
+A node creates or updates such a user when the identity provider sends the person to that node. The
+node then publishes the user in a register, a small value that is replicated to all nodes, and each
+node keeps its own `User` row in step with the register. So the person's login and API tokens also
+work on nodes that the provider has never sent them to.
+
+A register is named by the person's sign-on ID, which is derived from the provider's name for the
+person. These registers stay in the region: a paired region can take rights away, but never give
+any.
 """
 
 from collections.abc import Callable, Iterator
@@ -23,14 +29,23 @@ from rs3gw.people.core.roles import Role
 from rs3gw.people.models import Person
 from rs3gw.shared_people import login_registers, sign_on_registers, token_registers
 
+# The ID of the identity provider in allauth's `SocialAccount` rows.
 PROVIDER = "sso"
 _PROFILE_FIELDS = ("email", "first_name", "last_name")
 
 
 class SignOnPerson(TypedDict):
-    """`no_password` is Django's random text in place of a hash; logins end when it changes.
+    """The value of a register: a user as the publishing node last saw them.
 
-    `confirmation` is the count of the last confirmation of groups that the writer knew.
+    Attributes:
+        subject: The identity provider's ID for the person.
+        profile: The values of `_PROFILE_FIELDS`.
+        no_password: The random text that Django stores in place of a password hash. All nodes need
+            the same text, because logins end when it changes.
+        role: The person's role, or "" for none.
+        groups: The person's groups at the provider.
+        confirmation: The counter of the last confirmation of the person's groups that the
+            publishing node knew. A later confirmation limits the role in this value.
     """
 
     subject: str
@@ -43,7 +58,10 @@ class SignOnPerson(TypedDict):
 
 
 def publish(user: User) -> None:
-    """Tell the other nodes how a person of single sign-on is now; do nothing for anybody else."""
+    """Write a user's register, if the user logs in by single sign-on and has changed.
+
+    Nothing is written while registers cannot be replicated. `pending_changes` catches up later.
+    """
     account = SocialAccount.objects.filter(user=user).select_related("user__person").first()
     if account is None or account.user.has_usable_password() or not login_registers.can_share():
         return
@@ -62,9 +80,10 @@ def publish(user: User) -> None:
 
 
 def pending_changes() -> Iterator[Callable[[], None]]:
-    """Yield the steps that publish what had to wait, such as for an upgrade of the other nodes.
+    """Yield a function for each user whose register is missing or gives too high a role.
 
-    These are people whom the region does not know, and roles that were lowered only here.
+    Calling the function publishes the user. This catches up on what could not be published earlier,
+    for example before the other nodes were upgraded.
     """
     if not settings.RS3GW_OIDC_ISSUER or not login_registers.can_share():
         return
@@ -77,11 +96,13 @@ def pending_changes() -> Iterator[Callable[[], None]]:
 
 
 def publish_removal(sign_on_id: str) -> None:
+    """Empty a person's register, which deletes their user on all nodes."""
     if SIGN_ON_PEOPLE.read(sign_on_id) and login_registers.can_share():
         _write(sign_on_id, None)
 
 
 def _write(sign_on_id: str, value: SignOnPerson | None) -> None:
+    """Write a person's register, and after the commit wait briefly for the other nodes."""
     # The audit log names the person; this ID would mean nothing there.
     with audit_trail.collect_changes():
         event = write_register(SIGN_ON_PEOPLE, sign_on_id, value)
@@ -89,6 +110,10 @@ def _write(sign_on_id: str, value: SignOnPerson | None) -> None:
 
 
 def _apply(sign_on_id: str, value: SignOnPerson | None) -> None:
+    """Create, update or delete this node's user to match a register. This runs on every node.
+
+    A user who has a password of their own is left alone.
+    """
     user = User.objects.filter(person__sign_on_id=sign_on_id).first()
     if user is not None and user.has_usable_password():
         return
@@ -107,6 +132,10 @@ def _apply(sign_on_id: str, value: SignOnPerson | None) -> None:
 
 
 def _save_user(user: User | None, sign_on_id: str, value: SignOnPerson) -> User:
+    """Save a register's value in the user, person and social account rows; return the user.
+
+    If `user` is None, the user of the matching social account is taken, or a new user is created.
+    """
     account = SocialAccount.objects.filter(provider=PROVIDER, uid=value["subject"]).first()
     if user is None:
         user = account.user if account else User(is_active=not sources.is_blocked(sign_on_id))

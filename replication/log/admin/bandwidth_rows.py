@@ -1,4 +1,10 @@
-"""What the Bandwidth page says about each limit."""
+"""Builds the table rows of the admin page "Bandwidth", one for each bandwidth limit.
+
+A limit caps the bytes per second that replication sends to other regions. It is either stored by
+itself or set in a replication rule. It may have a weekly schedule, and an operator can lift
+(suspend) it until a given time. A limit applies either to all nodes together or to each node; to
+"convert" a limit means to change it from the second kind into the first.
+"""
 
 from dataclasses import dataclass
 
@@ -22,7 +28,17 @@ CHANGE_RULE = "replication.change_bucketreplicationconfig"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LimitRow:
-    """A row of the page Bandwidth. `key` identifies the row's limit on every node."""
+    """The texts that the page shows for one limit.
+
+    Attributes:
+        key: `scope/name`, which identifies the limit on every node.
+        url: The address of the form in which the limit, or its rule, is edited.
+        state: An HTML badge with the limit that is in effect now.
+        details: Further lines about the nodes and the schedule.
+        current: The formatted rate at which all nodes send under the limit now.
+        peak: The highest such rate that was seen.
+        may_convert: Whether to offer the button that makes the nodes share the limit.
+    """
 
     key: str
     title: str
@@ -37,11 +53,12 @@ class LimitRow:
 
 
 def permission_to_convert(scope: str) -> str:
+    """Return the Django permission that is needed to convert a limit of this scope."""
     return CHANGE_RULE if scope == LimitScope.RULE else CHANGE_LIMIT
 
 
 def describe(request: HttpRequest, used: LimitInUse) -> LimitRow:
-    """Return the row of a limit for the person who has asked."""
+    """Return the table row for a limit, with the buttons that the request's user may use."""
     row, limit = used.row, used.row.to_limit()
     is_lifted = clock.now() < limit.lifted_until
     if used.rule is not None:
@@ -65,6 +82,7 @@ def describe(request: HttpRequest, used: LimitInUse) -> LimitRow:
 
 
 def _state(used: LimitInUse, *, is_lifted: bool) -> SafeString:
+    """Return a badge with the rate that a limit allows now, or with the reason why it is off."""
     if is_limit_for_former_owner(used.row):
         return badge("Bucket has another owner", "off")
     if is_lifted:
@@ -74,7 +92,7 @@ def _state(used: LimitInUse, *, is_lifted: bool) -> SafeString:
 
 
 def _details(used: LimitInUse, *, is_lifted: bool) -> list[str]:
-    """Return whom a limit is for, and what it allows at other times."""
+    """Return lines that say whether the nodes share a limit, and what it allows at other times."""
     limit, nodes = used.row.to_limit(), member_limits.sharing_nodes()
     if not limit.is_set:
         return []

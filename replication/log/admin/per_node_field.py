@@ -1,12 +1,16 @@
-"""The choice between a bandwidth limit that the nodes share and one for each node."""
+"""Provides the form field that says whether a bandwidth limit is for all nodes or for each node.
+
+The admin uses the field in the forms for bandwidth limits and for replication rules.
+"""
 
 from django import forms
 
 
 class PerNodeField(forms.TypedChoiceField):
-    """A form field that chooses between a shared bandwidth limit and one for each node.
+    """A drop-down list that gives True for "each node" and False for "all nodes together".
 
-    The field is a list, and gives None if a form lacks it. A missing checkbox would change the
+    The value is None if the submitted form lacks the field, so the caller can keep the stored
+    choice. A checkbox would not do: a missing checkbox reads as False, which would change the
     meaning of a stored limit.
     """
 

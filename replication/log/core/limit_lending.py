@@ -1,29 +1,34 @@
-"""Decides how the nodes of a region share a bandwidth limit.
+"""Computes how the nodes of a region share one bandwidth limit for replication.
 
 Each node owns an equal part of the limit, and may use that part at any time. It lends what it has
 left unused to the nodes that need more. A node lends only from its own part, so the region stays
-within the limit whichever nodes hear each other, and nobody has to agree on anything.
+within the limit even if some nodes cannot reach each other, and no agreement is needed.
 
-All amounts are fractions of the limit. So they stay right when the limit changes.
+Every node measures its own demand (`add_reading`, `demand_of`), computes its loans (`lend`), and
+sends both to the other nodes. A node's sending rate then follows from the loans that it has
+received (`allowed_share`). Demands and loans are fractions of the limit, so they stay right when
+the limit changes.
 """
 
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-# A node that uses this much of what it may send would send more.
+# A node that sends at least this fraction of its allowed rate is taken to be held back by the
+# limit, and asks for the whole limit.
 SATURATED = 0.95
-# Any other node gets this multiple of what it uses, so that its growth shows.
+# Any other node asks for this multiple of what it uses, so that it has room to speed up.
 HEADROOM = 1.1
-# A node that uses this much of its own part also gets what nobody needs.
+# A node that uses at least this fraction of its own part counts as busy. The bandwidth that no node
+# has asked for is divided among the busy nodes and those that need more.
 BUSY = 0.5
-# Use is measured over at least this time.
+# The time, in seconds, over which a node's use is averaged, once there are enough readings.
 WINDOW_SECONDS = 1.8
 
 
 @dataclass(frozen=True, slots=True)
 class Demand:
-    """What a node has used of a limit lately, and what it needs; a need of 1.0 is the whole."""
+    """A node's recent use of a limit and the amount that it asks for, as fractions of the limit."""
 
     used: float = 0.0
     need: float = 0.0
@@ -31,12 +36,12 @@ class Demand:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reading:
-    """A node's meter of a limit at a moment.
+    """A sample of the byte counter that a node keeps for one limit.
 
     Attributes:
-        at: Monotonic seconds.
-        paid_bytes: All bytes that the limit has let pass so far.
-        allowed_bytes_per_second: The node's part of the limit, and its loans.
+        at: The time of the sample, in seconds of the monotonic clock.
+        paid_bytes: The total of the bytes that the limit has let pass on this node so far.
+        allowed_bytes_per_second: The node's allowed rate then: its own part plus its loans.
     """
 
     at: float
@@ -45,14 +50,18 @@ class Reading:
 
 
 def add_reading(readings: Sequence[Reading], new: Reading) -> tuple[Reading, ...]:
-    """Return the readings that span the last `WINDOW_SECONDS`, the oldest first."""
+    """Return the readings with `new` appended, and without those that are no longer needed.
+
+    The result is ordered by time. It keeps the readings of the last `WINDOW_SECONDS` and one older
+    reading, so that it spans the whole window.
+    """
     older = [one for one in readings if new.at - one.at >= WINDOW_SECONDS]
     newer = [one for one in readings if 0 < new.at - one.at < WINDOW_SECONDS]
     return (*older[-1:], *newer, new)
 
 
 def demand_of(readings: Sequence[Reading], limit_bytes_per_second: float) -> Demand:
-    """Return a node's demand from the readings of its meter; one reading shows none yet."""
+    """Compute a node's demand from its readings. With fewer than two readings it is zero."""
     if len(readings) < 2:
         return Demand()
     first, last = readings[0], readings[-1]
@@ -64,16 +73,20 @@ def demand_of(readings: Sequence[Reading], limit_bytes_per_second: float) -> Dem
 
 
 def own_part(nodes: int) -> float:
-    """Return the fraction of a limit that each of so many nodes owns."""
+    """Return the fraction of a limit that each node owns in a region of `nodes` nodes."""
     return 1 / nodes
 
 
 def lend(lender: str, demands: Mapping[str, Demand], nodes: int) -> dict[str, float]:
-    """Return what a node lends of its own part, by the node that may use it.
+    """Return the fraction of the limit that `lender` lends to each other node, by node ID.
+
+    The unused parts of all nodes form a pool, which is divided among the nodes that want more. The
+    lender contributes to each loan in proportion to its share of the pool.
 
     Args:
-        demands: Of the lender, and of the nodes that it hears. The others get nothing.
-        nodes: Number of all nodes of the region, heard or not.
+        demands: The demands of the lender and of the nodes that have reported to it, by node ID.
+            A node that has not reported gets no loan.
+        nodes: The number of all nodes of the region, whether they have reported or not.
     """
     part = own_part(nodes)
     spare = {
@@ -96,7 +109,11 @@ def lend(lender: str, demands: Mapping[str, Demand], nodes: int) -> dict[str, fl
 
 
 def _divide(pool: float, lacking: Mapping[str, float]) -> dict[str, float]:
-    """Divide an amount max-min fairly; what nobody lacks goes to all in equal parts."""
+    """Divide `pool` among nodes by max-min fairness, given the amount that each node lacks.
+
+    Small needs are met in full, and large needs get equal amounts. Whatever is left after all needs
+    are met is added in equal parts.
+    """
     given = {}
     smallest_first = sorted(lacking, key=lambda node: lacking[node])
     for number, node in enumerate(smallest_first):
@@ -106,7 +123,7 @@ def _divide(pool: float, lacking: Mapping[str, float]) -> dict[str, float]:
 
 
 def allowed_share(loans: Sequence[float], nodes: int) -> float:
-    """Return the fraction of a limit that a node with these loans may use."""
+    """Return the fraction of a limit that a node may use: its own part plus its received loans."""
     part = own_part(nodes)
     # A lender that counts fewer nodes believes its part to be larger.
     return min(1.0, part + math.fsum(min(loan, part) for loan in loans))

@@ -1,4 +1,13 @@
-"""Records which events of each writer this node has applied. All of it needs a transaction."""
+"""Records which replicated events this node has applied, so that no event is applied twice.
+
+An event is the record of one change. It is identified by its writer (the "actor", a number for the
+node that made the change) and a sequence number that the writer counts up. Events can arrive out of
+order. So the table `AppliedActor` has, for each writer, a frontier (all numbers up to it are
+applied) and islands (ranges of applied numbers above the frontier).
+
+Call every function here inside the transaction that applies the events. The statements are raw SQL
+because they run for every batch.
+"""
 
 import json
 from collections.abc import Collection, Mapping
@@ -9,9 +18,11 @@ from replication.log.core.applied_sequences import AppliedRanges
 from replication.models import AppliedActor
 from rs3gw.common import clock, database
 
-# Unlike the lock of a row, it also holds for a writer that has no row yet.
+# Locks writers until the transaction ends. Unlike a row lock, an advisory lock also works for a
+# writer that has no row yet.
 _LOCK = "SELECT pg_advisory_xact_lock(actor) FROM unnest(%s::bigint[]) AS actor"
 _LOAD = "SELECT actor, frontier, islands FROM replication_appliedactor WHERE actor IN ({marks})"
+# Inserts a writer's row, or updates it. A writer that was once marked as remote stays remote.
 _SAVE = (
     "INSERT INTO replication_appliedactor AS known (actor, frontier, islands, is_remote, region, "
     "settled, events_applied, last_applied_at) VALUES (%s, %s, %s, %s, %s, 0, %s, %s) "
@@ -21,6 +32,7 @@ _SAVE = (
     "is_remote = known.is_remote OR excluded.is_remote, "
     "region = CASE WHEN excluded.is_remote THEN excluded.region ELSE known.region END"
 )
+# Raises, and never lowers, the number up to which a remote writer has nothing left to send.
 _NOTE_SETTLED = (
     "UPDATE replication_appliedactor SET settled = %s "
     "WHERE actor = %s AND is_remote AND settled < %s"
@@ -28,7 +40,10 @@ _NOTE_SETTLED = (
 
 
 def lock_and_load(actors: Collection[int]) -> dict[int, AppliedRanges]:
-    """Return the applied ranges of these writers, which nobody else changes until the commit."""
+    """Lock these writers until the commit, and return the applied sequence numbers of each.
+
+    A writer without a row gets empty ranges.
+    """
     if not actors:
         return {}
     ordered = sorted(actors)
@@ -49,12 +64,16 @@ def save(
     regions: Mapping[int, str],
     settled: Mapping[int, int],
 ) -> dict[int, int]:
-    """Add the `new` numbers of each writer to its earlier `ranges`, and return the frontiers.
+    """Store the newly applied sequence numbers, and return the frontier of each writer.
 
-    A writer of another region gets a row even if nothing of it was applied: its region may ask.
+    A writer of another region gets a row even if none of its events was applied, because its region
+    may later ask how far this node has got.
 
     Args:
-        settled: The numbers up to which such writers have nothing left to send.
+        ranges: The result of `lock_and_load`.
+        new: The sequence numbers that were applied just now, by writer.
+        regions: The name of each writer's region.
+        settled: For writers of other regions, the number up to which nothing is left to send.
     """
     frontiers = {actor: before.frontier for actor, before in ranges.items()}
     # In one order, so that two batches cannot wait for each other's rows.
@@ -79,6 +98,6 @@ def save(
 
 
 def close_gap(actor: int, low: int, high: int) -> None:
-    """Count a writer's events that will never arrive as applied."""
+    """Mark a writer's events from `low` to `high` as applied, although they will never arrive."""
     ranges = lock_and_load([actor])[actor].add_through(low, high)
     AppliedActor.objects.update_or_create(actor=actor, defaults=ranges.to_json())

@@ -1,8 +1,14 @@
-"""Decides whether a paired region has the bodies that its objects name.
+"""Checks that another region really has the bytes of the objects that it replicates to this region.
 
-Equal bytes are stored once, so an object that names a hash gives access to the bytes that are here
-under that hash. Knowing a hash therefore never counts. A region has a body if it has sent all its
-bytes, if it has given their proof, or if this region shares a version with these bytes with it.
+A body is the bytes of an object, and is stored once under its SHA-256 hash. An object that names a
+hash therefore gives access to whatever bytes are stored here under that hash. A region that only
+knew a hash could read somebody else's data in this way, so knowing a hash never counts.
+
+A region has "shown" a body in any of three ways: it has sent all the bytes; it has sent a proof,
+which is an HMAC of the bytes; or this region already shares an object version with these bytes with
+it. A shown body is remembered by a mark, a small file on the node that saw the evidence
+(`shown_bodies`), until the object arrives. The other nodes of this region, its members, can ask for
+these marks.
 """
 
 import hmac
@@ -35,9 +41,16 @@ from rs3gw.storage.disks.body_locations import Body
 def with_bodies_to_show(
     region: str, sizes: Mapping[str, int], answer: WantedBodies
 ) -> WantedBodies:
-    """Add to the answer to an offer the bodies that are here, but that the region has to show.
+    """Extend the answer to an offer of bodies by those that the sending region must still show.
 
-    A region of 0.5.0 knows no proofs, and sends these bodies like the other wanted ones.
+    Before it sends bodies, a region offers their hashes, and this node answers which ones it wants.
+    A body that is stored here already, but that the region has not shown, is added to the wanted
+    bodies and listed as `provable`: a proof will do in place of its bytes. A region that runs 0.5.0
+    knows no proofs, and sends these bodies like the other wanted ones.
+
+    Args:
+        sizes: The size in bytes of each offered body, by its hash.
+        answer: The answer so far, whose `wanted` lists the bodies that are not stored here.
     """
     present = sizes.keys() - answer["wanted"]
     # A member that hangs must not hold up the other region. At worst, a body is proven twice.
@@ -52,10 +65,13 @@ def with_bodies_to_show(
 
 
 def not_shown(region: str, bodies: Collection[Body], seconds_max: float | None = None) -> set[str]:
-    """Return the hashes of the bodies that a region has not shown to have.
+    """Return the hashes of those bodies that a region has not shown to have.
+
+    The check looks at this node's marks, then at shared versions, and then at the members' marks.
 
     Args:
-        seconds_max: The longest wait for a member. A member that is silent vouches for nothing.
+        bodies: Pairs of hash and size.
+        seconds_max: The longest wait for a member. The marks of a silent member do not count.
     """
     unmarked = [
         (sha256, size_bytes)
@@ -70,7 +86,7 @@ def not_shown(region: str, bodies: Collection[Body], seconds_max: float | None =
 
 
 def _marked_at_members(region: str, hashes: set[str], seconds_max: float | None) -> set[str]:
-    """Return which of these bodies a region has shown to another member of this region."""
+    """Ask the other nodes of this region, and return the hashes for which any has a mark."""
     members = [
         node
         for node in cluster_selectors.routable()
@@ -94,9 +110,11 @@ def _marked_at_members(region: str, hashes: set[str], seconds_max: float | None)
 
 
 def remove_used_marks(region: str, delivered: Iterable[ReplicationEvent]) -> None:
-    """Remove the marks of the bodies of a region's own objects, which it will not send again.
+    """Remove the marks for the bodies of delivered objects that were written in `region`.
 
-    A version that the region has only forwarded is not shared with it, so its marks stay.
+    Those marks are no longer needed, because the stored version now counts as shared with the
+    region. A version that the region has only forwarded from a third region is not shared with it,
+    so its marks stay.
     """
     for event in delivered:
         if event.origin_region == region:
@@ -107,7 +125,10 @@ def remove_used_marks(region: str, delivered: Iterable[ReplicationEvent]) -> Non
 
 @serve(PROVE_BODIES)
 def handle_proofs(caller: Caller, proofs: list[BodyProof]) -> list[str]:
-    """Compare a region's proofs with the bodies here; mark and return the hashes that match."""
+    """Verify a region's proofs against the bodies here, and return the hashes that match.
+
+    Each matching body is marked as shown by the calling region.
+    """
     accepted = []
     for one in proofs[: body_proofs.REQUEST_BODIES_MAX]:
         sha256, size_bytes = one["body"]
@@ -122,7 +143,11 @@ def handle_proofs(caller: Caller, proofs: list[BodyProof]) -> list[str]:
 
 
 def _recorded_size(sha256: str) -> int | None:
-    """Return a body's size by this node's copy, the index or the census; None if it is unknown."""
+    """Return the size in bytes that is recorded here for a body, or None if there is no record.
+
+    The sources are this node's file, the index of objects, and the census, which is the table of
+    all bodies in the region.
+    """
     counted = RegionBody.objects.filter(pk=sha256).values_list("size_bytes", flat=True)
     return (
         blobs.confirmed_size(sha256) or indexed_sizes.read([sha256]).get(sha256) or counted.first()
@@ -131,5 +156,5 @@ def _recorded_size(sha256: str) -> int | None:
 
 @serve(SHOWN_BODIES)
 def handle_shown_query(_: Caller, query: ShownQuery) -> list[str]:
-    """Return which of some bodies a region has shown to this node."""
+    """Tell another node which of the queried bodies have a mark here, and renew those marks."""
     return [sha256 for sha256 in query["hashes"] if shown_bodies.renew(query["region"], sha256)]

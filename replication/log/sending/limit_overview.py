@@ -1,4 +1,10 @@
-"""Lists every bandwidth limit of the region, those of rules too, with what passes under it."""
+"""Lists all bandwidth limits of the region, with the rate at which the nodes send under each.
+
+A limit caps the bytes per second that replication sends to other regions. It is either a row of
+`BandwidthLimit` or a part of a replication rule; this module presents both in the same form for the
+admin and the REST API. A shared limit applies to all nodes together, and any other limit applies to
+each node.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -16,10 +22,10 @@ from rs3gw.common.releases import Level, fallback_for
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LimitInUse:
-    """A limit, and the rates of all nodes under it.
+    """A bandwidth limit, with the current and the highest rate of all nodes together under it.
 
     Attributes:
-        row: For a rule's limit, an unsaved row with the values of the rule.
+        row: The limit. For a rule's limit, this is a row with the rule's values, not to be saved.
         rule: The rule in which the limit is set, if any.
     """
 
@@ -30,21 +36,24 @@ class LimitInUse:
 
     @property
     def bytes_per_second_now(self) -> int:
-        """The limit in effect now; 0 for none."""
+        """The rate that the limit allows at this moment, or 0 if it does not restrict anything.
+
+        A limit for a bucket that has since got another owner does not apply.
+        """
         is_void = is_limit_for_former_owner(self.row)
         return 0 if is_void else self.row.to_limit().rate_at(clock.now())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LimitOverview:
-    """All limits; `warnings` say where their rates are incomplete or they do not hold."""
+    """All limits, and warnings about nodes whose rates are missing or that cannot share a limit."""
 
     limits: Sequence[LimitInUse]
     warnings: Sequence[str]
 
 
 def read() -> LimitOverview:
-    """Return all bandwidth limits with their rates, for which the other nodes are asked."""
+    """Return all bandwidth limits with their current rates. This sends a request to every node."""
     limits = list_limits()
     if not limits:
         return LimitOverview(limits=[], warnings=[])
@@ -60,7 +69,7 @@ def read() -> LimitOverview:
 
 
 def list_limits() -> list[LimitInUse]:
-    """Return all limits without their rates: the stored ones, and then those of rules."""
+    """Return all limits without their rates: first the stored limits, then those set in rules."""
     stored = {row.key: row for row in BandwidthLimit.objects.all()}
     rules = BucketReplicationConfig.objects.select_related("region").order_by("name")
     of_rules = []
@@ -75,7 +84,7 @@ def list_limits() -> list[LimitInUse]:
 
 @fallback_for(Level.V0_5_0)
 def sharing_warnings() -> list[str]:
-    """Return why the nodes cannot share a limit yet; nothing if they can."""
+    """Return a warning if some nodes run a release that cannot share limits; else an empty list."""
     if not (older := cluster_selectors.nodes_below(Level.V0_6_0)):
         return []
     return [

@@ -1,6 +1,12 @@
-"""Measures what this node needs of each bandwidth limit, and decides what it lends to the others.
+"""Builds this node's report on its use of the bandwidth limits that the region's nodes share.
 
-The result is a part of its link report. While no node uses a limit, nothing is measured or sent.
+Each node owns an equal part of a shared limit, and lends what it does not use to other nodes
+(`limit_lending` has the arithmetic). For each limit, this module measures the node's rate and
+demand and computes its loans. The result goes into the link report, the status of replication that
+gossip carries to the other nodes about once a second. `member_limits` reads their reports.
+
+Limits are named `scope/name`, such as `rule/photos`. While no node uses a limit, nothing is
+measured or sent.
 """
 
 import math
@@ -20,19 +26,32 @@ from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.releases import Level, fallback_for
 
+# For how many seconds a measurement is reused before the next one is taken.
 MEASURE_SECONDS = 0.5
+# The recent samples of this node's byte counter for each shared limit in use, by the limit's name.
 _readings: dict[str, tuple[Reading, ...]] = process_state.resettable({})
 
 
 @dataclass(frozen=True, slots=True)
 class _Measured:
-    """This node's report, and whether any node may be about to use a limit."""
+    """The result of one measurement.
+
+    Attributes:
+        limits: This node's report for each limit, by name.
+        is_watching: Whether any node is using a limit. If so, the result changes with time and must
+            be measured again. Otherwise it stays cached until a commit or a new report arrives.
+    """
 
     limits: Limits = field(default_factory=dict)
     is_watching: bool = False
 
 
 def _measure(_reports_version: bytes) -> _Measured:
+    """Measure this node's use of every limit, update the peak rates, and compute the loans.
+
+    Args:
+        _reports_version: Changes when another node reports its limits. It is only a cache key.
+    """
     limits = throttling.all_limits()
     if not limits:
         return _Measured()
@@ -59,19 +78,28 @@ _measured = Expiring(
 
 
 def own_limits() -> Limits:
-    """Return this node's report of the limits that it uses or lends, for its link report."""
+    """Return this node's report for each limit that it uses or lends, for the link report.
+
+    The result is empty while the region has a node whose release does not know such reports.
+    """
     measured = _measured.get()
     return measured.limits if measured.limits and not _has_older_member() else {}
 
 
 @fallback_for(Level.V0_5_0)
 def _has_older_member() -> bool:
-    """Return whether a member would refuse a whole link report that has limits."""
+    """Return whether a node runs a release that would refuse a link report that has limits."""
     return bool(cluster_selectors.nodes_below(Level.V0_6_0))
 
 
 def _own_demands(limits: Mapping[str, Limit], rates: Mapping[str, float]) -> dict[str, Demand]:
-    """Read the meters of the shared limits that this node has used lately."""
+    """Sample the counters of the recently used shared limits, and return the demand for each.
+
+    This also replaces the contents of `_readings`.
+
+    Args:
+        rates: This node's recent bytes per second, by the name of the limit.
+    """
     now = clock.now()
     recent = limits.keys() & {*rates, *_readings}
     bounds = throttling.bounds_now({n: limits[n] for n in recent if not limits[n].per_node})
@@ -93,6 +121,11 @@ def _own_demands(limits: Mapping[str, Limit], rates: Mapping[str, float]) -> dic
 
 
 def _report(name: str, rate: float, demand: Demand, others: Mapping[str, Limits]) -> ReportedLimit:
+    """Return this node's report for one limit: its rate, its demand and its loans.
+
+    Args:
+        others: The latest reports of the other nodes, by node ID.
+    """
     own_id = cluster_selectors.self_info().node_id
     demands = {
         node_id: Demand(limits[name].used, limits[name].need)
@@ -110,18 +143,22 @@ def _report(name: str, rate: float, demand: Demand, others: Mapping[str, Limits]
 
 
 def _rounded_down(fraction: float) -> float:
+    """Round a fraction down to four decimals, so that the loans never add up to too much."""
     return math.floor(fraction * 10_000) / 10_000
 
 
 def _is_noteworthy(limit: ReportedLimit) -> bool:
-    """Return False for a trickle such as the probes of an idle link, which must cause no gossip."""
+    """Return whether a limit has enough use, or any loans, to be worth reporting.
+
+    A trickle such as the probes of an idle link is left out, because it must cause no gossip.
+    """
     part = limit_lending.own_part(member_limits.sharing_nodes())
     is_busy = limit.used >= limit_lending.BUSY * part
     return bool(limit.loans) or is_busy or limit.rate_bytes_per_second >= RATE_MIN
 
 
 def _highest_rate(name: str, own_rate: float, others: Mapping[str, Limits]) -> float:
-    """Return what all nodes send under a limit now, or a higher peak that one of them reports."""
+    """Return the current rate of all nodes together under a limit, or a higher reported peak."""
     told = [limits[name] for limits in others.values() if name in limits]
     together = own_rate + sum(one.rate_bytes_per_second for one in told)
     return max([together, *(one.peak_bytes_per_second for one in told)])

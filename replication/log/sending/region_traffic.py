@@ -1,6 +1,12 @@
-"""What all nodes of this region send to other regions now, and what they still have to send.
+"""Sums, over all nodes of this region, the rates and the backlog of replication to other regions.
 
-The nodes are asked when somebody looks, so this costs nothing otherwise.
+Each node sends its own changes, so only that node knows its figures. `read` asks all nodes when a
+page or a command needs the totals; nothing is collected in the background.
+
+A rule copies one bucket to another region. A node's queue of changes for one destination is a lane,
+and large objects wait in side queues of the lane, called streams. A `Delivery` row records a change
+that has left the queue without arriving: it waits for a retry, or is parked until an operator
+decides.
 """
 
 from collections import Counter, defaultdict
@@ -23,10 +29,14 @@ from rs3gw.common.releases import Level, fallback_for
 
 
 class TrafficQuery(TypedDict):
+    """The request. `backlog_of` is a bucket's name or `*`; without it, only rates are returned."""
+
     backlog_of: NotRequired[str]
 
 
 class NodeTraffic(TypedDict):
+    """One node's figures, as in `RegionTraffic`. A backlog is a pair of changes and bytes."""
+
     rates: dict[str, float]
     backlog: dict[str, tuple[int, int]]
     parked: dict[str, int]
@@ -51,10 +61,12 @@ class RegionTraffic:
     """The rates and backlogs of replication, summed over the nodes that have answered.
 
     Attributes:
-        rates: Bytes per second by the name of a limit, such as `rule/photos`, set or not.
-        backlog: What waits, by the name of its rule.
-        parked: How many changes need an operator, by the name of their rule.
-        runs: By rule, when each node began to send without a long pause, and its bytes since.
+        rates: Bytes per second, by the name that a bandwidth limit for this traffic has or would
+            have, such as `rule/photos`.
+        backlog: The changes and bytes that wait to be sent, by the name of their rule.
+        parked: The number of changes that need an operator, by the name of their rule.
+        runs: For each rule, one pair for each node: the Unix time since which the node has been
+            sending without a long pause, and the bytes that it has sent since then.
         unknown: A sentence for each node that is missing from the sums.
     """
 
@@ -66,7 +78,12 @@ class RegionTraffic:
 
 
 def read(*, backlog_of: str = "") -> RegionTraffic:
-    """Ask all nodes for their rates, and for the backlog of one bucket or of `ALL_BUCKETS`."""
+    """Ask all nodes for their figures, and return the sums.
+
+    Args:
+        backlog_of: The bucket whose backlog is wanted, or `ALL_BUCKETS`. By default only the rates
+            are collected.
+    """
     query = TrafficQuery(backlog_of=backlog_of) if backlog_of else TrafficQuery()
     peers = cluster_selectors.registered_peers()
     asked = (node for node in peers if node.is_routable and not _is_too_old(node))
@@ -91,20 +108,24 @@ def read(*, backlog_of: str = "") -> RegionTraffic:
 
 @fallback_for(Level.V0_5_0)
 def _is_too_old(node: NodeInfo) -> bool:
+    """Return whether a node runs a release that lacks the endpoint `TRAFFIC`."""
     return node.level < Level.V0_6_0
 
 
 def _why_unknown(node: NodeInfo) -> str:
+    """Return the sentence that explains why a node's figures are missing."""
     reason = "has to be upgraded" if _is_too_old(node) else "does not answer"
     return f"What {node.node_id} sends and has to send is unknown: that node {reason}."
 
 
 @serve(TRAFFIC)
 def handle_member_request(_: Caller, query: TrafficQuery) -> NodeTraffic:
+    """Answer another node's request for this node's figures."""
     return _local_traffic(query)
 
 
 def _local_traffic(query: TrafficQuery) -> NodeTraffic:
+    """Return this node's own rates, and its backlog if the query asks for one."""
     bucket = query.get("backlog_of")
     backlog = {} if bucket is None else _local_backlog("" if bucket == ALL_BUCKETS else bucket)
     return {
@@ -116,7 +137,11 @@ def _local_traffic(query: TrafficQuery) -> NodeTraffic:
 
 
 def _local_backlog(bucket: str) -> dict[str, RuleBacklog]:
-    """Return what waits in the log, in streams and for a retry, by rule."""
+    """Return this node's unsent changes and bytes by rule, including those that await a retry.
+
+    Bytes that a stream has already sent of an unfinished object are subtracted. An empty `bucket`
+    means all buckets.
+    """
     backlog = defaultdict(RuleBacklog, rule_backlog.backlog_by_rule(bucket))
     deferred = Delivery.objects.filter(
         state=DeliveryState.RETRY, lane__destination_kind=DestinationKind.REGION
@@ -132,6 +157,7 @@ def _local_backlog(bucket: str) -> dict[str, RuleBacklog]:
 
 
 def _local_parked() -> dict[str, int]:
+    """Return the number of this node's parked changes for other regions, by rule."""
     rows = Delivery.objects.filter(
         state=DeliveryState.PARKED, lane__destination_kind=DestinationKind.REGION
     )
@@ -143,6 +169,10 @@ def _local_parked() -> dict[str, int]:
 
 
 def _rule_name(region: str, bucket: str, stream: str) -> str:
-    """Return the rule of a delivery. Only a stream names it; otherwise take the bucket's first."""
+    """Return the name of the rule to which a delivery belongs, or "" if there is no such rule.
+
+    The name of a stream contains its rule. A delivery without a stream is counted for the first
+    rule that copies its bucket to the region.
+    """
     rules = rule_index.rules_to_region(region).by_bucket.get(bucket, ())
     return rule_name_of_stream(stream) or next((rule.name for rule in rules), "")

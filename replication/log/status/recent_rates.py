@@ -1,7 +1,9 @@
-"""Counts the bytes that this node has sent to other regions in the last seconds, and peaks.
+"""Measures the rate at which this node has lately sent to other regions, and records peak rates.
 
-They are counted under the names of the limits that could apply to them, such as `rule/photos`,
-whether there is such a limit or not. Each process counts in memory, and the others read that.
+Sent bytes are counted under the name of every bandwidth limit that could apply to them, such as
+`rule/photos` or `bucket/photos`, whether such a limit is set or not. Nothing is written to the
+disk. Each process counts in its own memory and publishes its counts through `live_columns`, a store
+in memory that the node's other processes can read.
 """
 
 import os
@@ -12,18 +14,22 @@ from collections.abc import Iterable, Mapping
 
 from rs3gw.common import clock, live_columns, process_state
 
+# The length, in seconds, of the sliding window over which rates are averaged.
 WINDOW_SECONDS = 10
+# The names in `live_columns`: the prefix of each process's counts, and the name of the peaks.
 _PREFIX = "sent-bytes/"
 _PEAKS = "bandwidth-peaks"
-# Two containers may have the same process id, and forked processes have the same token.
+# A process publishes its counts under this token and its process ID. Neither is unique by itself:
+# two containers may have the same process ID, and forked processes have the same token.
 _TOKEN = secrets.token_hex(4)
-# By whole monotonic second. Another thread may be reading a value, so none is changed in place.
+# The bytes that this process has sent, by whole second of the monotonic clock and then by name.
+# Another thread may be reading an inner dictionary, so each is replaced and never changed in place.
 _by_second: dict[int, dict[str, int]] = process_state.resettable({})
 _lock = threading.Lock()
 
 
 def count(names: Iterable[str], size_bytes: int) -> None:
-    """Count bytes that were sent just now under each of these names."""
+    """Add bytes that were sent just now to the count of each name, and publish the counts."""
     if not size_bytes:
         return
     second = int(clock.monotonic())
@@ -47,17 +53,17 @@ def rates() -> dict[str, float]:
 
 
 def _weight(second: int) -> float:
-    """Return how much of a monotonic second lies in the window; the oldest does so in part."""
+    """Return the fraction of a given second that lies inside the window, from 0.0 to 1.0."""
     return max(0.0, min(1.0, second + 1 - (clock.monotonic() - WINDOW_SECONDS)))
 
 
 def peaks() -> Mapping[str, float]:
-    """Return the region's highest rate under each limit that this node has seen or heard of."""
+    """Return the highest rate of the whole region that this node knows of, by limit name."""
     return live_columns.find_value(_PEAKS) or {}
 
 
 def raise_peaks(seen: Mapping[str, float]) -> None:
-    """Record rates under limits, by name, if they are the highest so far."""
+    """Store each of these rates as the peak of its limit, if it exceeds the peak so far."""
     with _lock:
         known = live_columns.find_value(_PEAKS, asks_others=False) or {}
         if higher := {name: rate for name, rate in seen.items() if rate > known.get(name, 0.0)}:
@@ -65,9 +71,9 @@ def raise_peaks(seen: Mapping[str, float]) -> None:
 
 
 def raise_own_peaks(names: Iterable[str]) -> None:
-    """Raise the peak rates of these limits to the rates that this process sends at now.
+    """Raise the peak rates of these limits to the rates at which this process is sending now.
 
-    A lone node gets no reports of other nodes to take its peaks from.
+    Peaks normally come from the nodes' reports to each other, but a lone node gets no reports.
     """
     with _lock:
         window = [(_weight(second), sizes) for second, sizes in _by_second.items()]

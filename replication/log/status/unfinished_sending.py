@@ -1,21 +1,31 @@
-"""Counts sent bytes that no stored figure shows yet, so that a rule's progress moves steadily.
+"""Counts bytes that replication has sent but not yet recorded, so that progress moves steadily.
 
-A large object waits in its stream until all of it has arrived, and a copy job saves its progress
-rarely. The counts are in memory: without them, progress is only shown later.
+The progress of a replication rule is computed from stored figures, which change in large steps.
+This module keeps two finer counts:
+
+- Parts. A large object waits in a stream, a side queue of the lane (the queue for one destination),
+  until all of it has arrived. The bytes sent so far are counted for each lane and stream.
+- Runs. A job that copies existing objects saves its progress rarely. So the bytes of each rule are
+  counted for its current run, which is a period of sending without a long pause.
+
+The counts are kept in `live_columns`, a store in memory that all processes of the node can read. If
+they are lost, progress is only shown later.
 """
 
 import threading
 
 from rs3gw.common import clock, live_columns
 
-# A rule's run of sending ends after this time without a byte.
+# A rule's run ends when nothing was sent for this many seconds.
 RUN_GAP_SECONDS = 60.0
+# The names of the two counts in `live_columns`. Parts map `lane/stream` to bytes. Runs map a rule's
+# name to the start of its run, the time of its last byte, and its bytes.
 _PARTS, _RUNS = "sent-parts", "sent-runs"
 _lock = threading.Lock()
 
 
 def count_part(lane_id: int, stream: str, size_bytes: int) -> None:
-    """Count bytes of the objects that a stream is sending."""
+    """Add to the bytes that a stream has sent of its unfinished objects."""
     key = f"{lane_id}/{stream}"
     with _lock:
         parts = live_columns.find_value(_PARTS, asks_others=False) or {}
@@ -23,7 +33,7 @@ def count_part(lane_id: int, stream: str, size_bytes: int) -> None:
 
 
 def end_parts(lane_id: int, stream: str) -> None:
-    """Forget the bytes of a stream whose objects have arrived."""
+    """Reset the count of a stream, because its objects have arrived completely."""
     key = f"{lane_id}/{stream}"
     with _lock:
         parts = live_columns.find_value(_PARTS, asks_others=False) or {}
@@ -32,12 +42,15 @@ def end_parts(lane_id: int, stream: str) -> None:
 
 
 def part_bytes(lane_id: int, stream: str) -> int:
-    """Return how much a stream has sent of the objects that still wait in it."""
+    """Return the bytes that a stream has sent of its unfinished objects."""
     return int((live_columns.find_value(_PARTS) or {}).get(f"{lane_id}/{stream}", 0))
 
 
 def count_for_rule(name: str, size_bytes: int) -> None:
-    """Add bytes that a lane, a stream or a job has sent to the current run of their rule."""
+    """Add sent bytes to the current run of a rule, or begin a new run after a long pause.
+
+    When a new run begins, the ended runs of all rules are dropped.
+    """
     now = clock.now()
     with _lock:
         runs = live_columns.find_value(_RUNS, asks_others=False) or {}
@@ -49,6 +62,6 @@ def count_for_rule(name: str, size_bytes: int) -> None:
 
 
 def runs_by_rule() -> dict[str, tuple[float, int]]:
-    """Return when each rule's last run began, in seconds since 1970, and the bytes of that run."""
+    """Return the start of each rule's last run, in Unix seconds, and the bytes of that run."""
     runs = live_columns.find_value(_RUNS) or {}
     return {name: (began, size_bytes) for name, (began, _, size_bytes) in runs.items()}

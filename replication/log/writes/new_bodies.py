@@ -1,4 +1,10 @@
-"""Has the body of a write stored as safely as the write mode of its bucket asks."""
+"""Stores the bytes of a new object with the redundancy that its bucket's write mode requires.
+
+A body is the bytes of an object or of one part of a multipart upload. The write mode says how many
+nodes must have a write before the client is answered: one (`async`), a majority (`quorum`) or all
+(`sync`). This module translates the mode into a `Need` for `rs3gw.bodies.placing`, which writes the
+files onto the body's holders, the nodes that the placement map names for it.
+"""
 
 from collections.abc import Collection, Iterable
 from functools import partial
@@ -23,7 +29,11 @@ def receive(
     expected_bytes: int = 0,
     expected_sha256: str = "",
 ) -> StagedBody:
-    """Receive a body; see `arriving_bodies.receive`. Without a bucket, one copy will do."""
+    """Read a body from `chunks` and stage it; `arriving_bodies.receive` explains the arguments.
+
+    The bucket's write mode decides on how many nodes the body must be stored. If `bucket` is None,
+    one copy is enough.
+    """
     return arriving_bodies.receive(
         chunks,
         partial(_need_of, bucket),
@@ -35,15 +45,21 @@ def receive(
 
 
 def _need_of(bucket: Bucket | None) -> Need:
+    """Return the redundancy that a bucket's write mode requires; that of `async` for None."""
     mode = bucket_consistency.write_mode(bucket) if bucket else ReplicationMode.ASYNCHRONOUS
     return write_modes.need_of(mode)
 
 
 def place(body: StagedBody) -> frozenset[str]:
-    """Store a body that no event will bring to its holders; return the nodes that have files of it.
+    """Store a staged body for good, and return the IDs of the nodes that have files of it.
+
+    This is for a body that has no event in the replication log yet, such as an uploaded part, so
+    that replication would not bring it to its holders. If the only copy is on this node, further
+    files are therefore made in the background. A body that is small enough to be kept in the
+    database has no files, and the result is empty.
 
     Raises:
-        RegionFull: The region has no room for it.
+        RegionFull: The region has no room for the body.
         TooFewHolders: Too few nodes can be reached.
     """
     body.install()

@@ -1,12 +1,18 @@
-"""Orders a write after every write of its key that was acknowledged before it began.
+"""Makes sure that a write wins over every write of its key that was acknowledged before it began.
 
-A write gets its timestamp once, after this node has fetched the earlier writes. So a write that has
-seen another write always has the later timestamp, and no write can return over its successor.
+Any node of a region (a member) accepts writes, and of two writes of a key the one with the later
+timestamp wins. So before a write gets its timestamp, this node fetches the key's earlier writes
+from the other members. The timestamp is then later than theirs, and an older write can never
+replace its successor.
 
-Usually the members' promises show without a request that nothing is missing here. A `quorum` or
-`sync` write asks a majority when a promise is missing. But a promise can break unnoticed, and
-covers no writes of jobs. So if a member does not serve a write that it has confirmed, the write
-that wins there is checked afterwards.
+Usually that needs no request, thanks to promises. A promise is a short lease in which a member
+undertakes to notify this node of each write before it answers its own client. If every member's
+promise is valid, this node knows which writes it lacks. If a promise is missing, a write in the
+mode `quorum` or `sync` asks a majority of the members for the key instead.
+
+A promise can break unnoticed, and does not cover the writes of background jobs. So if a member
+confirms a write but serves another version of the key, `WriteOrder.is_kept_by` checks afterwards
+whether the order was violated.
 """
 
 import enum
@@ -30,7 +36,7 @@ from rs3gw.storage.models import Bucket
 
 
 class Evidence(enum.Enum):
-    """How this node knew, before a write, that it had all acknowledged writes of the key."""
+    """How this node made sure, before a write, that it had the key's earlier writes."""
 
     MAJORITY = "a majority of the members had reported the key"
     PROMISES = "every member had promised to report its writes, and none was missing"
@@ -39,16 +45,18 @@ class Evidence(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class WriteOrder:
-    """What is known about the writes that came before one write in a bucket."""
+    """The result of fetching a key's earlier writes, kept for a check after the new write."""
 
     bucket: Bucket
     evidence: Evidence
 
     def is_kept_by(self, event: ReplicationEvent) -> bool:
-        """Return whether no write that was acknowledged before a write began wins over the write.
+        """Return whether the write `event` certainly follows all writes acknowledged before it.
 
-        False means that the order is unknown. The check fetches the key from a majority, so a retry
-        of the write follows the write that has won.
+        Unless a majority was asked before the write, the key is now fetched from a majority, to
+        find the writes that win over `event`. Such a rival is harmless if it is known to have been
+        concurrent. False means that the order is unknown. Because the rivals are here afterwards, a
+        retry of the write will follow them.
         """
         if self.evidence is Evidence.MAJORITY:
             return True
@@ -67,7 +75,9 @@ class WriteOrder:
 def fetch_earlier_writes(bucket: Bucket, key: str) -> WriteOrder:
     """Try to fetch every acknowledged write of a key, before a `quorum` or `sync` write.
 
-    The write may go on if too few members answer, because its confirmations can prove its order.
+    The members' promises are used if possible, and otherwise a majority is asked. If too few
+    members answer, the evidence is `NONE`. The write may still go on, because the members'
+    confirmations of the write can prove its order.
     """
     if fetch_promised_writes(bucket, key):
         return WriteOrder(bucket, Evidence.PROMISES)
@@ -75,7 +85,11 @@ def fetch_earlier_writes(bucket: Bucket, key: str) -> WriteOrder:
 
 
 def fetch_earlier_writes_of_keys(bucket: Bucket, keys: Iterable[str]) -> dict[str, WriteOrder]:
-    """Call `fetch_earlier_writes` for each key, but wait only once for a missing majority."""
+    """Call `fetch_earlier_writes` for each key, and return the results by key.
+
+    Once a majority could not be reached, the remaining keys get the same result without another
+    attempt, so that the request waits for only one timeout.
+    """
     orders, last = {}, None
     for key in keys:
         if last is None or last.evidence is not Evidence.NONE:
@@ -110,6 +124,7 @@ def fetch_earlier_attributes(bucket: Bucket, key: str, mode: ReplicationMode) ->
 
 
 def _fetch_from_majority(bucket: Bucket, key: str) -> Evidence:
+    """Fetch a key's versions from a majority of the members; return `NONE` if too few answer."""
     try:
         quorum_reads.merge_key(bucket, key)
     except ReadRefused:
@@ -118,7 +133,7 @@ def _fetch_from_majority(bucket: Bucket, key: str) -> Evidence:
 
 
 def _overtaking_writes_of_region(bucket: Bucket, event: ReplicationEvent) -> list[Entry]:
-    """Return the writes of this region that win over a write without having seen it."""
+    """Return the versions, written in this region, that win over `event` without having seen it."""
     current = selectors.find_bucket(bucket.name) or bucket
     heads = key_heads.read_heads(current.pk, event.key, [event.version_id])
     write = Sibling(Stamp(event.actor, event.seq, event.hlc), event.context)
@@ -132,12 +147,14 @@ def _overtaking_writes_of_region(bucket: Bucket, event: ReplicationEvent) -> lis
 
 
 def _were_all_promised(bucket: Bucket, writes: list[Entry]) -> bool:
-    """Return whether promises that their writers have kept cover these writes.
+    """Return whether each of these rival writes was made under a promise that its writer kept.
 
-    This node would then have fetched each write, had the write been acknowledged in time.
+    If so, this node would have been notified of any of them that was acknowledged before its own
+    write began. The rivals were therefore concurrent, and may win. A write that is marked `UNNOTED`
+    came from a job or a command, which notifies nobody.
 
     Raises:
-        PeerError: A writer does not answer.
+        PeerError: The node that made one of the writes does not answer.
     """
     members = promise_requests.ask_again({entry.origin_node for entry in writes})
     for entry in writes:

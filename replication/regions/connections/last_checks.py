@@ -1,6 +1,9 @@
-"""Gives all nodes the result of the last connection test of each region.
+"""Stores the result of the last connection test of each paired region, on all nodes of this region.
 
-Behind a balancer, the page that shows a result comes from another node than the one that tested.
+An operator can test the connection to another region from the admin. Behind a load balancer, the
+page that shows the result may come from another node than the one that ran the test. So the result
+is written as a register, a small value that is replicated to all nodes, and each node copies it
+into its own `RegionTest` row.
 """
 
 from collections.abc import Sequence
@@ -16,6 +19,15 @@ from rs3gw.common.releases import Level
 
 
 class CheckResults(TypedDict):
+    """The result of one connection test.
+
+    Attributes:
+        endpoints: The addresses that the other region had when it was tested.
+        tested_ms: The time of the test, in Unix milliseconds.
+        asked_by: The person who started the test.
+        checks: The outcome of each step of the test, as JSON.
+    """
+
     endpoints: list[str]
     tested_ms: int
     asked_by: str
@@ -23,7 +35,11 @@ class CheckResults(TypedDict):
 
 
 def save(region: ReplicationRegion, checks: Sequence[dict[str, str]], *, author: str) -> RegionTest:
-    """Save the checks of a test for the region's page, on all nodes if they can take them now."""
+    """Save the result of a test on this node, replicate it if possible, and return the row.
+
+    The result stays on this node if the node accepts no changes now, or if another node runs a
+    release that does not know the register.
+    """
     results = CheckResults(
         endpoints=list(region.endpoints),
         tested_ms=clock.now_ms(),
@@ -39,12 +55,14 @@ def save(region: ReplicationRegion, checks: Sequence[dict[str, str]], *, author:
 
 
 def _apply(name: str, results: CheckResults | None) -> None:
+    """Store a replicated result for the region `name`, unless the region's addresses differ now."""
     region = ReplicationRegion.objects.filter(name=name).first()
     if region and results and results["endpoints"] == region.endpoints:
         _save_row(region, results)
 
 
 def _save_row(region: ReplicationRegion, results: CheckResults) -> RegionTest:
+    """Create or replace this node's `RegionTest` row for a region."""
     fields = {
         "tested_at": clock.from_ms(results["tested_ms"]),
         "asked_by": results["asked_by"],

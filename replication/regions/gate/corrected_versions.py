@@ -1,9 +1,14 @@
-"""Lets another region correct a protected version that was taken over from MinIO with wrong bytes.
+"""Verifies another region's claim that a protected object version has wrong bytes here.
 
-A lock or a bucket's history protects a version's bytes from every change by another region. This
-region therefore does not trust the sender. It reads its own copy and the new bytes, and accepts the
-correction only if its own copy does not match the version's entity tag and the new bytes do. A
-change that only marks the version as wrong needs just the first of these two proofs.
+An import from MinIO's drives may have stored a version with wrong bytes, and replicated it here.
+When the importing region finds that out, it sends a correction: an event that writes the same
+version again, with the right bytes or only with a mark that the bytes are wrong.
+
+An object lock or a bucket's history protects a version's bytes from every change by another region,
+so this region does not trust the sender. It reads its own copy and the new bytes, and accepts the
+correction only if its own copy does not match the version's entity tag (ETag) and the new bytes do.
+A change that only marks the version as wrong needs just the first of these two proofs.
+`gate.batches` calls `is_proven` for the events that arrive from other regions.
 """
 
 from collections.abc import Mapping
@@ -26,14 +31,16 @@ from rs3gw.storage import selectors
 from rs3gw.storage.core.checksums import gives_etag
 from rs3gw.storage.core.objects import MODIFIED_MS, UNVERIFIED, Entry
 
+# A version of up to this many bytes is compared in the thread of the request.
 READ_AT_ONCE_BYTES_MAX = 2**20
-# Versions above `READ_AT_ONCE_BYTES_MAX` are compared in the background. A batch waits this long
-# for the result, and after that the sender is told to retry the event.
+# Larger versions are compared in the background. The request waits this many seconds for the
+# result, and after that the sender is told to retry the event.
 WAIT_SECONDS_MAX = 5.0
+# The most background comparisons that are remembered, which bounds the memory of `_readings`.
 READINGS_MAX = 1000
 _readers = ThreadPoolExecutor(2, "corrected-versions")
-# The running and finished background comparisons, by the dots (actor and sequence number) of the
-# stored version and of its correction.
+# The running and finished background comparisons. The key identifies the stored version and its
+# correction, each by the ID of its writer (actor) and its sequence number.
 _readings: dict[tuple[int, ...], Future[bool]] = process_state.resettable({})
 
 
@@ -50,6 +57,7 @@ ACCEPTS_CORRECTIONS = Endpoint(
 
 @serve(ACCEPTS_CORRECTIONS)
 def handle_corrections_query(_: Caller, __: None) -> dict[str, bool]:
+    """Tell a paired region whether every node here runs a release that accepts corrections."""
     return {"accepts": not cluster_selectors.nodes_below(Level.V0_6_0)}
 
 
@@ -58,11 +66,13 @@ def is_proven(
 ) -> bool | None:
     """Return whether an event provably corrects the wrong bytes of a protected, imported version.
 
-    The result is None while the bytes are still being compared.
+    The result is False for every other event, including a change of a version that is not
+    protected. It is None if there is no verdict yet, because the comparison is still running or a
+    body cannot be read at the moment.
 
     Args:
-        arriving: The bodies that came with the event's batch, by their SHA-256.
-        may_wait: Whether to wait for the reading of a large version.
+        arriving: The bodies (objects' bytes) that came with the event's batch, by their SHA-256.
+        may_wait: Whether to wait up to `WAIT_SECONDS_MAX` for the comparison of a large version.
     """
     imported = event.payload.get("headers", {}).get("imported", {})
     if event.kind != EventKind.PUT_OBJECT or MODIFIED_MS not in imported:

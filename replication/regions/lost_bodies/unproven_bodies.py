@@ -1,7 +1,10 @@
-"""Reads which bodies a region named, without being asked for their bytes, under 0.5.0 or earlier.
+"""Looks up the bodies that release 0.5.0 or earlier accepted from another region by hash alone.
 
-Those releases took such an object and recorded the doubt in a register. The object may still be
-here, and it must not entitle its region to the bytes. This release writes no such register.
+A body, the bytes of an object, is stored once under its SHA-256 hash. Today another region must
+prove that it has the bytes of an object that it replicates here. Older releases accepted the object
+without a proof if the bytes were here already, and recorded the doubt in a register, a small value
+that is replicated to all nodes. Such an object may still exist, and it must not entitle its region
+to fetch the bytes. This release only reads these registers, and writes none.
 """
 
 from typing import TypedDict
@@ -10,12 +13,12 @@ from replication.log import registers
 
 
 class Unproven(TypedDict):
-    """The value is empty. The name of the register is `REGION/SHA256`."""
+    """The empty value of a register. Only the register's name, `REGION/SHA256`, matters."""
 
 
 UNPROVEN = registers.Kind("unproven-body", Unproven)
 
 
 def is_unproven(region: str, sha256: str) -> bool:
-    """Return whether 0.5.0 or earlier took a body's hash from a region in place of its bytes."""
+    """Return whether an older release accepted this hash from `region` without the bytes."""
     return UNPROVEN.read(f"{region}/{sha256}") is not None

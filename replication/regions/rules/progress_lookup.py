@@ -1,4 +1,10 @@
-"""Finds the progress of rules on all nodes of the region."""
+"""Collects the figures from which the progress of replication rules is computed.
+
+A rule copies one bucket to another region. Its new changes are sent from each node's queues
+(lanes), and the objects that existed before the rule are sent by a backfill job. This module
+combines the queues of all nodes, the jobs and the buckets' sizes for the admin and the REST API.
+The calculation itself is in `core.rule_progress`.
+"""
 
 from collections.abc import Sequence
 
@@ -12,12 +18,16 @@ from rs3gw.storage import usage
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
-# Lanes begin to send a moment before the job of a new rule starts, and the nodes' clocks differ.
+# Sending that began up to this many seconds before a job still counts towards the job. Lanes begin
+# to send a moment before the job of a new rule starts, and the nodes' clocks differ.
 START_SKEW_SECONDS = 5.0
 
 
 def by_rule_name(rules: Sequence[BucketReplicationConfig]) -> dict[str, RuleProgress]:
-    """Return the progress of each rule. It asks all nodes, and waits two seconds at most."""
+    """Return the progress of each rule, by the rule's name.
+
+    This sends a request to all nodes of the region, and waits at most two seconds for them.
+    """
     if not rules:
         return {}
     buckets = {rule.bucket for rule in rules}
@@ -50,15 +60,22 @@ def by_rule_name(rules: Sequence[BucketReplicationConfig]) -> dict[str, RuleProg
 
 
 def _bucket_bytes(names: set[str]) -> dict[str, int]:
+    """Return the size in bytes of each of these buckets that is being served, by its name."""
     served = Bucket.objects.filter(name__in=names, state__in=SERVED_STATES)
     by_id = dict(served.values_list("pk", "name"))
     return {by_id[pk]: contents.size_bytes for pk, contents in usage.of_buckets(by_id).items()}
 
 
 def _left_of_job(job: CopyJob, bucket_bytes: int, runs: Sequence[tuple[float, int]]) -> int:
-    """Return the bytes that a job has left: its bucket's, without those that are known to be done.
+    """Estimate the bytes that a backfill job still has to send.
 
-    The job counts a page of keys only when it has sent all of them, and lanes may send some first.
+    The job's own count lags, because the job counts a page of keys only when it has sent all of
+    them, and lanes may send some of its objects first. So a second estimate subtracts from the
+    bucket's size all bytes sent for the rule since the job began, and the smaller estimate is used.
+
+    Args:
+        runs: For each node, the Unix time since which it has been sending for the rule without a
+            long pause, and the bytes that it has sent since then.
     """
     began = job.started_at.timestamp() - START_SKEW_SECONDS
     sent_bytes = sum(size_bytes for run_began, size_bytes in runs if run_began >= began)

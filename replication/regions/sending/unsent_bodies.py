@@ -1,8 +1,12 @@
-"""Decides whether the bodies of a batch are so new that another region cannot have them yet.
+"""Decides whether the bodies of a batch are so new that the receiving region cannot have them yet.
 
-Such bodies are sent without an offer, which saves a round trip. The offer is still needed for a
-body that the other region may have in whole or in part: that of a copy, a rename, a repair, or a
-transfer that was broken off. A wrong guess in either direction costs only time or bytes.
+A body is the bytes of an object, stored once under its SHA-256 hash. Before it sends bodies to
+another region, a node normally makes an offer: it lists their hashes, and the receiver answers
+which ones it lacks. For brand-new bodies the offer is skipped, which saves a round trip.
+
+The offer is still needed for a body that the other region may have in whole or in part: that of a
+copy, a rename, a repair, or a transfer that was broken off. A wrong guess in either direction costs
+only time or bytes.
 """
 
 import threading
@@ -22,9 +26,10 @@ from rs3gw.storage.disks.body_locations import Body
 # For this many milliseconds a write and its body count as new. A healthy link begins to send much
 # sooner. For a write that has waited longer, one more round trip makes little difference.
 NEW_MS = 3000
-# How many bodies a process remembers that it has begun to send: more than it sends in `NEW_MS`.
+# The most entries in `begun`. This is more bodies than a process sends within `NEW_MS`.
 REMEMBERED_MAX = 4096
-# Returns a row if a body belongs to two objects, or if this region has had it for a while.
+# Returns a row if one of the given bodies is used by two objects or parts, or if this region's
+# table of bodies has listed it since before a given time.
 _KNOWN_BODY = (
     "SELECT sha256 FROM ("
     "SELECT sha256 FROM storage_objectversion WHERE sha256 IN ({marks}) AND NOT (sha256 = '') "
@@ -33,7 +38,8 @@ _KNOWN_BODY = (
     "UNION ALL SELECT sha256 FROM replication_regionbody "
     "WHERE sha256 IN ({marks}) AND since_ms < %s LIMIT 1"
 )
-# The keys are the region and the SHA-256, with the oldest first.
+# The bodies that this process has begun to send, as an ordered set of (region, SHA-256) with the
+# oldest first.
 begun: OrderedDict[tuple[str, str], None] = process_state.resettable(OrderedDict())
 _lock = threading.Lock()
 
@@ -41,10 +47,14 @@ _lock = threading.Lock()
 def begin_sending(
     region: str, events: Sequence[ReplicationEvent], attached: Collection[str] = ()
 ) -> bool:
-    """Record that these events go to a region now; return whether they need no offer.
+    """Record that these events are being sent to a region; return whether to skip the offer.
+
+    The offer is skipped only if all bodies belong to recent original writes in this region, none
+    was sent before or is used by another object, and their number and size are within the limits.
 
     Args:
-        attached: The bodies that travel inside the batch, for which no offer is made anyway.
+        events: The records of the changes in the batch.
+        attached: The hashes of the bodies that travel inside the batch, which need no offer anyway.
     """
     oldest_ms = clock.now_ms() - NEW_MS
     with_files = [event for event in events if _files_of([event])]
@@ -63,16 +73,18 @@ def begin_sending(
 
 
 def _files_of(events: Sequence[ReplicationEvent]) -> set[Body]:
+    """Return the hash and size of the events' bodies, except those small enough to be inline."""
     bodies = (body for event in events for body in entry_conversion.event_bodies(event))
     return {body for body in bodies if not body_reads.is_inline(body[1])}
 
 
 def _is_local_write(event: ReplicationEvent) -> bool:
+    """Return whether an event is an original write in this region, and not a copy of a version."""
     return event.origin_region == settings.RS3GW_REGION and not entry_conversion.is_copy(event)
 
 
 def _remember(region: str, files: Collection[Body]) -> bool:
-    """Remember that the bodies are being sent; return whether that is the first time for all."""
+    """Add the bodies to `begun`, and return whether none of them was there before."""
     keys = dict.fromkeys((region, sha256) for sha256, _ in files)
     with _lock:
         is_first_attempt = not any(key in begun for key in keys)
@@ -83,7 +95,7 @@ def _remember(region: str, files: Collection[Body]) -> bool:
 
 
 def _has_known_body(names: Sequence[str], oldest_ms: int) -> bool:
-    """Return whether another object has one of the bodies, or had it before `oldest_ms`."""
+    """Return whether any of these hashes is used twice, or was in the region before `oldest_ms`."""
     query = _KNOWN_BODY.format(marks=", ".join(["%s"] * len(names)))
     # Among one more use than there are bodies, some body occurs twice.
     uses_max = len(names) + 1

@@ -1,4 +1,10 @@
-"""Exchanges the sections of the report with paired regions, inside the probes of `region_watch`."""
+"""Exchanges status reports with paired regions, as a part of the periodic probe of each region.
+
+A node's status report consists of sections, one for each subject (see `cluster.reports`).
+`region_watch` regularly sends each paired region a request, the probe, to see whether the region is
+up. The probe's query names the sections that this node wants refreshed (`query_for`), the other
+region puts them into its answer (`produce`), and this node stores them (`receive`).
+"""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -15,14 +21,18 @@ from replication.regions.region_endpoints import LINKS, ContactAnswer, ContactQu
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.slots import Slot
 
-# A region is probed at least this often, so that its sections stay current.
+# The seconds between two probes of a region. It is at most a minute, so that the region's sections
+# are refreshed well before they expire.
 INTERVAL_SECONDS = min(settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS, 60.0)
-# Returns the sections of the report that paired regions may ask for.
+# Returns the sections that paired regions may ask for. `rs3gw.wiring` connects this callback.
 declared_sections: Slot[[], Sequence[Section[Any]]] = Slot()
 
 
 def query_for(region: str) -> ContactQuery:
-    """Return the query for the sections of a region that would be too old by the next probe."""
+    """Return the query of the next probe of a region, which names the sections that are due.
+
+    A section is due if its stored value would be too old by the time of the following probe.
+    """
     due = [
         section.wire_name
         for section in declared_sections()
@@ -33,23 +43,32 @@ def query_for(region: str) -> ContactQuery:
 
 
 def produce(region: str, query: ContactQuery) -> dict[str, object]:
-    """Return the sections that a region asks for."""
+    """Return this node's values of the sections that the probe of `region` asks for."""
     return reports.produce_all(_named_in(query), region)
 
 
 def receive(region: str, client: PeerClient, query: ContactQuery, answer: ContactAnswer) -> None:
-    """Keep and apply the sections with which a node of a region has answered a query."""
+    """Store and apply the sections in a region's answer to a probe.
+
+    An answer without `sections` comes from release 0.5.0. `client` is then used for a second
+    request.
+    """
     sent = answer["sections"] if "sections" in answer else _ask_for_links(client, query)
     reports.receive_all(_named_in(query), region, sent)
 
 
 def _named_in(query: ContactQuery) -> list[Section[Any]]:
+    """Return the declared sections that a query names. Unknown names are ignored."""
     names = query.get("sections", "").split(",")
     return [section for section in declared_sections() if section.wire_name in names]
 
 
 @fallback_for(Level.V0_5_0)
 def _ask_for_links(client: PeerClient, query: ContactQuery) -> dict[str, object]:
+    """Fetch the section "links" from a region of 0.5.0, which has a separate endpoint for it.
+
+    The result is empty if the query does not ask for that section, or if the request fails.
+    """
     if any(section.name == "links" for section in _named_in(query)):
         with suppress(PeerError):
             return {"links": call(client, LINKS, None)}

@@ -1,4 +1,10 @@
-"""What `rs3gw sync` shows: this node's evidence, and the findings of the whole region."""
+"""Builds the report of the command `rs3gw sync`, which says whether each link is in sync.
+
+A link is the replication from this node to another node or region. Its status starts from this
+node's own evidence, such as waiting changes and test writes (`canaries`). It is then combined with
+the region's findings: the problems that any node has detected, as the admin's overview lists them.
+For nodes of an older release, the status is derived from their gossiped link reports.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -15,8 +21,10 @@ from rs3gw.common.slots import Slot
 from rs3gw.common.units import format_duration
 from rs3gw.conditions.core.condition import Finding
 
-# Gossip repeats an unchanged report every 10 seconds.
+# The greatest age, in seconds, of a link report that is still used. Gossip repeats an unchanged
+# report every 10 seconds, so this allows for two lost ones.
 REPORT_SECONDS_MAX = 30.0
+# Returns the current findings of all nodes. `rs3gw.wiring` connects this callback.
 region_findings: Slot[[], Sequence[Finding]] = Slot()
 
 
@@ -29,13 +37,19 @@ class OlderNode:
 
 
 def links() -> list[LinkSyncStatus]:
+    """Return the status of each of this node's links, including the region's findings."""
     statuses = canaries.link_statuses_after_grace()
     findings = region_findings() if statuses else ()
     return [_with_findings(link, findings) for link in statuses]
 
 
 def _with_findings(link: LinkSyncStatus, findings: Sequence[Finding]) -> LinkSyncStatus:
-    """A region that looks in sync from here is not if, say, another member cannot reach it."""
+    """Return a link's status with the findings about its destination added.
+
+    A link to another region that looks in sync from this node is reported as not in sync if a
+    finding stops replication, for example because another node cannot reach that region. The
+    verdict is the field `truth`.
+    """
     own = [f for f in findings if f.condition.is_about_peer and link.destination in f.values]
     reasons = tuple(f"{one.headline}." for one in own if one.condition.stops_sync)
     truth = link.truth
@@ -46,7 +60,10 @@ def _with_findings(link: LinkSyncStatus, findings: Sequence[Finding]) -> LinkSyn
 
 @fallback_for(Level.V0_5_0)
 def older_nodes() -> list[OlderNode]:
-    """Return the older nodes that are up and have reported lately, so that they can be judged."""
+    """Return the link statuses of the nodes that run 0.5.0, are up, and have reported lately.
+
+    Requests cannot be relayed to these nodes, so the command cannot ask them for their own report.
+    """
     peers = cluster_selectors.peers()
     up = {n.node_id for n in peers if n.level < Level.V0_6_0 and n.liveness == Liveness.ALIVE}
     if not up:
@@ -59,6 +76,10 @@ def older_nodes() -> list[OlderNode]:
 
 
 def _reported_status(link: ReportedLink) -> LinkSyncStatus:
+    """Derive a link's status from the summary that an older node has gossiped about it.
+
+    The link is in sync unless it fails, is stopped, has parked (refused) changes, or lags too long.
+    """
     reasons = []
     if link.way is LinkStatus.FAILS:
         reasons.append(f"The link fails: {link.problem}")

@@ -1,4 +1,13 @@
-"""Lets the nodes of a region ask each other whether it has its first login and access key."""
+"""Lets starting nodes ask each other whether their region has its first login and access key.
+
+In a new region, exactly one node should generate and print the first admin login and the first S3
+access key. `rs3gw.start` collects the nodes' reports with `ask_region`, and `core.first_creator`
+chooses the node from them.
+
+A node keeps its own state in empty marker files in its data directory. `.first-login-awaited` means
+that it is ready to create the login, and `.first-login-created` that it has done so. The files for
+the key are named likewise.
+"""
 
 from dataclasses import asdict
 from functools import partial
@@ -31,30 +40,34 @@ FIRST_CREDENTIALS = Endpoint(
 
 
 def _mark(credential: Credential, holding: Holding) -> Path:
+    """Return the path of the marker file for a credential in a given state."""
     return Path(settings.RS3GW_DATA_DIR, f".first-{credential}-{holding}")
 
 
 def is_awaited(credential: Credential) -> bool:
+    """Return whether this node is waiting to learn if it should create the credential."""
     return _mark(credential, Holding.AWAITED).exists()
 
 
 def begin_waiting(credential: Credential) -> None:
-    """Record that this node creates the credential, if the region is new and chooses this node."""
+    """Record that this node will create the credential if the region is new and chooses it."""
     if not is_awaited(credential):
         write_durably(_mark(credential, Holding.AWAITED), "")
 
 
 def end_waiting(credential: Credential) -> None:
+    """Record that this node no longer waits to create the credential."""
     _mark(credential, Holding.AWAITED).unlink(missing_ok=True)
 
 
 def record_creation(credential: Credential) -> None:
-    """Record that this node has printed the credential, so that the others can point to it."""
+    """Record that this node has printed the credential, so that other nodes can name this node."""
     if conf.is_enabled():
         write_durably(_mark(credential, Holding.CREATED), "")
 
 
 def _holding(credential: Credential) -> Holding:
+    """Return this node's state for a credential, from its database and its marker files."""
     # The mark is read first: a creator removes it last, and must never seem to have neither.
     was_awaited = is_awaited(credential)
     if credential is Credential.LOGIN:
@@ -68,6 +81,7 @@ def _holding(credential: Credential) -> Holding:
 
 
 def own_report() -> Report:
+    """Return this node's address, its seeds, and its state for both credentials."""
     config = conf.cluster_config()
     return Report(
         node_id=identity.load().node_id,
@@ -80,11 +94,17 @@ def own_report() -> Report:
 
 @serve(FIRST_CREDENTIALS)
 def handle_request(caller: Caller, request: None) -> Report:
+    """Answer another node's request for this node's report."""
     return own_report()
 
 
 def ask_region() -> dict[str, Report | None]:
-    """Ask the seeds, the known members, and their seeds; None stands for a silent address."""
+    """Collect the reports of all nodes that can be found, by the address that was asked.
+
+    The search starts with this node's seeds (the addresses in its settings) and the last known
+    members, and goes on to the seeds that the answers name. None stands for an address that has not
+    answered.
+    """
     answers: dict[str, Report | None] = {}
     unasked = {*conf.cluster_config().other_seeds(), *last_members.addresses()}
     while unasked:
@@ -101,5 +121,8 @@ def ask_region() -> dict[str, Report | None]:
 
 @fallback_for(Level.V0_5_0)
 def _report_of_0_5_0(address: str) -> Report:
-    """That release does not know the request, and creates its credentials at its first start."""
+    """Return a stand-in report for a node of release 0.5.0, which does not know the request.
+
+    That release creates both credentials at its first start, so they count as present.
+    """
     return Report(node_id="", address=address, seeds=[], login=Holding.PRESENT, key=Holding.PRESENT)

@@ -1,6 +1,14 @@
-"""Remembers how far a mirror has given back the versions of this region's lost writers.
+"""Remembers up to which sequence number a mirror has given back versions that were lost here.
 
-They do not count as applied, so nothing else tells after their delete that the region had them.
+Every version is identified by its writer (the "actor", a number for the node that wrote it) and
+that writer's sequence number. A region that has lost its data gets its versions back from its
+mirror, a second region with a copy of everything. These versions are copied, and are not recorded
+as applied events. Once such a version is deleted, nothing else would show that this region ever had
+it.
+
+So the highest returned number of each lost writer is kept in a register, a small value that is
+replicated to all nodes. The job that moves objects to storage classes calls `record`, and
+`class_reports` uses `highest` together with the numbers of the applied events.
 """
 
 from collections.abc import Iterator
@@ -15,19 +23,26 @@ from rs3gw.storage.models import ObjectVersion
 
 
 class Highest(TypedDict):
+    """The value of a register: the highest sequence number of one writer that has come back."""
+
     seq: int
 
 
-# The names are those of the writers.
+# Each register is named by the number of its writer.
 RETURNED = registers.Kind("returned_versions", Highest)
 
 
 def highest() -> dict[int, int]:
-    """Return the highest number of a version that has come back, by its writer."""
+    """Return the highest sequence number that has come back, for each lost writer."""
     return {int(actor): value["seq"] for actor, value in RETURNED.read_all().items()}
 
 
 def record() -> None:
+    """Raise each lost writer's register to the newest version of that writer in the index.
+
+    This does nothing in a region that has never lost its data. Writers of other regions are
+    skipped.
+    """
     own = region_identity.load_own()
     if not own.lost_before_hlc:
         return
@@ -39,7 +54,10 @@ def record() -> None:
 
 
 def _last_versions() -> Iterator[Stamp]:
-    """Yield the last version of each writer, with one step in the index for each."""
+    """Yield the identity and the timestamp of each writer's newest version in the index.
+
+    Each writer costs one lookup in a database index, so the table is never scanned.
+    """
     rows = ObjectVersion.objects.order_by("-actor", "-seq").values_list("actor", "seq", "hlc")
     row = rows.first()
     while row:

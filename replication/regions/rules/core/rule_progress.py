@@ -1,4 +1,10 @@
-"""How far a rule has got with its bucket, and how long the rest will take."""
+"""Computes and describes the progress of a replication rule, and estimates the remaining time.
+
+A rule copies one bucket to another region. New changes wait in each node's log until they are sent.
+The objects that existed before the rule are sent by a background job, the copy job. A change that
+the other region has refused is parked until an operator retries it or gives it up.
+`progress_lookup` collects the figures, and this module only calculates.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -12,11 +18,15 @@ class RuleProgress:
     """What all nodes of the region still have to send for a rule, and how fast they send it.
 
     Attributes:
-        percent: How much of the bucket's bytes needs no more sending; None if that is unknown.
-        has_gaps: The other region lacks objects that nothing is sending, as after a cancelled job.
-        changes_waiting: Changes in the logs of the nodes; `bytes_left` also counts a copy job.
-        changes_parked: Changes that are not sent until an operator decides.
-        seconds_left: At the current rate; None while nothing waits or nothing is sent.
+        is_copying: Whether changes are waiting or a copy job is unfinished.
+        percent: The share of the bucket's bytes that needs no more sending; None if it is unknown.
+        has_gaps: Whether the other region may lack objects that nothing is sending, as after a
+            cancelled copy job.
+        changes_waiting: The number of unsent changes in the logs of the nodes.
+        changes_parked: The number of changes that are not sent until an operator decides.
+        bytes_left: The bytes still to send, from the logs or by the copy job.
+        seconds_left: The remaining time at the current rate; None while nothing waits or nothing
+            is being sent.
         unknown: A sentence for each node whose figures are missing.
     """
 
@@ -42,9 +52,16 @@ def progress_of(  # noqa: PLR0913  (its figures come from as many places)
     unknown: Sequence[str] = (),
     is_covered: bool = True,
 ) -> RuleProgress:
-    """Return a rule's progress; `job_bytes` is None unless a job copies its existing objects.
+    """Compute a rule's progress from the figures of all nodes.
 
     Args:
+        changes: The number of changes that wait to be sent.
+        parked: The number of parked changes.
+        waiting_bytes: The size of the waiting changes.
+        job_bytes: The bytes that the copy job has left, or None if there is no unfinished job.
+        bucket_bytes: The size of the whole bucket.
+        rate: The bytes per second that are being sent for the rule.
+        unknown: A sentence for each node whose figures are missing.
         is_covered: Whether the objects from before the rule are known to be in the other region.
     """
     has_gaps = not is_covered and job_bytes is None
@@ -69,7 +86,7 @@ def progress_of(  # noqa: PLR0913  (its figures come from as many places)
 
 
 def describe_progress(progress: RuleProgress) -> str:
-    """Describe a progress, such as `40 % done; 12.0 MiB to send at 1.0 MiB/s, about 12 s left`."""
+    """Return a line such as `40 % done; 12.0 MiB to send at 1.0 MiB/s, about 12 s left`."""
     rate = format_rate(progress.rate_bytes_per_second)
     if not progress.is_copying and progress.changes_parked:
         return f"Changes that need an operator: {progress.changes_parked:,}"

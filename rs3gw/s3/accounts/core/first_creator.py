@@ -1,7 +1,12 @@
-"""Chooses the one node that creates the first login, or the first access key, of a new region.
+"""Chooses the node that creates the first admin login, or the first access key, of a new region.
 
-An empty node cannot tell a new region from one whose other nodes are down. So nothing is created
-until every node that it knows of has answered that it has nothing either.
+When several empty nodes start together, exactly one of them should generate and print each of these
+credentials. There is no leader, so every node collects the same reports (`first_credentials`) and
+applies the same rule. The nodes find each other through their seeds, the addresses of other nodes
+in their settings.
+
+An empty node cannot tell a new region from a region whose other nodes are down. So nothing is
+created until every node that it knows of has answered that it has no such credential either.
 """
 
 from collections.abc import Mapping
@@ -10,25 +15,33 @@ from enum import StrEnum
 
 
 class Credential(StrEnum):
+    """The two credentials that a new region needs: a login for the admin, and an S3 access key."""
+
     LOGIN = "login"
     KEY = "key"
 
 
 class Holding(StrEnum):
-    """What a node has of one kind of credential."""
+    """The state of one kind of credential on one node."""
 
+    # The node has no such credential, and is not set up to create the first one.
     NONE = "none"
-    #: The node has none, and creates the first one if it is chosen.
+    #: The node has no such credential, and will create the first one if it is chosen.
     AWAITED = "awaited"
-    #: The node has one, or knows that the region has had one.
+    #: The node has such a credential, or knows that the region has had one.
     PRESENT = "present"
-    #: The node has created the first one, and has printed it.
+    #: The node has created the region's first credential, and has printed it.
     CREATED = "created"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Report:
-    """What a node tells the others. `address` is the one that it advertises."""
+    """A node's answer to the question whether it has the first credentials.
+
+    Attributes:
+        address: The address that the node advertises to other nodes.
+        seeds: The addresses of the other nodes in its settings.
+    """
 
     node_id: str
     address: str
@@ -37,17 +50,20 @@ class Report:
     key: Holding
 
     def holding(self, credential: Credential) -> Holding:
+        """Return the node's state for one kind of credential."""
         return self.login if credential is Credential.LOGIN else self.key
 
 
 class Outcome(StrEnum):
-    #: The region has the credential.
+    """The possible results of `choose`."""
+
+    #: The region has the credential already.
     EXISTS = "exists"
-    #: A silent node may have it.
+    #: A node has not answered, and that node may have the credential.
     UNKNOWN = "unknown"
-    #: The region is new, and `Choice.creator` creates it.
+    #: The region is new, and the node `Choice.creator` creates the credential.
     CHOSEN = "chosen"
-    #: The region is new, and no node that could be chosen is set up to create it.
+    #: The region is new, but none of the eligible nodes is set up to create the credential.
     NOBODY = "nobody"
 
 
@@ -60,11 +76,15 @@ class Choice:
 
 
 def choose(credential: Credential, own: Report, answers: Mapping[str, Report | None]) -> Choice:
-    """Decide who creates a credential. All nodes that wait for it come to the same choice.
+    """Decide whether a credential must be created, and by which node.
+
+    Among the eligible nodes that await the credential, the one with the lowest address is chosen.
+    So all waiting nodes come to the same choice.
 
     Args:
-        answers: By the address that was asked, with None for a silent one. It has this node's
-            seeds, their seeds, and so on.
+        own: This node's report.
+        answers: The report from each address that was asked, or None if it did not answer. The
+            addresses are this node's seeds, their seeds, and so on.
     """
     reports = [own, *filter(None, answers.values())]
     for holding in (Holding.CREATED, Holding.PRESENT):
@@ -81,12 +101,15 @@ def choose(credential: Credential, own: Report, answers: Mapping[str, Report | N
 
 
 def _founders(own: Report, answers: Mapping[str, Report | None]) -> list[Report]:
-    """Return the nodes that know each other by their seeds.
+    """Return the nodes that are eligible to be chosen, because they all know each other.
 
-    A node that is nobody's seed is left out, because the others would choose without it.
+    A node knows the nodes that it reaches by following seeds, directly or through other nodes. A
+    node is eligible if every node that it knows also knows it. A node that is nobody's seed is thus
+    left out, because the others would choose without it.
     """
 
     def known_to(start: Report) -> dict[str, Report]:
+        """Return `start` and all nodes that can be reached from it through seeds, by node ID."""
         known, unread = {start.node_id: start}, [start]
         while unread:
             for seed in filter(None, map(answers.get, unread.pop().seeds)):
