@@ -1,7 +1,15 @@
-"""Remembers the bodies whose pieces were just checked, so that they are read back at most once.
+"""Remembers the bodies whose erasure-coded pieces were just verified, to avoid a second read.
 
-The pieces of a new write are checked in memory. Those of a stored body are read back by the first
-node that gives up another form of it, which then tells the others.
+A body is the stored bytes of an object. With an erasure code it is kept as pieces, of which any `k`
+restore it. Before a node deletes its whole copy of a body, or its pieces of another code, it must
+know that the new pieces really restore the body. Reading all pieces back for that is costly, so it
+happens at most once in the region:
+
+- The pieces of a new write are verified in memory while they are made.
+- The pieces of a stored body are read back by the first node that deletes another form of the
+  body. That node then tells the other nodes (`PIECES_CHECKED`).
+
+The table `CheckedCode` has the hash, the `k` and the time of each such verification.
 """
 
 from collections.abc import Collection, Mapping
@@ -15,7 +23,8 @@ from rs3gw.common import clock, database
 from rs3gw.storage import commit
 from rs3gw.storage.core.checksums import is_hash
 
-# After this time, a disk may have damaged a piece.
+# For how many milliseconds a verification is trusted. After these ten minutes, a disk may have
+# damaged a piece.
 VALID_MS = 600_000
 _SAVE = (
     "INSERT INTO replication_checkedcode (sha256, k, checked_ms) VALUES (%s, %s, %s) "
@@ -33,6 +42,11 @@ PIECES_CHECKED = Endpoint(
 
 
 def record(codes: Mapping[str, int]) -> None:
+    """Record that the pieces of these bodies were verified just now, and delete expired records.
+
+    Args:
+        codes: The `k` of the verified pieces, by the body's hash.
+    """
     now_ms = clock.now_ms()
 
     def save() -> None:
@@ -44,19 +58,26 @@ def record(codes: Mapping[str, int]) -> None:
 
 
 def among(hashes: Collection[str]) -> dict[str, int]:
-    """Return the k that was checked, for those of up to a few hundred bodies that have one."""
+    """Return those of these bodies that were verified lately, each with the `k` of its pieces.
+
+    Pass no more than a few hundred hashes, because they go into one query.
+    """
     times = clock.now_ms() - VALID_MS, clock.now_ms()
     return {row[0]: row[1] for row in database.fetch_where_in(_RECENT, times, list(hashes))}
 
 
 def forget(hashes: Collection[str]) -> None:
-    """Call it when the other forms are gone: a check is good for one drop."""
+    """Delete the records of these bodies, after their other forms were deleted.
+
+    A verification justifies only one deletion.
+    """
     if hashes:
         commit.run(CheckedCode.objects.filter(pk__in=hashes).delete)
 
 
 @serve(PIECES_CHECKED)
 def handle_checked_notice(_: Caller, codes: dict[str, int]) -> None:
+    """Record another node's verification, and make this node's deletions that awaited it due."""
     names = list(filter(is_hash, codes))[: body_queue.BATCH_ROWS]
     waiting = HealingItem.objects.filter(sha256__in=names, kind=ItemKind.DROP)
 

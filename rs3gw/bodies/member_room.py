@@ -1,4 +1,10 @@
-"""The room of each member: this node's as it is now, the others' as they last reported it."""
+"""Reports how much space each node of the region has for bodies (the bytes of objects).
+
+Writes and repairs use these figures to choose nodes and disks. The figures for this node come from
+its list of disks, and those for another node from that node's last report. A `Room` has the total
+bytes, and the free bytes without the reserve that each disk keeps free. A *device* is a group of
+disks that fail together.
+"""
 
 from collections.abc import Sequence
 
@@ -20,7 +26,10 @@ from rs3gw.storage.disks.body_folders import disk_folder
 
 
 def room_of(node_id: str) -> Room:
-    """Return a member's room, without a query and without waiting for a disk of bodies."""
+    """Return the space of any node, without a database query and without waiting for a disk.
+
+    A node that has not reported its space counts as unlimited.
+    """
     if node_id == identity.load().node_id:
         return own_room()
     row = cluster_selectors.snapshot().rows.get(node_id)
@@ -33,6 +42,10 @@ def room_of(node_id: str) -> Room:
 
 
 def own_room() -> Room:
+    """Return the space of this node: on its working disks, or else in its data directory.
+
+    A node that stores its bodies at an S3 endpoint has unlimited space.
+    """
     if settings.RS3GW_BODY_STORE == "s3":
         return UNLIMITED
     disks = disk_list.all_disks()
@@ -46,12 +59,16 @@ def own_room() -> Room:
 
 
 def own_disk_sizes() -> list[int]:
+    """Return the size in bytes of each separate drive of this node, or of its data directory."""
     disks = disk_list.all_disks()
     return separate_sizes(disks) if disks else [disk_space.measure_data_directory()[1]]
 
 
 def own_devices() -> dict[int, Room]:
-    """Return the room for a file on each device that takes bodies: that of its emptiest disk."""
+    """Return the space for one file on each device of this node that takes writes.
+
+    A file cannot span disks, so the space of a device is the space of its emptiest disk.
+    """
     if not (disks := disk_list.all_disks()):
         return {0: own_room()}
     rooms: dict[int, list[Room]] = {}
@@ -64,15 +81,17 @@ def own_devices() -> dict[int, Room]:
 
 
 def room_on_all(disks: Sequence[Disk]) -> Room:
-    """Return the room on some disks together, counting each file system once."""
+    """Return the space on some disks together, counting each file system once."""
     writable = [disk for disk in disks if disk.takes_writes]
     free_bytes = sum_by_file_system(writable, lambda disk: room_on(disk).free_bytes)
     return Room(free_bytes, space_of(disks)[1])
 
 
 def room_on(disk: Disk) -> Room:
+    """Return the space on one disk, without its reserve."""
     return Room(_above_reserve(disk.free_bytes, disk.total_bytes), disk.total_bytes)
 
 
 def _above_reserve(free_bytes: int, total_bytes: int) -> int:
+    """Return the free bytes that remain after the reserve of a disk of this size is deducted."""
     return max(0, free_bytes - int(disk_reserve.reserve_bytes(total_bytes)))

@@ -1,4 +1,15 @@
-"""Reads what the database and the members' reports say about bodies, for many bodies at once."""
+"""Reads what the database knows about many bodies at once, as input for the census.
+
+A body is the stored bytes of an object, named by their SHA-256. It is kept as files: whole copies,
+or pieces of an erasure code. The census is the background task that counts which members (the nodes
+of this region) have these files, and queues repairs. `read` gives it, with one query for each batch
+of hashes:
+
+- whether an object or an upload still uses the body,
+- the files of the body on this node,
+- the result of the previous count (`Count`),
+- the body's entry in the repair queue (`Item`).
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
@@ -15,13 +26,17 @@ from rs3gw.storage.core.pieces import WHOLE, Piece
 from rs3gw.storage.disks import body_locations
 from rs3gw.storage.disks.blobs import EMPTY_SHA256
 
-# What each member has reported on a body, by the body's hash.
+# The changes that members have reported to this node: by the body's hash, and then by the member's
+# name, the files that the member now has of the body.
 Reported = Mapping[str, Mapping[str, holdings.Report]]
-# A body that has lacked a copy for longer is no new write, even if this node never saw that copy.
+# For how many milliseconds a body with too few copies counts as a new write whose copies are still
+# on their way. After these ten minutes a missing copy counts as lost, even if this node never saw
+# that copy.
 NEW_BODY_MS_MAX = 600_000
 
-# `_body_of` names the columns. SQLite uses the partial index on sha256 only if a query repeats the
-# index's condition word for word.
+# Selects one row for each of the hashes that replace `{keys}`; `column1` is the hash. `_body_of`
+# names the columns. SQLite uses the partial index on sha256 only if a query repeats the index's
+# condition word for word.
 _ROWS = (
     "SELECT column1, "
     "COALESCE((SELECT CAST(size_bytes AS bigint) FROM storage_objectversion "
@@ -48,7 +63,18 @@ _HAS_FURTHER_FILES = 25
 
 
 class Count(NamedTuple):
-    """A row of `RegionBody`, without the body's hash, size and time."""
+    """The result of counting a body: its row of `RegionBody`, without its hash, size and time.
+
+    Attributes:
+        nodes: The files that count towards the body's protection, as one word for each file.
+        holdings: The exact files of each node, as text; "" if no node has more than one whole copy.
+        is_needed: Whether an object or an upload needs the body on the region's disks.
+        is_settled: Whether the body needs no repair and no move.
+        has_right_count: Whether the body has the right number of files, even if some of them are
+            on a node that stands in for a full node.
+        was_protected: Whether the body has ever had all its copies or pieces.
+        had_object: Whether an object has ever referred to the body.
+    """
 
     nodes: str
     holdings: str
@@ -60,11 +86,22 @@ class Count(NamedTuple):
 
     @property
     def held(self) -> dict[str, Holding]:
+        """The files that each node has of the body, parsed from `nodes` and `holdings`."""
         return holdings.from_row(self.nodes, self.holdings)
 
 
 class Item(NamedTuple):
-    """A row of `HealingItem`."""
+    """A body's entry in the repair queue: its row of `HealingItem`.
+
+    Attributes:
+        kind: The step to carry out, such as "fetch" or "drop".
+        is_requested: Whether an error or a job asked for the step, and not the census itself.
+        disk: The disk, or the source of a fetch, whose worker thread carries out the step.
+        job: The ID of the `HealingJob` that the step belongs to; 0 for none.
+        live_copies: How many copies the body has left. Items with fewer copies run first.
+        damaged_files: The names of this node's files that a check has found damaged, separated by
+            spaces.
+    """
 
     id: int
     kind: str
@@ -76,15 +113,22 @@ class Item(NamedTuple):
 
 
 class Facts(NamedTuple):
-    """All that is known about a body, except for its hash, size and time. Many bodies share it.
+    """All that is known about a body, except for its hash, size and time.
+
+    Many bodies have equal facts. The census uses them as a cache key, and decides only once for all
+    such bodies.
 
     Attributes:
-        is_small: Whether the body belongs in the database of every node.
+        use: Whether the body is needed on the disks, only kept, or unused.
+        has_object: Whether a version of an object refers to the body now.
+        is_small: Whether the body is so small that it belongs in the database of every node.
         is_in_database: Whether this node has the body in its database.
-        is_marked: Whether a drop has marked a file of the body.
+        is_marked: Whether a file of the body on this node is marked as about to be deleted.
         was_protected: Whether the body has had all its copies, or is too old to be a new write.
-        disks: This node's files of the body, each with its disk.
+        disks: This node's files of the body, each with the ID of its disk.
         reported: The members that have newly reported on the body, each with its files.
+        last_count: The result of the previous count; None if the census has no row for the body.
+        item: The body's entry in the repair queue; None if it has no entry.
     """
 
     use: Use
@@ -100,7 +144,13 @@ class Facts(NamedTuple):
 
 
 class Body(NamedTuple):
-    """One body. `counted_bytes` and `since_ms` are from its row of `RegionBody`, or else 0."""
+    """One body, with all that the census knows about it.
+
+    Attributes:
+        size_bytes: The best known size of the body; 0 if no source gives a size.
+        counted_bytes: The size that the previous count recorded; 0 without a previous count.
+        since_ms: Since when the previous count has applied, in Unix milliseconds; 0 without one.
+    """
 
     sha256: str
     size_bytes: int
@@ -110,7 +160,13 @@ class Body(NamedTuple):
 
 
 def read(names: Sequence[str], reported: Reported | None = None) -> list[Body]:
-    """Return the bodies with these hashes, and leave out names that no body can have."""
+    """Read the bodies with these hashes from the database.
+
+    Names that are no valid hash are left out, and so is the empty body, which has no files.
+
+    Args:
+        reported: New reports of members, which the database does not contain yet.
+    """
     # A damaged row of the index may name anything.
     batches = body_queue.batches([name for name in names if is_hash(name) and name != EMPTY_SHA256])
     rows = {row[0]: row for some in batches for row in database.fetch_for_each(_ROWS, some, ())}
@@ -140,11 +196,13 @@ def _body_of(
     all_disks: Mapping[Piece, str] | None,
     old_before_ms: int,
 ) -> Body:
-    """Turn a row of `_ROWS` and the members' new reports into a body.
+    """Build a `Body` from a row of the query `_ROWS` and from the members' new reports.
 
     Args:
-        all_disks: All files of the body on this node; None if it has at most a first whole copy.
-        old_before_ms: A body whose count dates from before this time is no new write.
+        reports: By the member's name, the files that the member has newly reported for this body.
+        all_disks: The disk of each file of the body on this node. It is None if this node has at
+            most one whole copy, whose disk the row itself names.
+        old_before_ms: A body whose count dates from before this time is not a new write.
     """
     (
         sha256,

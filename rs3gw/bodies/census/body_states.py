@@ -1,4 +1,13 @@
-"""Builds what a `Decision` needs to know: the state of the region, and the state of a body."""
+"""Builds the inputs of a repair `Decision`: the state of the region, and the state of a body.
+
+A body is the stored bytes of an object, kept as whole copies or as pieces of an erasure code on the
+members (the nodes of this region). `core.body_steps.Decision` is pure code that chooses this node's
+next step for a body, such as a fetch or a drop. This module collects what that code needs from the
+database, the list of disks and the membership.
+
+It has two callers: the census, which counts the files of bodies and queues the steps, and the
+workers of the repair queue, which decide again just before they carry out a step.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -28,7 +37,11 @@ from rs3gw.storage.core.pieces import WHOLE, Piece, piece_of
 from rs3gw.storage.disks import body_locations, disk_devices, disk_list
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
 
+# For how many seconds a queue item is postponed when its step is no longer the right step. The
+# census replaces or removes the item meanwhile.
 STALE_SECONDS = 5.0
+# Returns the kind, the disk and the ID of each open job that refills a replaced disk, empties a
+# disk, or empties this node.
 _disk_jobs = prepared(
     HealingJob.objects.filter(
         state__in=OPEN_STATES, kind__in=(JobKind.REFILL, JobKind.UNLOAD, JobKind.DRAIN)
@@ -38,11 +51,11 @@ _disk_jobs = prepared(
 
 @dataclass(slots=True)
 class Known:
-    """A body as it is now.
+    """The present state of one body, as `read` returns it.
 
     Attributes:
-        is_marked: Whether a drop has marked one of the body's files.
-        count: What the census last recorded for the body.
+        is_marked: Whether one of the body's files here is marked as about to be deleted.
+        count: What the census last recorded for the body; None if it has recorded nothing.
     """
 
     sha256: str
@@ -53,7 +66,16 @@ class Known:
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """What is the same for all bodies; `jobs` has the open ones by their kind and disk."""
+    """The inputs of a decision that are the same for all bodies.
+
+    Attributes:
+        plan: The placement map, which says on which nodes each body belongs.
+        region: The state of each member, and the protection that the region asks for.
+        places: By the ID of each disk of this node, whether the disk works, is being drained, has
+            failed or was replaced.
+        jobs: The ID of each open job on disks, by the job's kind and disk.
+        devices: By the ID of each disk, a number that is equal for disks that fail together.
+    """
 
     plan: Plan
     region: RegionState
@@ -63,6 +85,7 @@ class View:
 
 
 def current_view() -> View:
+    """Collect the present state of the region, of this node's disks and of the jobs on them."""
     jobs = {(kind, disk): job for kind, disk, job in _disk_jobs()}
     places = dict.fromkeys(body_locations.working_ids(), Place.DISK)
     for disk in disk_list.all_disks():
@@ -76,6 +99,10 @@ def current_view() -> View:
 
 
 def _region_state(plan: Plan) -> RegionState:
+    """Return the state of each member of the placement map, and the wanted protection.
+
+    A member is *known* if this node has read the member's complete table of files.
+    """
     snapshot = cluster_selectors.snapshot()
     own, nodes = snapshot.own.node_id, {n.node_id: n for n in (*snapshot.members, snapshot.own)}
     tables = {table.node_id: table for table in member_tables.all_tables()}
@@ -110,7 +137,7 @@ def _region_state(plan: Plan) -> RegionState:
 
 
 def read(names: Sequence[str], view: View) -> list[Known]:
-    """Return the present state of each of these bodies."""
+    """Return the present state of the bodies with these hashes; invalid hashes are left out."""
     return [
         Known(body.sha256, state_of(body, view), body.facts.is_marked, body.facts.last_count)
         for body in body_rows.read(names)
@@ -118,7 +145,10 @@ def read(names: Sequence[str], view: View) -> list[Known]:
 
 
 def state_of(body: Body, view: View) -> BodyState:
-    """Return the state of a body, from its facts and from the map.
+    """Return the state of a body, from its facts in the database and from the placement map.
+
+    The files of other nodes come from the last count and from newer reports. This node's own files
+    count only if they are on a working disk and are not suspected of damage.
 
     The census gives the same verdict to bodies with equal `facts` and an equal `Likeness`. So
     anything else that a decision is to depend on must become a field of `Facts`.
@@ -151,6 +181,10 @@ def state_of(body: Body, view: View) -> BodyState:
 
 
 def _own_files(disks: Mapping[Piece, str], view: View) -> dict[Piece, OwnFile]:
+    """Add the device and the state of its disk to each of this node's files of a body.
+
+    A disk that this node no longer lists counts as replaced.
+    """
     return {
         piece: OwnFile(disk, view.devices.get(disk, -1), view.places.get(disk, Place.REPLACED_DISK))
         for piece, disk in disks.items()
@@ -158,7 +192,11 @@ def _own_files(disks: Mapping[Piece, str], view: View) -> dict[Piece, OwnFile]:
 
 
 def _apply_request(state: BodyState, item: Item) -> set[Piece]:
-    """Add what an item asks for to a state; return the files that do not count until a check."""
+    """Copy the step that a queue item requests into `state`, and return the suspect files.
+
+    A file is suspect if it is known to be damaged, or if a check of its disk is requested. Suspect
+    files do not count as copies until the check has run.
+    """
     if item.is_requested:
         state.requested, state.requested_disk = Step(item.kind), item.disk
     working = {
@@ -176,7 +214,12 @@ def _apply_request(state: BodyState, item: Item) -> set[Piece]:
 
 
 def still_wanted(items: Sequence[HealingItem], view: View) -> dict[HealingItem, Decision]:
-    """Return the items whose step is right even now, and leave the others to the census."""
+    """Decide again about queue items, and return those whose step is still right.
+
+    Each returned item comes with its new decision. An item with an invalid hash is removed from the
+    queue. An item whose step has changed is postponed, and the census is told to look at its body
+    again.
+    """
     states = {one.sha256: one.state for one in read([item.sha256 for item in items], view)}
     body_queue.finish([item for item in items if item.sha256 not in states])
     found = {i: Decision(states[i.sha256], view.region) for i in items if i.sha256 in states}

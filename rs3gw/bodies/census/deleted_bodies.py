@@ -1,8 +1,13 @@
-"""Remembers which bodies have lost their last object, for a member whose index is new.
+"""Remembers which bodies were deleted, so that other nodes can tell garbage from lost data.
 
-That member finds their files on the disks that it takes over, and cannot tell them from those of
-lost objects. The census knows a deleted body only while a table lists a file of it. So its rows are
-noted here when they go, as long as disks may come whose files no table lists.
+A body is the stored bytes of an object, named by their SHA-256. When a node with a new index takes
+over the disks of a dead node, it finds files that no object refers to. Such a file may belong to a
+deleted object, and can go. Or it may be the only copy of an object whose index entry was lost, and
+must stay. The node therefore asks the other members of its region (`DELETED_BODIES`).
+
+The census, which counts the files of each body, has a row for a deleted body only while some node
+lists a file of that body. When the census removes the row, this module records the time of the
+deletion in the table `DeletedBody`. It does so only while disks with unlisted files may turn up.
 """
 
 from collections.abc import Mapping
@@ -18,8 +23,12 @@ from rs3gw.storage import short_transactions
 from rs3gw.storage.core.checksums import is_hash
 from rs3gw.storage.disks.body_references import is_referenced
 
+# For how many milliseconds after a node was removed from the region deletions are recorded. During
+# this day somebody may still give the node's disks to another node.
 AFTER_REMOVAL_MS = 86_400_000
+# For how many milliseconds the record of a deletion is kept: 14 days.
 KEPT_MS = 14 * 86_400_000
+# Takes the place of the time of deletion in an answer, for a body that is still in use.
 IN_USE = 0
 _SAVE = (
     "INSERT INTO replication_deletedbody (sha256, deleted_ms) VALUES (%s, %s) "
@@ -37,12 +46,23 @@ DELETED_BODIES = Endpoint(
 
 
 def remember(deleted_ms: Mapping[str, int]) -> None:
-    """Call this in the transaction in which the census forgets these bodies."""
+    """Record when these bodies lost their last object, if disks with unlisted files may turn up.
+
+    Call this in the transaction in which the census removes the rows of these bodies.
+
+    Args:
+        deleted_ms: The time of deletion in Unix milliseconds, by the body's hash.
+    """
     if deleted_ms and _may_disks_come():
         database.execute_many(_SAVE, list(deleted_ms.items()))
 
 
 def _may_disks_come() -> bool:
+    """Return whether disks may turn up with files that this node's census does not know.
+
+    That is possible for a day after a node was removed, and while this node lacks the complete and
+    current table of files of any other member.
+    """
     snapshot = cluster.snapshot()
     if any(clock.now_ms() - one.at_ms < AFTER_REMOVAL_MS for one in snapshot.removals):
         return True
@@ -52,13 +72,18 @@ def _may_disks_come() -> bool:
 
 
 def forget_old() -> None:
+    """Delete the records of deletions that are older than `KEPT_MS`."""
     old = DeletedBody.objects.filter(deleted_ms__lt=clock.now_ms() - KEPT_MS)
     if old.exists():
         short_transactions.delete_in_batches(old)
 
 
 def times_of(hashes: list[str]) -> dict[str, int]:
-    """Return what `DELETED_BODIES` answers."""
+    """Return when each of these bodies lost its last object, in Unix milliseconds.
+
+    A body that is still needed gets `IN_USE`. A body about which this node knows nothing is left
+    out.
+    """
     rows = list(RegionBody.objects.filter(pk__in=hashes))
     times = dict(DeletedBody.objects.filter(pk__in=hashes).values_list("pk", "deleted_ms"))
     times |= {row.sha256: row.since_ms for row in rows if row.had_object}
@@ -68,4 +93,5 @@ def times_of(hashes: list[str]) -> dict[str, int]:
 
 @serve(DELETED_BODIES)
 def handle_deletion_request(_: Caller, hashes: list[str]) -> dict[str, int]:
+    """Answer another member's question about when some bodies were deleted."""
     return times_of(list(filter(is_hash, hashes[: body_queue.BATCH_ROWS])))

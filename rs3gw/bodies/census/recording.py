@@ -1,4 +1,17 @@
-"""Stores what the census has found out about bodies: their count, and their next step."""
+"""Counts the copies of bodies, and stores each count and each body's next repair step.
+
+A body is the stored bytes of an object, kept as whole copies or as pieces of an erasure code on the
+members (the nodes of this region). The census is the background task that keeps track of these
+files. It calls `look_at` for the bodies that may have changed. `verdicts` decides about each body,
+and this module writes the results into these tables:
+
+- `RegionBody` has the *count* of each body: which nodes have which of its files.
+- `CopyGroup` has the totals of the bodies that are on the same group of nodes.
+- `HealingItem` is the repair queue. It has at most one *item* for each body, with the *step* that
+  this node must take next, such as a fetch, a move or a drop. An item may belong to a *job*, such
+  as the refill of a replaced disk, which shows the progress to the operator.
+- `BodyReport` has the changes of this node's own files, which the other members read.
+"""
 
 import secrets
 from collections import defaultdict
@@ -31,11 +44,14 @@ from rs3gw.storage import commit
 from rs3gw.storage.core import pieces
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID
 
-# A member that is further behind reads the whole table.
+# How many changes of this node's files are kept for the other members to read. A member that is
+# further behind reads this node's whole table of files instead.
 REPORTED_CHANGES_MAX = 250_000
-# The write itself is probably still bringing a new body, its entry, or the report of its copies.
+# For how many seconds the queue leaves a new body alone. During this time the write itself is
+# probably still bringing the body, its index entry, or the report of its copies.
 HEAD_START_SECONDS = 10.0
-# For so long a node leaves it to another to code a body, or to read its pieces back.
+# For how many seconds a node waits when another node is first in line to erasure-code a body, or to
+# read the body's pieces back as a check. After that the node does the work itself.
 OTHERS_TURN_SECONDS = 30.0
 
 _COUNT_COLUMNS = ("size_bytes", "since_ms", *Count._fields)
@@ -54,16 +70,19 @@ _ADD_TO_GROUP = (
 )
 _DELETE_GROUP = "DELETE FROM replication_copygroup WHERE nodes = %s AND bodies = 0"
 _TRIM_REPORTS = "DELETE FROM replication_bodyreport WHERE position < %s"
-# An error may request another step meanwhile. That one wins.
+# Matches a queue item only if it is still as the census has read it. An error may have requested
+# another step meanwhile, and that request must win.
 _UNCHANGED = "WHERE id = %s AND kind = %s AND is_requested = %s"
 _DELETE_ITEM = f"DELETE FROM replication_healingitem {_UNCHANGED}"  # noqa: S608
 _UPDATE_ITEM = (
     "UPDATE replication_healingitem "  # noqa: S608
     f"SET disk = %s, job = %s, live_copies = %s {_UNCHANGED}"
 )
+# Makes an item that has failed before due again.
 _RETRY_ITEM = (
     "UPDATE replication_healingitem SET next_attempt_at = %s WHERE id = %s AND attempts > 0"
 )
+# Makes an item due that has never been tried, and that is delayed beyond a given time.
 _END_WAIT = (
     "UPDATE replication_healingitem SET next_attempt_at = %s "
     "WHERE id = %s AND attempts = 0 AND next_attempt_at > %s"
@@ -73,6 +92,7 @@ _INSERT_ITEM = (
     "live_copies, next_attempt_at, created_at, damaged_files, attempts, last_error) "
     "VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, %s, 0, '') ON CONFLICT (sha256) DO NOTHING"
 )
+# Removes the marks with which a drop announces that it is about to delete files of a body.
 UNMARK = "DELETE FROM replication_dropmark WHERE sha256 BETWEEN %s AND %s"
 _OPEN_DAMAGE = "WHERE sha256 = %s AND repaired_at IS NULL"
 _REPAIRED = f"UPDATE replication_damagedbody SET repaired_at = %s {_OPEN_DAMAGE}"  # noqa: S608
@@ -87,11 +107,17 @@ def look_at(
     requested: Step | None = None,
     disk: str = "",
 ) -> None:
-    """Count some bodies, and queue their steps. Only the holder of the census's lock may call it.
+    """Count the files of some bodies, and update their items in the repair queue.
+
+    Each batch of bodies is written in one transaction. The caller must hold the census's lock.
 
     Args:
-        jobs: The job for which each body is looked at, by its hash or the name of a file.
-        requested: What that job asks for; with `disk`, for the files there.
+        jobs: The bodies to count, each given by its hash or by the name of one of its files. The
+            value is the ID of the job on whose behalf the body is counted, or `NO_JOB`.
+        view: The present state of the region and of this node's disks.
+        reported: New reports of other members about their files of these bodies.
+        requested: A step that the job asks for, such as a check or a move.
+        disk: The disk whose files the requested step concerns.
     """
     jobs = {pieces.hash_of(name): job for name, job in sorted(jobs.items(), key=itemgetter(1))}
     verdicts = Verdicts(view, requested, disk)
@@ -106,7 +132,7 @@ def look_at(
 
 
 class _Changes:
-    """What one transaction writes."""
+    """Collects the database changes for one batch of bodies, and writes them in one transaction."""
 
     def __init__(self, view: View) -> None:
         self._view, self._region = view, view.region
@@ -178,6 +204,12 @@ class _Changes:
             self._rows[_INSERT_ITEM].append((*what, disk, job, copies, due_at, self._now, damaged))
 
     def _job(self, body: Body, decision: Decision, step: Step, for_job: int) -> int:
+        """Return the ID of the job that a body's next step belongs to, or `NO_JOB`.
+
+        A delete or a check keeps its job only if it was queued already. A send belongs to the drain
+        of this node. A move, and any other step, belongs to the open job that empties or refills
+        the disk concerned, or else to `for_job`, or else to the job of the body's previous item.
+        """
         item = body.facts.item
         before = item.job if item else NO_JOB
         if item and item.kind == Step.MOVE and step is not Step.MOVE:
@@ -197,9 +229,18 @@ class _Changes:
 
     @cached_property
     def _running_jobs(self) -> list[int]:
+        """The IDs of the jobs whose items may be carried out now."""
         return body_queue.running_jobs()
 
     def _update_item(self, body: Body, decision: Decision, fields: tuple[str, int, int]) -> None:
+        """Update a queue item whose step stays the same, and make it due sooner if that helps.
+
+        A failed item is retried at once if a node has got new files of the body. A delayed fetch
+        stops waiting if the reason for the delay has gone, or if the body has lost a copy.
+
+        Args:
+            fields: The item's new disk, job and number of live copies.
+        """
         item = body.facts.item
         assert item is not None
         if fields != (item.disk, item.job, item.live_copies):
@@ -216,6 +257,11 @@ class _Changes:
             self._rows[_END_WAIT].append((self._now, item.id, soon))
 
     def _delete_item(self, body: Body, decision: Decision, step: Step) -> None:
+        """Remove a body's queue item, because the body's next step is now another one, `step`.
+
+        If the item was a fetch, an open record of damage to the body is closed: as repaired if this
+        node has the body again, and otherwise as no longer needed.
+        """
         item = body.facts.item
         assert item is not None
         self._rows[_DELETE_ITEM].append(item[:3])
@@ -225,6 +271,7 @@ class _Changes:
             self._rows[_NOT_NEEDED].append((body.sha256,))
 
     def save(self) -> None:
+        """Write all collected changes in one transaction; do nothing if there are none."""
         for nodes in sorted(self._joining.keys() | self._leaving.keys()):
             change = map(sub, _totals(self._joining[nodes]), _totals(self._leaving[nodes]))
             self._rows[_ADD_TO_GROUP].append((nodes, *change))
@@ -233,6 +280,7 @@ class _Changes:
             commit.run(self._write)
 
     def _write(self) -> None:
+        """Execute the collected statements, and append a report of this node's changed files."""
         for statement, rows in self._rows.items():
             database.execute_many(statement, rows)
         deleted_bodies.remember(self._deleted_ms)
@@ -275,10 +323,16 @@ def _totals(sizes: Sequence[int]) -> tuple[int, int, int, int]:
 
 
 def _disk_for(decision: Decision, step: Step) -> str:
+    """Return the ID of the disk whose worker carries out a step; by default the data directory."""
     return decision.disk_for(step) or DATA_DIRECTORY_ID
 
 
 def _delay_seconds(body: Body, decision: Decision, step: Step, job: int) -> float:
+    """Return for how many seconds a new queue item waits before it is due.
+
+    An item waits if its work will probably become unnecessary: a write is still bringing the body
+    or its object, or another node is expected to do the work first.
+    """
     state = decision.body
     if step is Step.DELETE:
         return min(HEAD_START_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)

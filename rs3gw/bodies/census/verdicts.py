@@ -1,7 +1,14 @@
-"""Runs the `Decision` for the census, once for all bodies that are alike.
+"""Decides what the census records for each body, and reuses the result for similar bodies.
 
-Most bodies of a round are new writes, and differ only in their holders and in which of those have
-reported so far. A region of five nodes has a few dozen such cases, however many bodies it gets.
+A body is the stored bytes of an object. The census is the background task that counts which nodes
+of the region have the files of each body, and queues repairs. For each body it needs a `Verdict`:
+the new count, and this node's next step. A verdict comes from a `core.body_steps.Decision`, which
+is too costly to compute for every write.
+
+Most bodies that the census looks at are new writes. They differ only in their holders (the nodes
+that the placement map names for them), and in which holders have reported their copy so far. A
+region of five nodes has a few dozen such cases, however many bodies it gets. So `Verdicts` caches
+one verdict for each case.
 """
 
 from collections.abc import Hashable
@@ -18,24 +25,28 @@ from rs3gw.bodies.core.likeness import Likeness
 from rs3gw.bodies.core.present_files import strength
 from rs3gw.bodies.core.write_plans import code_for
 
-# At most this many verdicts are kept for reuse. Each takes a few kilobytes, and the new writes of
-# twenty nodes with two copies need about so many.
+# How many verdicts are cached at most. Each takes a few kilobytes, and the new writes of twenty
+# nodes with two copies produce about this many different cases.
 VERDICTS_MAX = 1000
-# These steps never get an item in the queue.
+# These steps mean that this node has nothing to do, so they never get an item in the repair queue.
 STEPS_WITHOUT_WORK = (Step.KEEP, Step.WATCH)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Verdict:
-    """What the census has to record for each of the bodies that are alike.
+    """What the census has to record for a body. Similar bodies share one verdict.
 
     Attributes:
-        decision: It was made for the first of those bodies, and has the size of that body only.
+        decision: The decision for the first of the similar bodies. The size in its state is valid
+            only for that first body.
+        step: This node's next step for the body.
         count: The body's new row of `RegionBody`; None if the body needs no row.
-        keeps_time: Whether the new row keeps the `since_ms` of the old row.
-        own_files: This node's files, if they have changed and must be reported; otherwise None.
+        keeps_time: Whether the new row keeps the timestamp `since_ms` of the old row.
+        own_files: This node's files, if they have changed and must be reported to the other
+            nodes; otherwise None.
         is_loss: Whether this node has lost a file, and the body now lacks protection.
-        concerns_queue: Whether the body has an item or a mark, or may need an item.
+        concerns_queue: Whether the repair queue must be updated: the body has an item there, may
+            need an item, or has a file that is marked as about to be deleted.
     """
 
     decision: Decision
@@ -48,10 +59,11 @@ class Verdict:
 
 
 class Verdicts:
-    """Gives the verdicts on bodies for one view of the region, and lasts no longer than the view.
+    """Computes and caches verdicts. Use an instance only as long as its view of the region.
 
     Args:
-        requested: The step that a job asks for; with `disk`, for the files on that disk.
+        requested: The step that a job asks for, if any.
+        disk: The disk whose files the requested step concerns.
     """
 
     def __init__(self, view: View, requested: Step | None = None, disk: str = "") -> None:
@@ -60,7 +72,7 @@ class Verdicts:
         self._known: dict[tuple[Facts, Hashable], Verdict] = {}
 
     def on(self, body: Body) -> Verdict:
-        """Return the verdict on an earlier body that was like this body, or else a new verdict."""
+        """Return the verdict for a body, from the cache if a similar body was seen before."""
         plan = self._view.plan
         # No other body has the same item, and hardly any has its pieces in the same places.
         if body.facts.item or code_for(plan, body.size_bytes) > 1:
@@ -77,6 +89,7 @@ class Verdicts:
         return verdict
 
     def _new_verdict(self, body: Body) -> Verdict:
+        """Compute the verdict for a body, without the cache."""
         facts, region = body.facts, self._view.region
         state = body_states.state_of(body, self._view)
         if wanted := _request_for(facts, state, self._requested):
@@ -98,7 +111,12 @@ class Verdicts:
 
 
 def _request_for(facts: Facts, state: BodyState, by_job: Step | None) -> Step | None:
-    """Return a new request for a body; the request of an error is never replaced."""
+    """Return the step to request for a body; None to leave the body's present request as it is.
+
+    A job's request (`by_job`) does not replace an earlier request. The exception is the send of a
+    node that leaves the region, which replaces anything but a check. If a body that was queued for
+    deletion is in use again, a `STAT` is requested, which looks whether its file is still there.
+    """
     if by_job is Step.SEND and state.requested is not Step.CHECK:
         return by_job
     if facts.item and facts.item.kind == Step.DELETE and state.use is not Use.UNUSED:
@@ -108,7 +126,11 @@ def _request_for(facts: Facts, state: BodyState, by_job: Step | None) -> Step | 
 
 
 def _decide(state: BodyState, region: RegionState) -> Decision:
-    """Decide about a body, and note in its state if the body is protected for the first time."""
+    """Return the decision for a body, and set `state.was_protected` if it has all its files now.
+
+    The decision depends on that flag, so it is made again if the flag has changed and the body
+    still needs work.
+    """
     decision = Decision(state, region)
     if state.was_protected or not decision.wanted.is_protected:
         return decision
@@ -117,7 +139,11 @@ def _decide(state: BodyState, region: RegionState) -> Decision:
 
 
 def _new_count(facts: Facts, decision: Decision, region: RegionState) -> Count | None:
-    """Return the row that the census keeps for a body; None if it keeps no row."""
+    """Return the row of `RegionBody` that the census keeps for a body; None if it keeps no row.
+
+    No row is kept for a small body that is stored only in the database, nor for a body that is not
+    needed and of which no node has a file.
+    """
     state = decision.body
     is_needed = state.use is Use.NEEDED
     if (state.is_inline and state.nodes <= {region.own}) or not (is_needed or state.held):
@@ -135,7 +161,12 @@ def _new_count(facts: Facts, decision: Decision, region: RegionState) -> Count |
 
 
 def _keeps_time(old: Count, new: Count, decision: Decision, region: RegionState) -> bool:
-    """Return whether a body is needed as before, and has the same nodes or had too few copies."""
+    """Return whether a body's new count keeps the timestamp of its old count.
+
+    The timestamp says since when a body has been unused, or has lacked copies. It restarts when the
+    body becomes needed or unneeded, and when the nodes of a fully protected body change. It stays
+    while nothing changes, and while a body that had too few copies gains or loses files.
+    """
     if old.is_needed != new.is_needed:
         return False
     if old.nodes == new.nodes:

@@ -1,7 +1,12 @@
-"""The nodes and the replication factor for which the region has found room.
+"""Holds back new nodes and a higher replication factor until the region has room for them.
 
-A further node or a higher factor can call for more copies of every body. Neither counts before it
-is admitted, so a node that is too small for those copies leaves the region as it was.
+The replication factor is the number of nodes that keep a copy of each body (the stored bytes of an
+object). A higher factor calls for more copies of every body. So can a further node: a second node,
+for example, gets a copy of everything. Such a change takes effect only after the region has checked
+that the copies fit, and has stored the change as `Admitted`. A node that is too small therefore
+leaves the region as it was.
+
+`body_holders` uses these pure functions when it computes the placement map.
 """
 
 from collections.abc import Sequence
@@ -13,25 +18,40 @@ from rs3gw.bodies.core.schemes import Goal
 
 @dataclass(frozen=True, slots=True)
 class Admitted:
+    """The names of the nodes, and the replication factor, for which the region has found room."""
+
     nodes: tuple[str, ...]
     factor: int
 
 
 def storing(nodes: Sequence[NodeView]) -> list[str]:
-    """Return the nodes that offer to store bodies, the largest first."""
+    """Return the names of the nodes that offer to store bodies, the largest node first.
+
+    The size of a failed disk is given as a negative number, and counts too.
+    """
     by_size = sorted(nodes, key=lambda node: (-sum(map(abs, node.disks)), node.node_id))
     return [node.node_id for node in by_size if node.weight > 0 and not node.is_leaving]
 
 
 def factor_in_force(admitted: Admitted | None, factor: int) -> int:
-    """Return the lower of the admitted and the configured factor. 0 means all nodes."""
+    """Return the replication factor that applies: the lower of the admitted and the configured.
+
+    A factor of 0 means "a copy on every node", and so counts as the highest factor.
+    """
     return min(filter(None, (admitted.factor, factor)), default=0) if admitted else factor
 
 
 def waiting_nodes(
     admitted: Admitted | None, nodes: Sequence[NodeView], goal: Goal, factor: int
 ) -> tuple[str, ...]:
-    """Return the new nodes that get no bodies yet, because each body would need more nodes."""
+    """Return the new nodes that get no bodies yet, because they would raise the number of copies.
+
+    New nodes that leave the number of copies as it is do not wait.
+
+    Args:
+        admitted: What the region has admitted so far. With None, no node waits.
+        goal: How many disks and nodes may fail without a loss of data.
+    """
     if admitted is None:
         return ()
     # A new node may always take the place of a former one.
@@ -42,6 +62,10 @@ def waiting_nodes(
 
 
 def _demand(goal: Goal, node_count: int, factor: int) -> tuple[int, int]:
-    """Return how many nodes may fail, and how many get a copy of a small body."""
+    """Return what a goal demands of a region with `node_count` nodes.
+
+    Returns:
+        How many nodes may fail, and how many nodes get a copy of a body that is not erasure-coded.
+    """
     disks, nodes = goal.failures(node_count, factor)
     return nodes, min(disks + 1, node_count)

@@ -1,13 +1,24 @@
-"""Decides what a node does next with its files of a body.
+"""Decides what this node does next with its files of one body: fetch, move, drop or nothing.
 
-It compares the `present_files` with the `wanted_files`. A node makes those of its own that are
-missing. It drops any other only when the whole wanted set exists and gives the full protection, so
-too few files are never a reason to delete.
+A body is the stored bytes of an object. Its *files* are whole copies, or pieces of an erasure code
+of which any `k` restore the body; a whole copy is a `Piece` with k = 1. A *plain* body has at most
+one whole copy on each node, and no other files. A *device* is a group of disks that fail together.
+The placement map names the nodes that should have the files (the *holders*), and other nodes *stand
+in* for holders that are full.
 
-Tables and maps may be wrong, so `DROP` is only a proposal. The node first *marks* its spare files,
-and from then on confirms them to nobody. Then the other nodes confirm theirs, and `may_drop` counts
-their answers. If several nodes drop files of the same body, those that were confirmed to the last
-one had not been marked and never will be. So enough files stay, whatever each node believes.
+The census, which counts the files of all bodies, puts the chosen step into the repair queue. The
+queue's workers decide again just before they act. This module is pure, and does no I/O.
+
+A `Decision` compares the files that exist (`present_files`) with the files that should exist
+(`wanted_files`). A node makes its own missing files. It drops a *spare* file, which is not among
+the wanted files, only when all wanted files exist and give the full protection. So too few files
+are never a reason to delete.
+
+The nodes' tables of files and their maps may be out of date, so `DROP` is only a proposal. The node
+first *marks* its spare files, and from then on confirms them to no other node. Then the other nodes
+confirm their files, and `may_drop` counts the answers. If several nodes drop files of the same
+body, the files that were confirmed to the last of these nodes had not been marked, and never will
+be. So enough files stay, whatever each node believes.
 """
 
 from collections.abc import Collection, Mapping
@@ -23,11 +34,18 @@ from rs3gw.storage.core.pieces import WHOLE, Piece
 
 
 def decide(body: BodyState, region: RegionState) -> Step:
+    """Return this node's next step for a body."""
     return Decision(body, region).step
 
 
 class Decision:
-    """The next `step` for one body, and the files that it concerns."""
+    """This node's next `step` for one body, and the files that the step concerns.
+
+    Attributes:
+        present: The files that the body has now.
+        wanted: The files that the body should have.
+        room: Which disks and nodes have room for further files of the body.
+    """
 
     def __init__(self, body: BodyState, region: RegionState) -> None:
         self.body, self._region, self._own = body, region, region.members[region.own]
@@ -37,6 +55,11 @@ class Decision:
 
     @cached_property
     def step(self) -> Step:
+        """The next step that this node takes for the body.
+
+        `KEEP` means that all is well. `WATCH` means that the body is not in its final place, but
+        that this node can do nothing about that now.
+        """
         if self.body.requested is Step.CHECK and self._can_check:
             return Step.CHECK
         if self.body.use is Use.UNUSED:
@@ -53,12 +76,21 @@ class Decision:
         return self._step_when_used()
 
     def step_with_mark(self) -> Step:
-        """Return the step while a drop is under way, or has crashed: only it removes its mark."""
+        """Return the next step for a body that has a file marked for dropping.
+
+        The mark shows that a drop is under way or has crashed. Only a drop removes the mark, so the
+        step is `DROP`, unless a check or a send is due or this node has no file left.
+        """
         is_urgent = self.step in (Step.CHECK, Step.SEND)
         return self.step if is_urgent or not self.present.here else Step.DROP
 
     def _step_when_unused(self) -> Step:
-        """A delete may wait for hours, or for a person. A rebuild or a drain must not wait too."""
+        """Return the next step for a body that nothing refers to.
+
+        Normally that is `DELETE`. But a delete may wait for hours, or for a person, and the rebuild
+        or drain of a disk must not wait with it. So files on failed disks are forgotten first, and
+        files on draining disks are moved first.
+        """
         if self.present.failed:
             return Step.FORGET
         if self.present.has_file_in(Place.DRAINING_DISK) and self.to_move:
@@ -66,6 +98,7 @@ class Decision:
         return Step.DELETE if self.present.here else Step.KEEP
 
     def _step_when_leaving(self) -> Step:
+        """Return the next step on a leaving node, which fetches and drops nothing."""
         if self.body.requested is Step.SEND and self._must_send:
             return Step.SEND
         if self.body.requested is Step.STAT and self.present.here:
@@ -73,6 +106,7 @@ class Decision:
         return Step.MOVE if self.wanted.is_plain and self.to_move else Step.WATCH
 
     def _step_when_used(self) -> Step:
+        """Return the first step that is due for a body in use, in the order of urgency."""
         present, wanted = self.present, self.wanted
         has_spare = self.spare and wanted.are_enough(wanted.files) and self._can_all_confirm
         steps = (
@@ -88,11 +122,15 @@ class Decision:
 
     @property
     def _may_have_work(self) -> bool:
-        """The census finds most bodies settled, and need not work out their wanted files."""
+        """Whether a settled body may still need a step: it is small, or is on a draining disk.
+
+        For all other settled bodies, which are the majority, `step` need not compute the wanted
+        files.
+        """
         return self.body.is_small or self.present.has_file_in(Place.DRAINING_DISK)
 
     def disk_for(self, step: Step) -> str:
-        """Return the disk whose worker carries a step out; "" without a file here."""
+        """Return the disk whose worker carries out a step; "" if this node has no file."""
         piece = self._requested_piece or min(self.present.here or self.present.failed, default=None)
         if step is Step.MOVE and self.to_move:
             piece = self.to_move
@@ -106,7 +144,10 @@ class Decision:
 
     @cached_property
     def is_settled(self) -> bool:
-        """Whether only a change of the map or of a table can bring work for the body."""
+        """Whether the body needs no repair now.
+
+        The census skips a settled body until the placement map or a node's table of files changes.
+        """
         # A piece on a draining disk may have to wait for a disk without another piece.
         is_stuck = not self.wanted.is_plain and self.present.has_file_in(Place.DRAINING_DISK)
         if is_stuck or self.present.failed:
@@ -115,7 +156,10 @@ class Decision:
 
     @property
     def has_right_count(self) -> bool:
-        """Like `is_settled`, but stand-ins count too: the body only waits for room on a holder."""
+        """Whether the body has the right number of files, even if some are on stand-ins.
+
+        Such a body is settled, or only waits until a full holder has room again.
+        """
         if self.is_settled or self.present.failed or self.wanted.is_final:
             return self.is_settled
         return self.wanted.is_final_with_stand_ins
@@ -124,6 +168,7 @@ class Decision:
 
     @property
     def _requested_piece(self) -> Piece | None:
+        """This node's file that a requested check or move concerns; None if there is none."""
         here, disk = self.present.here.items(), self.body.requested_disk
         return min(
             (p for p, file in here if self.wanted.is_plain or file.disk == disk), default=None
@@ -131,11 +176,16 @@ class Decision:
 
     @property
     def _can_check(self) -> bool:
-        """The check of a plain body also looks for a file that the table lacks."""
+        """Whether a requested check has anything to read on a working disk.
+
+        The check of a plain body runs even if no file is listed, because it also looks for a file
+        that the table lacks.
+        """
         return not self.present.failed if self.wanted.is_plain else bool(self._requested_piece)
 
     @property
     def _must_send(self) -> bool:
+        """Whether this leaving node has a file of the body that it must hand over to others."""
         # A file on a failed disk may be the only one, until a person gives that disk up.
         has_any = any(file.place is not Place.REPLACED_DISK for file in self.body.files.values())
         # Members that do not keep it have deleted the other pieces.
@@ -146,7 +196,11 @@ class Decision:
 
     @cached_property
     def to_make(self) -> list[Piece]:
-        """This node's missing files for which it has disks; all have the same k."""
+        """The missing files that this node should fetch or compute now; all have the same k.
+
+        The list is cut to the number of devices that can take a file. It is empty while this node
+        has to wait, for example until its own table of files is complete.
+        """
         present, wanted = self.present, self.wanted
         missing = sorted(set(wanted.own) - present.here.keys())
         if wanted.is_plain or present.is_lost:
@@ -161,7 +215,14 @@ class Decision:
         return missing[: sum(map(len, self.devices_for(missing[0])))]
 
     def _should_fetch_copy(self, missing: Collection[Piece]) -> bool:
-        """If no member has the body, that asks failed disks, backups and other regions."""
+        """Return whether this node should fetch a whole copy of a plain body or of a lost body.
+
+        If no node of the region has the body, the fetch tries failed disks, backups and other
+        regions.
+
+        Args:
+            missing: The wanted files that this node lacks.
+        """
         body, members = self.body, self._region.members
         is_loss_certain = bool(self.present.failed) or body.requested is Step.FETCH
         if is_loss_certain or WHOLE not in missing:
@@ -178,7 +239,11 @@ class Decision:
 
     @property
     def to_make_for_others(self) -> Files:
-        """The pieces of other nodes that this one makes with its own, so that one node codes."""
+        """The missing pieces of other nodes that this node computes together with its own.
+
+        That way only one node has to read and encode the body. It applies only when the body is
+        converted from another form, and only to nodes that are up and have ample room.
+        """
         if not self._is_conversion:
             return {}
         members = self._region.members
@@ -192,13 +257,16 @@ class Decision:
 
     @property
     def _is_conversion(self) -> bool:
-        """Whether this node is about to make pieces from another form."""
+        """Whether this node is about to make pieces from whole copies or from another code."""
         is_coding = self.step is Step.FETCH and self.wanted.are_coded
         return is_coding and self.present.codes != {self._region.k}
 
     @property
     def is_left_to_another(self) -> bool:
-        """Whether another node is the first to code the body, or to read its pieces back."""
+        """Whether this node should wait, because another node is first in line for the same work.
+
+        The work is either to encode the body, or to read its pieces back before a drop.
+        """
         region, wanted = self._region, self.wanted
         if self._is_conversion and self.room.is_ample(region.own, self.to_make):
             nodes = wanted.late_coders
@@ -215,7 +283,11 @@ class Decision:
 
     @cached_property
     def to_move(self) -> Piece | None:
-        """A file on a draining disk, one that shares its disk, or one for a new disk."""
+        """The file that should move to another disk of this node; None if no file should or can.
+
+        A file moves if its disk is being drained, if a job asks for the move, or if the file shares
+        its device with another wanted file.
+        """
         asked = self._requested_piece if self.body.requested is Step.MOVE else None
         for piece, file in sorted(self.present.here.items()):
             is_due = file.place is Place.DRAINING_DISK or piece == asked or self._is_crowded(piece)
@@ -224,7 +296,12 @@ class Decision:
         return None
 
     def devices_for(self, piece: Piece) -> tuple[set[int], set[int]]:
-        """Return the free devices for a file, and those that are free once the spare files go."""
+        """Return the devices of this node that have room for a file, as two sets.
+
+        Returns:
+            The devices that have no other file of the same code, and the devices whose only other
+            files of that code are spare files, which will be dropped.
+        """
         here, wanted = self.present.here, self.wanted
         others = {p: file.device for p, file in here.items() if p.k == piece.k and p != piece}
         roomy = self.room.own_devices(piece.k)
@@ -246,26 +323,38 @@ class Decision:
 
     @cached_property
     def spare(self) -> list[Piece]:
-        """This node's files that can go when the wanted ones exist."""
+        """This node's files that are not wanted, and can be dropped once the wanted files exist."""
         for_later = self.wanted.pieces.get(self._region.own, ())
         return sorted(self.present.here.keys() - {*self.wanted.own, *for_later})
 
     @property
     def gives_up_form(self) -> bool:
-        """Whether pieces replace another form here, so that they must be known to give the body."""
+        """Whether this node has whole copies or another code that the wanted pieces replace.
+
+        Before such files are dropped, the new pieces must be proven to restore the body.
+        """
         return self.wanted.are_coded and any(p.k != self._region.k for p in self.body.files)
 
     @property
     def _can_all_confirm(self) -> bool:
+        """Whether this node and all nodes with wanted files are up, and their tables are known."""
         states = map(self._region.members.get, (self._region.own, *self.wanted.files))
         return all(state and state.is_up and state.is_known for state in states)
 
     def is_proven_by(self, confirmed: Mapping[str, Collection[Piece]]) -> bool:
-        """Return whether all other files may go once nodes have found these on separate disks."""
+        """Return whether the confirmed files include all wanted files, and protect the body fully.
+
+        Args:
+            confirmed: By the node's name, the files that the node has found on separate disks.
+        """
         files = self.wanted.files
         has_all = all(set(confirmed.get(node, ())).issuperset(own) for node, own in files.items())
         return has_all and self.wanted.are_enough(files)
 
     def may_drop(self, confirmed: Mapping[str, Collection[Piece]]) -> bool:
-        """Return whether the marked files may go; the others were `confirmed` since the mark."""
+        """Return whether this node may now delete its marked files.
+
+        Args:
+            confirmed: The files that each node has confirmed after the marks were set.
+        """
         return self.step is Step.DROP and self.is_proven_by(confirmed)

@@ -1,4 +1,10 @@
-"""Which disks and nodes have room for the files of one body, when the queue has to make them."""
+"""Computes which disks and nodes have room for the files of one body that a repair must make.
+
+A body is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
+erasure code, each of which has 1/`k` of the body's size. Each file must go to another *device*,
+which is a group of disks that fail together. `body_steps` and `wanted_files` use these pure
+estimates when they plan the work of the repair queue.
+"""
 
 from collections.abc import Sequence
 
@@ -10,7 +16,10 @@ from rs3gw.storage.core.pieces import Piece
 
 
 class FileRoom:
-    """This node knows the room on each of its devices, but only the sum for another node."""
+    """Estimates how many files of one body fit on each node.
+
+    For this node it knows the free space of each device. For another node it knows only the total.
+    """
 
     __slots__ = ("_body", "_present", "_region")
 
@@ -18,24 +27,29 @@ class FileRoom:
         self._body, self._region, self._present = body, region, present
 
     def kept_share(self, k: int) -> float:
-        """Return the part of a disk that a new file must leave to clients.
+        """Return the fraction of a disk that a new file must leave free for the writes of clients.
 
-        A body that was never protected, or is known to be damaged, may take all the room.
+        The fraction is 0 for a body that never had all its files, and for a body whose fetch was
+        requested after damage. Such a body may take all the room.
         """
         if not self._body.was_protected or self._body.requested is Step.FETCH:
             return 0.0
         return client_share(k)
 
     def usable_bytes(self, k: int, room: Room) -> int:
+        """Return how many of the free bytes in `room` a new file with this `k` may take."""
         return max(0, room.free_bytes - int(self.kept_share(k) * room.total_bytes))
 
     def own_devices(self, k: int) -> set[int]:
-        """Return this node's devices that have room for a file with this k."""
+        """Return the numbers of this node's devices that have room for a file with this `k`."""
         rooms, file_bytes = self._region.devices.items(), self._body.size_bytes // k
         return {device for device, room in rooms if file_bytes < self.usable_bytes(k, room)}
 
     def files_max(self, node: str, k: int, wanted: Sequence[Piece]) -> int:
-        """Return how many disks of a node have one of these files, or room for a new one."""
+        """Return how many disks of a node have one of the `wanted` files, or room for a new file.
+
+        For a node that is down or unknown, only the files that it already has count.
+        """
         state = self._region.members.get(node)
         present = holdings.disks_with(self._present.held.get(node, ()), wanted)
         if state is None or not state.is_up:
@@ -47,11 +61,11 @@ class FileRoom:
         return max(present, min(state.working_disks, present + fitting))
 
     def keeps(self, node: str, wanted: Sequence[Piece]) -> int:
-        """Return how many of these files a node has on different disks, or can make now."""
+        """Return how many of the `wanted` files a node has on separate disks, or has room for."""
         return min(len(wanted), self.files_max(node, wanted[0].k, wanted))
 
     def is_ample(self, node: str, wanted: Sequence[Piece]) -> bool:
-        """Return whether these files would leave a node all the room that is kept for clients."""
+        """Return whether a node can take these files without using the room kept for clients."""
         file_bytes = self._body.size_bytes // wanted[0].k
         if node != self._region.own:
             return len(wanted) * file_bytes < self._region.members[node].room.rebuild_bytes

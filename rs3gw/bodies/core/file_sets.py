@@ -1,6 +1,15 @@
-"""Sets of files of one body: which node gets which copy or piece.
+"""Chooses which node gets which copy or piece of a body, and compares such sets of files.
 
-A write and the queue choose them by the same functions, so that the queue finds nothing to correct.
+A body is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code of
+which any `k` restore the body. `Piece(k, number)` names a file; whole copies have k = 1, and
+`WHOLE` is a node's first copy. A zone is a group of nodes that can fail together. Two types occur
+throughout:
+
+- `Files` is a plan: the files that each node should have.
+- `Holdings` is the present state: the files that each node has, grouped by disk.
+
+A new write and the repair queue both plan with these pure functions, so the queue finds nothing to
+correct after a healthy write.
 """
 
 from collections import Counter, defaultdict
@@ -11,21 +20,22 @@ from itertools import accumulate, count, islice
 from rs3gw.bodies.core.holdings import Holding, Holdings, has_apart, pieces_in
 from rs3gw.storage.core.pieces import WHOLE, Piece
 
-# The files of each node. Each is meant to lie on another disk.
+# The planned files of each node, by the node's name. Each file is meant to be on a separate disk.
 Files = Mapping[str, Sequence[Piece]]
 
 
 def as_held(files: Files) -> dict[str, Holding]:
-    """Return what the nodes hold once they have exactly these files."""
+    """Return the holdings that result if the nodes have exactly these files, one on each disk."""
     return {node: tuple([(piece,) for piece in own]) for node, own in files.items()}
 
 
 def are_held(files: Files, held: Holdings) -> bool:
+    """Return whether every node has all its planned files, each on a separate disk."""
     return all(has_apart(held.get(node, ()), own) for node, own in files.items())
 
 
 def missing_from(files: Files, held: Holdings) -> dict[str, list[Piece]]:
-    """Return those of the files that their nodes do not have."""
+    """Return the planned files that their nodes do not have; nodes that lack none are left out."""
     missing = {
         node: sorted(set(own) - pieces_in(held.get(node, ()))) for node, own in files.items()
     }
@@ -33,7 +43,10 @@ def missing_from(files: Files, held: Holdings) -> dict[str, list[Piece]]:
 
 
 def spread_over_zones(nodes: Sequence[str], zones: Mapping[str, str], how_many: int) -> list[str]:
-    """Return the first nodes, except that a zone gets another only when all have as many."""
+    """Choose up to `how_many` nodes, spread evenly over the zones.
+
+    Each choice takes the first remaining node among those whose zone was chosen least often.
+    """
     left, chosen = list(nodes), list[str]()
     while left and len(chosen) < how_many:
         taken = [zones[node] for node in chosen]
@@ -45,7 +58,14 @@ def spread_over_zones(nodes: Sequence[str], zones: Mapping[str, str], how_many: 
 def copies_on(
     nodes: Sequence[str], copies: int, disks_of: Callable[[str], int], held: Holdings
 ) -> Files:
-    """Give each node a whole copy. If that is too few, the nodes take turns to keep another."""
+    """Plan whole copies: one on each of the nodes, and more if that gives fewer than `copies`.
+
+    The nodes take the further copies in turn, as long as each copy gets a disk of its own.
+
+    Args:
+        disks_of: Returns how many disks of a node can take a copy.
+        held: The files that exist already. Their numbers are reused.
+    """
     if copies <= len(nodes):
         return {node: [WHOLE] for node in nodes}
     turns = [node for turn in range(1, copies) for node in nodes if turn < disks_of(node)]
@@ -54,17 +74,26 @@ def copies_on(
 
 
 def whole_copies(holding: Holding, further: int) -> list[Piece]:
-    """Return a first copy and so many others. Those that exist on a disk of their own stay."""
+    """Plan one node's whole copies: the first copy, and `further` additional copies.
+
+    Additional copies that already exist on a disk of their own are preferred to new copies.
+    """
     apart = [min(disk) for disk in holding if min(disk).k == 1 and WHOLE not in disk]
     others = (Piece(1, number) for number in count(1) if Piece(1, number) not in apart)
     return sorted([WHOLE, *[*apart, *islice(others, further)][:further]])
 
 
 def pieces_on(slots: Sequence[str], k: int, held: Holdings) -> Files:
-    """Give each node of the map as many pieces as it has slots.
+    """Plan the pieces of an erasure code: one piece for each slot.
 
-    Which numbers it gets does not matter, because a write may have to choose them before it knows
-    its body's hash. So a node keeps the pieces that it has, and those of its own slots first.
+    Which piece numbers a node gets does not matter, because a write may have to choose them before
+    it knows its body's hash. So a node keeps the pieces that it already has. Where there is a
+    choice, slot number n gets piece number n.
+
+    Args:
+        slots: The node that the placement map names for each piece. A node may occur several
+            times.
+        held: The files that exist already.
     """
     present = {node: pieces_in(held.get(node, ())) for node in set(slots)}
     free, chosen = [Piece(k, number) for number in range(len(slots))], dict[int, Piece]()
@@ -86,7 +115,12 @@ def pieces_on(slots: Sequence[str], k: int, held: Holdings) -> Files:
 
 
 def domains_to_lose(files: Files, domain_of: Callable[[str], str] = str) -> int:
-    """Return how many nodes, or zones, must fail at worst until these files are too few."""
+    """Return the smallest number of failure domains whose loss makes the body unreadable.
+
+    Args:
+        domain_of: Returns the failure domain of a node, such as its zone. By default each node is
+            a domain of its own.
+    """
     counts = Counter(domain_of(node) for node, own in files.items() for _ in own)
     k = min((piece.k for own in files.values() for piece in own), default=1)
     return sum(left >= k for left in accumulate(sorted(counts.values())))
@@ -94,11 +128,15 @@ def domains_to_lose(files: Files, domain_of: Callable[[str], str] = str) -> int:
 
 @dataclass(frozen=True, slots=True)
 class StandIns:
-    """Gives the pieces of a node to others, as long as the body survives as many nodes and zones.
+    """Reassigns pieces from a node that cannot keep them to other nodes, which *stand in* for it.
+
+    A piece is reassigned only if the body then still survives the required number of failed nodes
+    and zones, or at least as many as before.
 
     Attributes:
         candidates: The nodes that may stand in, the best first.
-        node_copies: One more than the nodes that may fail.
+        zones: The zone of each node.
+        node_copies: One more than the number of nodes that may fail.
     """
 
     candidates: Sequence[str]
@@ -106,10 +144,12 @@ class StandIns:
     node_copies: int
 
     def present(self, files: Files, held: Holdings, only: Collection[str] | None = None) -> Files:
-        """Return the set in which a piece that its node lacks belongs to another that has it.
+        """Return the plan `files`, adjusted to the stand-ins that already exist.
+
+        A piece that its planned node lacks is reassigned to a candidate that already has the piece.
 
         Args:
-            only: The nodes that may be stood in for; None for all.
+            only: The nodes whose pieces may be reassigned; None for all nodes.
         """
         for node, missing in missing_from(files, held).items():
             for piece in missing if only is None or node in only else ():
@@ -122,7 +162,13 @@ class StandIns:
         return files
 
     def planned(self, files: Files, held: Holdings, fitting: Callable[[str], int]) -> Files | None:
-        """Return the set in which no node has more pieces than fit; None if there is none."""
+        """Return the plan `files`, with the missing pieces that do not fit reassigned to stand-ins.
+
+        Return None if any such piece finds no stand-in.
+
+        Args:
+            fitting: Returns how many pieces a node can keep in all.
+        """
         for node, missing in missing_from(files, held).items():
             too_many = min(len(missing), len(files[node]) - fitting(node))
             for piece in missing[len(missing) - too_many :] if too_many > 0 else ():
@@ -133,6 +179,10 @@ class StandIns:
         return files
 
     def _moved(self, files: Files, piece: Piece, node: str, others: Iterable[str]) -> Files | None:
+        """Return the plan with a piece moved from `node` to the first safe choice among `others`.
+
+        Return None if every choice would weaken the body's protection.
+        """
         for other in (other for other in others if other != node):
             after = {**files, other: sorted([*files.get(other, ()), piece])}
             after[node] = [one for one in files[node] if one != piece]
@@ -141,6 +191,10 @@ class StandIns:
         return None
 
     def _is_as_safe(self, after: Files, before: Files) -> bool:
+        """Return whether a changed plan survives enough failed nodes, and enough failed zones.
+
+        Enough is what the region requires, or what the former plan survived if that is less.
+        """
         return all(
             domains_to_lose(after, domain) >= min(self.node_copies, domains_to_lose(before, domain))
             for domain in (str, lambda node: self.zones.get(node, node))

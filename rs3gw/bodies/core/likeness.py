@@ -1,9 +1,14 @@
-"""Tells which bodies get the same `Decision`, so that the census decides once for all of them.
+"""Builds a cache key that is equal for bodies that get the same repair `Decision`.
 
-Two bodies with the same files, the same use and the same requests still differ in their size and
-in their order of nodes. A decision compares the size only with free room, and turns to the
-stand-ins in the order only if a holder lacks room. So neither matters for a body that is kept as
-whole copies and fits everywhere. This module decides nothing; it only leaves those two facts out.
+A body is the stored bytes of an object. The census, which counts the files of all bodies, caches
+its decisions, so that it need not decide anew for each write. Two bodies with the same files, the
+same use and the same requests still differ in their size, and in the order in which the placement
+map ranks the nodes for them. The first nodes of that order are the body's *holders*, and the later
+nodes *stand in* for a holder that is full.
+
+A decision compares the size only with free space, and turns to the stand-ins only if a holder lacks
+space. So neither the size nor the stand-ins matter for a body that is kept as whole copies and fits
+everywhere. This module decides nothing; it only leaves those two facts out of the key.
 """
 
 from collections.abc import Hashable, Sequence
@@ -12,7 +17,7 @@ from rs3gw.bodies.core.body_facts import RegionState
 
 
 class Likeness:
-    """Compares the bodies that are kept as whole copies, in one state of the region."""
+    """Builds cache keys for bodies that are kept as whole copies, in one state of the region."""
 
     def __init__(self, region: RegionState) -> None:
         self._region = region
@@ -25,13 +30,14 @@ class Likeness:
         self._ample_bytes = min(on_members + on_own_devices)
 
     def of(self, size_bytes: int, holders: Sequence[str]) -> Hashable | None:
-        """Return all that a decision can tell from a body's size and from its order of nodes.
+        """Return the part of the cache key that stands for a body's size and its order of nodes.
 
-        Return None if the exact size or the stand-ins may matter, so that the body needs a
-        decision of its own.
+        Return None if the exact size or the stand-ins may matter, so that the body needs a decision
+        of its own.
 
         Args:
-            holders: The first `factor` nodes in the body's order; all of them if the factor is 0.
+            holders: The first nodes in the body's order, as many as the replication factor says;
+                all nodes if the factor is 0.
         """
         if size_bytes >= self._ample_bytes or len(holders) < self._region.factor:
             return None

@@ -1,4 +1,9 @@
-"""The files that a body has now, by the tables of the members."""
+"""Describes the files that one body has now, according to the nodes' tables of files.
+
+A body is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
+erasure code of which any `k` restore the body. The members are the nodes of this region.
+`body_steps` compares these present files with the wanted files to choose the next repair step.
+"""
 
 from collections.abc import Collection
 
@@ -8,18 +13,23 @@ from rs3gw.bodies.core.holdings import Holdings
 
 
 def strength(held: Holdings, live: Collection[str], region: RegionState) -> int:
-    """Return how many whole copies the files on the live nodes are worth."""
+    """Return how many whole copies the files on the `live` nodes are worth; 0 if unreadable.
+
+    That is the number of disks that must fail before the body is lost. For example, six pieces of
+    which four are needed are worth three copies. The result is lower if the files are on too few
+    nodes.
+    """
     return holdings.copies_in(holdings.group_of(held), live, region.copies, region.node_copies)
 
 
 class PresentFiles:
-    """What exists of one body.
+    """The files that exist of one body, on this node and on the other members.
 
     Attributes:
         held: The files on the working disks of each member.
         here: This node's files on working disks.
         failed: This node's files on failed or replaced disks.
-        codes: The k of each form that has a file; 1 for whole copies.
+        codes: The `k` of each code of which a file exists; 1 stands for whole copies.
         live_copies: How many whole copies the files on the members that are up are worth.
     """
 
@@ -35,18 +45,22 @@ class PresentFiles:
 
     @property
     def has_whole_copy(self) -> bool:
+        """Whether any member has a whole copy of the body."""
         return 1 in self.codes
 
     @property
     def is_lost(self) -> bool:
-        """Whether too few files are left, even with those of the members that are down."""
+        """Whether too few files are left to restore the body.
+
+        The files of members that are down count here, because those members may return.
+        """
         return not self.live_copies and not strength(self.held, self._region.members, self._region)
 
     def has_file_in(self, place: Place) -> bool:
-        """Return whether this node has a file in such a place."""
+        """Return whether this node has a file in this kind of place, such as a failed disk."""
         return any(file.place is place for file in self._body.files.values())
 
     def nodes_with_other_form(self, k: int) -> list[str]:
-        """Return the members that have a file with another k."""
+        """Return the members that have a file of the body whose code differs from `k`."""
         held = self.held.items()
         return [node for node, own in held if any(p.k != k for p in holdings.pieces_in(own))]

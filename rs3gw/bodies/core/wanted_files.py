@@ -1,7 +1,16 @@
-"""Chooses the one set of files that a stored body should have now.
+"""Chooses the set of files that a stored body should have now, on all nodes of the region.
 
-That is its final form, with stand-ins for the nodes that are full. If the pieces cannot all be made
-for now, it is whole copies. Coding, repair, growth and the way back differ only in this set.
+A body is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code of
+which any `k` restore the body; `WHOLE` is a node's first whole copy. The placement map names the
+nodes for these files: the *holders* for copies, and one *slot* for each piece. The files that the
+map asks for are the body's *final form*.
+
+The wanted set is the final form, except that other nodes *stand in* for nodes that are full. If the
+pieces cannot all be made for now, the wanted set consists of whole copies.
+
+`body_steps` compares the wanted set with the present files, and makes or drops the difference. So
+one mechanism serves for encoding, for repair, for a growing region and for the return to copies.
+This module is pure, and does no I/O.
 """
 
 from collections.abc import Sequence
@@ -17,11 +26,11 @@ from rs3gw.storage.core.pieces import WHOLE, Piece
 
 
 class WantedFiles:
-    """What should exist of one body.
+    """The files that should exist of one body, and how the present files compare with them.
 
     Attributes:
-        is_plain: No node has, or is to get, anything but one whole copy. Such a file is sent from
-            node to node as it is, and needs no particular disk.
+        is_plain: Whether no node has, or is to get, anything but one whole copy. Such a file is
+            sent from node to node as it is, and needs no particular disk.
     """
 
     def __init__(
@@ -32,14 +41,18 @@ class WantedFiles:
 
     @property
     def _needs_more(self) -> bool:
-        """Whether it is to be coded, or has fewer nodes with room than it needs copies."""
+        """Whether the body needs more than one whole copy on each of its nodes.
+
+        That is so if the body is to be erasure-coded, or if fewer nodes have room than the body
+        needs copies.
+        """
         if self._body.use is not Use.NEEDED or not self._region.copies:
             return False
         return bool(self._body.slots) or len(self._copy_targets) < self._region.copies
 
     @cached_property
     def files(self) -> Files:
-        """The files of each node."""
+        """The wanted files of each node: the pieces if they can be made now, otherwise copies."""
         own = self._region.own
         if self.stays_as_it_is:
             is_asked_for = self._body.is_small or self._body.requested is Step.FETCH
@@ -53,20 +66,27 @@ class WantedFiles:
 
     @property
     def own(self) -> Sequence[Piece]:
+        """The wanted files of this node."""
         return self.files.get(self._region.own, ())
 
     @property
     def are_coded(self) -> bool:
+        """Whether the wanted files are the pieces of an erasure code."""
         return self.files is self.pieces
 
     @property
     def are_present(self) -> bool:
-        """Whether the tables have all `files`, each on another disk."""
+        """Whether the nodes' tables list all wanted files, each on a separate disk."""
         return file_sets.are_held(self.files, self._present.held)
 
     @cached_property
     def stays_as_it_is(self) -> bool:
-        """Whether the map does not apply: the body belongs in the database, or is only kept."""
+        """Whether the placement map does not apply to the body.
+
+        That is so for a small body, which belongs in the database. It is also so for a body that is
+        only *kept*, for example because its object has moved to a storage class, unless its pieces
+        must be taken off a leaving node.
+        """
         if self._body.use is not Use.KEPT:
             return self._body.is_inline
         members = self._region.members
@@ -74,9 +94,10 @@ class WantedFiles:
 
     @property
     def is_stopgap(self) -> bool:
-        """Whether `files` has copies only in case that other nodes do not make their files soon.
+        """Whether `files` has extra copies only in case other nodes do not make their files soon.
 
-        Those nodes seem to have room, but one of their disks may be full.
+        Those nodes seem to have room, but one of their disks may be full. The repair queue waits
+        before it makes such copies.
         """
         if self.stays_as_it_is:
             return False
@@ -92,23 +113,27 @@ class WantedFiles:
 
     @property
     def is_protected(self) -> bool:
+        """Whether the files on the nodes that are up are worth at least `copy_count` copies."""
         return self._present.live_copies >= self.copy_count
 
     def are_enough(self, files: Files) -> bool:
-        """Return whether other files may go once these exist. Never, if all nodes keep a copy."""
+        """Return whether these files alone give the full protection, so that others may be dropped.
+
+        The answer is always False if every node is to keep a copy.
+        """
         region = self._region
         needed = region.factor if self.is_plain else region.copies
         return 0 < needed <= strength(file_sets.as_held(files), region.members, region)
 
     def can_complete(self, files: Files) -> bool:
-        """Return whether the nodes have, or can make, all these files, and they are enough."""
+        """Return whether the nodes have or can make all these files, and the files are enough."""
         # The nodes of a plain body were chosen by their room.
         fit = self.is_plain or all(self._room.keeps(n, own) == len(own) for n, own in files.items())
         return fit and self.are_enough(files)
 
     @property
     def is_final(self) -> bool:
-        """Whether the body has exactly the files of the map."""
+        """Whether the body has exactly the files that the placement map asks for."""
         holders = holders_of(self._body, self._region)
         if self.is_plain:
             return self._present.held.keys() == set(holders)
@@ -116,25 +141,29 @@ class WantedFiles:
 
     @property
     def is_final_with_stand_ins(self) -> bool:
-        """Like `is_final`, but some files may wait on other nodes until theirs have room."""
+        """Whether the body has exactly its final files, if files on stand-ins count too."""
         if self.is_plain:
             return len(self._present.held) == self.copy_count
         return bool(self.pieces) and self._has_exactly(self.pieces)
 
     def _has_exactly(self, files: Files) -> bool:
+        """Return whether the body has these files and no others, and the files are enough."""
         return self._present.held == file_sets.as_held(files) and self.are_enough(files)
 
     # Whole copies
 
     @cached_property
     def _copy_targets(self) -> list[str]:
+        """The nodes that should have a whole copy: the holders, and stand-ins for full holders."""
         return targets(self._body, self._region)
 
     @cached_property
     def _copies(self) -> Files:
+        """The wanted files if the body is kept as whole copies."""
         return self._copies_on(self._copy_targets)
 
     def _copies_on(self, nodes: Sequence[str]) -> Files:
+        """Plan whole copies on these nodes, with several on a node if the nodes are too few."""
         members, copies = self._region.members, 0 if self.is_plain else self._region.copies
         return file_sets.copies_on(
             nodes, copies, lambda node: members[node].working_disks, self._present.held
@@ -142,7 +171,11 @@ class WantedFiles:
 
     @cached_property
     def _awaited_copies(self) -> int:
-        """The further copies that others owe to an unprotected body, if this node has its own."""
+        """How many additional copies of an unprotected body the other nodes have yet to make.
+
+        This node can make those copies in their place, as a stopgap. The result is 0 until this
+        node has all its own copies.
+        """
         if self.is_plain or len(self._copies) >= self._region.copies or self.is_protected:
             return 0
         lacking = {
@@ -156,12 +189,17 @@ class WantedFiles:
 
     @cached_property
     def _seated_pieces(self) -> Files:
+        """The pieces of each node according to the placement map, without stand-ins."""
         slots = () if self.is_plain else self._body.slots
         return file_sets.pieces_on(slots, self._region.k, self._present.held)
 
     @cached_property
     def pieces(self) -> Files:
-        """The pieces of each node, also while `files` has copies. Empty if it is never coded."""
+        """The pieces that each node should have, with stand-ins for the nodes that lack room.
+
+        They are given even while `files` has whole copies. The result is empty for a body that is
+        not to be erasure-coded. The node name "" stands for slots that have no node.
+        """
         region, seated, held = self._region, self._seated_pieces, self._present.held
         has_all_nodes = seated.keys() <= region.members.keys()
         if not has_all_nodes or file_sets.are_held(seated, held):
@@ -175,6 +213,7 @@ class WantedFiles:
         present = stand_ins.present(seated, held, replaced)
 
         def files_max(node: str) -> int:
+            """Return how many pieces a node can keep. An absent node keeps its planned pieces."""
             state, own = region.members[node], present.get(node, ())
             is_waited_for = not state.is_up or not state.is_known or state.is_under_maintenance
             return len(own) if is_waited_for else self._room.files_max(node, region.k, own)
@@ -183,16 +222,17 @@ class WantedFiles:
 
     @cached_property
     def late_coders(self) -> list[str]:
-        """The nodes that do not have all their `pieces` on different disks, by name."""
+        """The nodes that do not yet have all their `pieces` on separate disks, sorted by name."""
         held, files = self._present.held, sorted(self.pieces.items())
         return [node for node, own in files if not holdings.has_apart(held.get(node, ()), own)]
 
     @cached_property
     def is_own_turn(self) -> bool:
-        """Whether this node lacks pieces, and need not wait for another node to make its own.
+        """Whether this node lacks pieces, and may make them now without waiting for other nodes.
 
-        Nodes use their last room in the order of their names. Otherwise each could fill it with
-        pieces of other bodies, and none would be complete. A repair does not wait.
+        Nodes that are nearly full take turns, in the order of their names. Otherwise each node
+        could fill its last room with pieces of different bodies, and no body would become complete.
+        A node with ample room does not wait, and neither does the repair of lost pieces.
         """
         own = self._region.own
         if own not in self.late_coders[1:]:
@@ -202,7 +242,11 @@ class WantedFiles:
 
     @property
     def is_coding_useful(self) -> bool:
-        """A second code that stays incomplete must not take room for nothing."""
+        """Whether making pieces is worth the room that they take.
+
+        It is if the body has no other form, or if all pieces can be made. An incomplete second code
+        is made only if it would protect the body better than the present files do.
+        """
         k, up = self._region.k, self._region.up
         if self._present.codes == {k} or self.can_complete(self.pieces):
             return True
@@ -211,6 +255,7 @@ class WantedFiles:
 
     @cached_property
     def _can_be_coded(self) -> bool:
+        """Whether the body should have pieces now, and not whole copies."""
         if not self.pieces or self._present.is_lost:
             return False
         # While a piece has no node, copies would stay beside the pieces, and fill the disks.
@@ -220,10 +265,11 @@ class WantedFiles:
         return not self._present.has_whole_copy or self.can_complete(self.pieces)
 
     def _is_tangled(self, node: str) -> bool:
-        """Return whether two of a node's pieces share a disk, and spare ones take its other disks.
+        """Return whether a node cannot spread its pieces out, because spare pieces are in the way.
 
-        Two changes of the map within one move do that. Copies then protect the body, so that the
-        spare pieces can go.
+        Two of the node's wanted pieces share a disk, and pieces that are no longer wanted occupy
+        its other disks. That happens when the placement map changes twice during one move. Whole
+        copies then protect the body for a while, so that the spare pieces can be dropped.
         """
         region, holding = self._region, self._present.held.get(node, ())
         disks = [disk for disk in holding if any(piece.k == region.k for piece in disk)]
@@ -233,5 +279,6 @@ class WantedFiles:
 
     @property
     def _awaits_coders(self) -> bool:
+        """Whether the body has too few whole copies, and waits for another node to make pieces."""
         is_short = self._present.has_whole_copy and not self.is_protected
         return is_short and bool(self.late_coders) and not self.is_own_turn

@@ -1,8 +1,16 @@
-"""Decides which files a write stores on which nodes, and whether they are enough to answer.
+"""Plans which files a write stores on which nodes, and decides when the write is safe.
 
-A write aims at the final form of its body. Where a node is full or down, another stands in. If the
-pieces still cannot all be stored, the reason decides: without room the write is refused, and after
-a failure it stores whole copies, which the queue codes later.
+A body is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
+erasure code of which any `k` restore the body. Each file goes to a separate disk. The files that
+the placement map asks for are the body's *final form*. A zone is a group of nodes that can fail
+together.
+
+A write aims at the final form. Where a node is full or down, another node *stands in*. If the
+pieces still cannot all be stored, the reason decides. Without room, the write is refused. After a
+failure, the write stores whole copies, which the repair queue encodes later.
+
+This module is pure. `placing.placer` asks it for a plan, sends the files, and asks again with what
+the nodes have answered. The argument `stored` always has the files that each node has so far.
 """
 
 import math
@@ -19,7 +27,12 @@ from rs3gw.storage.core.pieces import CODED_BYTES_MIN, WHOLE
 
 @dataclass(frozen=True, slots=True)
 class CopyRule:
-    """On how many nodes a large body must be before its write is acknowledged."""
+    """What a write must achieve before the client gets its answer.
+
+    Attributes:
+        copies: How many nodes must have the body.
+        needs_two_zones: Whether these nodes must be in at least two zones.
+    """
 
     copies: int
     needs_two_zones: bool = False
@@ -27,13 +40,15 @@ class CopyRule:
 
 @dataclass(slots=True)
 class Obstacles:
-    """What a write knows about the nodes, and learns from their answers.
+    """What keeps nodes from taking files: known in advance, or learnt from their answers.
 
     Attributes:
         down: The nodes that do not answer.
-        free_bytes: The room that a node has reported. One that is not named is simply tried.
-        full_disks: By node and k: how many disks have no room for such a file.
-        files_max: By node and k: how many files it has, after it could not store them all.
+        free_bytes: The free space that each node has reported. A node that is not named is assumed
+            to have room.
+        full_disks: By node and `k`, how many of the node's disks have no room for such a file.
+        files_max: By node and `k`, how many files the node took when it was asked for more. The
+            node is not asked for more than that again.
     """
 
     down: set[str] = field(default_factory=set)
@@ -50,20 +65,24 @@ class NoRoom(Exception):
 
 
 def code_for(plan: Plan, size_bytes: int) -> int:
-    """Return the k of a body's final form; 1 for whole copies."""
+    """Return the `k` of the final form of a body of this size; 1 for whole copies."""
     scheme = plan.pieces and plan.pieces.scheme
     return scheme.k if scheme and size_bytes >= CODED_BYTES_MIN else 1
 
 
 @dataclass(slots=True, kw_only=True)
 class WritePlanner:
-    """The plans for one body.
+    """Plans the files of one body for one write.
 
     Attributes:
-        name: Its hash, or else a text of the same kind by which the map chooses its nodes.
-        k: That of its final form, or 1 if it has to be stored as copies for now.
-        factor: How many nodes get a whole copy; 0 for all.
-        is_accepted: An object has it already, so it takes whatever room there is.
+        plan: The placement map.
+        own: The name of this node.
+        name: The key by which the map chooses the body's nodes. It is the body's hash, or a
+            substitute of the same format while the hash is not known.
+        k: The `k` of the body's final form, or 1 if the body has to be stored as copies for now.
+        factor: How many nodes get a whole copy; 0 for all nodes.
+        is_accepted: Whether an object already refers to the body. Such a body is never refused for
+            lack of room, and takes whatever room there is.
     """
 
     plan: Plan
@@ -77,10 +96,12 @@ class WritePlanner:
     is_accepted: bool = False
 
     def next_files(self, stored: Holdings) -> Files:
-        """Return the set that the write should complete now; none if it can do no more.
+        """Return the set of files that the write should complete now; empty if it can do no more.
+
+        The set includes those of its files that are stored already.
 
         Raises:
-            NoRoom: The final form would not fit, even with the nodes and disks that have failed.
+            NoRoom: The final form would not fit, even if all failed nodes and disks worked again.
         """
         if self.k > 1:
             pieces = self._pieces(stored)
@@ -96,11 +117,11 @@ class WritePlanner:
         return copies if file_sets.missing_from(copies, stored) else {}
 
     def is_safe(self, stored: Holdings) -> bool:
-        """Return whether the write may be acknowledged with these files."""
+        """Return whether the stored files are enough to acknowledge the write."""
         return self._has_enough_copies(stored) or self._has_enough_pieces(stored)
 
     def can_do_without(self, nodes: Collection[str], stored: Holdings) -> bool:
-        """Return whether the write can become safe if these nodes take nothing more."""
+        """Return whether the write can become safe if these nodes take no further files."""
         without = replace(self.obstacles, down=self.obstacles.down.union(nodes))
         try:
             files = replace(self, obstacles=without).next_files(stored)
@@ -109,33 +130,42 @@ class WritePlanner:
         return self.is_safe({**stored, **file_sets.as_held(files)})
 
     def is_kept_out_by_room(self) -> bool:
-        """Return whether the write would be unsafe even if all nodes answered."""
+        """Return whether the write would fail for lack of room even if all nodes were up."""
         repaired = replace(self.obstacles, down=set(), files_max={})
         return not replace(self, obstacles=repaired).can_do_without((), {})
 
     def takes_copy(self, node: str) -> bool:
+        """Return whether a node is up and has room for a whole copy."""
         return self._usable(node, 1) > 0
 
     @property
     def is_alone(self) -> bool:
-        """Whether no other node takes bodies."""
+        """Whether this node is the only node that takes bodies."""
         return self._order == [self.own]
 
     def depends_on_hash(self) -> bool:
-        """Return whether another hash would give other nodes more or fewer files."""
+        """Return whether the number of files that each node gets depends on the body's hash.
+
+        If it does not, the write can send the files before the hash is known.
+        """
         takers, pieces = len(self._order), self.plan.pieces
         if pieces and pieces.scheme and self.k > 1:
             return takers > 1 and len(pieces.seats) > pieces.scheme.pieces
         return takers > 1 and (0 < self.factor < takers or self._copy_count % takers != 0)
 
     def may_lose(self, files: Files) -> int:
-        """Return how many of these files the write can give up because their disks are slow."""
+        """Return how many of these files the write may abandon because their disks are slow."""
         k = next(iter(files.values()))[0].k
         return sum(map(len, files.values())) - (k if k > 1 else self._disks_min)
 
     # The two forms
 
     def _pieces(self, stored: Holdings, *, if_repaired: bool = False) -> Files | None:
+        """Return the pieces of each node, with stand-ins; None if not all pieces find a place.
+
+        Args:
+            if_repaired: Plan as if all nodes were up and all disks worked.
+        """
         assert self.plan.pieces is not None
         seated = file_sets.pieces_on(self.plan.pieces.slots(self.name), self.k, stored)
         if "" in seated or not seated:
@@ -149,7 +179,7 @@ class WritePlanner:
         return stand_ins.planned(stand_ins.present(seated, stored), stored, fitting)
 
     def copies(self, stored: Holdings) -> Files:
-        """Return the body's set of whole copies, as far as the obstacles allow."""
+        """Return the whole copies of each node; fewer than wanted if nodes are down or full."""
 
         def fitting(node: str) -> int:
             return max(self._usable(node, 1), disks_with_code(stored.get(node, ()), 1))
@@ -164,11 +194,13 @@ class WritePlanner:
         return file_sets.copies_on(nodes, self._copy_count, fitting, stored)
 
     def _is_whole(self, copies: Files) -> bool:
+        """Return whether a plan has as many whole copies as the body should have."""
         return sum(map(len, copies.values())) >= self._copy_count
 
     # Room
 
     def _require_room_for_pieces(self, stored: Holdings) -> None:
+        """Raise `NoRoom` if the pieces fail for lack of space, and not because of a failure."""
         if self.is_accepted or self._pieces(stored, if_repaired=True):
             return
         # Machines that are too few for their scheme keep new bodies as copies.
@@ -181,6 +213,7 @@ class WritePlanner:
             )
 
     def _require_room_for_copies(self, stored: Holdings) -> None:
+        """Raise `NoRoom` if too few nodes, or too few disks, have space for a whole copy."""
         order, pieces = self._order, self.plan.pieces
         rooms = [max(self._with_room(n, 1), disks_with_code(stored.get(n, ()), 1)) for n in order]
         # If every node is to have a copy, a majority will do.
@@ -195,16 +228,20 @@ class WritePlanner:
                 raise NoRoom(fitting=fitting, needed=needed)
 
     def _disks(self, node: str, k: int) -> int:
-        """Failed disks count too. A node without disks of its own can keep one whole copy."""
+        """Return how many disks of a node could take a file with this `k`, failed disks included.
+
+        A node without disks of its own can keep one whole copy, and no pieces.
+        """
         return (self.plan.pieces and self.plan.pieces.disk_counts.get(node)) or int(k == 1)
 
     def _with_room(self, node: str, k: int) -> int:
-        """Return how many files a node could take if it were up, and all its disks worked."""
+        """Return how many files a node has room for, if it were up and all its disks worked."""
         disks = self._disks(node, k) - self.obstacles.full_disks.get((node, k), 0)
         by_report = self.obstacles.free_bytes.get(node, math.inf) * k / max(1, self.size_bytes)
         return max(0, int(min(disks, by_report)))
 
     def _usable(self, node: str, k: int) -> int:
+        """Return how many files with this `k` a node can take now, given all obstacles."""
         if node in self.obstacles.down:
             return 0
         usable, pieces = self._with_room(node, k), self.plan.pieces
@@ -216,13 +253,18 @@ class WritePlanner:
     # Safety
 
     def _has_enough_copies(self, stored: Holdings) -> bool:
+        """Return whether whole copies are on enough nodes, zones and disks to satisfy the rule."""
         disks = {node: disks_with_code(holding, 1) for node, holding in stored.items()}
         nodes = {node for node, count in disks.items() if count}
         is_spread = not missing_copies(self.rule, self._zones, nodes)
         return is_spread and sum(disks.values()) >= self._disks_min
 
     def _has_enough_pieces(self, stored: Holdings) -> bool:
-        """The pieces must outlast as many failures as the copies of the rule, or be complete."""
+        """Return whether the stored pieces are enough to acknowledge the write.
+
+        They are if they give the region's full protection, or if they survive as many failures as
+        the whole copies that the rule asks for.
+        """
         if (plan := self.plan.pieces) is None:
             return False
         coded = frozenset(word for word in holdings.group_of(stored) if holdings.is_coded(word))
@@ -235,12 +277,17 @@ class WritePlanner:
         return disks >= disks_min and nodes >= nodes_min and zones >= min(2, nodes_min)
 
     def _zones_to_lose(self, stored: Holdings) -> int:
+        """Return the smallest number of zones whose loss leaves too few of the stored pieces."""
         pieces = {n: [p for p in holdings.pieces_in(own) if p.k > 1] for n, own in stored.items()}
         return file_sets.domains_to_lose(pieces, lambda node: self._zones.get(node, node))
 
     @property
     def _disks_min(self) -> int:
-        """A protected lone node needs two disks, unless the failures that it survives leave one."""
+        """On how many disks a write must be before it is acknowledged.
+
+        That is 1, except on a single node that is to survive the failure of disks. Such a node
+        needs 2, unless the failures that it is meant to survive have left it only one disk.
+        """
         if self.plan.pieces is None or not self.is_alone:
             return 1
         copies, disks = self.plan.pieces.copies, self._disks(self.own, 1)
@@ -248,11 +295,13 @@ class WritePlanner:
 
     @property
     def _copy_count(self) -> int:
+        """How many whole copies a body should have if it is not erasure-coded."""
         takers = len(self._order)
         return self.plan.pieces.copies if self.plan.pieces else min(self.factor or takers, takers)
 
     @property
     def _order(self) -> list[str]:
+        """All nodes that take bodies, as the map ranks them for this body, the best first."""
         return self.plan.holders(self.name, 0)
 
     @property
@@ -261,10 +310,11 @@ class WritePlanner:
 
 
 def missing_copies(rule: CopyRule, zones: Mapping[str, str], nodes: AbstractSet[str]) -> int:
-    """Return how many copies are needed besides those on these nodes."""
+    """Return how many more copies a rule asks for, besides the copies on these nodes."""
     lacks_zone = rule.needs_two_zones and len(set(map(zones.get, nodes))) < 2
     return max(rule.copies - len(nodes), int(lacks_zone))
 
 
 def only_here(own: str) -> Files:
+    """Return the plan that consists of one whole copy on the node `own`."""
     return {own: [WHOLE]}

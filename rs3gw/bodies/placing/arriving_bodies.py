@@ -1,8 +1,18 @@
-"""Receives a new body, and writes its files while it arrives.
+"""Receives a new body, and writes its files on the region's nodes while the body arrives.
 
-A body of one segment stays in memory until its hash is known. A larger one goes straight into its
-final files, unless the hash decides who gets them, or too many arrive at once. It then waits in a
-*spool*: a whole copy that is synced only if it is wanted, and is otherwise deleted unwritten.
+A body is the stored bytes of an object, named by their SHA-256. Its files are whole copies, or
+pieces of an erasure code of which any `k` restore it. The `Placer` chooses the nodes and disks for
+these files, which depend on the hash. Bodies come from S3 uploads (`receive`), and from other
+regions and backups (`receive_stored`). Both functions return a *staged* body: the caller checks its
+digests, and then calls `install` to keep the body or `discard` to throw it away.
+
+A body is written in *segments* of about 2 MiB, and takes one of three ways:
+
+- A body of one segment stays in memory until its hash is known.
+- A larger body is streamed straight into its final files.
+- If the unknown hash decides which nodes get the files, or if too many bodies arrive at once, the
+  body first goes into a *spool*. That is a temporary whole copy, from which the final files are
+  made. The spool is synced only if it becomes one of the final files.
 """
 
 import hashlib
@@ -36,11 +46,15 @@ from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.disks.segment_writes import Purpose
 from rs3gw.storage.errors import BodyMissing, StorageFull
 
-# So many bodies of a process may keep a segment in memory while they wait for their clients.
+# How many bodies in one process may each keep a segment in memory while they wait for their
+# clients. That bounds this memory to about 50 MiB. Further bodies go to a spool chunk by chunk.
 IN_MEMORY_MAX = 24
+# The size of the chunks in which a spool is read back.
 SPOOL_READ_BYTES = 2**20
-# Equal bodies whose hash is not known yet are told by their first bytes.
+# How many of a body's first bytes make up its provisional name while its hash is not known. Equal
+# bodies get the same name, and so the same nodes and disks.
 NAMING_BYTES = 16 * 1024
+# The arrivals that count against `IN_MEMORY_MAX`.
 _in_memory: "WeakSet[Arrival]" = WeakSet()
 process_state.on_reset(_in_memory.clear)
 
@@ -54,13 +68,22 @@ def receive(
     expected_bytes: int = 0,
     expected_sha256: str = "",
 ) -> StagedBody:
-    """Like `blobs.stage`, but `install` stores the body in the region, as safely as `need` says.
+    """Read a client's upload, and return it as a staged body whose `install` stores it.
+
+    A small body, and any body in a region that has only one place for it, is left to `blobs.stage`,
+    which stores it on this node.
 
     Args:
-        expected_sha256: What the sender says. The caller must compare it before it installs.
+        need: Returns how many nodes must have the body, and which nodes can be reached. It is
+            called again at the end of a long upload.
+        algorithms: The checksums to compute besides MD5 and SHA-256.
+        key: The key with which the body is encrypted, if any.
+        expected_bytes: The size that the sender has announced; 0 if it is not known.
+        expected_sha256: The hash that the sender has announced, if any. The caller must compare it
+            with the real hash before it installs the body.
 
     Raises:
-        RegionFull: The region has no room for the body's final form.
+        RegionFull: The region has no room for the body's copies or pieces.
     """
     stage = partial(
         blobs.stage, chunks, algorithms=algorithms, key=key, expected_bytes=expected_bytes
@@ -74,9 +97,14 @@ def receive(
 
 
 def receive_stored(body: Body, chunks: Iterable[bytes], *, is_accepted: bool) -> StagedBody:
-    """Like `blobs.stage_raw`, for a body from another region or a backup; check its hash.
+    """Read a body from another region or a backup, and return it as a staged body.
 
-    Its size is 0 if that is not known.
+    The bytes are stored as they come, without encryption. The caller must check their hash.
+
+    Args:
+        body: The expected hash and size. The size is 0 if it is not known.
+        is_accepted: Whether an object already refers to the body, which is then not refused for
+            lack of room.
     """
     stage = partial(blobs.stage_raw, chunks, expected_bytes=body[1])
     if (body[1] and body_reads.is_inline(body[1])) or _has_one_place():
@@ -86,13 +114,22 @@ def receive_stored(body: Body, chunks: Iterable[bytes], *, is_accepted: bool) ->
 
 
 def restore(body: Body, chunks: Iterable[bytes], *, is_accepted: bool = True) -> None:
-    """Store a body from a backup or a storage class; raises `BodyMismatch` or `StorageError`."""
+    """Check the hash of a body from a backup or a storage class, and store it in the region.
+
+    Raises:
+        BodyMismatch: The bytes do not have the expected hash.
+        StorageError: The body cannot be read or stored.
+    """
     staged = receive_stored(body, chunks, is_accepted=is_accepted)
     span_streams.install(span_streams.checked(body[0], staged))
 
 
 def restore_absent(bodies: Collection[Body], *, is_accepted: bool = True) -> None:
-    """Bring the large bodies of a version back from wherever it was moved, for a new version."""
+    """Store those of these bodies that the region's nodes lack, before a new version shares them.
+
+    The bytes are read from wherever they were moved, such as a storage class. Small bodies are
+    skipped, because they are kept in the database.
+    """
     for sha256, _ in bodies:
         blobs.reset_age(sha256)
     large = [body for body in bodies if not body_reads.is_inline(body[1])]
@@ -101,17 +138,20 @@ def restore_absent(bodies: Collection[Body], *, is_accepted: bool = True) -> Non
 
 
 def _needs_placer(body: Body) -> bool:
+    """Return whether a body needs more than a row in the database or a single file on this node."""
     return not body_reads.is_inline(body[1]) and not _has_one_place()
 
 
 def _is_in_region(body: Body) -> bool:
+    """Return whether the region's nodes have enough files to read a body."""
     return not stored_bodies.absent_from_region([body])
 
 
-# For the bodies that another region sends before their events, and for lost ones that it returns.
+# How a transfer stores the bodies that another region sends ahead of their objects.
 PUSHED_BY_REGION = span_streams.FinalForm(
     _needs_placer, partial(receive_stored, is_accepted=False), _is_in_region
 )
+# How a transfer stores the lost bodies that this node fetches back from another region.
 PULLED_FROM_REGION = span_streams.FinalForm(
     _needs_placer,
     partial(receive_stored, is_accepted=True),
@@ -121,13 +161,17 @@ PULLED_FROM_REGION = span_streams.FinalForm(
 
 
 def _has_one_place() -> bool:
+    """Return whether every body is kept as just one file on this node, and needs no plan."""
     plan = body_holders.current_plan().pieces
     has_choice = plan and plan.copies > 1 and plan.disk_counts.get(identity.load().node_id, 0) > 1
     return not has_choice and write_room.taker_ids() in ([], [identity.load().node_id])
 
 
 class Arrival:
-    """The bytes of one body, from the first until they are placed."""
+    """Handles the bytes of one body, from the first chunk until all its files are stored.
+
+    Call `stage` to read the body. The `NewBody` that it returns calls `place` and `close`.
+    """
 
     def __init__(self, need: Callable[[], Need], expected_bytes: int, expected_sha256: str) -> None:
         self._need, self._expected_bytes, self._sha256 = need, expected_bytes, expected_sha256
@@ -138,9 +182,16 @@ class Arrival:
 
     @property
     def size_bytes(self) -> int:
+        """How many bytes have arrived so far."""
         return self._gatherer.size_bytes
 
     def stage(self, stage: Callable[..., StagedBody]) -> StagedBody:
+        """Read the whole body, and return it as a staged body.
+
+        Args:
+            stage: A function of `blobs` that reads the body and computes its digests. It passes the
+                bytes to store to its argument `sink`.
+        """
         try:
             digests = stage(sink=self._receive)
         except BaseException:
@@ -149,6 +200,10 @@ class Arrival:
         return digests if digests.inline is not None else NewBody(digests, self)
 
     def _receive(self, chunks: Iterator[bytes]) -> None:
+        """Gather the arriving chunks into segments, and send each full segment.
+
+        The bytes of the last segment stay in the gatherer until `place` is called.
+        """
         if len(_in_memory) < IN_MEMORY_MAX:
             _in_memory.add(self)
         else:
@@ -161,6 +216,7 @@ class Arrival:
             del chunk
 
     def _send(self, chunks: Sequence[Block]) -> None:
+        """Write one segment to the body's files or to its spool; the first segment creates them."""
         if self._stream is None:
             self._begin(chunks)
         else:
@@ -169,6 +225,11 @@ class Arrival:
             self._spool.count(chunks)
 
     def _send_or_refuse(self, stream: FileStream, chunks: Sequence[Block]) -> None:
+        """Write a later segment, and raise an error if too few files are left to hold the body.
+
+        If the file that has failed is this node's spool, the body is sent again from its start, to
+        a newly chosen place.
+        """
         try:
             stream.send(chunks)
         except CodeBroken as error:
@@ -187,7 +248,11 @@ class Arrival:
                 self._send(some)
 
     def _begin(self, chunks: Sequence[Block]) -> None:
-        """Choose the files. While their first segment is in memory, others can take their place."""
+        """Choose the body's files or a spool, and write the first segment to them.
+
+        The first segment is still in memory, so other nodes and disks are tried if some fail. An
+        error is raised if no attempt succeeds.
+        """
         name = self._sha256 or _name_by_beginning(chunks, self._expected_bytes)
         for _ in range(ROUNDS_MAX):
             planner = self._planner(name)
@@ -214,7 +279,14 @@ class Arrival:
     def _has_begun(
         self, stream: FileStream, chunks: Sequence[Block], name: str, *, is_final: bool
     ) -> bool:
-        """Send the first segment; return False if other files would do better than those left."""
+        """Send the first segment, and return whether the write can go on with this stream.
+
+        The answer is False if files have failed, and either the rest is not safe enough or a new
+        plan would give more files.
+
+        Args:
+            is_final: Whether the stream writes the body's final files, and not a spool.
+        """
         try:
             stream.send(chunks)
         except CodeBroken as error:
@@ -232,28 +304,34 @@ class Arrival:
         return planner.is_safe(file_sets.as_held(left)) and not has_better
 
     def _planner(self, name: str) -> WritePlanner:
+        """Return a planner for the expected size, or for the size so far if that is larger."""
         return self.placer.planner(name, max(self._expected_bytes, self.size_bytes))
 
     def _can_stream(self, files: Files, planner: WritePlanner) -> bool:
+        """Return whether the body can go straight into these files, without a spool."""
         if self not in _in_memory or files == write_plans.only_here(self.placer.own):
             return False
         return bool(self._sha256) or not planner.depends_on_hash()
 
     def _place_for_spool(self, planner: WritePlanner) -> Files:
-        """Return this node, or else the member with the most room."""
+        """Plan the spool: on this node, or else on the emptiest node; empty if none fits."""
         members = (n.node_id for n in cluster_selectors.routable())
         by_room = sorted({*members} & {*write_room.taker_ids()}, key=write_room.free_bytes)
         nodes = filter(planner.takes_copy, [self.placer.own, *reversed(by_room)])
         return {node: [WHOLE]} if (node := next(nodes, "")) else {}
 
     def _refusal(self) -> Exception:
+        """Return the error that says why the body cannot be stored, or raise `RegionFull`."""
         planner = self._planner(self._sha256 or "0" * 64)
         # It raises the error for a full region.
         self.placer.next_files(planner)
         return self.placer.refusal(planner)
 
     def place(self, sha256: str) -> None:
-        """Store the complete body; raises as `Placer.complete` does."""
+        """Complete the files of the fully received body, and store any that are still missing.
+
+        It raises the errors of `Placer.complete`.
+        """
         body, placer = (sha256, self.size_bytes), self.placer
         if self._stream is not None:
             # The members may have changed during a long upload.
@@ -265,6 +343,10 @@ class Arrival:
         placer.complete(body, partial(self.read, sha256))
 
     def _finish(self, stream: FileStream, sha256: str) -> None:
+        """Send the last segment, so that the nodes sync their files and move them into place.
+
+        It does nothing if the stream has no temporary files left.
+        """
         if any(share.temporary for share in stream.shares):
             try:
                 stream.finish(self._gatherer.rest, sha256)
@@ -273,7 +355,11 @@ class Arrival:
             self.placer.learn(stream)
 
     def read(self, sha256: str) -> Iterator[bytes]:
-        """Yield the body from wherever it is now; raises `BodyMissing`."""
+        """Yield the body from its stored files, or else from its spool and from memory.
+
+        Raises:
+            BodyMissing: The bytes cannot be read back.
+        """
         if self._stream is not None and self._spool is None:
             self._finish(self._stream, sha256)
             yield from self.placer.read_stored((sha256, self.size_bytes))
@@ -283,7 +369,7 @@ class Arrival:
         yield from map(_as_bytes, self._gatherer.rest)
 
     def close(self) -> None:
-        """Free the memory, and delete the files that are not in place."""
+        """Free the memory, and delete the temporary files that were not moved into place."""
         _in_memory.discard(self)
         self._gatherer.rest = []
         if self._stream is not None:
@@ -293,11 +379,13 @@ class Arrival:
 
 
 def _as_bytes(part: Block) -> bytes:
+    """Return a block as `bytes`, without a copy if it is a view of a whole `bytes` object."""
     whole = part.obj if isinstance(part, memoryview) else part
     return whole if isinstance(whole, bytes) and len(whole) == len(part) else bytes(part)
 
 
 def _name_by_beginning(chunks: Sequence[Block], expected_bytes: int) -> str:
+    """Return a provisional name for a body: a hash of its size and of its first bytes."""
     digest, missing_bytes = hashlib.sha256(b"%d " % expected_bytes), NAMING_BYTES
     for chunk in chunks:
         digest.update(chunk[:missing_bytes])
@@ -306,13 +394,17 @@ def _name_by_beginning(chunks: Sequence[Block], expected_bytes: int) -> str:
 
 
 class _Spool:
-    """This node's temporary copy. It stays readable after it was moved into place, or deleted."""
+    """Reads back the temporary whole copy that this node writes of an arriving body.
+
+    It keeps the file open, so the file stays readable after it was moved into place or deleted.
+    """
 
     def __init__(self, file: BodyFile) -> None:
         self.file, self._size_bytes, self._sum = file, 0, 0
 
     @classmethod
     def of(cls, stream: FileStream, own: str) -> "_Spool | None":
+        """Open the spool that a stream writes; return None if it is not on a disk of node `own`."""
         [share] = stream.shares
         if share.node_id != own or not share.temporary:
             return None
@@ -325,12 +417,17 @@ class _Spool:
             raise StorageFull.because("The body cannot be written", error) from error
 
     def count(self, chunks: Iterable[Block]) -> None:
+        """Add chunks that were written to the spool to its expected size and checksum."""
         for chunk in chunks:
             self._size_bytes += len(chunk)
             self._sum = block_sums.crc(chunk, self._sum)
 
     def read(self) -> Iterator[bytes]:
-        """After a failed write or sync, the file may have other bytes than it was given."""
+        """Yield the bytes of the spool; raise `BodyMissing` if they are unreadable or wrong.
+
+        The checksum is compared at the end, because after a failed write or sync the file may have
+        other bytes than it was given.
+        """
         total = 0
         try:
             for start in range(0, self._size_bytes, SPOOL_READ_BYTES):
@@ -344,7 +441,10 @@ class _Spool:
             raise BodyMissing
 
     def _read_at(self, start: int, size_bytes: int) -> bytes:
-        """A transfer to an overdue member may outlast the write, which closes the file."""
+        """Read a range of the spool; raise `BodyMissing` if the file is closed already.
+
+        That happens when a transfer to a slow node outlasts the write, which closes the file.
+        """
         try:
             return os.pread(self.file.fileno(), size_bytes, start)
         except ValueError as error:
@@ -352,9 +452,10 @@ class _Spool:
 
 
 class NewBody(StagedBody):
-    """A large body that has arrived. `install` stores it on its nodes, which may not include this.
+    """A large body that has arrived completely, and waits for `install` or `discard`.
 
-    They keep it only if a row soon refers to it.
+    `install` stores the body on its nodes, which need not include this node. The nodes keep the
+    files only if an object or an upload soon refers to the body.
     """
 
     def __init__(self, digests: StagedBody, arrival: Arrival) -> None:
@@ -364,20 +465,26 @@ class NewBody(StagedBody):
 
     @property
     def stored(self) -> holdings.Holdings:
-        """The files that each node has of it."""
+        """The files that each node has stored of the body."""
         return self._arrival.placer.stored
 
     @property
     def rule(self) -> CopyRule:
-        """What these files satisfy."""
+        """The rule that the stored files satisfy: how many nodes and zones it needed."""
         return self._arrival.placer.need.rule
 
     @property
     def stored_bytes(self) -> int:
+        """The size of the body as it is stored, that is, after any encryption."""
         return self._arrival.size_bytes
 
     def install(self, *, records_later: bool = False) -> None:
-        """Raises as `Placer.complete` does; the body is then thrown away."""
+        """Store the body on its nodes. After an error of `Placer.complete`, the body is discarded.
+
+        Args:
+            records_later: Do not commit the database rows of this node's files yet. The caller
+                then calls `record_disk` in its own transaction, and `ensure_recorded` afterwards.
+        """
         if not self._is_placed:
             try:
                 self._arrival.place(self.sha256_hex)
@@ -392,14 +499,17 @@ class NewBody(StagedBody):
             self.ensure_recorded()
 
     def record_disk(self) -> None:
+        """Add the database rows of this node's new files to the caller's transaction."""
         self._arrival.placer.record_in_transaction()
 
     def ensure_recorded(self) -> None:
+        """Commit the database rows of this node's new files, unless they are committed already."""
         self._arrival.placer.record_own_files()
 
     def read(self) -> Iterator[bytes]:
-        """Yield its stored bytes without installing it; raises `BodyMissing`."""
+        """Yield the stored bytes of the body, even before `install`; may raise `BodyMissing`."""
         return self._arrival.read(self.sha256_hex)
 
     def discard(self) -> None:
+        """Free the body's memory, and delete its temporary files."""
         self._arrival.close()

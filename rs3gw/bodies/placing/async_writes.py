@@ -1,8 +1,14 @@
-"""Stores the other files of bodies that only this node has so far, before their events are sent.
+"""Sends another node its files of some bodies, before that node gets their objects' events.
 
-Those are the bodies of `async` writes, and those that a member has missed while it was down. Each
-member's lane brings that member its whole copies, so a slow one delays no other. Pieces are made
-in one pass for all nodes, by the lane that comes first.
+A body is the stored bytes of an object, given here as a pair of its SHA-256 and its size. Its files
+are whole copies, or pieces of an erasure code. A write in the mode `async` is acknowledged when
+only this node has the body. A member (another node of the region) also lacks the bodies that were
+written while it was down.
+
+Each member has a *lane*: the sender that delivers this node's events to the member. A lane calls
+`store_before_events` for each batch of events. Each lane sends only its own member's whole copies,
+so a slow member delays no other member. Pieces are made in one pass for all nodes, by the lane that
+comes first; this module calls that *spreading* a body.
 """
 
 import logging
@@ -38,10 +44,15 @@ from rs3gw.storage.disks.segment_writes import Terms
 from rs3gw.storage.errors import BodyMissing, StorageError
 
 logger = logging.getLogger(__name__)
+# For how many seconds a lane waits for another thread that works on the same body, in addition to
+# the time that the body's bytes take on a slow line.
 LOCK_SECONDS = 30.0
+# How often, in seconds, a waiting lane calls `on_wait` and looks whether the process stops.
 POLL_SECONDS = 1.0
-# How many copies of one batch are under way at once. Each large one holds several segments.
+# How many copies of one batch are sent at once: of bodies up to `MEDIUM_BYTES_MAX`, and of larger
+# bodies. Each large copy holds several segments of about 2 MiB in memory.
 MEDIUM_COPIES_AT_ONCE, LARGE_COPIES_AT_ONCE = 8, 2
+# A function that passes chunks on, and delays them to keep within a bandwidth limit.
 Paced = Callable[[Iterable[bytes]], Iterable[bytes]]
 T = TypeVar("T")
 
@@ -53,12 +64,15 @@ def store_before_events(
     on_wait: Callable[[], object],
     placed_on_arrival: Collection[Body] = (),
 ) -> bool:
-    """Store the files that a member needs; return False if it still lacks a copy.
+    """Store the files that a member needs of these bodies; return False if it still lacks a copy.
+
+    A failure to store pieces does not affect the result, because the repair queue makes them later.
 
     Args:
-        on_wait: Called about once a second.
-        placed_on_arrival: Those that the member probably has: of other regions, and of `quorum`
-            and `sync` writes.
+        on_wait: Called about once a second while transfers run.
+        placed_on_arrival: The bodies that the member probably has already, because they came from
+            another region or from a `quorum` or `sync` write. The member is asked before any of
+            them is sent.
 
     Raises:
         PeerUnreachable: The member does not answer.
@@ -79,6 +93,7 @@ def store_before_events(
 
 
 def _results_of(started: Sequence[Future[T]], on_wait: Callable[[], object]) -> list[T]:
+    """Wait for the results of futures; raise `TransferInterrupted` if the process stops."""
     running = set(started)
     while running and not stopping.is_stopping():
         database.release_connections()
@@ -91,16 +106,22 @@ def _results_of(started: Sequence[Future[T]], on_wait: Callable[[], object]) -> 
 
 
 def _copies_due_at(node_id: str, bodies: Sequence[Body]) -> list[Body]:
-    """A full member takes the event alone. The queue of the next one then fetches the body."""
+    """Return the bodies of which the placement map wants a copy on a member, and that fit there.
+
+    A full member gets the event without the body. The repair queue of the next node in the map then
+    fetches the body.
+    """
     room_bytes = write_room.free_bytes(node_id)
     fitting = (body for body in bodies if body[1] <= room_bytes)
     return [body for body in fitting if node_id in body_holders.holder_ids(body[0])]
 
 
 def _send_fresh_copies(node_id: str, bodies: Sequence[Body], paced: Paced) -> set[Body]:
-    """Send medium copies that the member probably lacks, without asking; return those it has.
+    """Send a member the medium-sized bodies that it probably lacks, without asking it first.
 
-    Most `async` writes end here, with one request for their whole batch.
+    Return the bodies that the member has stored. Most `async` writes end here, with one request for
+    their whole batch. This shortcut is not taken if nodes keep several copies each, or if bodies
+    are stored at an S3 endpoint.
     """
     medium, plan = [b for b in bodies if b[1] <= MEDIUM_BYTES_MAX], body_holders.current_plan()
     has_further_copies = plan.pieces and plan.pieces.copies > plan.pieces.factor
@@ -116,6 +137,7 @@ def _send_fresh_copies(node_id: str, bodies: Sequence[Body], paced: Paced) -> se
 
 
 def _fitting_one_request(bodies: Sequence[Body]) -> Iterator[Sequence[Body]]:
+    """Split bodies into groups that each fit into one request, by their number and total size."""
     first = total_bytes = 0
     for number, (_, size_bytes) in enumerate(bodies):
         if total_bytes + size_bytes > SEGMENT_BYTES or number - first == WRITES_MAX:
@@ -126,7 +148,7 @@ def _fitting_one_request(bodies: Sequence[Body]) -> Iterator[Sequence[Body]]:
 
 
 def _whole_copy(body: Body, paced: Paced) -> SegmentWrite | None:
-    """Return None if this node cannot read a copy of its own."""
+    """Read this node's copy of a body into a write of one segment; None if it cannot be read."""
     try:
         chunks = list(paced(_read_own_copy(body)))
     except StorageError:
@@ -138,7 +160,10 @@ def _whole_copy(body: Body, paced: Paced) -> SegmentWrite | None:
 def _start_copies(
     node_id: str, due: Sequence[Body], need: Need, paced: Paced
 ) -> list[Future[bool]]:
-    """Ask the member which copies it lacks, and begin to send those."""
+    """Ask a member which copies it lacks, and start threads that send those copies.
+
+    The result of each future says whether the member has got all bodies of that thread.
+    """
     if not due:
         return []
     found = member_files.keep_at(node_id, [name for name, _ in due])
@@ -162,17 +187,23 @@ def _start_copies(
 
 
 def _share_of(node_id: str, body: Body, held: holdings.Holdings) -> Files:
-    """Return a member's copies, and this node's if it is to keep further ones beside its first."""
+    """Return the whole copies of a body that a member's lane is responsible for.
+
+    Those are the member's copies. If this node has a copy, they include this node's copies too,
+    because the map may want further copies on its other disks.
+    """
     own, copies = identity.load().node_id, planners.copies_of(body, held)
     nodes = [node_id, own] if _has_whole_copy(own, held) else [node_id]
     return {node: copies[node] for node in nodes if node in copies}
 
 
 def _has_whole_copy(node_id: str, held: holdings.Holdings) -> bool:
+    """Return whether a node has its first whole copy, according to `held`."""
     return WHOLE in holdings.pieces_in(held.get(node_id, ()))
 
 
 def _send_copies(node_id: str, body: Body, placer: Placer, paced: Paced) -> bool:
+    """Send the missing whole copies of one body; return whether the member has a copy now."""
     is_on_disk = _has_whole_copy(placer.own, placer.stored) and not settings.RS3GW_BODY_ENDPOINT
     read = _read_own_copy if is_on_disk else read_checked
     try:
@@ -185,15 +216,20 @@ def _send_copies(node_id: str, body: Body, placer: Placer, paced: Paced) -> bool
 
 
 def start_spreading(body: Body, need: Need, paced: Paced = iter) -> Future[None]:
-    """Store all other files of a body from this node's copy. What fails is left to the queue."""
+    """Start a thread that stores all other files of a body, made from this node's whole copy.
+
+    Whatever fails is left to the repair queue.
+    """
     return peer_threads.start(("own", "SPREAD", "bodies"), partial(_spread_once, body, need, paced))
 
 
 def _is_here(body: Body) -> bool:
+    """Return whether this node's table of files lists a whole copy of the body."""
     return body_locations.recorded_size(body[0]) == body[1]
 
 
 def _spread_once(body: Body, need: Need, paced: Paced) -> None:
+    """Spread a body under its lock, unless another lane has done so. Failures are only logged."""
     sha256, lock = body[0], NamedLock(LOCK_NAME, stored_bodies.lock_name(body[0]))
     database.release_connections()
     try:
@@ -211,6 +247,11 @@ def _spread_once(body: Body, need: Need, paced: Paced) -> None:
 
 
 def _spread(body: Body, need: Need, paced: Paced) -> None:
+    """Ask the nodes which files of a body they have, and store the missing files.
+
+    New pieces are verified while they are made. That is recorded, so that this node can drop its
+    whole copy without reading the pieces back.
+    """
     before = member_files.keep([body[0]], need.reachable)[body[0]]
     placer = Placer(need, before)
     try:
@@ -222,11 +263,16 @@ def _spread(body: Body, need: Need, paced: Paced) -> None:
 
 
 def _has_pieces(held: holdings.Holdings) -> bool:
+    """Return whether any node has an erasure-coded piece, according to `held`."""
     return any(map(holdings.is_coded, holdings.group_of(held)))
 
 
 def _read_own_copy(body: Body) -> Iterator[bytes]:
-    """Its blocks have checksums from the time when it was hashed, so it is not hashed again."""
+    """Yield this node's whole copy of a body; raise `BodyMissing` if the copy is too short.
+
+    The bytes are not hashed again, because each block is compared with a checksum from the time
+    when the body was hashed.
+    """
     size_bytes = 0
     for chunk in own_copies.read_file(Span(*body, 0, body[1]), Wait.FULLY):
         size_bytes += len(chunk)

@@ -1,4 +1,13 @@
-"""The requests with which a node has another store its files of a body."""
+"""Defines the requests with which a node has another node store files of a body.
+
+A body is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
+erasure code; a `Piece` names one file. Files are written in *segments* of about 2 MiB into
+temporary files. The last segment has an `Ending` with the body's hash, and makes the receiver move
+the files into place.
+
+This module has the three endpoints, and the wire format of `WRITE_FILES`. `member_files` is the
+client of these endpoints, and `own_files` serves them.
+"""
 
 import json
 import struct
@@ -16,13 +25,21 @@ from rs3gw.storage.core.pieces import Block, Piece
 from rs3gw.storage.disks import abandoned_files
 from rs3gw.storage.disks.segment_writes import Purpose, TemporaryFile, Terms
 
+# How many segments, each of a different body, one request may carry.
 WRITES_MAX = 64
+# The four bytes before each segment that give the length of its JSON head.
 _HEAD_LENGTH = struct.Struct("<I")
 
 
 @dataclass(frozen=True, slots=True)
 class SegmentWrite:
-    """One segment for the files of one node. `files` is None for the first, which creates them."""
+    """The order to write one segment to the files that one node keeps of a body.
+
+    Attributes:
+        files: The temporary files to write to. None for the first segment, which creates them.
+        terms: How the node is to choose its disks.
+        is_background: Whether the write gives way to the disk accesses of clients.
+    """
 
     segment: Segment
     files: Mapping[Piece, TemporaryFile] | None
@@ -31,17 +48,24 @@ class SegmentWrite:
 
     @property
     def sent_pieces(self) -> list[Piece]:
-        """The files whose bytes are sent. Whole copies share their bytes, so only one is sent."""
+        """The files whose bytes are sent. Whole copies have equal bytes, so only one is sent."""
         files = sorted(self.segment.data)
         return files[:1] if files[0].k == 1 else files
 
     @property
     def sent_bytes(self) -> int:
+        """The number of data bytes that this write adds to a request."""
         return self.segment.size_bytes * len(self.sent_pieces)
 
 
 class WriteAnswer(TypedDict):
-    """The `files` that have taken a segment. After the last, `holding` has all of the body's."""
+    """A node's answer to one segment.
+
+    Attributes:
+        files: The temporary files that have taken the segment: by piece, the disk and the name.
+        full_disks: How many disks had no room.
+        holding: After the last segment, all files that the node has of the body.
+    """
 
     files: dict[str, tuple[str, str]]
     full_disks: int
@@ -49,10 +73,12 @@ class WriteAnswer(TypedDict):
 
 
 def _encode(writes: Sequence[SegmentWrite]) -> bytes:
+    """Encode the segments of one request, one after the other."""
     return b"".join([part for write in writes for part in _encode_one(write)])
 
 
 def _encode_one(write: SegmentWrite) -> list[Block]:
+    """Encode one segment: the length of its JSON head, the head, and the bytes of each file."""
     segment, terms, ending = write.segment, write.terms, write.segment.ending
     sent = write.sent_pieces
     head = {
@@ -76,6 +102,7 @@ def _encode_one(write: SegmentWrite) -> list[Block]:
 
 
 def _encode_ending(ending: Ending) -> dict[str, object]:
+    """Return the JSON form of the ending that comes with a body's last segment."""
     return {
         "sha256": ending.sha256,
         "headers": {str(piece): header.hex() for piece, header in ending.headers.items()},
@@ -84,6 +111,7 @@ def _encode_ending(ending: Ending) -> dict[str, object]:
 
 
 def _sum_of(parts: Any) -> int:
+    """Return the CRC-64 of some blocks of bytes, taken together."""
     total = 0
     for part in parts:
         total = block_sums.crc(part, total)
@@ -91,7 +119,7 @@ def _sum_of(parts: Any) -> int:
 
 
 def _decode(request: bytes) -> Sequence[SegmentWrite]:
-    """Raises `ValueError` also if the bytes do not have their sums."""
+    """Decode the segments of a request; raise `ValueError` if it is malformed or damaged."""
     writes, rest = list[SegmentWrite](), memoryview(request)
     while rest or not writes:
         if len(writes) == WRITES_MAX:
@@ -105,6 +133,7 @@ def _decode(request: bytes) -> Sequence[SegmentWrite]:
 
 
 def _decode_one(head: Mapping[str, Any], rest: memoryview) -> SegmentWrite:
+    """Decode one segment from its JSON head and its data bytes, and verify its checksums."""
     offset, size_bytes, files = int(head["offset"]), int(head["size"]), head["files"]
     parts: list[Block] = [rest[n * size_bytes :][:size_bytes] for n in range(len(head["sums"]))]
     is_whole = offset >= 0 and len(rest) == size_bytes * len(parts)
@@ -127,6 +156,7 @@ def _decode_one(head: Mapping[str, Any], rest: memoryview) -> SegmentWrite:
 
 
 def _decode_ending(fields: Mapping[str, Any], file_bytes: int) -> Ending:
+    """Decode the ending of a body whose files have `file_bytes` bytes each."""
     if not is_hash(fields["sha256"]):
         raise ValueError("a body is named by 64 hexadecimal digits")
     headers = {_parse_piece(name): bytes.fromhex(text) for name, text in fields["headers"].items()}
@@ -135,6 +165,7 @@ def _decode_ending(fields: Mapping[str, Any], file_bytes: int) -> Ending:
 
 
 def _parse_piece(text: str) -> Piece:
+    """Parse a piece such as "4.2"; raise `ValueError` if no supported code has that piece."""
     piece = Piece.parse(text)
     if not pieces.is_file_name(piece.file_name("0" * pieces.HASH_CHARS)):
         raise ValueError("no code has such a piece")
@@ -142,6 +173,10 @@ def _parse_piece(text: str) -> Piece:
 
 
 def parse_file(fields: tuple[str, str]) -> TemporaryFile:
+    """Parse a temporary file's disk and name; raise `ValueError` for any other kind of name.
+
+    The name comes from another node and becomes part of a path, so it must be checked.
+    """
     disk, name = fields
     if not abandoned_files.is_new_name(name):
         raise ValueError("no temporary file has such a name")
@@ -177,4 +212,5 @@ KEEP_FILES = Endpoint(
     timeout_seconds=10.0,
     is_frequent=True,
 )
+# How many bodies one request to `KEEP_FILES` may name.
 KEPT_BODIES_MAX = 200

@@ -1,7 +1,13 @@
-"""Sends one set of files to its nodes, all in one pass over the body.
+"""Writes a planned set of files to their nodes in parallel, in one pass over the body.
 
-A node that fails drops out, and so does one that is far behind while the write can do without it.
-The caller learns from `shares` what each node has made of its files.
+A body is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code of
+which any `k` restore it. A `FileStream` takes the body in *segments* of about 2 MiB, encodes each
+segment once, and sends every node its *share*: the files planned for that node. This node's share
+is written directly, and the others go over the network.
+
+A node that fails drops out of the stream. So does a node that is *overdue*, that is, far behind the
+others, if the write can do without it. The stream itself does not replace such a node. Its caller,
+the placer or a repair, reads the outcome from `shares`.
 """
 
 import secrets
@@ -23,27 +29,35 @@ from rs3gw.storage.disks import disk_priority, segment_writes
 from rs3gw.storage.disks.parallel_disks import BEHIND_FACTOR
 from rs3gw.storage.disks.segment_writes import UNSYNCED_BYTES_MAX, TemporaryFile, Terms
 
-# A node is overdue when it has kept the others waiting for this time, plus that of its bytes.
+# A node is overdue when it has kept the other nodes waiting for this many seconds, plus the time
+# that its bytes take at `OVERDUE_BYTES_PER_SECOND`.
 OVERDUE_SECONDS = 2.0
 OVERDUE_BYTES_PER_SECOND = 8 * 2**20
-# A node that the write cannot do without gets the write's timeout, plus the time of its bytes.
+# A node that the write cannot do without gets the write's timeout, plus the time that its bytes
+# take at this rate.
 BYTES_PER_SECOND_MIN = 2**20
-# The longest wait for one segment if no client waits. A silent member fails much earlier.
+# The longest wait for one segment, in seconds, if no client waits for the write. The request to a
+# node that does not answer at all fails much earlier.
 PATIENT_SECONDS_MAX = 900.0
-# How many segments are under way to a member. A longer line needs more to stay busy.
+# How many segments may be in flight to a near node, and to a far node. A connection with a long
+# round trip needs more segments to stay busy.
 SEGMENTS_UNDER_WAY, SEGMENTS_UNDER_WAY_IF_FAR = 2, 8
 
 
 @dataclass(slots=True)
 class Share:
-    """The files of one node.
+    """The files that one node is to store, and how far the node has got.
 
     Attributes:
-        asked: Those that it was to store.
-        pieces: Those that have taken every segment so far.
-        temporary: Their names there; None until it has created them.
-        result: Its last answer, with the full disks of all answers.
-        patience_seconds: How much longer the other nodes wait for it.
+        terms: How the node is to choose its disks.
+        asked: The files that the node was asked to store.
+        pieces: The files that have taken every segment so far and are still being written. It is
+            empty once the node has finished or has dropped out.
+        temporary: The temporary names of these files; None until the node has created them.
+        result: The node's last answer, with the full disks of all its answers added up.
+        is_overdue: Whether the node was dropped because it was too slow.
+        patience_seconds: How much longer the other nodes will wait for this node.
+        under_way: The answers that are still awaited, the oldest first.
     """
 
     node_id: str
@@ -57,6 +71,7 @@ class Share:
     under_way: deque[Future[Result]] = field(default_factory=deque)
 
     def take(self, result: Result) -> None:
+        """Update the share with the node's answer to a segment."""
         self.pieces = [piece for piece in self.pieces if piece in result.files]
         self.temporary = {piece: result.files[piece] for piece in self.pieces}
         result.full_disks += self.result.full_disks
@@ -65,13 +80,18 @@ class Share:
 
 
 class FileStream:
-    """Call `send` for each segment's chunks, and then `finish`; or else `abort`.
+    """Writes one body into a set of files on several nodes.
+
+    Call `send` for each segment but the last, and then `finish`; or call `abort` to give up.
+    `send_all` does all of that for a body that can be read from an iterator.
 
     Args:
-        terms: For each node. All have the same `name`.
-        is_named: That name is the body's hash.
-        may_give_up: Says whether the write can do without these nodes. None to wait for all,
-            also on a narrow or broken line.
+        files: The files to write on each node. All have the same `k`.
+        terms: For each node, how it is to choose its disks. All terms have the same `name`.
+        expected_bytes: The size of the body; 0 if it is not known.
+        is_named: Whether the `name` in the terms is the body's real hash.
+        may_give_up: Returns whether the write can do without the given nodes. Pass None to wait
+            for all nodes, even on a slow or interrupted connection.
     """
 
     def __init__(
@@ -94,11 +114,11 @@ class FileStream:
         self.ended_at = clock.monotonic()
 
     def file_count(self, without: Collection[str] = ()) -> int:
-        """Return how many files have taken every segment so far."""
+        """Return how many files are still being written, not counting those on nodes `without`."""
         return sum(len(one.pieces) for one in self.shares if one.node_id not in without)
 
     def send_all(self, chunks: Iterable[bytes], sha256: str) -> None:
-        """Send a whole body. If reading it fails, nothing is stored."""
+        """Send a whole body, and finish the stream. If reading fails, nothing is stored."""
         gatherer = Gatherer()
         try:
             for chunk in chunks:
@@ -112,7 +132,10 @@ class FileStream:
             raise
 
     def send(self, chunks: Sequence[Block]) -> None:
-        """Return when the nodes have created their files, and are not far behind with the rest."""
+        """Send one segment to all nodes, and wait until none of them is too far behind.
+
+        After the first segment it waits for all answers, because they name the temporary files.
+        """
         segment = self._cutter.cut(chunks)
         self._write(segment)
         began_at = clock.monotonic()
@@ -120,7 +143,7 @@ class FileStream:
         self._is_line_narrow = clock.monotonic() - began_at > OVERDUE_SECONDS
 
     def finish(self, chunks: Sequence[Block], sha256: str) -> None:
-        """Send the last bytes, and wait until the nodes have their files in place."""
+        """Send the last segment, and wait until the nodes have their files in place."""
         segment = self._cutter.cut(chunks, sha256)
         self._wait(lambda _: 0, segment.size_bytes)
         self.ended_at = clock.monotonic()
@@ -128,10 +151,12 @@ class FileStream:
         self._wait(lambda _: 0, segment.size_bytes + min(segment.offset, UNSYNCED_BYTES_MAX))
 
     def abort(self) -> None:
+        """Stop writing, and have all nodes delete their temporary files."""
         for share in self.shares:
             self._drop(share)
 
     def _write(self, segment: Segment) -> None:
+        """Start sending a segment to the other nodes, and meanwhile write this node's share."""
         own = None
         for share in (share for share in self.shares if share.pieces):
             data = {piece: segment.data[piece] for piece in share.pieces}
@@ -155,7 +180,12 @@ class FileStream:
             self._excuse(self.shares, clock.monotonic() - began_at)
 
     def _wait(self, allowed: Callable[[str], int], size_bytes: int) -> None:
-        """Wait until no node has more segments under way than it is allowed."""
+        """Wait until no node has too many unanswered segments; drop the nodes that take too long.
+
+        Args:
+            allowed: Returns how many segments of a node may stay unanswered.
+            size_bytes: How many bytes each file has to write, which extends the nodes' time.
+        """
         for share in self.shares:
             share.patience_seconds += size_bytes * len(share.pieces) / OVERDUE_BYTES_PER_SECOND
         seconds_max = seconds_max_for(size_bytes) if self._may_give_up else PATIENT_SECONDS_MAX
@@ -178,14 +208,19 @@ class FileStream:
                     share.patience_seconds -= waited_seconds
 
     def _can_do_without(self, shares: Sequence[Share]) -> bool:
+        """Return whether the write may go on without the nodes of these shares."""
         return bool(self._may_give_up and self._may_give_up([share.node_id for share in shares]))
 
     def _under_way_max(self, node_id: str) -> int:
-        """That is while the next segment arrives, which is then sent too."""
+        """Return how many segments to a node may stay unanswered while the next segment arrives.
+
+        That is one fewer than the limit in flight, because the next segment is then sent at once.
+        """
         needs_more = not self._is_line_narrow and not member_files.is_near(node_id)
         return (SEGMENTS_UNDER_WAY_IF_FAR if needs_more else SEGMENTS_UNDER_WAY) - 1
 
     def _behind(self, allowed: Callable[[str], int]) -> list[Share]:
+        """Process new answers, and return the shares with too many unanswered segments."""
         for share in self.shares:
             while share.under_way and share.under_way[0].done():
                 before = share.temporary
@@ -197,11 +232,15 @@ class FileStream:
 
     @staticmethod
     def _excuse(shares: Iterable[Share], seconds: float) -> None:
-        """Another node has needed so long too. Under load, all are slow."""
+        """Give these shares more time, because another node has just needed `seconds` as well.
+
+        Under load all nodes are slow, and none of them should be dropped for that.
+        """
         for share in shares:
             share.patience_seconds += BEHIND_FACTOR * seconds
 
     def _drop(self, share: Share) -> None:
+        """Take a node out of the stream, and have it delete its temporary files."""
         files = list((share.temporary or {}).values())
         share.pieces, share.temporary = [], {}
         share.under_way.clear()
@@ -212,13 +251,16 @@ class FileStream:
 
 
 def overdue_seconds(size_bytes: int) -> float:
+    """Return after how many seconds a node that handles this many bytes counts as overdue."""
     return OVERDUE_SECONDS + size_bytes / OVERDUE_BYTES_PER_SECOND
 
 
 def seconds_max_for(size_bytes: int) -> float:
+    """Return how long a write waits for a node that it cannot do without, for this many bytes."""
     return float(settings.RS3GW_WRITE_TIMEOUT_SECONDS + size_bytes / BYTES_PER_SECOND_MIN)
 
 
 def _wait_for_any(shares: Sequence[Share], seconds: float) -> bool:
+    """Wait up to `seconds` for the next answer of any of these shares; return whether it came."""
     oldest = [share.under_way[0] for share in shares]
     return bool(wait(oldest, max(0.0, seconds), FIRST_COMPLETED).done)

@@ -1,4 +1,12 @@
-"""Asks the other members to write, discard or keep files. It is the client of `own_files`."""
+"""Asks other nodes of the region to write, discard or keep files of bodies.
+
+A body is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code,
+and are written in *segments* of about 2 MiB. A *member* is a node of this region. This module is
+the client of the endpoints in `file_endpoints`, which `own_files` serves on each member.
+
+To *keep* a body means that a member reports its files of the body and restarts their grace period,
+so that they are not deleted as garbage before a new object refers to them.
+"""
 
 import logging
 import math
@@ -34,11 +42,14 @@ from rs3gw.storage.disks.segment_writes import TemporaryFile
 from rs3gw.storage.errors import StorageError
 
 logger = logging.getLogger(__name__)
+# For how many seconds a patient write resends a segment to an unreachable member.
 RESEND_SECONDS_MAX = 60.0
+# The pause between two such attempts.
 RESEND_PAUSE_SECONDS = 1.0
-# A member with a longer round trip is far: it is probably at another site.
+# The longest round trip, in seconds, of a member that counts as near. A member with a longer round
+# trip is probably at another site.
 NEAR_SECONDS_MAX = 0.015
-# The files that each node has of each body.
+# The files that the nodes have: by the body's hash, and then by the node's name.
 Found = dict[str, dict[str, Holding]]
 
 
@@ -51,19 +62,23 @@ class _Write:
     future: Future[Result] = field(default_factory=Future)
 
 
+# By the member's name, the writes that wait to share the next request to that member.
 _queues: dict[str, MemberQueue[_Write]] = process_state.resettable({})
 # A child process has none of the threads that send its parent's batches.
 os.register_at_fork(after_in_child=_queues.clear)
 
 
 def start_write(node_id: str, request: SegmentWrite, *, is_patient: bool) -> Future[Result]:
-    """Send a segment in a thread of that member. After a failure, the result has no files.
+    """Start sending a segment to a member in another thread, and return the future of its answer.
+
+    The future never raises. After a failure, its result has no files.
 
     Bodies of a single segment share a request if they are ready at the same time. That does not
     apply to a far member, where the wait for an earlier request would cost a long round trip.
 
     Args:
-        is_patient: Outlast a broken line, so that the segments before it need not be sent again.
+        is_patient: Resend the segment while the member is unreachable, so that the body's earlier
+            segments need not be sent again.
     """
     write = _Write(request, is_patient)
     is_whole_body = request.files is None and request.segment.ending is not None
@@ -75,6 +90,7 @@ def start_write(node_id: str, request: SegmentWrite, *, is_patient: bool) -> Fut
 
 
 def _start_with_others(node_id: str, write: _Write) -> None:
+    """Add a write to the member's next shared request, and start its thread if the batch is new."""
     queue = _queues.get(node_id) or _queues.setdefault(node_id, MemberQueue())
     batch = queue.add(write, write.request.sent_bytes)
     if batch is None:
@@ -91,6 +107,8 @@ def _start_with_others(node_id: str, write: _Write) -> None:
 
 
 def _start_alone(node_id: str, write: _Write) -> None:
+    """Send a write in a request of its own. If no thread takes it, its result is empty."""
+
     def send() -> None:
         _hand_over(node_id, [write], _results_of(node_id, [write]))
 
@@ -100,9 +118,10 @@ def _start_alone(node_id: str, write: _Write) -> None:
 
 
 def _hand_over(node_id: str, writes: Sequence[_Write], results: Sequence[Result]) -> None:
-    """Give each writer its result, or repeat its body alone if a shared request has not stored it.
+    """Give each write its result, or send it again alone if a shared request has not stored it.
 
-    The cause may be another body of that request, or a slow disk that the member did not wait for.
+    The cause of such a failure may be another body in that request, or a slow disk that the member
+    did not wait for.
     """
     for write, result in zip(writes, results, strict=True):
         if len(writes) == 1 or result.holding or result.full_disks or result.unreachable:
@@ -129,6 +148,7 @@ def _results_of(node_id: str, writes: Sequence[_Write]) -> list[Result]:
 def _write_patiently(
     client: transport.PeerClient, requests: Sequence[SegmentWrite]
 ) -> list[Result]:
+    """Send a request, and retry for up to `RESEND_SECONDS_MAX` if the member is unreachable."""
     deadline = clock.monotonic() + RESEND_SECONDS_MAX
     while clock.monotonic() < deadline and not stopping.is_stopping():
         with suppress(PeerUnreachable):
@@ -143,6 +163,7 @@ def write_together(node_id: str, requests: Sequence[SegmentWrite]) -> list[Resul
 
 
 def _write(client: transport.PeerClient, requests: Sequence[SegmentWrite]) -> list[Result]:
+    """Send segments in one request, and return the member's result for each segment."""
     answers = call(client, WRITE_FILES, requests)
     if len(answers) != len(requests):
         raise BrokenAnswer
@@ -150,6 +171,7 @@ def _write(client: transport.PeerClient, requests: Sequence[SegmentWrite]) -> li
 
 
 def _result_of(answer: WriteAnswer) -> Result:
+    """Convert a member's answer from its wire format to a `Result`."""
     files = {Piece.parse(piece): TemporaryFile(*file) for piece, file in answer["files"].items()}
     return Result(files, answer["full_disks"], holdings.from_report(answer["holding"])[1])
 
@@ -161,6 +183,10 @@ def is_near(node_id: str) -> bool:
 
 
 def _client(node_id: str) -> transport.PeerClient:
+    """Return a client for a member; raise `PeerUnreachable` if the node has left the region.
+
+    It also releases this thread's database connections, because a wait for the network follows.
+    """
     node = cluster_selectors.member(node_id)
     if node is None:
         raise PeerUnreachable(f"{node_id} is no longer a member.")
@@ -172,7 +198,10 @@ def _client(node_id: str) -> transport.PeerClient:
 
 
 def discard(node_id: str, files: Iterable[TemporaryFile]) -> None:
-    """Do not wait. A member that does not hear of it deletes the files when they are old."""
+    """Ask a member to delete temporary files, without waiting for its answer.
+
+    A member that misses the request deletes the files by itself when they are old.
+    """
     if node := cluster_selectors.member(node_id):
         start_calls(file_endpoints.DISCARD_FILES, [(node, [(f.disk, f.name) for f in files])])
 
@@ -183,10 +212,14 @@ def keep(
     until: Callable[[Found], bool] = lambda _: False,
     seconds_max: float = math.inf,
 ) -> Found:
-    """Have this node and these members keep their files of up to 200 bodies for a new object.
+    """Have this node and some members keep their files of up to 200 bodies; return those files.
+
+    Members that do not answer in time are left out of the result.
 
     Args:
-        until: Ends the wait for further members.
+        node_ids: The members to ask.
+        until: Gets the files found so far, and returns True if further answers are not needed.
+        seconds_max: The longest wait for the answers.
     """
     own = own_files.keep(hashes)
     nodes = [n for n in cluster_selectors.routable() if n.node_id in node_ids and not n.is_self]
@@ -202,7 +235,11 @@ def keep(
 
 
 def keep_at(node_id: str, hashes: Sequence[str]) -> Found:
-    """Like `keep`, for one member that must answer; raises `PeerError`."""
+    """Have this node and one member keep their files of some bodies, and return those files.
+
+    Raises:
+        PeerError: The member does not answer.
+    """
     own = own_files.keep(hashes)
     answer = call(_client(node_id), KEEP_FILES, list(hashes))
     return _by_body(hashes, own, {node_id: answer})
@@ -211,6 +248,7 @@ def keep_at(node_id: str, hashes: Sequence[str]) -> Found:
 def _by_body(
     hashes: Sequence[str], own: Mapping[str, Holding], answers: Mapping[str, Mapping[str, Report]]
 ) -> Found:
+    """Merge this node's files and the members' answers into one mapping by the body's hash."""
     by_node = {identity.load().node_id: own} | {
         node: {name: holdings.from_report(report)[1] for name, report in answer.items()}
         for node, answer in answers.items()

@@ -1,4 +1,13 @@
-"""This node's share of a body: it writes its files, and says which ones a write can count on."""
+"""Writes this node's files of a body, and reports the files that a new object can rely on.
+
+A body is the stored bytes of an object. Its files are whole copies, or pieces of an erasure code.
+They are written in *segments* of about 2 MiB into temporary files, which the last segment moves
+into place. A `Holding` lists the files that one node has of a body, grouped by device (disks that
+fail together).
+
+A write on this node calls `write` and `keep` directly. The other nodes of the region reach the same
+functions through the `handle_...` functions, which serve the endpoints in `file_endpoints`.
+"""
 
 from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import FIRST_COMPLETED, wait
@@ -32,25 +41,29 @@ from rs3gw.storage.disks.parallel_disks import BEHIND_FACTOR
 from rs3gw.storage.disks.segment_writes import TemporaryFile
 from rs3gw.storage.errors import BodyStoreDown
 
+# The key of the pool of threads that write the bodies of one request in parallel.
 _THREADS = ("own", "WRITE", "files")
-# So long, the bodies of a request are written one after the other. A hard disk needs about as long
-# for the two syncs of a single body.
+# For how many seconds the bodies of a request are written one after the other, before the rest are
+# written in parallel. A hard disk needs about this long for the two syncs of a single body.
 IN_TURN_SECONDS_MAX = 0.025
-# A request waits this long for its next body, plus `BEHIND_FACTOR` times as long as the earlier
-# bodies took. It is well below the two seconds after which a writer gives this node up.
+# For how many seconds a request waits for its next body to be written, plus `BEHIND_FACTOR` times
+# as long as the earlier bodies took. It is well below the two seconds after which the sender gives
+# up on this node.
 BEHIND_SECONDS = 0.5
 
 
 @dataclass(slots=True)
 class Result:
-    """What a node has made of a segment.
+    """The outcome of writing one segment on one node.
 
     Attributes:
-        files: The temporary files that have taken it; none after the last segment.
-        holding: After the last segment, its files of the body.
-        new_files: Those of this node, whose rows are left to the caller.
-        error: Why this node has not written a file.
-        unreachable: Why a member has not answered.
+        files: The temporary files that have taken the segment; empty after the last segment.
+        full_disks: How many disks had no room.
+        holding: After the last segment, all files that the node has of the body.
+        new_files: The files that this node has just moved into place. The caller must record them
+            in the database. It is None in the result of another node.
+        error: Why this node has failed to write a file.
+        unreachable: Why another node has not answered.
     """
 
     files: Mapping[Piece, TemporaryFile] = field(default_factory=dict)
@@ -62,6 +75,10 @@ class Result:
 
 
 def write(request: SegmentWrite) -> Result:
+    """Write one segment to this node's files; after the last segment, move the files into place.
+
+    Errors of disks are returned in the result, and are not raised.
+    """
     segment, terms = request.segment, request.terms
     if request.files is None:
         written = segment_writes.begin(segment, sorted(segment.data), terms)
@@ -81,23 +98,31 @@ def write(request: SegmentWrite) -> Result:
 
 
 def _holding(folders: Mapping[Piece, Folder]) -> Holding:
+    """Return the holding that consists of the files in these folders."""
     if len(folders) == 1:
         return (tuple(folders),)
     return holdings.holding_of({p: disk_devices.device_of(one) for p, one in folders.items()})
 
 
 def _holding_with(sha256: str, new: Mapping[Piece, Folder]) -> Holding:
-    """A file that was just written counts even if the older one of its name was a suspect."""
+    """Return the holding that consists of the `new` files and the body's reliable older files.
+
+    A file that was just written counts even if the older file of its name was suspected of damage.
+    """
     devices = _lasting_devices([sha256]).get(sha256, {})
     return holdings.holding_of(devices | {p: disk_devices.device_of(f) for p, f in new.items()})
 
 
 def keep(hashes: Sequence[str]) -> dict[str, Holding]:
-    """Return the files of some bodies that a new object may count on, and renew their age."""
+    """Return this node's reliable files of some bodies, and protect them from garbage collection.
+
+    Bodies of which this node has no reliable file are left out.
+    """
     return {name: holdings.holding_of(own) for name, own in _lasting_devices(hashes).items()}
 
 
 def _lasting_devices(hashes: Sequence[str]) -> dict[str, dict[Piece, int]]:
+    """Return the device of each file that `lasting_among` accepts, by body and then by piece."""
     recorded = body_locations.file_names(hashes)
     disks = {name: disk for files in recorded.values() for name, disk in files.items()}
     device_of, found = disk_devices.by_disk(), dict[str, dict[Piece, int]]()
@@ -108,7 +133,10 @@ def _lasting_devices(hashes: Sequence[str]) -> dict[str, dict[Piece, int]]:
 
 
 def lasting_among(names: Collection[str]) -> set[str]:
-    """Return the files that a write may count on: on a disk, not suspect, and not about to go."""
+    """Return those of these files that a write may rely on, and restart their grace periods.
+
+    Such a file is on a disk, is not suspected of damage, and is not about to be dropped.
+    """
     present = list(filter(blobs.is_on_disk, names))
     if not present:
         return set()
@@ -135,8 +163,9 @@ def handle_write_request(_: Caller, requests: Sequence[SegmentWrite]) -> list[Wr
 def _write_all(requests: Sequence[SegmentWrite]) -> list[Result]:
     """Write the bodies of one request in this thread, or in several threads if that saves waits.
 
-    Threads cost more processor time than a quick disk's syncs. They pay if the bodies go to
-    different disks, or if the only disk is slow, because concurrent syncs share journal commits.
+    Threads cost more processor time than a fast disk's syncs. They pay off if the bodies go to
+    different disks, or if the only disk is slow, because concurrent syncs share the commits of the
+    file system's journal.
     """
     if len(requests) > 1 and len(disk_list.all_disks()) > 1:
         return _write_side_by_side(requests)
@@ -180,6 +209,7 @@ def _record(results: Sequence[Result]) -> bool:
 
 
 def _answer_for(result: Result) -> WriteAnswer:
+    """Convert a result to the wire format of `WRITE_FILES`."""
     return WriteAnswer(
         files={str(piece): (file.disk, file.name) for piece, file in result.files.items()},
         full_disks=result.full_disks,
@@ -189,12 +219,17 @@ def _answer_for(result: Result) -> WriteAnswer:
 
 @serve(file_endpoints.DISCARD_FILES)
 def handle_discard_request(_: Caller, files: list[tuple[str, str]]) -> None:
+    """Delete the temporary files of a write that another node has given up."""
     with reject_parse_errors():
         segment_writes.discard(list(map(file_endpoints.parse_file, files)))
 
 
 @serve(file_endpoints.KEEP_FILES)
 def handle_keep_request(_: Caller, hashes: list[str]) -> dict[str, Report]:
+    """Keep this node's files of some bodies for another node's write, and report those files.
+
+    A node that is leaving the region and has handed over its files reports none.
+    """
     if cluster_selectors.snapshot().is_closed_by_leave:
         return {}
     asked = list(filter(is_hash, hashes[: file_endpoints.KEPT_BODIES_MAX]))

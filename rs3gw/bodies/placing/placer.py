@@ -1,7 +1,12 @@
-"""Stores the files of one body at their places, in rounds: plan, send, and learn from the answers.
+"""Stores the files of one body on their nodes, and works around the nodes and disks that fail.
 
-In a healthy region the first round stores all. Further ones give the files of a node or a disk that
-has failed to others, and read the body again for that.
+A body is the stored bytes of an object, given here as a pair of its SHA-256 and its size. Its files
+are whole copies (`k` = 1), or pieces of an erasure code of which any `k` restore it. The files that
+the placement map asks for are its *final form*.
+
+The `Placer` works in rounds. It gets a plan from a `WritePlanner`, sends the files through a
+`FileStream`, and learns from the nodes' answers. In a healthy region the first round stores all
+files. A further round reads the body again, and gives the files of a failed node or disk to others.
 """
 
 import hashlib
@@ -35,17 +40,22 @@ from rs3gw.storage.errors import (
 )
 
 logger = logging.getLogger(__name__)
+# How many rounds a write tries at most. Each failed round rules out some nodes or disks.
 ROUNDS_MAX = 8
+# How often, in seconds, a long write asks the nodes to keep the files that they have stored so far.
 # A nearly full node deletes a file that nothing refers to after a minute.
 RENEW_SECONDS = 20.0
+# A function that yields the body from its start each time it is called.
 Read = Callable[[], Iterable[bytes]]
 
 
 class Placer:
-    """Its user must call `record_own_files` at the end, also after an error.
+    """Stores the files of one body. Call `record_own_files` at the end, even after an error.
 
     Attributes:
-        stored: The files that each node has synced.
+        need: What the write requires: how many nodes must have the body, and which can be reached.
+        own: The name of this node.
+        stored: The files that each node has synced to its disks so far.
     """
 
     def __init__(self, need: Need, stored: holdings.Holdings | None = None) -> None:
@@ -57,17 +67,25 @@ class Placer:
         self._renewed_at, self._can_code = clock.monotonic(), True
 
     def planner(self, name: str, size_bytes: int) -> WritePlanner:
+        """Return a planner that knows the region's state, and the failures of this write so far."""
         planner = planners.for_body(name, size_bytes, self.need, self._learnt)
         planner.k = planner.k if self._can_code else 1
         return planner
 
     def give_up_coding(self, error: CodeBroken) -> None:
-        """Store whole copies from now on; the queue of another node can code them."""
+        """Store whole copies from now on, because erasure coding is broken on this node.
+
+        The repair queue of another node can encode the body later.
+        """
         logger.error("a body is stored as copies: %s", error)
         self._can_code = False
 
     def next_files(self, planner: WritePlanner) -> Files:
-        """Return the set of files to complete now; raises `RegionFull`."""
+        """Return the set of files to complete in the next round; empty if no more can be stored.
+
+        Raises:
+            RegionFull: The region has no room for the body's final form.
+        """
         if self._may_keep_here(planner):
             return {} if self.stored.get(self.own) else write_plans.only_here(self.own)
         try:
@@ -78,12 +96,13 @@ class Placer:
             ) from None
 
     def _may_keep_here(self, planner: WritePlanner) -> bool:
+        """Return whether one copy on this node is enough for now, as for an asynchronous write."""
         if self.need.waits or not planner.takes_copy(self.own) or planner.is_alone:
             return False
         return self.stored.keys() <= {self.own} and planners.has_ample_room(planner)
 
     def complete(self, body: Body, read: Read) -> None:
-        """Store the files that are missing, as far as the nodes take them.
+        """Store the missing files of a body, and raise an error unless the write is then safe.
 
         Raises:
             RegionFull: The region has no room for the final form.
@@ -108,7 +127,7 @@ class Placer:
             raise self.refusal(planner)
 
     def _store(self, files: Files, planner: WritePlanner, read: Read) -> bool:
-        """Return whether the nodes have all these files now."""
+        """Run one round: send the missing ones of these files, and return whether all exist now."""
         missing = file_sets.missing_from(files, self.stored)
         if rest := {node: own for node, own in files.items() if node in missing}:
             stream = self.open_stream(rest, planner, may_lose=planner.may_lose(files))
@@ -117,7 +136,11 @@ class Placer:
         return file_sets.are_held(files, self.stored)
 
     def store_exactly(self, files: Files, body: Body, chunks: Iterable[bytes]) -> None:
-        """Store these files in one round, without stand-ins; raises `PeerUnreachable`."""
+        """Send the missing ones of these files once, without trying other nodes after a failure.
+
+        Raises:
+            PeerUnreachable: One of the nodes does not answer.
+        """
         if not file_sets.missing_from(files, self.stored):
             return
         stream = self.open_stream(files, self.planner(*body))
@@ -128,6 +151,7 @@ class Placer:
                 raise share.result.unreachable
 
     def _give_up(self, node: str) -> None:
+        """Leave a node that was too slow out of this write, and tell later writes to avoid it."""
         planners.record_overdue(node)
         self._learnt.down.add(node)
 
@@ -141,10 +165,13 @@ class Placer:
         is_named: bool = True,
         can_read_again: bool = True,
     ) -> FileStream:
-        """Return a stream for those of these files that are missing.
+        """Return a stream that writes the missing ones of these files. Some must be missing.
 
         Args:
-            can_read_again: False if these files will be the only source for a further round.
+            may_lose: How many files a node may abandon because their disks are slow.
+            is_named: Whether `planner.name` is the body's real hash.
+            can_read_again: False if these files will be the only source for a further round. The
+                stream then waits for slow nodes as long as it needs them to restore the body.
         """
         self.record_own_files()
         missing = file_sets.missing_from(files, self.stored)
@@ -174,7 +201,7 @@ class Placer:
         return stream
 
     def learn(self, stream: FileStream) -> None:
-        """Take note of what a stream has stored, and of the nodes that have lost files."""
+        """Record which files a stream has stored, and which nodes were too slow or have failed."""
         if not self.stored:
             # The first node may have had its files long before the last one answered.
             self._renewed_at = stream.ended_at
@@ -208,19 +235,24 @@ class Placer:
             self._learnt.down.add(node)
 
     def _renewing(self, sha256: str, chunks: Iterable[bytes]) -> Iterator[bytes]:
+        """Pass the chunks of a body on, and call `_renew_if_due` before each chunk."""
         for chunk in chunks:
             self._renew_if_due(sha256)
             yield chunk
 
     def _renew_if_due(self, sha256: str) -> None:
-        """No row refers to the files of earlier rounds yet, so a nearly full node deletes them."""
+        """Ask the nodes to keep the files of earlier rounds, if `RENEW_SECONDS` have passed.
+
+        No object refers to these files yet, so a nearly full node would delete them as garbage.
+        `stored` is replaced by the files that the nodes confirm.
+        """
         if self.stored and clock.monotonic() - self._renewed_at >= RENEW_SECONDS:
             self.record_own_files()
             self.stored = member_files.keep([sha256], self.stored.keys())[sha256]
             self._renewed_at = clock.monotonic()
 
     def read_stored(self, body: Body) -> Iterator[bytes]:
-        """Yield a body from the files that the region has; raises `BodyMissing`."""
+        """Yield a body from the files that the region has; raise `BodyMissing` if that fails."""
         self.record_own_files()
         try:
             yield from read_checked(body)
@@ -228,6 +260,7 @@ class Placer:
             raise BodyMissing from error
 
     def refusal(self, planner: WritePlanner) -> StorageError:
+        """Return the error that best tells the client why the write could not be made safe."""
         is_alone = not cluster_selectors.registered_peers() or self.need.rule.copies == 1
         if is_alone and isinstance(self._own_error, BodyStoreDown):
             return self._own_error
@@ -238,18 +271,19 @@ class Placer:
         return TooFewHolders.of(needed=self.need.rule.copies, taken=len(self.stored))
 
     def record_in_transaction(self) -> None:
-        """Add the rows of this node's new files to the caller's transaction."""
+        """Add the database rows of this node's new files to the caller's transaction."""
         for files in self._own_files:
             files.record_in_transaction()
 
     def record_own_files(self) -> None:
+        """Commit the database rows of this node's new files, unless they are committed already."""
         for files in self._own_files:
             with body_locations.if_possible():
                 files.record()
 
 
 def read_checked(body: Body) -> Iterator[bytes]:
-    """Yield a stored body; raise `BodyMismatch` at its end if it does not have its hash."""
+    """Yield a stored body; raise `BodyMismatch` at the end if the bytes do not match its hash."""
     digest = hashlib.sha256()
     for chunk in body_reads.read_body_range(*body, 0, body[1]):
         digest.update(chunk)

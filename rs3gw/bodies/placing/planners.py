@@ -1,4 +1,11 @@
-"""Tells `core.write_plans` what this node knows about the region now."""
+"""Builds the `WritePlanner` for a write from what this node knows about the region now.
+
+A body is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
+erasure code. `core.write_plans` is pure code that chooses the nodes for these files. This module
+gives it the placement map, the reachable members (nodes of this region) and their free space. It
+also remembers, within this process, which members were lately too slow (*overdue*) or had a full
+disk.
+"""
 
 from collections.abc import Collection
 from dataclasses import dataclass, replace
@@ -17,10 +24,13 @@ from rs3gw.common import clock, identity, process_state
 from rs3gw.storage.core import erasure_code
 from rs3gw.storage.disks.body_locations import Body
 
-# For so long, writes that can do without a member do not wait for it after it was overdue.
+# For how many seconds after a member was overdue, writes that can do without the member skip it.
 OVERDUE_KEPT_SECONDS = 10.0
+# For how many seconds after a failed request a member counts as unreachable, for bodies that no
+# client waits for.
 FAILURE_KEPT_SECONDS = 2.0
-# A node reports the room of all its disks together, so only a refusal shows that one is full.
+# For how many seconds it is remembered that a node has a full disk. A node reports only the space
+# of all its disks together, so only a refused file shows that a single disk is full.
 FULL_DISK_KEPT_SECONDS = 60.0
 _overdue_until: dict[str, float] = process_state.resettable({})
 _has_full_disk_until: dict[str, float] = process_state.resettable({})
@@ -28,13 +38,16 @@ _has_full_disk_until: dict[str, float] = process_state.resettable({})
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Need:
-    """What a write asks of the placer.
+    """What a write requires of the placer, which stores the files of its body.
 
     Attributes:
+        rule: On how many nodes and zones the body must be before the write is acknowledged.
         reachable: The members that may be asked now.
-        waits: False if a copy on this node is enough, as long as the region has ample room.
-        is_accepted: An object has the body already, so it is not refused for lack of room.
-        is_patient: No client waits, so a narrow or broken line is waited for.
+        waits: Whether the write waits for other nodes. If False, a copy on this node is enough, as
+            long as the region has ample room.
+        is_accepted: Whether an object already refers to the body, which is then not refused for
+            lack of room.
+        is_patient: Whether to wait for a slow or interrupted connection, because no client waits.
     """
 
     rule: CopyRule
@@ -45,7 +58,10 @@ class Need:
 
 
 def need_without_client(*, is_accepted: bool, copies: int = 1) -> Need:
-    """Return the need of a body that no write mode applies to: all its files, if possible."""
+    """Return the requirements for a body that no client writes, such as a body from a backup.
+
+    The placer then stores all the body's files if it can, and fails with fewer than `copies` nodes.
+    """
     reachable = [
         node.node_id
         for node in cluster_selectors.routable()
@@ -55,13 +71,16 @@ def need_without_client(*, is_accepted: bool, copies: int = 1) -> Need:
 
 
 def code_for(size_bytes: int) -> int:
-    """Return the k with which a new body of this size is stored; 1 for whole copies."""
+    """Return the `k` with which a new body of this size is stored; 1 for whole copies.
+
+    The result is also 1 if erasure coding does not work on this node.
+    """
     k = write_plans.code_for(body_holders.current_plan(), size_bytes)
     return k if k > 1 and erasure_code.works() else 1
 
 
 def copies_of(body: Body, stored: Holdings) -> Files:
-    """Return where the map wants the whole copies of a body, whoever is down or full."""
+    """Return the whole copies that the map wants on each node, even on down or full nodes."""
     plan = body_holders.current_plan()
     planner = WritePlanner(
         plan=plan,
@@ -77,7 +96,16 @@ def copies_of(body: Body, stored: Holdings) -> Files:
 
 
 def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> WritePlanner:
-    """Return a planner. `learnt` has what the nodes have answered to this write so far."""
+    """Return a planner for one body, with the present state of the members.
+
+    A member counts as down if it cannot be reached, or if it lacks room while its disks have failed
+    or are under maintenance. A member that was lately overdue counts as down if the write can do
+    without it.
+
+    Args:
+        name: The body's hash, or a substitute while the hash is not known.
+        learnt: The failures that this write has met so far.
+    """
     plan, own, now = body_holders.current_plan(), identity.load().node_id, clock.monotonic()
     others = [member.node_id for member in plan.members if member.node_id != own]
     down = {node for node in (*others, *plan.given_up) if node not in need.reachable}
@@ -106,10 +134,12 @@ def for_body(name: str, size_bytes: int, need: Need, learnt: Obstacles) -> Write
 
 
 def record_overdue(node_id: str) -> None:
+    """Remember that a member was too slow, so that the next writes avoid it if they can."""
     _overdue_until[node_id] = clock.monotonic() + OVERDUE_KEPT_SECONDS
 
 
 def record_full_disk(node_id: str) -> None:
+    """Remember that a node has refused a file because one of its disks is full."""
     _has_full_disk_until[node_id] = clock.monotonic() + FULL_DISK_KEPT_SECONDS
 
 
@@ -119,9 +149,10 @@ def has_full_disk(node_id: str) -> bool:
 
 
 def has_ample_room(planner: WritePlanner) -> bool:
-    """Return whether an asynchronous write may keep a copy here, and leave the rest for later.
+    """Return whether the region has so much room that an asynchronous write need not wait.
 
-    Otherwise it waits for the other nodes, so that a full region refuses it in time.
+    Such a write keeps one copy on this node, and leaves the other files for later. With less room
+    the write waits for the other nodes, so that a full region can still refuse it.
     """
     plan, own, size_bytes = planner.plan, planner.own, planner.size_bytes
     holders = plan.holders(planner.name, planner.factor)
@@ -144,7 +175,10 @@ def has_ample_room(planner: WritePlanner) -> bool:
 
 
 def _room_beyond_margin(node_id: str, plan: Plan) -> int:
-    """With less room than the margin, a member may be full before this node hears of it."""
+    """Return a node's free bytes minus a safety margin; the result may be negative.
+
+    A node with less room than the margin may be full before this node hears of it.
+    """
     if plan.pieces and has_full_disk(node_id):
         return 0
     margin_bytes = write_room.MARGIN_FRACTION * member_room.room_of(node_id).total_bytes
@@ -155,5 +189,9 @@ def _room_beyond_margin(node_id: str, plan: Plan) -> int:
 @process_state.resettable
 @lru_cache(maxsize=1)
 def _waiting_bytes(own: str, _second: int) -> int:
+    """Return the size of the bodies that only this node has, and that are large enough to encode.
+
+    The argument `_second` is only a cache key: the result is computed once a second.
+    """
     load = copy_counts.large_groups().get(frozenset([own]))
     return load.size_bytes if load else 0

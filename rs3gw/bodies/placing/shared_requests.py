@@ -1,7 +1,11 @@
-"""Gathers the bodies that are ready for a member while a request to that member is under way.
+"""Batches the bodies that several threads send to the same node into shared requests.
 
-The gathered bodies go out in one request when the earlier request ends, as events do. A body that
-finds no request under way goes out at once, so a single client never waits here.
+A body is the stored bytes of an object, and a *member* is another node of this region. While one
+request to a member is under way, further bodies for that member gather in a batch. The batch goes
+out as one request when the earlier request ends. A body that finds no request under way goes out at
+once, so a single client never waits here.
+
+This module only does the batching and the timing. `member_files` sends the requests.
 """
 
 import queue
@@ -16,18 +20,20 @@ from rs3gw.common import clock
 from rs3gw.storage.core.file_segments import SEGMENT_BYTES
 
 Item = TypeVar("Item")
-# A request holds back the next request for at most this long. A loaded member answers sooner, so
-# a longer request probably waits for a slow disk, which the next bodies may not need.
+# For how many seconds at most a request holds back the next request. Even a busy member answers
+# sooner, so a longer request probably waits for a slow disk, which the next bodies may not need.
 HOLD_SECONDS_MAX = 0.1
 
 
 @dataclass(slots=True, eq=False)
 class Batch(Generic[Item]):
-    """The bodies of one request.
+    """The bodies that will go out in one request.
 
     Attributes:
         due_at: When the request goes out at the latest, by `clock.monotonic`.
-        release: Gets a value when the request may go out earlier.
+        items: One entry for each body.
+        size_bytes: The total size of the bodies.
+        release: A signal: a value in this queue lets the request go out before `due_at`.
     """
 
     due_at: float
@@ -36,7 +42,10 @@ class Batch(Generic[Item]):
     release: queue.SimpleQueue[None] = field(default_factory=queue.SimpleQueue)
 
     def has_room_for(self, size_bytes: int) -> bool:
-        """Return whether the request stays within one segment, which bounds a holder's memory."""
+        """Return whether another body of this size fits into the request.
+
+        A request carries at most `SEGMENT_BYTES` (about 2 MiB), which bounds the receiver's memory.
+        """
         return len(self.items) < WRITES_MAX and self.size_bytes + size_bytes <= SEGMENT_BYTES
 
 
@@ -49,7 +58,11 @@ class MemberQueue(Generic[Item]):
         self._held_until = 0.0
 
     def add(self, item: Item, size_bytes: int) -> Batch[Item] | None:
-        """Queue a body. Return its batch if the batch is new; the caller then has to send it."""
+        """Add a body to the batch that is gathering, or begin a new batch if that one is full.
+
+        Return the batch if it is new. The caller must then send it, inside `sending`. Return None
+        if the body has joined a batch that an earlier caller will send.
+        """
         with self._lock:
             batch = before = self._gathering
             if batch is None or not batch.has_room_for(size_bytes):
@@ -61,7 +74,10 @@ class MemberQueue(Generic[Item]):
 
     @contextmanager
     def sending(self, batch: Batch[Item]) -> Iterator[list[Item]]:
-        """Wait for the turn of a batch, and yield its bodies. New bodies gather until the exit."""
+        """Wait until a batch may go out, close it, and yield its bodies for the caller to send.
+
+        The next batch is held back until the `with` block ends, or for `HOLD_SECONDS_MAX`.
+        """
         if (seconds := batch.due_at - clock.monotonic()) > 0:
             with suppress(queue.Empty):
                 batch.release.get(timeout=min(seconds, HOLD_SECONDS_MAX))
@@ -81,5 +97,6 @@ class MemberQueue(Generic[Item]):
         return batch.items
 
     def _release_gathering(self) -> None:
+        """Let the batch that is gathering go out now. The caller holds the lock."""
         if self._gathering is not None:
             self._gathering.release.put(None)

@@ -1,4 +1,13 @@
-"""Lets a new object share a body that the region has already, and completes its files for that."""
+"""Lets a new object reuse a body that the region already stores, as a copy of an object does.
+
+A body is the stored bytes of an object, given here as a pair of its SHA-256 and its size. Objects
+with equal bytes share one body. Its files are whole copies, or pieces of an erasure code, on the
+region's nodes.
+
+The functions here ask the nodes which files they have. The same request makes the nodes *keep*
+these files: it restarts their grace period, so that they are not deleted as garbage before the new
+object refers to them.
+"""
 
 import math
 from collections.abc import Collection, Iterator, Sequence
@@ -24,20 +33,23 @@ from rs3gw.storage.disks.body_locations import Body
 
 
 def lock_name(sha256: str) -> str:
-    """Return the name of the lock that is held to make, move or drop a body's files here."""
+    """Return the name of the lock that this node holds to make, move or drop a body's files."""
     return f"step {sha256}"
 
 
 def make_safe(bodies: Sequence[Body], need: Need) -> None:
-    """Let bodies that a new object shares have the files that a write of them would wait for.
+    """Make sure that existing bodies have as many files as a new write of them would wait for.
+
+    Missing files are made from the files that exist.
 
     Raises:
-        StorageError: As `Placer.complete` does.
+        StorageError: A body cannot get enough files; see `Placer.complete`.
     """
     for some in batches(bodies):
         plans = {name: planners.for_body(name, size, need, Obstacles()) for name, size in some}
 
         def are_safe(found: Found, plans: dict[str, WritePlanner] = plans) -> bool:
+            """Return whether the files found so far are enough for every body of the batch."""
             return all(planner.is_safe(found[name]) for name, planner in plans.items())
 
         # By then, others could have stood in for a holder that hangs.
@@ -52,10 +64,12 @@ def make_safe(bodies: Sequence[Body], need: Need) -> None:
 
 
 def absent_from_region(bodies: Collection[Body], seconds_max: float = math.inf) -> list[Body]:
-    """Return the bodies that the region lacks. Its nodes keep the others for a new object.
+    """Return those of these bodies that the region's nodes cannot read.
+
+    The nodes that are asked keep their files of the other bodies for a new object.
 
     Args:
-        seconds_max: The longest wait for a member.
+        seconds_max: The longest wait for the answer of another node.
     """
     absent = [body for body in bodies if not is_here(*body)]
     large = [body for body in absent if is_hash(body[0]) and not body_reads.is_inline(body[1])]
@@ -65,7 +79,11 @@ def absent_from_region(bodies: Collection[Body], seconds_max: float = math.inf) 
 
 
 def is_here(sha256: str, size_bytes: int) -> bool:
-    """A file is looked for in its usual place only: at worst, it is sent once more."""
+    """Return whether this node has the whole body.
+
+    The file is looked for only in its usual place, and the other disks are not searched. If that
+    misses a file, the body is merely sent once more.
+    """
     if body_reads.is_inline(size_bytes) or settings.RS3GW_BODY_ENDPOINT is not None:
         return blobs.is_on_disk(sha256)
     with suppress(OSError):
@@ -88,10 +106,11 @@ def _kept_by_nodes(bodies: Sequence[Body], seconds_max: float) -> set[str]:
 
 
 def _is_readable(held: holdings.Holdings) -> bool:
+    """Return whether the nodes' files are enough to restore a body."""
     return pieces.are_enough(piece for own in held.values() for piece in holdings.pieces_in(own))
 
 
 def batches(bodies: Sequence[Body]) -> Iterator[Sequence[Body]]:
-    """Yield as many bodies at a time as a member can be asked to keep."""
+    """Split bodies into batches of the size that one request to keep files may have."""
     for first in range(0, len(bodies), KEPT_BODIES_MAX):
         yield bodies[first : first + KEPT_BODIES_MAX]

@@ -1,4 +1,14 @@
-"""Makes sure of a body's wanted files, before a node lets any other go."""
+"""Verifies that the wanted files of a body exist and are intact, before other files are deleted.
+
+A body is the stored bytes of an object, given here as a pair of its SHA-256 and its size. Its files
+are whole copies, or pieces of an erasure code of which any `k` restore it. A body is encoded in
+*stripes*, and each piece has one *block* of each stripe. The *wanted* files are those that a repair
+`Decision` says the nodes should have. A *form* of a body is its whole copies, or its pieces of one
+code.
+
+The repair queue calls `confirm` before this node drops spare files or leaves the region, and
+`is_miscoded` when it checks a piece that is suspected of damage.
+"""
 
 import hashlib
 from collections import defaultdict
@@ -22,6 +32,7 @@ from rs3gw.storage.disks import body_locations
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import BodyMismatch
 
+# The files that each node has confirmed, by the node's name.
 Confirmed = dict[str, set[Piece]]
 #: Has this node check its pieces of the body with this SHA-256 and size: they did not give it.
 CHECK_PIECES = Endpoint(
@@ -30,10 +41,12 @@ CHECK_PIECES = Endpoint(
 
 
 def confirm(decisions: Mapping[Body, Decision]) -> dict[Body, Confirmed]:
-    """Return the wanted files of the bodies for which the nodes have them all, and will keep them.
+    """Ask the nodes for their wanted files, and return the bodies for which all are confirmed.
 
-    Each node reads its own. But if this node gives up a whole copy or another code, the pieces must
-    also give the body. Then their nodes only look for them, and one node reads them all, once.
+    Normally each node reads its own files to confirm them. But if this node is about to delete
+    another form of the body, the pieces must also be proven to restore the body. In that case their
+    nodes only look whether the files exist, and this node reads and decodes all pieces, unless some
+    node has lately done that.
     """
     recoded = {body: one for body, one in decisions.items() if one.gives_up_form}
     others = {body: one for body, one in decisions.items() if body not in recoded}
@@ -50,6 +63,11 @@ def confirm(decisions: Mapping[Body, Decision]) -> dict[Body, Confirmed]:
 
 
 def _ask_holders(decisions: Mapping[Body, Decision], *, reads: bool) -> dict[Body, Confirmed]:
+    """Ask each node to confirm its wanted files; return the bodies for which all are confirmed.
+
+    Args:
+        reads: Whether the nodes read their files, or only look whether the files exist.
+    """
     asked, own = defaultdict(list), identity.load().node_id
     for (sha256, size_bytes), decision in decisions.items():
         for node, files in decision.wanted.files.items():
@@ -70,11 +88,15 @@ def _ask_holders(decisions: Mapping[Body, Decision], *, reads: bool) -> dict[Bod
 
 
 def _code_of(decision: Decision) -> int:
+    """Return the `k` of a body's wanted files."""
     return next(iter(decision.wanted.files.values()))[0].k
 
 
 def _tell_of_read_back(decisions: Mapping[str, Decision]) -> None:
-    """A node that does not hear of it reads the pieces back itself."""
+    """Tell the nodes that still have another form of these bodies that the pieces are verified.
+
+    No answer is awaited. A node that misses the notice reads the pieces back itself.
+    """
     notices: dict[str, dict[str, int]] = defaultdict(dict)
     for sha256, decision in decisions.items():
         for node in decision.present.nodes_with_other_form(k := _code_of(decision)):
@@ -85,6 +107,10 @@ def _tell_of_read_back(decisions: Mapping[str, Decision]) -> None:
 
 
 def _is_read_back(body: Body, decision: Decision) -> bool:
+    """Read all wanted pieces of a body from their nodes, and return whether they restore it.
+
+    If the pieces give wrong bytes, all reachable nodes are asked to check their pieces.
+    """
     wanted = decision.wanted
     stored = piece_places.in_folders({p: decision.body.files[p].disk for p in wanted.own})
     stored += piece_places.at_members(wanted.files)
@@ -97,7 +123,13 @@ def _is_read_back(body: Body, decision: Decision) -> bool:
 
 
 def _give_body(body: Body, stored: Sequence[StoredPiece]) -> bool:
-    """Return whether all pieces could be read; raises `BodyMismatch` if any is wrong."""
+    """Read these pieces, and compare the data with the body's hash and the parity with the data.
+
+    Return True if all is right, and False if the read has ended early.
+
+    Raises:
+        BodyMismatch: A piece has wrong bytes.
+    """
     layout, digest, done = Stripes(stored[0].piece.k, body[1]), hashlib.sha256(), 0
     for blocks in piece_reads.read_each(body, stored):
         stripe = b"".join(blocks[n] for n in range(layout.k))[: layout.stripe_bytes(done)]
@@ -113,12 +145,17 @@ def _give_body(body: Body, stored: Sequence[StoredPiece]) -> bool:
 
 
 def _different(some: Mapping[int, Block], others: Mapping[int, Block]) -> bool:
+    """Return whether any block of `some` differs from the block of that number in `others`."""
     # Views are compared byte by byte, which is far slower than copying them.
     return any(bytes(block) != bytes(others[number]) for number, block in some.items())
 
 
 def is_miscoded(body: Body, piece: Piece) -> bool:
-    """Return whether a piece here is not what another form of its body gives, despite its sums."""
+    """Return whether a piece on this node has wrong bytes, although its checksums match.
+
+    The piece is compared with a piece that is computed from another form of the body. The answer is
+    False if no other form exists, or if the comparison cannot be completed.
+    """
     own = piece_places.in_folders(body_locations.search_pieces(body[0]))
     others = [one for one in own + piece_places.by_census(body[0]) if one.piece.k != piece.k]
     if not others or not (checked := [one for one in own if one.piece == piece]):
@@ -132,7 +169,10 @@ def is_miscoded(body: Body, piece: Piece) -> bool:
 
 
 def _compute(body: Body, piece: Piece, chunks: Iterable[bytes]) -> Iterator[Mapping[int, Block]]:
-    """Yield a piece's block of each stripe; at the end, raise `BodyMismatch` if need be."""
+    """Encode a body, and yield one piece's block of each stripe, keyed by the piece's number.
+
+    At the end it raises `BodyMismatch` if the chunks did not have the body's hash.
+    """
     digest = hashlib.sha256()
     for stripe in StripeBuffer(piece.k).take(chunks, is_last=True):
         digest.update(stripe)
@@ -142,6 +182,7 @@ def _compute(body: Body, piece: Piece, chunks: Iterable[bytes]) -> Iterator[Mapp
 
 
 def _report_own_pieces(body: Body) -> bool:
+    """Queue a check of this node's pieces of a body; return whether this node has any piece."""
     names = body_locations.file_names([body[0]]).get(body[0], ())
     if name := next(filter(pieces.is_coded, names), ""):
         body_queue.report_damage(name, body[1], "its pieces do not give the body")
@@ -150,4 +191,5 @@ def _report_own_pieces(body: Body) -> bool:
 
 @serve(CHECK_PIECES)
 def handle_check_request(_: Caller, body: Body) -> bool:
+    """Queue a check of this node's pieces, because another node could not restore their body."""
     return is_hash(body[0]) and _report_own_pieces(body)

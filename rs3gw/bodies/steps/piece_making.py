@@ -1,7 +1,13 @@
-"""Makes the missing pieces and further copies of a stored body, all in one pass.
+"""Makes the missing pieces, and the missing additional copies, of a stored body in one pass.
 
-A piece that a member has is copied. Any other is computed from the body, wherever that can be
-read, and is stored only if the body had its hash.
+A body is the stored bytes of an object, given here as a pair of its SHA-256 and its size. Its files
+are whole copies (`k` = 1), or pieces of an erasure code of which any `k` restore it. Each file goes
+to a separate disk. The repair queue calls this module after a disk was lost, and when a body is
+converted to another code.
+
+If other nodes have all the missing pieces, the pieces are copied from there. Otherwise the files
+are computed from the body, wherever that can be read, and are stored only if the bytes that were
+read match the body's hash.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -27,11 +33,21 @@ from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.disks.segment_writes import Purpose, Terms
 from rs3gw.storage.errors import BodyMissing, StorageFull
 
+# The reason that the repair queue shows for a body if no disk has taken a file.
 NO_DISK = "too few disks of this node have room for its pieces. Add a disk, or delete objects."
 
 
 def make(body: Body, decision: Decision, paced: Paced) -> None:
-    """Raises `OSError` or `StorageError`."""
+    """Make the files that a repair decision finds missing on this node.
+
+    When the body has to be encoded, the missing pieces of other nodes may be made in the same pass.
+
+    Args:
+        paced: Passes chunks on within the bandwidth limit for repairs.
+
+    Raises:
+        OSError, StorageError: The body cannot be read, or this node has stored no file.
+    """
     own, missing, k = identity.load().node_id, decision.to_make, decision.to_make[0].k
     # The disk of a spare piece is used only where there are too few others.
     has_enough_free = len(decision.devices_for(missing[0])[0]) >= len(missing)
@@ -49,12 +65,22 @@ def make(body: Body, decision: Decision, paced: Paced) -> None:
 
 
 def rewrite(body: Body, piece: Piece) -> None:
-    """Replace a damaged piece whose other blocks may be needed for that; raises as `make` does."""
+    """Compute a damaged piece anew, and replace its file; raise the same errors as `make`.
+
+    The damaged file stays in place until then, because its intact blocks may be needed to restore
+    the body.
+    """
     own = identity.load().node_id
     _compute(body, {own: [piece]}, {own: _terms(body, piece.k, (), 0.0)}, iter)
 
 
 def _terms(body: Body, k: int, apart_from: Iterable[Piece], kept_share: float) -> Terms:
+    """Return the instructions by which a node chooses the disks for repaired files.
+
+    Args:
+        apart_from: The node's existing files, whose disks must not get a new file.
+        kept_share: The fraction of each disk that must stay free for the writes of clients.
+    """
     return Terms(
         name=body[0],
         file_bytes=Stripes(k, body[1]).file_bytes,
@@ -65,7 +91,11 @@ def _terms(body: Body, k: int, apart_from: Iterable[Piece], kept_share: float) -
 
 
 def _compute(body: Body, files: Files, terms: Mapping[str, Terms], paced: Paced) -> None:
-    """The first node of `files` is this one. Another that fails makes its pieces itself later."""
+    """Read the body, encode it, and write the given files on their nodes.
+
+    The first node in `files` must be this node, and only its failure raises an error. Another node
+    that fails makes its pieces itself later.
+    """
     stream = FileStream(
         files, terms, expected_bytes=body[1], is_named=True, may_give_up=lambda _: False
     )
@@ -74,6 +104,7 @@ def _compute(body: Body, files: Files, terms: Mapping[str, Terms], paced: Paced)
 
 
 def _copy(body: Body, sources: Sequence[StoredPiece], terms: Terms, paced: Paced) -> None:
+    """Copy pieces from other nodes to this node's disks, without decoding the body."""
     result = Result()
     try:
         for segment in _copied_segments(body, sources, paced):
@@ -86,7 +117,11 @@ def _copy(body: Body, sources: Sequence[StoredPiece], terms: Terms, paced: Paced
 
 
 def _copied_segments(body: Body, sources: Sequence[StoredPiece], paced: Paced) -> Iterator[Segment]:
-    """Yield a segment for each stripe, and an empty one with the ending."""
+    """Read pieces from other nodes, and yield their bytes as segments that can be written.
+
+    Each segment has one block of each piece, with the block's checksum. The first segment also has
+    the files' header. A last, empty segment completes the files.
+    """
     seeds = {one.piece: pieces.seed_of(one.piece.file_name(body[0]), body[1]) for one in sources}
     offset = 0
     for stripe, blocks in enumerate(piece_reads.read_each(body, sources)):
@@ -104,7 +139,7 @@ def _copied_segments(body: Body, sources: Sequence[StoredPiece], paced: Paced) -
 
 
 def _record(result: Result) -> None:
-    """Record this node's new files; raise an error if it has got none."""
+    """Record this node's new files in the database; raise an error if it has stored none."""
     if result.new_files and result.new_files.folders:
         result.new_files.record()
     elif result.error and not result.full_disks:

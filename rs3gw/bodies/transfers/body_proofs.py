@@ -1,7 +1,13 @@
-"""Proves to a paired region that this one has a body, so that the body need not be sent.
+"""Proves to a paired region that this region has a body, so that the body need not be sent.
 
-A proof is an HMAC of all the body's bytes. It cannot be derived from the body's hash, and it names
-the region that gives it, so it is of no use to another region.
+A body is the stored bytes of an object, given here as a pair of its SHA-256 and its size. When this
+region replicates an object, the receiving region may already store the same body. The receiver must
+not let the sender use that body merely because the sender knows its hash. So it asks for either the
+bytes or a proof. `body_offers` calls `prove` for such bodies, and the receiver calls `compute` to
+verify each proof.
+
+A proof is an HMAC of all the body's bytes. It cannot be derived from the body's hash. Its key
+contains the name of the sending region, so the proof is of no use to another region.
 """
 
 import hashlib
@@ -25,27 +31,32 @@ from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import BodyMissing, BodyStoreDown
 
 logger = logging.getLogger(__name__)
-# The bodies of one request, which its receiver reads in one thread within a few seconds. A larger
-# body gets a request of its own.
+# How many bodies, and how many bytes of bodies, one request may prove. The receiver reads them all
+# in one thread, which should take only a few seconds. A larger body gets a request of its own.
 REQUEST_BODIES_MAX = 100
 REQUEST_BYTES_MAX = 256 * 2**20
 # How many failed proofs a process remembers. That covers two objects with the most parts that S3
 # allows, in a few megabytes.
 FAILURES_MAX = 20_000
-# The address and the hash of each proof that has failed, the oldest first.
+# The receiver's address and the body's hash for each proof that has failed, the oldest first.
 _failures: OrderedDict[tuple[str, str], None] = process_state.resettable(OrderedDict())
 
 
 def prove(client: PeerClient, bodies: Sequence[Body], must_end: Callable[[], bool]) -> set[str]:
-    """Give a region the proofs of some bodies, and return the hashes of those that it accepts.
+    """Send a region the proofs of some bodies, and return the hashes of the bodies that it accepts.
 
-    A proof cannot be resumed, so it may outlast the sender's turn. A proof that has failed is not
-    tried again, or it could use up every turn before the first byte of its body is sent.
+    A sender works in turns of limited length. A proof cannot be resumed, so it may outlast the
+    turn. A proof that has failed is not tried again, or it could use up every turn before the first
+    byte of its body is sent.
+
+    Args:
+        must_end: Returns whether the sender's turn is over. Calling it also renews the sender's
+            lease, so it is called after each chunk too.
 
     Raises:
         PeerError: The region does not answer, or its answer is broken.
-        TransferInterrupted: `must_end` said so between two requests, or the process stops. The
-            region keeps the proofs.
+        TransferInterrupted: `must_end` returned True between two requests, or the process stops.
+            The region keeps the proofs that it has accepted.
     """
     accepted = set[str]()
     waiting = deque(body for body in bodies if (client.address, body[0]) not in _failures)
@@ -95,10 +106,12 @@ def _remember_failures(client: PeerClient, bodies: Iterable[Body]) -> None:
 
 
 def compute(region: str, body: Body, on_chunk: Callable[[], None] = lambda: None) -> str:
-    """Return a region's proof of a body from the copy in this region; "" if that is unreadable.
+    """Compute the proof that `region` gives for a body, from the bytes stored in this region.
+
+    Return "" if the body cannot be read here, or does not match its hash.
 
     Args:
-        on_chunk: Called after each chunk. It can keep a lease, or raise an error to end the read.
+        on_chunk: Called after each chunk. It can renew a lease, or raise an error to end the read.
     """
     sha256, size_bytes = body
     digest = hmac.new(f"rs3gw body proof {region}".encode(), digestmod="sha256")
