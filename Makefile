@@ -156,6 +156,9 @@ soak: setup apt ## check that MINUTES=20 of load mark no node as failed, as root
 docs: setup ## the tables of the manual that come from the code
 	@$(LINT_ENV) $(BIN)/python -m tests.tools.docs
 
+site: .venv-site/.installed ## build the manual's site into .site/html and check its links; WORDS=--help lists options
+	@.venv-site/bin/python -m tests.tools.manual_site $(WORDS)
+
 s3-clients: all-clients ## all S3 clients over HTTP and TLS, and against three nodes; writes docs/reference/s3-clients.md
 	$(BIN)/python -m tests.clients.matrix --write-docs
 
@@ -219,6 +222,7 @@ lock: setup ## pin the dependencies of pyproject.toml and the clients from PyPI
 	$(COMPILE) pyproject.toml --generate-hashes --extra nats --output-file requirements.txt
 	$(COMPILE) pyproject.toml --generate-hashes --constraint requirements.txt --extra dev --output-file requirements-dev.txt
 	$(COMPILE) tests/clients/requirements.in --no-annotate --output-file tests/clients/requirements.txt
+	$(COMPILE) tests/tools/manual_site/requirements.in --generate-hashes --output-file tests/tools/manual_site/requirements.txt
 
 debian: .machines/.installed ## make the file systems of Debian that tests/real_nodes/installations boots, as root
 
@@ -226,7 +230,7 @@ release: setup programs ## wheel, chart, archives for machines without a network
 	bash docker/release.sh
 
 clean: ## remove environments, caches and build output
-	rm -rf $(VENV) .venv-3.14 .venv-lowest .machines dist .venv-foreign .venv-schema $(CLIENTS) .clients .programs .programs-bench $(DEMO) .mypy_cache .ruff_cache .import_linter_cache .hypothesis .lives .test-all .coverage .coverage-html
+	rm -rf $(VENV) .venv-3.14 .venv-lowest .machines dist .venv-foreign .venv-schema .venv-site .site $(CLIENTS) .clients .programs .programs-bench $(DEMO) .mypy_cache .ruff_cache .import_linter_cache .hypothesis .lives .test-all .coverage .coverage-html
 
 # Lists the targets of the groups whose titles match.
 list = awk -F ':.*\#\# ' '/^\#\#@ / { shown = /$(1)/; if (shown) printf "%s%s\n", groups++ ? "\n" : "", substr($$0, 5) } \
@@ -269,7 +273,11 @@ $(CLIENTS)/.installed: tests/clients/requirements.txt | $(VENV)/.installed
 	@bash .ci/install.sh .venv-schema $<
 	@touch $@
 
-test-tools: all-clients .venv-3.14/.installed
+.venv-site/.installed: tests/tools/manual_site/requirements.txt
+	@PYTHON=$(PYTHON) bash .ci/install.sh .venv-site $<
+	@touch $@
+
+test-tools: all-clients .venv-3.14/.installed .venv-site/.installed
 
 all-clients: setup apt programs $(CLIENTS)/.installed .clients/.installed
 

@@ -26,12 +26,12 @@ jobs:
           apt-get update -qq
           apt-get install -y -qq bzip2 ca-certificates curl git make procps python3-dev python3-venv
           git config --system safe.directory '*'
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           # The tests of upgrades run the commits of past releases.
           fetch-depth: 0
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: .ci/run
@@ -44,14 +44,14 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
-      - uses: docker/setup-qemu-action@v3
-      - uses: docker/setup-buildx-action@v3
+      - uses: docker/setup-qemu-action@v4
+      - uses: docker/setup-buildx-action@v4
       - name: Check that the changelog has this release on top, with its date
         run: grep -m 1 '^## \[' CHANGELOG.md | grep -F "[${GITHUB_REF_NAME#v}] - 20"
       - run: make release
@@ -61,5 +61,5 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
-          awk '/^## / { parts++; next } parts == 1' CHANGELOG.md > notes.md
+          .github/release_notes.sh "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME" > notes.md
           gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --notes-file notes.md

@@ -85,7 +85,7 @@ def test_build_context_includes_all_package_sources():
 
 def test_workflow_is_valid_and_runs_the_projects_own_commands():
     workflow = ROOT / ".github/workflows/ci.yml"
-    subprocess.run([program("actionlint"), workflow], check=True)
+    subprocess.run([program("actionlint"), *workflow.parent.iterdir()], check=True)
     jobs = yaml.safe_load(workflow.read_text())["jobs"]
     assert {"run": ".ci/run"} in jobs["test"]["steps"]
     assert {"run": "make release"} in jobs["release"]["steps"] and jobs["release"][

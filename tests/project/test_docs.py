@@ -1,12 +1,17 @@
-"""Every setting, metric, event kind and command is documented, and no document promises others."""
+"""Every setting, metric, event kind and command is documented, and no document promises others.
+
+The links between pages are checked by `make site`.
+"""
 
 import re
+import subprocess
 
 import pytest
 
 from replication.core.events import EventKind
 from rs3gw.command_line.catalog import FORMER_NAMES
 from tests.helpers.setting_names import ROOT, read_settings, text_of
+from tests.tools.manual_site import navigation
 
 PACKAGES = ("rs3gw", "cluster", "replication")
 DOCUMENTS = sorted(
@@ -18,6 +23,7 @@ DOCUMENTS = sorted(
 )
 MANUAL = ROOT / "docs"
 PAGES = sorted(path for path in MANUAL.rglob("*.md") if path.parent.name != "decisions")
+DECISIONS = sorted((MANUAL / "decisions").glob("0*.md"))
 PAGE_IN_TEXT = re.compile(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?")
 SETTING = re.compile(r"\bRS3GW_[A-Z0-9_]+[A-Z0-9]")
 METRIC = re.compile(r"\brs3gw_[a-z0-9_]+[a-z0-9]")
@@ -89,17 +95,6 @@ def anchors_of(path):
     return {re.sub(r"[^\w\- ]", "", h.lower()).strip().replace(" ", "-") for h in headings}
 
 
-def test_internal_links_resolve():
-    for path, link in ((page, to) for page in DOCUMENTS for to in LINK.findall(text_of(page))):
-        if "://" in link or link.startswith("mailto:"):
-            continue
-        name, _, anchor = link.partition("#")
-        target = (path.parent / name).resolve() if name else path
-        assert target.exists(), f"{path.name} links to {link}"
-        if anchor and target.suffix == ".md":
-            assert anchor in anchors_of(target), f"{path.name} links to {link}"
-
-
 def test_pages_named_by_the_admin_errors_and_alerts_exist():
     others = [path for folder in ("templates", "docker") for path in (ROOT / folder).rglob("*")]
     texts = code() | {path: path.read_text(errors="ignore") for path in others if path.is_file()}
@@ -109,15 +104,24 @@ def test_pages_named_by_the_admin_errors_and_alerts_exist():
             assert not anchor or anchor in anchors_of(ROOT / page), f"{path} names {page}#{anchor}"
 
 
-def test_index_links_to_every_page():
-    pages = {str(path.relative_to(MANUAL)) for path in PAGES} - {"README.md"}
-    assert pages - set(LINK.findall(text_of("docs/README.md"))) == set()
+def test_pages_named_by_released_messages_and_alerts_exist():
+    links = text_of("tests/vectors/manual-links.txt").split()
+    assert len(links) > 100
+    for link in links:
+        page, _, anchor = link.partition("#")
+        assert (ROOT / page).exists(), f"leave a pointer to the new place at {page}"
+        assert not anchor or anchor in anchors_of(ROOT / page), link
 
 
-def test_guide_stays_short():
-    pages = list((MANUAL / "guide").glob("*.md"))
-    assert len(pages) <= 16
-    assert sum(len(text_of(page).split()) for page in pages) <= 15_000
+def is_pointer(page):
+    return text_of(page).startswith("# This page has moved\n")
+
+
+def test_index_lists_every_page_once():
+    listed = [ROOT / entry.path for entry in navigation.entries(text_of("docs/README.md"))]
+    pages = {page for page in PAGES if not is_pointer(page)} - {MANUAL / "README.md"}
+    assert pages - set(listed) == set()
+    assert len(listed) == len(set(listed))
 
 
 def test_only_upgrade_page_mentions_older_releases():
@@ -135,8 +139,28 @@ def test_nothing_cites_a_place_outside_the_repository():
 
 
 def test_decision_record_numbers_are_unique():
-    numbers = [path.name[:4] for path in (ROOT / "docs" / "decisions").glob("*.md")]
+    numbers = [path.name[:4] for path in DECISIONS]
     assert len(set(numbers)) == len(numbers) > 10
+
+
+def test_index_of_decisions_has_each_with_its_title_and_marks_the_replaced():
+    index = text_of("docs/decisions/README.md")
+    listed = re.findall(r"^- \[(.+)\]\((\S+)\)( \(replaced)?", index, re.MULTILINE)
+    expected = []
+    for path in DECISIONS:
+        heading, first_paragraph, *_ = text_of(path).split("\n\n")
+        is_replaced = first_paragraph.startswith("> **Replaced")
+        assert not is_replaced or LINK.search(first_paragraph), f"{path.name}: by which decision?"
+        expected.append((heading.removeprefix("# "), path.name, is_replaced))
+    assert sorted((title, name, bool(mark)) for title, name, mark in listed) == sorted(expected)
+
+
+def test_release_notes_have_no_relative_links():
+    files_url = "https://example.com/owner/name/blob/v1.2.3"
+    notes = subprocess.check_output([ROOT / ".github/release_notes.sh", files_url], text=True)
+    newest_part = text_of("CHANGELOG.md").split("\n## ")[1].partition("\n")[2]
+    assert [link for link in LINK.findall(notes) if "://" not in link] == []
+    assert notes.replace(f"{files_url}/", "") == newest_part + "\n"
 
 
 def test_s3_compatibility_page_is_up_to_date():

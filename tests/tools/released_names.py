@@ -3,6 +3,7 @@
 import argparse
 import os
 import re
+import subprocess
 from pathlib import Path
 
 import django
@@ -89,8 +90,19 @@ def record(kind):
     (FOLDER / f"{kind}.txt").write_text("".join(lines))
 
 
+def record_manual_links():
+    """Add the pages and anchors of the manual that this code names; none is ever removed."""
+    file = FOLDER / "manual-links.txt"
+    search = ["git", "grep", "-ohE", r"docs/[a-z/-]+\.md(#[a-z0-9_-]+)?", "--"]
+    places = ["rs3gw", "cluster", "replication", "templates", "docker", ":!*.md"]
+    named = subprocess.check_output([*search, *places], cwd=FOLDER.parents[1], text=True)
+    links = {*named.split(), *file.read_text().split()}
+    file.write_text("".join(f"{link}\n" for link in sorted(links)))
+
+
 if __name__ == "__main__":
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
     django.setup()
     for one in KINDS:
         record(one)
+    record_manual_links()
