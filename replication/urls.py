@@ -9,7 +9,6 @@ from replication.regions.copying import api as jobs
 from replication.regions.delete_guard import api as held_deletes
 from replication.regions.failover import api as failover
 from replication.regions.grants import api as grants
-from replication.regions.importing import api as imports
 from replication.regions.instances import api as instances
 from replication.regions.mirrors import api as mirrors
 from replication.regions.openings import api as openings
@@ -32,7 +31,6 @@ router.register("comparisons", comparisons.ComparisonViewSet, basename="comparis
 router.register("evictions", evictions.EvictionViewSet, basename="eviction")
 router.register("quarantine", evictions.QuarantineViewSet, basename="quarantine")
 router.register("jobs", jobs.CopyJobViewSet, basename="copy-job")
-router.register("imports", imports.ImportViewSet, basename="import")
 router.register("held-deletes", held_deletes.DeleteHoldViewSet, basename="delete-hold")
 router.register("conflicts", conflicts.ConflictViewSet, basename="conflict")
 router.register("disks", disks.DiskViewSet, basename="disk")

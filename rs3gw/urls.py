@@ -30,6 +30,7 @@ urlpatterns = [
     path("api/", include("rs3gw.kms.api")),
     path("api/", include("rs3gw.backup.api")),
     path("api/", include("rs3gw.config.api")),
+    path("api/", include("replication.regions.importing.api")),
     path("api/", include("rs3gw.minio.api")),
     path("api/", include("rs3gw.people.api.urls")),
     path("api/", include("rs3gw.teams.api")),

@@ -82,7 +82,7 @@ from replication.regions.gate import (
     shared_login_checks,
 )
 from replication.regions.gate.batches import Gate
-from replication.regions.importing import fetched_objects, import_jobs, import_runs
+from replication.regions.importing import fetch_on_read, fetched_objects, import_jobs, import_runs
 from replication.regions.kept_deletes import undo_choice, wave_registers
 from replication.regions.lost_bodies import (
     body_sources,
@@ -145,7 +145,7 @@ from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.crypto import named_keys, secretbox
 from rs3gw.common.web import row_ids
 from rs3gw.conditions.core.condition import Finding
-from rs3gw.console import lifecycle_findings, minio_findings
+from rs3gw.console import lifecycle_findings, minio_findings, running_work
 from rs3gw.console.checklist import dismissed_items
 from rs3gw.kms import key_registers
 from rs3gw.minio import key_findings, key_records
@@ -161,7 +161,7 @@ from rs3gw.notifications import (
 )
 from rs3gw.people import current_login, login_records, members, one_time_codes, passwords, sources
 from rs3gw.people import services as people
-from rs3gw.s3 import arriving_changes, encryption, quota_checks, team_buckets
+from rs3gw.s3 import arriving_changes, encryption, imported_objects, quota_checks, team_buckets
 from rs3gw.s3.accounts import (
     access_keys,
     groups_and_policies,
@@ -212,6 +212,7 @@ def connect() -> None:
     _connect_backups()
     _connect_clock_recovery()
     _connect_s3()
+    _connect_imports()
     _connect_notifications()
     _connect_monitoring()
     _connect_shared_settings()
@@ -220,7 +221,6 @@ def connect() -> None:
 
 
 def _connect_membership() -> None:
-    minio_findings.key_findings.connect(key_findings.findings)
     conf.disk_sizes.connect(member_room.own_disk_sizes)
     conf.drives_label.connect(member_drives.own_label)
     conf.capacity_bytes.connect(disk_reports.capacity_bytes)
@@ -499,6 +499,31 @@ def _rewrap_key(turn: Turn[CopyJob]) -> None:
     from rs3gw.kms import rewrapping
 
     rewrapping.work(turn)
+
+
+def _connect_imports() -> None:
+    imported_objects.source_reads.connect(lambda: fetch_on_read)
+    imported_objects.merged_listings.connect(_merged_listings)
+    imported_objects.is_imported_from_drives.connect(fetch_on_read.is_imported_from_drives)
+    imported_objects.is_exact_import_open.connect(import_jobs.is_exact_import_open)
+    running_work.import_advice.connect(import_jobs.operator_advice)
+    running_work.finish_import.connect(lambda job, author: import_jobs.finish(job, author=author))
+    minio_findings.key_findings.connect(key_findings.findings)
+    minio_findings.takeover_findings.connect(_takeover_findings)
+
+
+def _merged_listings() -> imported_objects.MergedListings:
+    # Only a node that takes over MinIO's drives loads this code.
+    from replication.regions.importing import whole_listings
+
+    return whole_listings
+
+
+def _takeover_findings() -> Iterator[Finding]:
+    # Only a node that takes over MinIO's drives loads this code.
+    from rs3gw.minio import takeover_findings
+
+    return takeover_findings.findings()
 
 
 def _connect_notifications() -> None:

@@ -9,13 +9,13 @@ from rs3gw.common.cache import Expiring
 from rs3gw.common.environment import minio_drives
 from rs3gw.common.prepared_query import prepared_exists
 from rs3gw.common.slots import Slot
-from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
 from rs3gw.storage.disks import disk_list
 
 FRESH_SECONDS = 60.0
 key_findings: Slot[[], list[Finding]] = Slot()
+takeover_findings: Slot[[], Iterator[Finding]] = Slot()
 
 
 def _why_folders_are_unsafe() -> list[str]:
@@ -34,23 +34,4 @@ def minio_findings() -> Iterator[Finding]:
     if settings.RS3GW_MINIO_DRIVES:
         yield from key_findings()
     if settings.RS3GW_MINIO_DRIVES or _has_taken_buckets.get():
-        yield from _takeover_findings()
-
-
-def _takeover_findings() -> Iterator[Finding]:
-    # Few nodes need this code.
-    from replication.regions.importing.drives.takeover_status import Stage, current
-
-    takeover = current()
-    if takeover is None or takeover.stage is Stage.REMOVED:
-        return
-    condition, label = {
-        Stage.MINIO_HAS_RUN: (declared.MINIO_HAS_RUN, "Show the copy"),
-        Stage.CHECKING: (declared.MINIO_COPY_UNCHECKED, "Show the check"),
-        Stage.WRONG: (declared.MINIO_WRONG_BYTES, "Show the objects"),
-        Stage.INCOMPLETE: (declared.MINIO_COPY_INCOMPLETE, "Show the copy"),
-        Stage.COPYING: (declared.MINIO_FILES, "Show the copy"),
-        Stage.DONE: (declared.MINIO_FILES, "Remove MinIO's files"),
-    }[takeover.stage]
-    buttons = [Button(label, "admin:minio")]
-    yield condition.finding(takeover.headline, advice=takeover.advice, buttons=buttons)
+        yield from takeover_findings()

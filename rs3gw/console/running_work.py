@@ -17,11 +17,11 @@ from cluster.services import leaving
 from replication.jobs import controls
 from replication.models import OPEN_STATES, Comparison, CopyJob, CopyKind, HealingJob, JobKind
 from replication.models.jobs import STATE_TONES, JobOutcome
-from replication.regions.importing import import_jobs
 from replication.repair.healing import disk_reports, scrub_budget
 from rs3gw.common import identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.prepared_query import prepared_for_arguments
+from rs3gw.common.slots import Slot
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.common.web import row_ids
 from rs3gw.common.web.buttons import Button
@@ -31,6 +31,10 @@ ENDED_MAX = 10
 OPEN_MAX = 200
 # A mirror starts a job for each of its buckets.
 RULE_JOBS_MAX = 5
+# Returns the operator's next step for an import; "" for any other job, and while there is none.
+import_advice: Slot[[CopyJob], str] = Slot()
+# Ends an import in the name of this author, after it has copied the last changes of its source.
+finish_import: Slot[[CopyJob, str], None] = Slot()
 
 
 class WorkState(StrEnum):
@@ -188,7 +192,7 @@ def _copy_job_fields(job: CopyJob) -> dict[str, Any]:
         "failures": job.left,
     }
     # An import that has copied everything waits until somebody finishes it.
-    if advice := import_jobs.operator_advice(job):
+    if advice := import_advice(job):
         actions = ("finish", *fields["actions"])
         return fields | {"title": f"{job}. {advice}", "seconds_left": None, "actions": actions}
     return fields | {"rate_per_second": done / job.worked_seconds if job.worked_seconds else 0.0}
@@ -245,6 +249,10 @@ def _node_leave_job_fields(run: LeaveRun) -> dict[str, Any]:
     }
 
 
+def _finish_import(job: CopyJob, *, author: str) -> None:
+    finish_import(job, author)
+
+
 COMMON_ACTIONS = {"pause": controls.pause, "resume": controls.resume, "cancel": controls.cancel}
 JOB_TYPES = {
     "leave": JobType(
@@ -258,7 +266,7 @@ JOB_TYPES = {
         CopyJob,
         "replication.change_copyjob",
         _copy_job_fields,
-        {**COMMON_ACTIONS, "finish": import_jobs.finish},
+        {**COMMON_ACTIONS, "finish": _finish_import},
     ),
     "healing": JobType(
         HealingJob, "replication.change_healingjob", _healing_job_fields, COMMON_ACTIONS

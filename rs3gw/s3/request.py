@@ -13,12 +13,11 @@ from django.utils.functional import cached_property
 
 from replication.log.visibility import latest_changes
 from replication.log.writes import bucket_consistency
-from replication.regions.importing import fetch_on_read
 from replication.regions.read_through import remote_reads
 from replication.repair import read_repair
 from rs3gw.common.cache import cached
 from rs3gw.common.web import proxy_headers
-from rs3gw.s3 import bucket_settings, virtual_hosts
+from rs3gw.s3 import bucket_settings, imported_objects, virtual_hosts
 from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.accounts.core import iam_records
 from rs3gw.s3.bucket_settings import BucketSettings
@@ -290,7 +289,7 @@ class S3Request:
         if entry is None and not self.is_behind and read_repair.fetch_missing_key(bucket, key):
             entry = selectors.find_version(bucket, key, version_id)
         if entry is None or entry.headers.imported:
-            entry = fetch_on_read.find_at_source(
+            entry = imported_objects.source_reads().find_at_source(
                 bucket,
                 key,
                 is_stored=self.method not in operation_routing.READS,

@@ -30,7 +30,6 @@ from replication.regions.grants.core import (
     is_made_through_s3,
     reserves_bucket,
 )
-from replication.regions.importing.core.import_plan import Options
 from replication.regions.rules.reserved_destinations import endpoint_aliases
 from rs3gw.common import shared_state
 from rs3gw.common.errors import Rs3gwError
@@ -152,7 +151,7 @@ def _bucket_usage(region: ReplicationRegion, bucket: str) -> Usage:
     rows = BucketReplicationConfig.objects.filter(region__name__in=names).select_related("region")
     rules = [row.to_rule() for row in rows if (row.destination_bucket or row.bucket) == bucket]
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, region__in=names)
-    imports = [job for job in jobs if Options.from_json(job.options).source == bucket]
+    imports = [job for job in jobs if job.options["source"] == bucket]
     if claimed := first_claim(region.name, bucket):
         # The rule of an account whose claim came too late takes nothing from the first.
         rules = [r for r in rules if r.is_enabled or not is_made_through_s3(r.name)]

@@ -8,6 +8,7 @@ from rest_framework import mixins, serializers
 from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
+from rest_framework.routers import SimpleRouter
 
 from replication.jobs.api import JobViewSet
 from replication.models import CopyJob, CopyKind
@@ -104,3 +105,9 @@ class ImportViewSet(mixins.CreateModelMixin, JobViewSet):
         asked.is_valid(raise_exception=True)
         chosen = asked.validated_data.get("deletes")
         return self.changed(partial(import_jobs.finish, deletes=chosen and Deletes(chosen)))
+
+
+router = SimpleRouter()
+router.trailing_slash = "/?"
+router.register("imports", ImportViewSet, basename="import")
+urlpatterns = router.urls

@@ -90,6 +90,12 @@ def open_import(bucket: Bucket) -> CopyJob | None:
     return _imports.get().get(bucket.incarnation)
 
 
+def is_imported_from_drives(bucket: Bucket) -> bool:
+    """Return whether an open import reads the bucket's missing objects from MinIO's drives."""
+    job = open_import(bucket)
+    return job is not None and bool(job.options.get("is_from_drives"))
+
+
 def find_at_source(
     bucket: Bucket,
     key: str,
@@ -186,11 +192,6 @@ def import_on_demand(bucket: Bucket, entry: Entry) -> Entry:
         return find_at_source(bucket, entry.key, is_stored=True) or entry
     # The import or another request is storing it now; its bytes can be passed through meanwhile.
     return selectors.find_version(bucket, entry.key) or entry
-
-
-def is_at_source(entry: Entry) -> bool:
-    """Return whether an object exists only at its source."""
-    return entry.row_id is None and bool(entry.headers.imported)
 
 
 def open_at_source(bucket: Bucket, entry: Entry, start: int, length: int) -> Iterator[bytes]:

@@ -27,11 +27,6 @@ if TYPE_CHECKING:
 FIRST_BATCH_KEYS = 2
 
 
-def is_needed(bucket: Bucket) -> bool:
-    job = fetch_on_read.open_import(bucket)
-    return job is not None and bool(job.options.get("is_from_drives"))
-
-
 def list_keys(
     *,
     bucket: Bucket,

@@ -13,7 +13,6 @@ from replication.models import (
     ReplicationRegion,
     StorageClass,
 )
-from replication.regions.importing.core.import_plan import Options
 
 
 def refusal_reason(region: str, bucket: str) -> str:
@@ -43,7 +42,7 @@ def check_unused(region: str, bucket: str) -> None:
 def minio_connections() -> set[str]:
     """Return the regions that imports of a whole MinIO read, or have read."""
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT).values_list("region", "options")
-    return {region for region, options in jobs if Options.from_json(options).is_exact}
+    return {region for region, options in jobs if options.get("is_exact")}
 
 
 def endpoint_aliases(region: str) -> set[str]:

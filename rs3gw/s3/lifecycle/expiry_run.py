@@ -30,7 +30,6 @@ from replication.log.writes.object_writes import DeleteRequest
 from replication.regions.agreed import mirror_terms
 from replication.regions.agreed.held_change_values import DELETION
 from replication.regions.expiry.expiry_waits import ChangesUnseen, ExpiryWaits
-from replication.regions.importing.import_jobs import is_exact_import_open
 from replication.regions.standby import held_changes
 from replication.regions.standby.lifecycle_limits import ExpiryLimit
 from rs3gw.common import clock, node_confirmation, stopping
@@ -39,6 +38,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications import capture
 from rs3gw.s3.core import object_lock
 from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.imported_objects import is_exact_import_open
 from rs3gw.s3.lifecycle import due_keys, schedule_updates
 from rs3gw.s3.lifecycle.core.expiry_decisions import (
     Deletion,

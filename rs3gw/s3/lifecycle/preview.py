@@ -7,9 +7,9 @@ from django.conf import settings
 
 from replication.log.writes import multipart_uploads
 from replication.models import StorageClass
-from replication.regions.importing.import_jobs import is_exact_import_open
 from rs3gw.bodies.body_reads import is_inline
 from rs3gw.common import clock
+from rs3gw.s3.imported_objects import is_exact_import_open
 from rs3gw.s3.lifecycle.core.expiry_decisions import (
     Deletion,
     DeletionKind,

@@ -10,12 +10,11 @@ from cluster import selectors as cluster_selectors
 from replication.log.errors import WriteIndeterminate
 from replication.log.writes import bucket_consistency, object_writes
 from replication.log.writes.object_writes import DeleteRequest
-from replication.regions.importing import fetch_on_read
 from replication.repair import read_repair
 from rs3gw.common import clock
 from rs3gw.common.database import release_connections
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.s3 import access_log_lines, authorization
+from rs3gw.s3 import access_log_lines, authorization, imported_objects
 from rs3gw.s3.core import log_names, name_checks, object_lock, xml
 from rs3gw.s3.core.conditional_requests import (
     DELETE_CONDITIONS,
@@ -70,7 +69,9 @@ def delete_object(request: S3Request) -> HttpResponse:
     read_repair.prepare_delete(bucket, key)
     if is_conditional or (version_id and request.settings.lock):
         # The version, and its lock, may still be at the source of an import.
-        fetch_on_read.find_at_source(bucket, key, is_stored=True, version_id=version_id)
+        imported_objects.source_reads().find_at_source(
+            bucket, key, is_stored=True, version_id=version_id
+        )
     deleted = object_writes.delete_object(
         bucket=bucket,
         key=key,
@@ -148,7 +149,9 @@ def _prepare_delete(request: S3Request, item: xml.DeleteItem) -> DeleteRequest:
             authorization.require_action(request, "s3:BypassGovernanceRetention", target)
         read_repair.prepare_delete(bucket, key)
         if is_conditional or (version_id and request.settings.lock):
-            fetch_on_read.find_at_source(bucket, key, is_stored=True, version_id=version_id)
+            imported_objects.source_reads().find_at_source(
+                bucket, key, is_stored=True, version_id=version_id
+            )
         if is_conditional and cluster_selectors.peers():
             # It needs a claim to its key from the other members.
             delete.result = object_writes.delete_object(

@@ -12,11 +12,10 @@ from urllib.parse import urlencode
 
 from django.http import HttpResponse
 
-from replication.regions.importing import fetch_on_read, whole_listings
 from replication.repair import read_repair
 from rs3gw.common import clock, hlc
 from rs3gw.common.units import parse_count
-from rs3gw.s3 import authorization
+from rs3gw.s3 import authorization, imported_objects
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.storage_classes import class_for_listing
@@ -136,8 +135,8 @@ def list_objects(request: S3Request) -> HttpResponse:
     if request.as_of is not None:
         page = listing.list_keys(**where, as_of=request.as_of)
         lines = list(map(ListingRow.of, page.entries))
-    elif whole_listings.is_needed(bucket):
-        page = whole_listings.list_keys(**where)
+    elif imported_objects.is_imported_from_drives(bucket):
+        page = imported_objects.merged_listings().list_keys(**where)
         lines = list(map(ListingRow.of, page.entries))
     elif has_metadata or has_transitions(bucket):
         # Transitions depend on tags and sizes, so whole entries are read.
@@ -203,7 +202,8 @@ def list_versions(request: S3Request) -> HttpResponse:
             "InvalidArgument", "A version-id marker cannot be specified without a key marker."
         )
     read_repair.prepare_listing(bucket, query.get("prefix", ""))
-    lister = whole_listings if whole_listings.is_needed(bucket) else listing
+    is_merged = imported_objects.is_imported_from_drives(bucket)
+    lister = imported_objects.merged_listings() if is_merged else listing
     page = lister.list_versions(
         bucket=bucket,
         prefix=query.get("prefix", ""),
@@ -338,7 +338,7 @@ def _with_metadata(request: S3Request, entry: Entry, element: str) -> str:
         return element
     version_id, suffix = (None, "") if entry.is_latest else (entry.version_id, "Version")
     target = authorization.Target(request.bucket, entry.key, version_id)
-    if fetch_on_read.is_at_source(entry):
+    if imported_objects.is_at_source(entry):
         entry = request.find_version(request.bucket, entry.key, entry.version_id) or entry
     request.remember(entry, version_id)
     headers, added = entry.headers, ""

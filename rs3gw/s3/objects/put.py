@@ -6,9 +6,8 @@ from django.conf import settings
 from django.http import HttpResponse
 
 from replication.log.writes import bucket_consistency, object_writes
-from replication.regions.importing import fetch_on_read
 from replication.repair import read_repair
-from rs3gw.s3 import encryption, quota_checks
+from rs3gw.s3 import encryption, imported_objects, quota_checks
 from rs3gw.s3.core.conditional_requests import check_write
 from rs3gw.s3.lifecycle.version_groups import add_expiration_header
 from rs3gw.s3.objects import archive_upload
@@ -43,7 +42,7 @@ def precheck_condition(request: S3Request, condition: Callable[[Entry | None], N
     """Refuse a write whose condition fails already, before the client sends its bytes."""
     bucket, key = request.bucket, request.target.key
     read_repair.prepare_condition(bucket, key)
-    fetch_on_read.find_at_source(bucket, key, is_stored=True)
+    imported_objects.source_reads().find_at_source(bucket, key, is_stored=True)
     condition(selectors.find_entry(bucket, key))
 
 

@@ -6,12 +6,11 @@ from django.conf import settings
 from django.http import HttpResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
-from replication.regions.importing import fetch_on_read
 from replication.regions.read_through import remote_reads
 from replication.regions.sync_status import version_status
 from rs3gw.bodies import body_queue, body_reads
 from rs3gw.common.web.plain_response import add_headers
-from rs3gw.s3 import encryption
+from rs3gw.s3 import encryption, imported_objects
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.conditional_requests import READ_CONDITIONS, check_read, if_range_matches
 from rs3gw.s3.core.errors import S3Error
@@ -37,8 +36,8 @@ NOT_MODIFIED_HEADERS = ("ETag", "Last-Modified", "Cache-Control", "Expires")
 
 def get_object(request: S3Request) -> HttpResponseBase:
     entry = request.get_entry()
-    if fetch_on_read.is_at_source(entry) and not request.served_from:
-        entry = fetch_on_read.import_on_demand(request.bucket, entry)
+    if imported_objects.is_at_source(entry) and not request.served_from:
+        entry = imported_objects.source_reads().import_on_demand(request.bucket, entry)
     return _object_response(request, entry, with_body=True)
 
 
@@ -123,8 +122,10 @@ def _body_response(
         return StreamingHttpResponse(
             remote_reads.open_body(region, request.bucket, entry, span, key)
         )
-    if fetch_on_read.is_at_source(entry):
-        return StreamingHttpResponse(fetch_on_read.open_at_source(request.bucket, entry, *span))
+    if imported_objects.is_at_source(entry):
+        return StreamingHttpResponse(
+            imported_objects.source_reads().open_at_source(request.bucket, entry, *span)
+        )
     slice_of = request.environ.get("rs3gw.file_slice")
     file = body_reads.local_file(entry, *span) if slice_of is not None else None
     if file is None or slice_of is None:

@@ -15,10 +15,10 @@ from replication.jobs.turns import Turn
 from replication.log.status import member_progress
 from replication.models import OPEN_STATES, HealingJob, JobKind, StorageClass
 from replication.regions.agreed import mirror_terms
-from replication.regions.importing.import_jobs import is_exact_import_open
 from replication.repair.healing.scrub_jobs import REGULAR_TRANSITIONS
 from rs3gw.bodies import body_reads, tiered_bodies
 from rs3gw.common import clock
+from rs3gw.s3.imported_objects import is_exact_import_open
 from rs3gw.s3.lifecycle import due_keys, schedule_updates
 from rs3gw.s3.lifecycle.core.expiry_decisions import RuleSet, rules_transitioning_to
 from rs3gw.s3.lifecycle.due_keys import Position

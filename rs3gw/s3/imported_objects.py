@@ -1,0 +1,83 @@
+"""Lets S3 requests reach objects that an import has not copied into their bucket yet.
+
+Imports live in `rs3gw.importing`, which lies above this package because it creates S3's users and
+bucket settings. This module declares what S3 needs of imports, and `rs3gw.wiring` connects it.
+"""
+
+from collections.abc import Iterator
+from typing import Protocol
+
+from rs3gw.common.slots import Slot
+from rs3gw.storage.core.key_order import Page
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.listing import VersionPage, Visible
+from rs3gw.storage.models import Bucket
+
+
+class SourceReads(Protocol):
+    """Reads from the source of a bucket's import. Each call can raise `ServiceUnavailable`."""
+
+    def find_at_source(
+        self,
+        bucket: Bucket,
+        key: str,
+        *,
+        is_stored: bool,
+        version_id: str | None = None,
+        held: Entry | None = None,
+    ) -> Entry | None:
+        """Return an object that has not arrived yet, and store it first if `is_stored` is set.
+
+        `held` is the imported version that the caller has found in the bucket. It is returned
+        unchanged if no import of the bucket is open.
+        """
+
+    def import_on_demand(self, bucket: Bucket, entry: Entry) -> Entry:
+        """Store a small object that is still at the source, and return its current entry."""
+
+    def open_at_source(
+        self, bucket: Bucket, entry: Entry, start: int, length: int
+    ) -> Iterator[bytes]:
+        """Stream a range of an object's bytes from the source."""
+
+
+class MergedListings(Protocol):
+    """Lists the keys of a bucket together with the keys that are still on MinIO's drives."""
+
+    def list_keys(
+        self,
+        *,
+        bucket: Bucket,
+        prefix: str,
+        delimiter: str,
+        start_after: str,
+        max_keys: int,
+        is_visible: Visible | None,
+    ) -> Page[Entry]:
+        """Return a page of current objects, like `rs3gw.storage.listing.list_keys`."""
+
+    def list_versions(  # noqa: PLR0913  (the parameters of a listing)
+        self,
+        *,
+        bucket: Bucket,
+        prefix: str,
+        delimiter: str,
+        key_marker: str,
+        version_marker: str,
+        max_keys: int,
+        is_visible: Visible | None,
+    ) -> VersionPage:
+        """Return a page of versions, like `rs3gw.storage.listing.list_versions`."""
+
+
+source_reads: Slot[[], SourceReads] = Slot()
+merged_listings: Slot[[], MergedListings] = Slot()
+# Whether the bucket is being imported from MinIO's drives, so that it needs `merged_listings`.
+is_imported_from_drives: Slot[[Bucket], bool] = Slot()
+# Whether the bucket with this name has an open import that keeps version ids and dates.
+is_exact_import_open: Slot[[str], bool] = Slot()
+
+
+def is_at_source(entry: Entry) -> bool:
+    """Return whether an object exists only at the source of an import."""
+    return entry.row_id is None and bool(entry.headers.imported)
