@@ -82,7 +82,6 @@ from replication.regions.gate import (
     shared_login_checks,
 )
 from replication.regions.gate.batches import Gate
-from replication.regions.importing import fetch_on_read, fetched_objects, import_jobs, import_runs
 from replication.regions.kept_deletes import undo_choice, wave_registers
 from replication.regions.lost_bodies import (
     body_sources,
@@ -147,8 +146,10 @@ from rs3gw.common.web import row_ids
 from rs3gw.conditions.core.condition import Finding
 from rs3gw.console import lifecycle_findings, minio_findings, running_work
 from rs3gw.console.checklist import dismissed_items
+from rs3gw.importing.buckets import fetch_on_read, import_jobs, import_runs
+from rs3gw.importing.minio import key_findings, key_records
+from rs3gw.importing.objects import fetched_objects
 from rs3gw.kms import key_registers
-from rs3gw.minio import key_findings, key_records
 from rs3gw.monitoring import member_findings, prometheus_metrics, task_list
 from rs3gw.notifications import (
     capture,
@@ -514,14 +515,14 @@ def _connect_imports() -> None:
 
 def _merged_listings() -> imported_objects.MergedListings:
     # Only a node that takes over MinIO's drives loads this code.
-    from replication.regions.importing import whole_listings
+    from rs3gw.importing.buckets import whole_listings
 
     return whole_listings
 
 
 def _takeover_findings() -> Iterator[Finding]:
     # Only a node that takes over MinIO's drives loads this code.
-    from rs3gw.minio import takeover_findings
+    from rs3gw.importing.minio import takeover_findings
 
     return takeover_findings.findings()
 
@@ -691,13 +692,13 @@ def _define_jobs() -> None:
 
 
 def _recheck_takeover(turn: Turn[HealingJob]) -> None:
-    from replication.regions.importing.takeover import recheck
+    from rs3gw.importing.takeover import recheck
 
     recheck.work(turn)
 
 
 def _remove_files_of_minio(turn: Turn[HealingJob]) -> None:
-    from replication.regions.importing.takeover import file_removal
+    from rs3gw.importing.takeover import file_removal
 
     file_removal.work(turn)
 
@@ -707,7 +708,7 @@ def _may_remove_files_of_minio(_: HealingJob) -> bool:
 
     A worker without that right leaves the job to the command that root runs.
     """
-    from replication.regions.importing.takeover import removal_plan
+    from rs3gw.importing.takeover import removal_plan
 
     return removal_plan.may_delete()
 

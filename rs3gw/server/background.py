@@ -47,7 +47,7 @@ def _check_takeover_of_another_node() -> None:
     """
     imports = CopyJob.objects.filter(kind=CopyKind.IMPORT, region="")
     if not settings.RS3GW_MINIO_DRIVES and imports.exists():
-        from replication.regions.importing.takeover import recheck
+        from rs3gw.importing.takeover import recheck
 
         recheck.adopt_unrecorded_imports()
         recheck.start_if_needed()

@@ -94,7 +94,7 @@ def _open_local_api(command: str, *, is_demo_shell: bool) -> "LocalNode":
     from django.conf import settings
 
     if command == "takeover remove-files":
-        from replication.regions.importing.takeover import file_deletion
+        from rs3gw.importing.takeover import file_deletion
 
         file_deletion.start_root_helper()
     _prepare_django(command.split(), is_demo_shell=is_demo_shell)

@@ -19,7 +19,7 @@ from rs3gw.common.environment import (
 )
 from rs3gw.common.environment.minio_drives import FOLDERS_MAX
 from rs3gw.common.errors import SettingError
-from rs3gw.minio.core import known_settings
+from rs3gw.importing.minio.core import known_settings
 from rs3gw.server import data_volume
 from rs3gw.start import drive_layout, minio_root_key
 from rs3gw.start.core.drive_choice import Layout

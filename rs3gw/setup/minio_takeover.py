@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from rs3gw.common.environment import minio_drives, minio_variables, restored_settings, silent_drives
-from rs3gw.minio.core import known_settings
+from rs3gw.importing.minio.core import known_settings
 from rs3gw.setup.core.choices import Choices, SetupError
 from rs3gw.start import drive_layout
 

@@ -109,7 +109,7 @@ def _prepare_data_directory(evidence: Evidence, action: Action, say: Say) -> boo
         if not folders.can_map(Path(probe.name)):
             raise DiskError(why_unmappable(str(data_dir)))
     if action is Action.TAKE_OVER and evidence.way.initialises:
-        from rs3gw.minio import volume_import, volume_survey
+        from rs3gw.importing.minio import volume_import, volume_survey
 
         volume_survey.parity_that_fits(volume_import.look_first(say))
     if not settings.RS3GW_LACKS_KEY:

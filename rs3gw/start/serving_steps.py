@@ -66,7 +66,7 @@ def _check_body_endpoint() -> None:
 
 def _prepare_drives(say: Callable[[str], None]) -> None:
     if settings.RS3GW_MINIO_DRIVES:
-        from rs3gw.minio import volume_import
+        from rs3gw.importing.minio import volume_import
 
         volume_import.take_over(say, partial(_protect_new_node, say))
     else:

@@ -71,9 +71,8 @@ GUARDED = {
         "rs3gw/setup",
     ],
     "tests/real_nodes/other_stores": [
-        "rs3gw/minio",
+        "rs3gw/importing",
         "rs3gw/server/minio_command.py",
-        "replication/regions/importing",
         "replication/regions/s3_endpoints",
         "rs3gw/bodies/tiered_bodies.py",
     ],

@@ -10,9 +10,9 @@ from typing import Any
 
 from django.conf import settings
 
-from replication.regions.importing.drives import takeover_status
 from rs3gw.common import identity
 from rs3gw.common.environment import env, minio_drives, restored_settings
+from rs3gw.importing.drives import takeover_status
 from rs3gw.storage.disks import disk_list
 
 FIELD = "takeover_settings"

@@ -4,9 +4,9 @@ from itertools import count
 
 import pytest
 
-from replication.regions.importing import fetch_on_read, import_jobs
-from rs3gw.minio import services
-from rs3gw.minio.import_request import ImportRequest
+from rs3gw.importing.buckets import fetch_on_read, import_jobs
+from rs3gw.importing.minio import services
+from rs3gw.importing.minio.import_request import ImportRequest
 from tests.faults.crash.client import SECRET_KEY
 from tests.helpers.fixtures.s3_endpoint import node  # noqa: F401
 from tests.helpers.minio_server import ROOT_USER, MinioServer

@@ -11,13 +11,13 @@ import pytest
 
 from replication.jobs import turns
 from replication.models import JobKind
-from replication.regions.importing import fetch_on_read
-from replication.regions.importing.drives import minio_catalog, takeover_status, traces
-from replication.regions.importing.takeover import file_removal
 from replication.repair import log_and_tombstone_cleanup
 from replication.repair.healing import healing_jobs
 from rs3gw.common import clock, process_state
-from rs3gw.minio import volume_import
+from rs3gw.importing.buckets import fetch_on_read
+from rs3gw.importing.drives import minio_catalog, takeover_status, traces
+from rs3gw.importing.minio import volume_import
+from rs3gw.importing.takeover import file_removal
 from rs3gw.storage.models import ObjectState, ObjectVersion
 from tests.faults.crash.client import SECRET_KEY
 from tests.helpers import minio_volumes

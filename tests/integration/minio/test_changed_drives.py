@@ -5,11 +5,11 @@ import shutil
 import pytest
 
 from replication.jobs import controls
-from replication.regions.importing import import_jobs
-from replication.regions.importing.drives import takeover_status, traces
-from replication.regions.importing.drives.takeover_status import Stage
 from rs3gw.console.minio_findings import minio_findings
-from rs3gw.minio.volume_survey import MinioRuns, Refused
+from rs3gw.importing.buckets import import_jobs
+from rs3gw.importing.drives import takeover_status, traces
+from rs3gw.importing.drives.takeover_status import Stage
+from rs3gw.importing.minio.volume_survey import MinioRuns, Refused
 from tests.helpers.minio_server import MinioServer
 from tests.helpers.minio_volumes import content, everything
 from tests.integration.minio.takeovers import takeover  # noqa: F401

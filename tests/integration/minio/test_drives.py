@@ -10,14 +10,14 @@ import pytest
 from botocore.exceptions import ClientError
 
 from replication.jobs import controls
-from replication.regions.importing import import_jobs
-from replication.regions.importing.core import xl_meta
-from replication.regions.importing.drives import minio_catalog, scan, takeover_status
-from replication.regions.importing.drives.core import agreed_versions, stored_objects
-from replication.regions.importing.drives.takeover_status import Stage
-from replication.regions.importing.drives.version_reads import VersionReader
-from replication.regions.importing.drives.volume import Found, open_volume
-from rs3gw.minio.volume_survey import Refused
+from rs3gw.importing.buckets import import_jobs
+from rs3gw.importing.core import xl_meta
+from rs3gw.importing.drives import minio_catalog, scan, takeover_status
+from rs3gw.importing.drives.core import agreed_versions, stored_objects
+from rs3gw.importing.drives.takeover_status import Stage
+from rs3gw.importing.drives.version_reads import VersionReader
+from rs3gw.importing.drives.volume import Found, open_volume
+from rs3gw.importing.minio.volume_survey import Refused
 from rs3gw.notifications.models import NotificationTarget
 from rs3gw.storage.core.checksums import crt
 from tests.faults.crash.client import SECRET_KEY

@@ -8,9 +8,9 @@ import pytest
 
 from replication.jobs import controls, turns
 from replication.log.errors import ControlError
-from replication.regions.importing.drives import takeover_status
-from replication.regions.importing.drives.takeover_status import Stage
-from replication.regions.importing.takeover import file_deletion, file_removal, removal_plan
+from rs3gw.importing.drives import takeover_status
+from rs3gw.importing.drives.takeover_status import Stage
+from rs3gw.importing.takeover import file_deletion, file_removal, removal_plan
 from rs3gw.storage import selectors
 from rs3gw.storage.disks import blobs
 from tests.helpers.minio_volumes import MIB, content, everything, files_of

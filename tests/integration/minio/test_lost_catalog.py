@@ -7,9 +7,9 @@ import pytest
 
 from replication.log.status import selectors
 from replication.models import JobKind
-from replication.regions.importing.drives import minio_catalog, takeover_status
-from replication.regions.importing.drives.takeover_status import Stage
 from rs3gw.console.minio_findings import minio_findings
+from rs3gw.importing.drives import minio_catalog, takeover_status
+from rs3gw.importing.drives.takeover_status import Stage
 from tests.integration.minio.takeovers import filled, takeover  # noqa: F401
 
 # ruff: noqa: F811

@@ -12,12 +12,13 @@ from replication.jobs import turns
 from replication.log.errors import ControlError
 from replication.models import ReplicationRegion
 from replication.regions.connections.region_writes import S3Options, save_s3_region
-from replication.regions.importing import fetch_on_read, import_jobs, minio_admin_api, source_bucket
-from replication.regions.importing.core.import_plan import Deletes
 from replication.repair.placement import plan_room
 from replication.repair.protection import goal_progress, protection_goal
 from rs3gw.bodies.core.schemes import Goal
 from rs3gw.common import clock
+from rs3gw.importing.buckets import fetch_on_read, import_jobs
+from rs3gw.importing.core.import_plan import Deletes
+from rs3gw.importing.s3_source import minio_admin_api, source_bucket
 from rs3gw.s3.lifecycle.expiry_run import Checkpoint, LifecycleScan
 from rs3gw.s3.views import endpoint
 from tests.helpers.command_lines import call_rs3gw

@@ -9,10 +9,10 @@ from botocore.exceptions import ClientError
 
 from replication.log import notification_hooks
 from replication.models.register import Register, RegisterRevision
-from replication.regions.importing import minio_admin_api
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.minio.core.setting_conversion import Converter
+from rs3gw.importing.minio.core.setting_conversion import Converter
+from rs3gw.importing.s3_source import minio_admin_api
 from rs3gw.notifications import targets
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role

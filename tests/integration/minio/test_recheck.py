@@ -16,16 +16,16 @@ from replication.jobs import controls, turns
 from replication.log.errors import ControlError
 from replication.log.status import selectors
 from replication.models import CopyJob, TakenBucket, TakenVersion
-from replication.regions.importing import import_jobs
-from replication.regions.importing.drives import minio_catalog, takeover_status
-from replication.regions.importing.drives.drive_source import DriveSource
-from replication.regions.importing.drives.takeover_status import Stage
-from replication.regions.importing.takeover import older_regions, recheck
 from replication.repair.placement import plan_room
 from rs3gw.bodies import body_reads
 from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.common import clock, process_state
 from rs3gw.console.minio_findings import minio_findings
+from rs3gw.importing.buckets import import_jobs
+from rs3gw.importing.drives import minio_catalog, takeover_status
+from rs3gw.importing.drives.drive_source import DriveSource
+from rs3gw.importing.drives.takeover_status import Stage
+from rs3gw.importing.takeover import older_regions, recheck
 from rs3gw.storage import past_versions
 from rs3gw.storage.models import ObjectVersion, UploadPart
 from rs3gw.storage.selectors import find_entry, get_bucket

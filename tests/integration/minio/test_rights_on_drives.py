@@ -15,14 +15,14 @@ from botocore.exceptions import BotoCoreError, ClientError
 from botocore.handlers import disable_signing
 
 from cluster import selectors as cluster_selectors
-from replication.regions.importing.drives import minio_catalog
 from rs3gw.common.environment import minio_variables
 from rs3gw.console.minio_findings import minio_findings
-from rs3gw.minio import key_decisions, key_records, tasks
-from rs3gw.minio.core import access_rules
-from rs3gw.minio.core.server_config import ServerConfig
-from rs3gw.minio.running_minio import RunningMinio
-from rs3gw.minio.volume_survey import Refused
+from rs3gw.importing.drives import minio_catalog
+from rs3gw.importing.minio import key_decisions, key_records, tasks
+from rs3gw.importing.minio.core import access_rules
+from rs3gw.importing.minio.core.server_config import ServerConfig
+from rs3gw.importing.minio.running_minio import RunningMinio
+from rs3gw.importing.minio.volume_survey import Refused
 from rs3gw.s3.accounts import access_keys
 from tests.faults.crash.client import SECRET_KEY
 from tests.helpers.command_lines import call_rs3gw

@@ -2,7 +2,7 @@
 
 import pytest
 
-from rs3gw.minio.volume_survey import Refused
+from rs3gw.importing.minio.volume_survey import Refused
 from tests.faults.crash.client import SECRET_KEY
 from tests.helpers import minio_volumes
 from tests.helpers.minio_server import ROOT_USER, MinioServer

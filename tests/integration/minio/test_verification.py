@@ -9,8 +9,8 @@ import msgspec
 import pytest
 from botocore.exceptions import ClientError
 
-from replication.regions.importing.drives import drive_source, scan, takeover_status
-from replication.regions.importing.drives.takeover_status import Stage
+from rs3gw.importing.drives import drive_source, scan, takeover_status
+from rs3gw.importing.drives.takeover_status import Stage
 from tests.helpers.minio_server import ROOT_USER, MinioServer
 from tests.helpers.minio_volumes import MIB, content, everything
 from tests.integration.minio.takeovers import takeover  # noqa: F401

@@ -30,10 +30,10 @@ from replication.log.sending import lanes, operator_actions
 from replication.models import CopyJob, Delivery, Lane, PeerLink
 from replication.regions import tasks as region_tasks
 from replication.regions.connections import region_writes
-from replication.regions.importing.source_bucket import S3Source
 from rs3gw.backup import services as backups
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.common import clock, identity, process_state
+from rs3gw.importing.s3_source.source_bucket import S3Source
 from rs3gw.people import services as people
 from rs3gw.s3 import tasks as s3_tasks
 from rs3gw.s3.accounts import access_keys, users
@@ -271,7 +271,7 @@ class Network:
         return made
 
     def connect_to_provider(self, _, bucket):
-        """Replace `replication.regions.importing.source_bucket.connect`."""
+        """Replace `rs3gw.importing.s3_source.source_bucket.connect`."""
         if self.is_cut:
             raise PeerUnreachable("The link is cut.")
         return S3Source(

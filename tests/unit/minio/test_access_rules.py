@@ -6,10 +6,10 @@ import json
 import msgspec
 import pytest
 
-from rs3gw.minio.core import access_rules, exports, known_settings, stored_settings
-from rs3gw.minio.core.exports import Contents, Key
-from rs3gw.minio.core.policy_conversion import convert
-from rs3gw.minio.core.server_config import ServerConfig
+from rs3gw.importing.minio.core import access_rules, exports, known_settings, stored_settings
+from rs3gw.importing.minio.core.exports import Contents, Key
+from rs3gw.importing.minio.core.policy_conversion import convert
+from rs3gw.importing.minio.core.server_config import ServerConfig
 
 ROOT = "minio-root"
 OF_ROOT, OF_ANN = {ROOT, "key-of-root"}, {"ann", "key-of-ann"}

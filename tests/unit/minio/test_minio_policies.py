@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from rs3gw.minio.core.policy_conversion import convert
+from rs3gw.importing.minio.core.policy_conversion import convert
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.model import PolicyQuery, Principal
 from rs3gw.s3.core.policies.policy_parser import parse_user_policy

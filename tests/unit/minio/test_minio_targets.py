@@ -2,8 +2,8 @@
 
 import pytest
 
-from rs3gw.minio.core.notification_rules import target_names
-from rs3gw.minio.core.server_config import ServerConfig
+from rs3gw.importing.minio.core.notification_rules import target_names
+from rs3gw.importing.minio.core.server_config import ServerConfig
 
 CONFIG = ServerConfig.parse("""\
 # notify_webhook enable=off endpoint= auth_token=

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 import msgspec
 
-from replication.regions.importing.core import xl_meta
-from replication.regions.importing.drives.core import agreed_versions
-from replication.regions.importing.drives.volume import Volume
-from rs3gw.minio.core import access_rules
-from rs3gw.minio.core.restrictions import Scope
+from rs3gw.importing.core import xl_meta
+from rs3gw.importing.drives.core import agreed_versions
+from rs3gw.importing.drives.volume import Volume
+from rs3gw.importing.minio.core import access_rules
+from rs3gw.importing.minio.core.restrictions import Scope
 
 
 class _ObjectRecord(msgspec.Struct):

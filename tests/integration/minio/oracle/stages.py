@@ -4,10 +4,10 @@ import random
 import shutil
 
 from replication.models import JobKind
-from replication.regions.importing import fetch_on_read
-from replication.regions.importing.drives import takeover_status
-from replication.regions.importing.drives.takeover_status import Stage
-from rs3gw.minio.volume_survey import Refused
+from rs3gw.importing.buckets import fetch_on_read
+from rs3gw.importing.drives import takeover_status
+from rs3gw.importing.drives.takeover_status import Stage
+from rs3gw.importing.minio.volume_survey import Refused
 from tests.integration.minio.oracle.layouts import Ending
 from tests.integration.minio.oracle.mismatches import explain, find_mismatches
 from tests.integration.minio.oracle.questions import Kind

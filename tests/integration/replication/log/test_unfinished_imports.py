@@ -6,7 +6,7 @@ from replication.jobs import controls
 from replication.log.status.selectors import buckets_lacking_imported_objects
 from replication.log.writes import bucket_writes
 from replication.models import CopyJob
-from replication.regions.importing.core.import_plan import Phase
+from rs3gw.importing.core.import_plan import Phase
 from tests.helpers.fixtures.staged_imports import advance_import, start_import
 
 

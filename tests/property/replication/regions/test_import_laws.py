@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.regions.importing.core.import_plan import (
+from rs3gw.importing.core.import_plan import (
     ListedVersion,
     LocalKeyState,
     Step,

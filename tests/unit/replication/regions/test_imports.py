@@ -2,8 +2,8 @@
 
 import pytest
 
-from replication.regions.importing.core import import_plan
-from replication.regions.importing.core.import_plan import (
+from rs3gw.importing.core import import_plan
+from rs3gw.importing.core.import_plan import (
     BadListing,
     ListedVersion,
     check_page,

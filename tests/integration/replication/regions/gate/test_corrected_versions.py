@@ -6,9 +6,9 @@ from dataclasses import replace
 import pytest
 
 from replication.log.writes import bucket_writes, object_writes
-from replication.regions.importing.exact_versions import with_preserved_date
 from replication.regions.rules import rule_writes
 from rs3gw.bodies import body_reads
+from rs3gw.importing.objects.exact_versions import with_preserved_date
 from rs3gw.storage.core.objects import WRONG_BYTES, Entry, ObjectHeaders
 from rs3gw.storage.errors import WrongBytes
 from rs3gw.storage.selectors import find_entry, get_bucket

@@ -20,7 +20,7 @@ from replication.repair.anti_entropy.index_queries import control_state_checksum
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config import services as configuration
 from rs3gw.config.core.document import BadConfiguration
-from rs3gw.minio.core import setting_conversion
+from rs3gw.importing.minio.core import setting_conversion
 from rs3gw.notifications import targets
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.core import operation_routing

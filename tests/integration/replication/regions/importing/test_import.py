@@ -11,8 +11,8 @@ from replication.log.errors import ControlError, KeyClaimed
 from replication.log.writes import bucket_writes
 from replication.models import ReplicationRegion
 from replication.regions.connections import region_writes
-from replication.regions.importing import fetch_on_read, import_jobs
-from replication.regions.importing.core.import_plan import Options
+from rs3gw.importing.buckets import fetch_on_read, import_jobs
+from rs3gw.importing.core.import_plan import Options
 from rs3gw.storage import selectors
 from rs3gw.storage.models import ObjectVersion
 from tests.helpers.command_lines import call_rs3gw

@@ -2,9 +2,9 @@
 
 import pytest
 
-from replication.regions.importing import import_jobs
-from replication.regions.importing.core.import_plan import Options
 from replication.regions.s3_endpoints.core import SIDECAR_KEY
+from rs3gw.importing.buckets import import_jobs
+from rs3gw.importing.core.import_plan import Options
 from rs3gw.storage.models import ObjectVersion
 from tests.integration.replication.import_steps import entry_of, put_large, read, run_import
 from tests.integration.replication.regions.s3_endpoints.standins import PROVIDERS

@@ -18,10 +18,10 @@ from replication.log import registers
 from replication.models import BucketReplicationConfig, CopyJob, RegionKind, ReplicationRegion
 from replication.models.jobs import OBJECT_KINDS
 from replication.regions.grants import services as grants
-from replication.regions.importing import import_jobs
 from replication.regions.rules import rule_writes
 from rs3gw.common import clock
 from rs3gw.common.web.pages import member_rules
+from rs3gw.importing.buckets import import_jobs
 from rs3gw.kms import key_registers
 from rs3gw.s3.accounts import access_keys, memberships
 from rs3gw.s3.core import operation_routing

@@ -1,0 +1,165 @@
+"""Starts and finishes the jobs that import buckets, and says what they wait for."""
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from replication.core.job_state import JobSpec
+from replication.jobs import controls
+from replication.log import job_owners, write_holds
+from replication.log.errors import (
+    ControlError,
+)
+from replication.log.writes import bucket_writes
+from replication.models import (
+    OPEN_STATES,
+    CheckStage,
+    CopyJob,
+    CopyKind,
+    JobState,
+    RegionKind,
+    ReplicationRegion,
+    TakenBucket,
+)
+from rs3gw.importing.core.import_plan import (
+    MISMATCH,
+    Deletes,
+    Options,
+    Phase,
+)
+from rs3gw.storage import selectors
+from rs3gw.storage.core.bucket_name_rules import check_bucket_name
+from rs3gw.storage.errors import BucketNotEmpty
+from rs3gw.storage.models import Bucket
+
+if TYPE_CHECKING:
+    from rs3gw.importing.drives.drive_source import DriveSource
+
+# In a job's tally: how many copies the source has deleted, if that is too many to follow.
+HELD = "held_deletes"
+
+
+def start(
+    *, bucket: str, region: str, options: Options, author: str = "", restart: bool = False
+) -> CopyJob:
+    """Start to import a bucket; a node of the region picks the job up within seconds.
+
+    The bucket is created if it is missing, and may hold objects. With `restart`, an open import
+    walks its source again.
+
+    Raises:
+        ControlError: There is no such source, a bucket name is invalid, or an import is open.
+    """
+    servers = ReplicationRegion.objects.filter(name=region, kind=RegionKind.S3)
+    if not options.is_from_drives and not servers.exists():
+        raise ControlError(f"There is no S3 region {region!r}. Add it first, with its keys.")
+    for name in (bucket, options.source):
+        if problem := check_bucket_name(name):
+            raise ControlError(f"{name!r} is not a valid bucket name: {problem}")
+    if options.bytes_per_second < 0:
+        raise ControlError("The limit is a number of bytes a second, or 0 for no limit.")
+    target = selectors.find_bucket(bucket) or bucket_writes.create_bucket(name=bucket)
+    write_holds.check_accepts_writes(target)
+    if options.has_versions and not options.is_exact and target.versioning != "Enabled":
+        bucket_writes.put_bucket_setting(
+            bucket=target, name="versioning", value="Enabled", author=author
+        )
+    if options.verifies_all:
+        TakenBucket.objects.get_or_create(name=bucket, defaults={"stage": CheckStage.CHECKED})
+    if options.is_from_drives:
+        checked = TakenBucket.objects.exclude(stage=CheckStage.UNCHECKED)
+        options = replace(options, is_checked=checked.filter(name=bucket).exists())
+    order = JobSpec(kind=CopyKind.IMPORT, region=region, bucket=bucket, options=options.to_json())
+    return controls.start(order, f"import of {options.source}", author=author, restart=restart)
+
+
+def find(bucket: str) -> CopyJob:
+    """Return the last import of a bucket; raise `ControlError` if there was none."""
+    job = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket).first()
+    if job is None:
+        raise ControlError(f"Nothing was imported into {bucket!r}.")
+    return job
+
+
+def is_exact_import_open(bucket: str) -> bool:
+    jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket, state__in=OPEN_STATES)
+    exact = (job for job in jobs if Options.from_json(job.options).is_exact)
+    return not all(map(job_owners.has_bucket_owner_changed, exact))
+
+
+def finish(job: CopyJob, *, author: str, deletes: Deletes | None = None) -> None:
+    """Copy the source's last changes, then end the import and its read-through.
+
+    Clients must write here by now: later writes to the source are not copied.
+
+    Raises:
+        ControlError: The job has ended already, is no import, or needs a decision on deletes.
+    """
+    if job.kind != CopyKind.IMPORT:
+        raise ControlError(f"{job} is not an import and finishes automatically.")
+    if deletes is None and job.is_open and has_held_deletes(job):
+        raise ControlError(operator_advice(job))
+    if deletes is Deletes.APPLY and job.options.get("is_from_drives"):
+        raise ControlError("An import from MinIO's drives deletes nothing here.")
+    chosen = {"deletes": deletes.value} if deletes else {}
+    controls.change_options(job, author, is_finishing=True, **chosen)
+
+
+def has_held_deletes(job: CopyJob) -> bool:
+    return HELD in job.tally and Options.from_json(job.options).deletes == Deletes.GUARDED
+
+
+def keeps_deleted(job: CopyJob) -> bool:
+    """Return whether clients get the copies that the source has deleted."""
+    return has_held_deletes(job) or job.options.get("deletes") == Deletes.KEEP
+
+
+def is_due(job: CopyJob) -> bool:
+    """Return whether an import has work to do; it has none while it waits for a person."""
+    if job.phase != Phase.READY:
+        return True
+    return Options.from_json(job.options).is_finishing and not has_held_deletes(job)
+
+
+def operator_advice(job: CopyJob) -> str:
+    """Return the operator's next step for an import; "" if it is to wait."""
+    if job.is_open and (loss := job_owners.bucket_gone_message(job)):
+        return f"{loss} Cancel the import."
+    if job.state != JobState.RUNNING or is_due(job):
+        return ""
+    if has_held_deletes(job):
+        return (
+            f"{job.tally[HELD]:,} copied versions are gone at the source, which is more than the "
+            f"delete guard allows. To keep them here, run `rs3gw imports finish {job.bucket} "
+            "--deletes keep`. If clients have deleted them, use `--deletes apply`."
+        )
+    if job.options.get("is_from_drives"):
+        advice = (
+            f"All objects are here except {job.left:,}. If a drive or a key is missing, bring it "
+            "back and restart the node. To go on without them, finish the import."
+        )
+        if MISMATCH in job.causes:
+            advice += (
+                " If MinIO ran with --no-compat, its entity tags are random: restart the node with "
+                "RS3GW_MINIO_RANDOM_ETAGS=true."
+            )
+        return advice
+    missing = f" except {job.left} that cannot be copied" if job.left else ""
+    return (
+        f"All objects are here{missing}. Switch all clients to this region, then finish the import."
+    )
+
+
+def check_deletion(bucket: Bucket) -> None:
+    """Refuse to empty or delete a bucket whose listing has objects that are not here yet."""
+    jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket.name, state__in=OPEN_STATES)
+    if any(job.options.get("is_from_drives") for job in jobs):
+        raise BucketNotEmpty(
+            "Its objects are being copied from MinIO's drives. Wait for that, or cancel the import."
+        )
+
+
+def open_drives(options: Options) -> "DriveSource":
+    # Few nodes need this code.
+    from rs3gw.importing.drives.drive_source import DriveSource
+
+    return DriveSource(options.source)

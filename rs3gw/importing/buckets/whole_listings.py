@@ -1,0 +1,147 @@
+"""Lists a bucket as it will be once it is imported from MinIO's drives.
+
+Each key is decided once, from its rows here and its versions in the catalog, which does not change.
+So a key that is copied meanwhile is neither missed nor listed twice.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import dropwhile
+from typing import TYPE_CHECKING
+
+from rs3gw.importing.buckets import fetch_on_read, import_jobs
+from rs3gw.importing.core.import_plan import ListedVersion, Options
+from rs3gw.importing.core.version_comparison import merged_versions
+from rs3gw.importing.objects.exact_versions import listed_entry, with_preserved_date
+from rs3gw.storage import listing, rows, selectors
+from rs3gw.storage.core.key_order import Page, common_prefix, successor
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.listing import VersionPage, Visible
+from rs3gw.storage.models import Bucket, ObjectVersion
+
+if TYPE_CHECKING:
+    from rs3gw.importing.drives.drive_source import DriveSource
+
+# After a group, one key may be enough again. A run of keys doubles it.
+FIRST_BATCH_KEYS = 2
+
+
+def list_keys(
+    *,
+    bucket: Bucket,
+    prefix: str,
+    delimiter: str,
+    start_after: str,
+    max_keys: int,
+    is_visible: Visible | None,
+) -> Page[Entry]:
+    """Like `listing.list_keys`."""
+    page: Page[Entry] = Page(keys_max=max_keys)
+    if max_keys:
+        walk = _Walk(bucket, _source_of(bucket), prefix, is_visible, has_versions=False)
+        walk.fill(page, delimiter, start_after)
+    return page
+
+
+def list_versions(  # noqa: PLR0913  (the parameters of a listing)
+    *,
+    bucket: Bucket,
+    prefix: str,
+    delimiter: str,
+    key_marker: str,
+    version_marker: str,
+    max_keys: int,
+    is_visible: Visible | None,
+) -> VersionPage:
+    """Like `listing.list_versions`."""
+    page = VersionPage(keys_max=max_keys)
+    if not max_keys:
+        return page
+    walk = _Walk(bucket, _source_of(bucket), prefix, is_visible, has_versions=True)
+    older = walk.older_than(key_marker, version_marker) if version_marker else []
+    if all(page.add_entry(key_marker, entry) for entry in older):
+        walk.fill(page, delimiter, key_marker)
+    return page
+
+
+def _source_of(bucket: Bucket) -> "DriveSource | None":
+    job = fetch_on_read.open_import(bucket)
+    return import_jobs.open_drives(Options.from_json(job.options)) if job else None
+
+
+@dataclass(frozen=True, slots=True)
+class _Walk:
+    bucket: Bucket
+    # None if the import has just ended.
+    source: "DriveSource | None"
+    prefix: str
+    is_visible: Visible | None
+    has_versions: bool
+
+    def fill(self, page: Page[Entry], delimiter: str, start_after: str) -> None:
+        first, is_inclusive = listing.first_position(self.prefix, delimiter, start_after)
+        position: str | None = first if is_inclusive else first + "\0"
+        while position is not None:
+            keys, position = self._keys_from(position), None
+            for key, entries in keys:
+                if entries and (group := common_prefix(key, self.prefix, delimiter)) is not None:
+                    position = successor(group) if page.add_group(group) else None
+                    break
+                if not all(page.add_entry(key, entry) for entry in entries):
+                    return
+
+    def older_than(self, key: str, version_id: str) -> list[Entry]:
+        """Return the versions that follow a marker, also if a client has just deleted that one."""
+        if not key.startswith(self.prefix):
+            return []
+        here = self._entries([key])[key]
+        listed = self.source.versions_of(key) if self.source else []
+        shown, listed_ids = self._shown(listed, here), [one.version_id for one in listed]
+        if any(one.version_id == version_id for one in shown):
+            return list(dropwhile(lambda one: one.version_id != version_id, shown))[1:]
+        if version_id in listed_ids:
+            older = set(listed_ids[: listed_ids.index(version_id)])
+            return [one for one in shown if one.version_id in older]
+        return shown if any(one.version_id == version_id for one in here) else []
+
+    def _keys_from(self, first: str) -> Iterator[tuple[str, list[Entry]]]:
+        count = FIRST_BATCH_KEYS
+        while True:
+            at_source = self.source.keys_from(first, count) if self.source else []
+            listed = {versions[0].key: versions for versions in at_source}
+            names = sorted({*listed, *self._names_here(first, count)})[:count]
+            keys = [name for name in names if name.startswith(self.prefix)]
+            here = self._entries(keys)
+            yield from ((key, self._shown(listed.get(key, []), here[key])) for key in keys)
+            if len(keys) < count:
+                return
+            first, count = keys[-1] + "\0", min(2 * count, selectors.KEYS_PER_BATCH)
+
+    def _names_here(self, first: str, count: int) -> list[str]:
+        # PostgreSQL takes no NUL, and no key has one.
+        bound = {"key__gt": first[:-1]} if first.endswith("\0") else {"key__gte": first}
+        names = ObjectVersion.objects.filter(bucket=self.bucket, **bound).order_by("key")
+        return list(names.values_list("key", flat=True).distinct()[:count])
+
+    def _entries(self, keys: Sequence[str]) -> dict[str, list[Entry]]:
+        by_key = defaultdict(list)
+        for entry in rows.read_entries_of_keys(self.bucket.pk, keys):
+            by_key[entry.key].append(entry)
+        return by_key
+
+    def _shown(self, listed: Sequence[ListedVersion], here: Sequence[Entry]) -> list[Entry]:
+        """Return the versions of one key that the listing has, the newest first."""
+        readable = [one for one in listed if one.version_id]
+        merged = merged_versions(readable, here, keeps_deleted=True)[::-1]
+        entries = [
+            replace(self._as_entry(one), is_latest=not place)
+            for place, one in enumerate(merged if self.has_versions else merged[:1])
+        ]
+        shown = (one for one in entries if self.has_versions or not one.is_delete_marker)
+        return list(filter(self.is_visible, shown))
+
+    def _as_entry(self, one: Entry | ListedVersion) -> Entry:
+        return (
+            one if isinstance(one, Entry) else with_preserved_date(listed_entry(self.bucket, one))
+        )

@@ -1,0 +1,176 @@
+"""Records the state of each of MinIO's versions in a batch of keys, and repairs wrong copies.
+
+An import runs the audit after it has copied a batch of keys. The check of an earlier takeover runs
+the audit for all keys. The audit reads a stored copy only if the copy was not just fetched and has
+no record in a settled state.
+"""
+
+from collections import defaultdict
+from collections.abc import Container, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from replication.models import TakenState, TakenVersion
+from replication.models.takeover import SETTLED_STATES
+from replication.regions.s3_endpoints.parallel_transfers import ParallelTransfers
+from rs3gw.common import clock
+from rs3gw.importing.core.import_plan import ListedVersion, key_problem
+from rs3gw.importing.core.version_comparison import (
+    entries_by_version_id,
+    has_newer_unversioned,
+    is_imported,
+    is_missing,
+)
+from rs3gw.importing.drives import stored_copies, taken_versions
+from rs3gw.importing.drives.absent_versions import AbsentVersions
+from rs3gw.importing.drives.core.earlier_imports import Absence, EarlierImport
+from rs3gw.importing.drives.stored_copies import StoredCopy
+from rs3gw.importing.objects.fetched_objects import Transfer
+from rs3gw.storage import rows
+from rs3gw.storage.core.objects import MODIFIED_MS, NULL_VERSION, UNVERIFIED, Entry
+from rs3gw.storage.models import Bucket
+
+# Maps each version id of one key to its winning entry or tombstone in this region.
+Versions = Mapping[str, Entry]
+_STATE_OF_ABSENT = {
+    Absence.NEVER_ARRIVED: TakenState.MISSING,
+    Absence.DELETED_HERE: TakenState.REPLACED,
+    Absence.UNKNOWN: TakenState.UNEXPLAINED,
+}
+
+
+def versions_here(bucket: Bucket | None, keys: Sequence[str]) -> dict[str, Versions]:
+    """Return the entries and tombstones of each key; a deleted bucket has none."""
+    entries = defaultdict(list)
+    storable = [key for key in keys if not key_problem(key)]
+    for entry in rows.read_entries_of_keys(bucket.pk, storable) if bucket else ():
+        entries[entry.key].append(entry)
+    return {key: entries_by_version_id(entries[key]) for key in keys}
+
+
+def as_listed(entry: Entry) -> ListedVersion:
+    """Return a stored version as a listing would show it."""
+    return ListedVersion(
+        key=entry.key,
+        tag=entry.etag,
+        size_bytes=entry.size_bytes,
+        version_id=entry.version_id,
+        modified_ms=clock.to_ms(entry.last_modified),
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class CopyAudit:
+    """Audits the copies of the versions in one of MinIO's buckets.
+
+    Attributes:
+        name: The name of MinIO's bucket.
+        bucket: The bucket in this region, or None if a client has deleted it.
+    """
+
+    name: str
+    bucket: Bucket | None
+    transfer: Transfer
+    threads: ParallelTransfers
+
+    def check(
+        self,
+        keys: Mapping[str, Sequence[ListedVersion]],
+        fetched: Container[ListedVersion] = (),
+    ) -> list[TakenVersion]:
+        """Check and repair the unsettled versions of these keys; store and return their records.
+
+        This raises the errors of `stored_copies.check_and_repair`.
+
+        Args:
+            keys: The versions of each key in the catalog; none if the catalog lacks the key.
+            fetched: The versions that were just copied. The import has already compared their bytes
+                with what MinIO recorded, so they are not read again.
+        """
+        records, absent = taken_versions.of_keys(self.name, list(keys)), AbsentVersions(self.name)
+        found, to_read = [], defaultdict(list)
+        for version, entry in _pairs(keys, versions_here(self.bucket, list(keys))):
+            record = taken_versions.record_of(records, version)
+            if record is not None and record.state in SETTLED_STATES:
+                continue
+            if entry is None:
+                state = _STATE_OF_ABSENT[absent.explain(version, record)]
+            elif known := _state_without_reading(version, entry):
+                state = known
+            elif version in fetched:
+                state = _state_of_fetched(version, entry, absent.earlier_import)
+            else:
+                to_read[version.key].append((version, entry))
+                continue
+            # Nothing is missing from a bucket that a client has deleted.
+            if self.bucket is not None or state is TakenState.REPLACED:
+                found.append(taken_versions.new_record(self.name, version, state))
+        # A repair writes all newer versions of its key again, so one thread takes a whole key.
+        for some in self.threads.run(self._read_copies, list(to_read.values()), _size_of):
+            found += some
+        taken_versions.save(found)
+        return found
+
+    def _read_copies(self, copies: Sequence[tuple[ListedVersion, Entry]]) -> list[TakenVersion]:
+        assert self.bucket is not None
+        found = []
+        for version, entry in copies:
+            copy = StoredCopy(self.bucket, entry, [(self.name, version)])
+            state = stored_copies.check_and_repair(copy, self.transfer)
+            found.append(taken_versions.new_record(self.name, version, state))
+        return found
+
+
+def _pairs(
+    keys: Mapping[str, Sequence[ListedVersion]], here: Mapping[str, Versions]
+) -> Iterator[tuple[ListedVersion, Entry | None]]:
+    """Yield each of MinIO's versions with the entry or tombstone that has its id here."""
+    for key, listed in keys.items():
+        for version in [*listed, *_unlisted_copies(listed, here[key])]:
+            yield version, here[key].get(version.version_id)
+
+
+def _unlisted_copies(listed: Sequence[ListedVersion], here: Versions) -> Iterator[ListedVersion]:
+    """Yield the imported versions of a key that are stored here but not in the catalog.
+
+    Once MinIO's files are gone, no version is in the catalog.
+    """
+    listed_ids = {one.version_id for one in listed}
+    for version_id, entry in here.items():
+        marks = entry.headers.imported
+        is_exact_copy = marks.get("version") == version_id and MODIFIED_MS in marks
+        if is_exact_copy and version_id not in listed_ids and not entry.is_delete_marker:
+            yield as_listed(entry)
+
+
+def _state_without_reading(version: ListedVersion, entry: Entry) -> TakenState | None:
+    """Return the state of one of MinIO's versions if the metadata of its entry here decides it.
+
+    The result is None if the entry is a copy of the version, whose bytes must be compared.
+    """
+    if not is_imported(entry):
+        is_hidden = has_newer_unversioned([version], [entry])
+        return TakenState.MISSING if is_hidden else TakenState.REPLACED
+    if is_missing(version, {version.version_id: entry}):
+        return TakenState.MISSING
+    if version.is_delete and entry.is_delete_marker:
+        return TakenState.VERIFIED
+    # The version `null` here may be a later write at MinIO than the one that the drives show now.
+    is_other = entry.headers.imported["etag"] != version.mark["etag"]
+    return TakenState.REPLACED if is_other and version.version_id == NULL_VERSION else None
+
+
+def _state_of_fetched(
+    version: ListedVersion, entry: Entry, earlier: EarlierImport | None
+) -> TakenState:
+    """Return the state of a version that was just copied.
+
+    A verified version counts as repaired if a finished earlier import should have copied it.
+    """
+    if UNVERIFIED in entry.headers.imported:
+        return TakenState.UNVERIFIED
+    was_missed = earlier and earlier.is_finished and version.modified_ms <= earlier.scanned_ms
+    return TakenState.REPAIRED if was_missed else TakenState.VERIFIED
+
+
+def _size_of(copies: Sequence[tuple[ListedVersion, Entry]]) -> int:
+    return sum(version.size_bytes for version, _ in copies)

@@ -1,0 +1,75 @@
+"""Decides why a version on MinIO's drives is not here, after an import that kept no records.
+
+Either the import missed the version, or a client has deleted the version and its tombstone is gone.
+Fetching a deleted version undoes a client's delete, and removing the files of a missed version
+loses data. So the answer is "unknown" unless the evidence decides.
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from rs3gw.importing.core.import_plan import ListedVersion
+
+
+class Absence(Enum):
+    """The reason why one of MinIO's versions has neither an entry nor a tombstone here."""
+
+    NEVER_ARRIVED = auto()
+    DELETED_HERE = auto()
+    UNKNOWN = auto()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EarlierImport:
+    """The facts that remain of an import from MinIO's drives that kept no record per version.
+
+    Attributes:
+        is_finished: Whether the import has ended. Until then, its bucket kept all tombstones.
+        was_cancelled: Whether the import was cancelled. Its bucket then kept no tombstones.
+        scanned_ms: When the drives were listed for the import.
+        since_ms: The import skipped the versions up to this date, because a previous import should
+            have copied them. With 0, no version was skipped.
+        failed_count: How many keys the import could not copy.
+        failed_keys: The first of the keys that the import could not copy.
+        is_index_the_same: False if the node has lost its records, and perhaps objects with them, as
+            in a restore without the index. A version that the import listed may then be absent
+            although no client deleted it.
+    """
+
+    is_finished: bool
+    was_cancelled: bool
+    scanned_ms: int
+    since_ms: int
+    failed_count: int
+    failed_keys: Sequence[str]
+    is_index_the_same: bool
+
+
+def explain_absence(
+    earlier: EarlierImport,
+    version: ListedVersion,
+    *,
+    was_listed: bool | None,
+    is_on_write_quorum: Callable[[ListedVersion], bool],
+) -> Absence:
+    """Return why a version has neither an entry nor a tombstone here.
+
+    Args:
+        was_listed: Whether the earlier import's catalog has the version; None if that catalog is
+            lost.
+        is_on_write_quorum: Reads the drives to tell whether a write quorum may have the version.
+            Release 0.5.0 could mistake a version for deleted only if it was on fewer drives.
+    """
+    if was_listed is False or version.key in earlier.failed_keys:
+        return Absence.NEVER_ARRIVED
+    was_not_skipped = not earlier.since_ms or version.modified_ms > earlier.since_ms
+    if was_not_skipped and not earlier.is_finished:
+        return Absence.UNKNOWN if earlier.was_cancelled else Absence.NEVER_ARRIVED
+    has_arrived = was_listed and earlier.failed_count <= len(earlier.failed_keys)
+    if was_not_skipped and has_arrived and earlier.is_index_the_same:
+        return Absence.DELETED_HERE
+    is_written_later = not was_listed and version.modified_ms > earlier.scanned_ms
+    if is_written_later or not is_on_write_quorum(version):
+        return Absence.NEVER_ARRIVED
+    return Absence.UNKNOWN

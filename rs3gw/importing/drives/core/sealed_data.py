@@ -1,0 +1,129 @@
+"""Decrypts what MinIO has encrypted with the key of `MINIO_KMS_SECRET_KEY`.
+
+Every function raises `ValueError` if the key is wrong, or the data is damaged.
+"""
+
+import base64
+import hmac
+import json
+import posixpath
+import struct
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Self
+
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers import Cipher
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM, ChaCha20Poly1305
+from cryptography.hazmat.primitives.ciphers.algorithms import ChaCha20
+
+from rs3gw.importing.core import minio_formats
+
+# An encrypted object is a row of packets: a header, this many bytes or the rest, and a tag.
+PAYLOAD_BYTES = 65_536
+PACKET_BYTES = 16 + PAYLOAD_BYTES + 16
+KEY_BYTES = 32
+PREFIX = "server-side-encryption-"
+_SEAL_METHOD = b"DAREv2-HMAC-SHA256"
+_PACKET_FORMAT = b"\x20"
+_CHACHA_WORDS = struct.unpack("<4I", b"expand 32-byte k")
+_ESCAPED_BY_MINIO = {ord(one): f"\\u{ord(one):04x}" for one in "<>&\u2028\u2029"}
+_SHAPE_ERRORS = (AttributeError, LookupError, TypeError, struct.error, RecursionError)
+
+
+@dataclass(frozen=True, slots=True)
+class MasterKey:
+    secret: bytes = field(repr=False)
+
+    @classmethod
+    def parse(cls, text: str) -> Self:
+        """Parse `NAME:BASE64`."""
+        secret = base64.b64decode(text.partition(":")[2], validate=True)
+        if len(secret) != KEY_BYTES:
+            raise ValueError("the key must have 32 bytes")
+        return cls(secret)
+
+    def object_key(self, internal: Mapping[str, bytes], bucket: str, key: str) -> bytes:
+        """Return the key of an object with SSE-S3 or SSE-KMS, given MinIO's attributes of it."""
+        path = posixpath.normpath(f"{bucket}/{key}")
+        kind = "kms" if f"{PREFIX}kms-sealed-key" in internal else "s3"
+        try:
+            # A copy with SSE-S3 keeps the context of its source, which was not used for its key.
+            packed = internal.get(f"{PREFIX}context", b"") if kind == "kms" else b""
+            context = json.loads(base64.b64decode(packed) or "{}")
+            sealed_by_master, iv, sealed = (
+                base64.b64decode(internal[PREFIX + name])
+                for name in ("s3-kms-sealed-key", "iv", f"{kind}-sealed-key")
+            )
+            outer = self._unseal(sealed_by_master, {bucket: path} | (context or {}))
+        except _SHAPE_ERRORS:
+            raise ValueError("its keys have an unknown format") from None
+        purpose = iv + f"SSE-{kind.upper()}".encode() + _SEAL_METHOD + path.encode()
+        return open_packet(_derive(outer, purpose), sealed, 0)
+
+    def open_file(self, data: bytes, folder: str, name: str) -> bytes:
+        """Return a file of MinIO's configuration or users."""
+        end = 5 + int.from_bytes(data[1:5], "little")
+        try:
+            head = json.loads(data[5:end])
+            key = self._unseal(base64.b64decode(head["kmskey"]), {folder: f"{folder}/{name}"})
+            cipher = AESGCM(key) if "AES" in head["algorithm"] else ChaCha20Poly1305(key)
+            return minio_formats.decrypt_stream(cipher, base64.b64decode(head["nonce"]), data[end:])
+        except _SHAPE_ERRORS:
+            raise ValueError("it has an unknown format") from None
+
+    def _unseal(self, sealed: bytes, context: Mapping[str, str]) -> bytes:
+        text = json.dumps(context, ensure_ascii=False, separators=(",", ":"), sort_keys=True)
+        data, iv, nonce, method = sealed[:-28], sealed[-28:-12], sealed[-12:], "AES"
+        if sealed.startswith(b'{"') and sealed.endswith(b'"}'):
+            values = json.loads(sealed)
+            data, iv, nonce = (base64.b64decode(values[name]) for name in ("bytes", "iv", "nonce"))
+            method = values["aead"]
+        cipher = (
+            AESGCM(_derive(self.secret, iv))
+            if "AES" in method
+            else ChaCha20Poly1305(_hchacha20(self.secret, iv))
+        )
+        try:
+            return cipher.decrypt(nonce, data, text.translate(_ESCAPED_BY_MINIO).encode())
+        except InvalidTag:
+            raise ValueError("another key has encrypted it") from None
+
+
+def is_sealed_file(data: bytes) -> bool:
+    return data[:1] == b"\1" and data[5:6] == b"{"
+
+
+def plain_bytes(stored_bytes: int) -> int:
+    return max(0, stored_bytes - -(-stored_bytes // PACKET_BYTES) * (PACKET_BYTES - PAYLOAD_BYTES))
+
+
+def part_key(object_key: bytes, number: int) -> bytes:
+    return _derive(object_key, number.to_bytes(4, "little"))
+
+
+def open_etag(object_key: bytes, sealed_hex: str) -> str:
+    return open_packet(_derive(object_key, b"SSE-etag"), bytes.fromhex(sealed_hex), 0).hex()
+
+
+def open_packet(key: bytes, packet: bytes, number: int) -> bytes:
+    """Return the payload of the packet that has this place in its part, counted from 0."""
+    if packet[:1] != _PACKET_FORMAT or len(packet) < PACKET_BYTES - PAYLOAD_BYTES:
+        raise ValueError("a packet has an unknown format")
+    counter = int.from_bytes(packet[12:16], "little") ^ number
+    cipher = ChaCha20Poly1305(key) if packet[1] else AESGCM(key)
+    try:
+        return cipher.decrypt(packet[4:12] + counter.to_bytes(4, "little"), packet[16:], packet[:4])
+    except InvalidTag:
+        raise ValueError("a packet is damaged") from None
+
+
+def _derive(key: bytes, purpose: bytes) -> bytes:
+    return hmac.digest(key, purpose, "sha256")
+
+
+def _hchacha20(key: bytes, iv: bytes) -> bytes:
+    """It is eight words of ChaCha20's first block, before the block's input is added to them."""
+    block = struct.unpack("<16I", Cipher(ChaCha20(key, iv), None).encryptor().update(bytes(64)))
+    pairs = zip(block[:4] + block[12:], _CHACHA_WORDS + struct.unpack("<4I", iv), strict=True)
+    return struct.pack("<8I", *((word - added) % 2**32 for word, added in pairs))

@@ -1,0 +1,183 @@
+"""Turns a version on MinIO's drives into what its clients saw, or says why that is impossible."""
+
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from enum import StrEnum
+from functools import cached_property
+from typing import Any
+from urllib.parse import parse_qsl
+
+from replication.regions.s3_endpoints.core import IDENTITY_NAME
+from rs3gw.importing.core.import_plan import (
+    ListedVersion,
+    SourceObject,
+    clean_metadata,
+    decode_header_value,
+    normalize_etag,
+    part_count_of,
+)
+from rs3gw.importing.core.xl_meta import BadFormat, StoredObject, Version
+from rs3gw.importing.drives.core import recorded_checksums, sealed_data
+from rs3gw.importing.drives.core.recorded_checksums import RecordedChecksum
+from rs3gw.importing.drives.core.sealed_data import PREFIX, MasterKey
+from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, ObjectHeaders
+
+_HEADERS = {
+    "cache_control": "cache-control",
+    "content_disposition": "content-disposition",
+    "content_encoding": "content-encoding",
+    "content_language": "content-language",
+    "expires": "expires",
+    "website_redirect": "x-amz-website-redirect-location",
+}
+_METADATA, _LOCK = "x-amz-meta-", "x-amz-object-lock-"
+_MD5_CHARS = 32
+
+
+class Obstacle(StrEnum):
+    """Why a version cannot be taken from the drives, as the end of "These objects ..."."""
+
+    COMPRESSED = "are compressed"
+    IN_TIER = "are in a remote tier"
+    CUSTOMER_KEY = "are encrypted with their owners' keys (SSE-C)"
+    OTHER_KEY = "are encrypted by KES, or with a key that is not in MINIO_KMS_SECRET_KEY"
+    OLDER_FORMAT = "have the format of a MinIO before 2022"
+    NOT_ALLOWED = "have a key or metadata that is too long for S3"
+    FORBIDDEN = "are in files that the node's user may not read"
+    DAMAGED = "are damaged, or on drives that cannot be read"
+
+
+class Unreadable(Exception):
+    def __init__(self, obstacle: Obstacle) -> None:
+        super().__init__(obstacle.value)
+        self.obstacle = obstacle
+
+
+@dataclass(frozen=True)
+class OpenedObject:
+    """An object that can be read; `object_key` is b"" without encryption."""
+
+    key: str
+    version: Version
+    stored: StoredObject
+    object_key: bytes = field(repr=False)
+
+    @cached_property
+    def part_sizes(self) -> list[int]:
+        sizes = [size for _, size in self.stored.parts]
+        return list(map(sealed_data.plain_bytes, sizes)) if self.object_key else sizes
+
+    @cached_property
+    def listed(self) -> ListedVersion:
+        return ListedVersion(
+            key=self.key,
+            tag=normalize_etag(self._etag()),
+            size_bytes=sum(self.part_sizes),
+            version_id=self.version.version_id,
+            modified_ms=self.version.modified_ns // 1_000_000,
+        )
+
+    @property
+    def has_comparable_etag(self) -> bool:
+        """Whether its entity tag has the form that the MD5 of its parts would give."""
+        return bool(self.listed.tag) and (part_count_of(self.listed.tag) or 1) == len(
+            self.part_sizes
+        )
+
+    @cached_property
+    def checksum(self) -> RecordedChecksum | None:
+        """The additional checksum that the client sent, or None if it cannot verify the bytes."""
+        # An encrypted object's checksum is encrypted too, and the cipher verifies its bytes anyway.
+        packed = b"" if self.object_key else self.version.internal.get("crc", b"")
+        found = recorded_checksums.parse(packed)
+        return found if found and found.part_count in (0, len(self.part_sizes)) else None
+
+    def part_key(self, number: int) -> bytes:
+        has_parts = "encrypted-multipart" in self.version.internal
+        return sealed_data.part_key(self.object_key, number) if has_parts else self.object_key
+
+    def describe(self) -> SourceObject:
+        """Return its headers, or raise `Unreadable`."""
+        found = self._headers
+        own = {n.removeprefix(_METADATA): v for n, v in found.items() if n.startswith(_METADATA)}
+        metadata = clean_metadata(own, IDENTITY_NAME)
+        if metadata is None:
+            raise Unreadable(Obstacle.NOT_ALLOWED)
+        texts: dict[str, Any] = {
+            ours: decode_header_value(found.get(theirs)) for ours, theirs in _HEADERS.items()
+        }
+        headers = ObjectHeaders(
+            content_type=decode_header_value(found.get("content-type")) or DEFAULT_CONTENT_TYPE,
+            metadata=metadata,
+            tags=dict(parse_qsl(found.get("x-amz-tagging", ""), keep_blank_values=True)),
+            imported=self.listed.mark,
+            **texts,
+        )
+        key_name = self.version.internal.get(f"{PREFIX}s3-kms-key-id", b"").decode(errors="replace")
+        return SourceObject(
+            listed=self.listed,
+            headers=headers,
+            # The cipher verifies its bytes.
+            has_md5=not self.object_key,
+            is_encrypted=bool(self.object_key),
+            key_name=key_name if self._has_named_key else None,
+            lock=self._lock(),
+            part_sizes=self.part_sizes if part_count_of(self.listed.tag) else (),
+        )
+
+    @cached_property
+    def _headers(self) -> dict[str, str]:
+        try:
+            return {name.lower(): text for name, text in self.stored.headers().items()}
+        except BadFormat:
+            raise Unreadable(Obstacle.DAMAGED) from None
+
+    @property
+    def _has_named_key(self) -> bool:
+        return f"{PREFIX}kms-sealed-key" in self.version.internal
+
+    def _etag(self) -> str:
+        etag = self._headers.get("etag", "")
+        if not self.object_key or "-" in etag or len(etag) <= _MD5_CHARS:
+            return etag
+        if self._has_named_key:
+            return etag[-_MD5_CHARS:]
+        try:
+            return sealed_data.open_etag(self.object_key, etag)
+        except ValueError:
+            raise Unreadable(Obstacle.DAMAGED) from None
+
+    def _lock(self) -> dict[str, str]:
+        mode, until, hold = (
+            self._headers.get(_LOCK + name, "").upper()
+            for name in ("mode", "retain-until-date", "legal-hold")
+        )
+        lock = {"hold": hold} if hold in ("ON", "OFF") else {}
+        if mode not in ("GOVERNANCE", "COMPLIANCE") or not until:
+            return lock
+        try:
+            text = datetime.fromisoformat(until).astimezone(UTC).isoformat(timespec="milliseconds")
+        except (ValueError, OverflowError):
+            raise Unreadable(Obstacle.DAMAGED) from None
+        return {"mode": mode, "until": text.replace("+00:00", "Z"), **lock}
+
+
+def open_object(bucket: str, key: str, version: Version, master: MasterKey | None) -> OpenedObject:
+    """Unseal the key of a version that is no delete marker, or raise `Unreadable`."""
+    assert version.stored is not None
+    internal, object_key = version.internal, b""
+    if internal.get("transition-status") == b"complete":
+        raise Unreadable(Obstacle.IN_TIER)
+    if "compression" in internal:
+        raise Unreadable(Obstacle.COMPRESSED)
+    if f"{PREFIX}sealed-key" in internal:
+        raise Unreadable(Obstacle.CUSTOMER_KEY)
+    # MinIO leaves the context of an encrypted object on an unencrypted copy of it.
+    if any(name.startswith(PREFIX) for name in internal.keys() - {f"{PREFIX}context"}):
+        if master is None:
+            raise Unreadable(Obstacle.OTHER_KEY)
+        try:
+            object_key = master.object_key(internal, bucket, key)
+        except ValueError:
+            raise Unreadable(Obstacle.OTHER_KEY) from None
+    return OpenedObject(key, version, version.stored, object_key)

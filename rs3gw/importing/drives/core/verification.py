@@ -1,0 +1,82 @@
+"""Compares the bytes of a version with what MinIO recorded when the version was written.
+
+Three records can verify the bytes: the cipher's authentication tags, the entity tag, and an
+additional checksum. The shards' checksums and a spare shard cannot verify the bytes. They show that
+each shard is intact, but not that the right shards were put together in the right order.
+"""
+
+import base64
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from rs3gw.importing.core.import_plan import PartDigest, part_count_of
+from rs3gw.importing.drives.core.stored_objects import OpenedObject
+from rs3gw.storage.core.checksums import Digests, checksum_of, gives_etag
+
+
+class Mismatch(ValueError):
+    """The bytes read from MinIO's drives differ from those that the client wrote to MinIO."""
+
+
+class Verdict(NamedTuple):
+    """The result of comparing a version's bytes with MinIO's records, unless that is a `Mismatch`.
+
+    Attributes:
+        is_verified: True if a record matches the bytes, False if no record can be compared.
+        digests: The size and MD5 of each part if the entity tag is a multipart tag, and otherwise
+            of the whole object.
+    """
+
+    is_verified: bool
+    digests: Sequence[PartDigest]
+
+
+def can_be_refuted(opened: OpenedObject, *, has_random_etags: bool) -> bool:
+    """Return whether MinIO has a record of a version that would reveal wrong bytes."""
+    has_digest_as_etag = opened.has_comparable_etag and not has_random_etags
+    return bool(opened.object_key) or has_digest_as_etag or opened.checksum is not None
+
+
+class Comparison:
+    """Hashes the decrypted bytes of one version, and compares the digests with MinIO's records.
+
+    For each part in order, call `begin_part` and then `update` with its bytes. Then call `finish`.
+    """
+
+    def __init__(self, opened: OpenedObject, *, has_random_etags: bool) -> None:
+        self._opened, self._has_random_etags = opened, has_random_etags
+        checksum = opened.checksum
+        of_whole = [checksum.algorithm] if checksum and not checksum.part_count else []
+        self._of_parts = [checksum.algorithm] if checksum and checksum.part_count else []
+        self._has_md5_of_parts = bool(part_count_of(opened.listed.tag))
+        self._whole = Digests(of_whole, also=() if self._has_md5_of_parts else ("md5",))
+        self._parts: list[Digests] = []
+
+    def begin_part(self) -> None:
+        self._parts.append(Digests(self._of_parts, also=("md5",) if self._has_md5_of_parts else ()))
+
+    def update(self, data: bytes) -> None:
+        self._whole.update(data)
+        self._parts[-1].update(data)
+
+    def finish(self) -> Verdict:
+        """Return whether a record verifies the bytes, or raise `Mismatch`."""
+        opened, whole = self._opened, self._whole.finish()
+        parts = [part.finish() for part in self._parts]
+        hashed = parts if self._has_md5_of_parts else [whole]
+        digests = [PartDigest(size_bytes, md5) for size_bytes, md5, _, _ in hashed]
+        # Decryption has already checked the authentication tags of an encrypted object.
+        if opened.object_key or gives_etag([one.md5 for one in digests], opened.listed.tag):
+            return Verdict(is_verified=True, digests=digests)
+        if checksum := opened.checksum:
+            name = checksum.algorithm
+            if checksum.part_count:
+                of_parts = (base64.b64decode(checksums[name]) for *_, checksums in parts)
+                computed = checksum_of(name, b"".join(of_parts))
+            else:
+                computed = whole[-1][name]
+            if base64.b64decode(computed) == checksum.digest:
+                return Verdict(is_verified=True, digests=digests)
+        if can_be_refuted(opened, has_random_etags=self._has_random_etags):
+            raise Mismatch("its bytes do not match its entity tag or its checksum")
+        return Verdict(is_verified=False, digests=digests)

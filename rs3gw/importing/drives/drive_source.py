@@ -1,0 +1,198 @@
+"""A bucket on MinIO's drives as the source of an import."""
+
+import threading
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+
+from replication.log.errors import EventRefused
+from replication.models import TakenState
+from replication.regions.s3_endpoints.parallel_transfers import window_of
+from rs3gw.common import process_state
+from rs3gw.importing.core.import_plan import (
+    LISTED_MAX,
+    WHOLE_BYTES_MAX,
+    ListedVersion,
+    PartDigest,
+    SourceObject,
+)
+from rs3gw.importing.drives import minio_catalog, open_drives, taken_versions
+from rs3gw.importing.drives.absent_versions import AbsentVersions
+from rs3gw.importing.drives.core import stored_objects
+from rs3gw.importing.drives.core.earlier_imports import Absence
+from rs3gw.importing.drives.core.stored_objects import Unreadable
+from rs3gw.importing.drives.core.verification import Mismatch, Verdict
+from rs3gw.importing.drives.version_reads import VersionReader
+from rs3gw.importing.drives.volume import Found
+from rs3gw.importing.objects.import_source import BytesMismatch, Pace
+from rs3gw.storage import selectors
+from rs3gw.storage.models import ObjectVersion
+
+# A client that asks for a range waits until its whole object is verified, up to this size.
+VERIFIED_FIRST_BYTES_MAX = 2**30
+VERIFIED_KEPT_MAX = 10_000
+# The versions whose bytes this process has read whole without a mismatch, each with the CRC32 of
+# its blocks. Those take four bytes for each MiB.
+_verified: dict[tuple[str, ListedVersion], Sequence[int]] = process_state.resettable({})
+# Clients fetch the ranges of an object at the same time; one of their threads verifies it.
+_verifying = tuple(threading.Lock() for _ in range(64))
+
+
+class DriveSource:
+    """Lists from the catalog, and reads from the drives. See `import_source.Source`."""
+
+    def __init__(self, bucket: str) -> None:
+        self._name, self._absent = bucket, AbsentVersions(bucket)
+        # A key may have thousands of versions, and all are in one file.
+        self._last_key = threading.local()
+        self.window = window_of("", is_upload=False)
+
+    def keys_from(self, first: str, count: int) -> list[list[ListedVersion]]:
+        """Return the versions of `count` keys from `first` on; of fewer only at the end."""
+        found: list[list[ListedVersion]] = []
+        while (wanted := count - len(found)) and (
+            keys := minio_catalog.keys_from(self._name, first, wanted)
+        ):
+            found += self.without_deleted(keys)
+            first = keys[-1][0].key + "\0"
+        return found
+
+    def without_deleted(self, keys: list[list[ListedVersion]]) -> list[list[ListedVersion]]:
+        """Return the versions of these keys, without those that clients may have deleted here.
+
+        A version stays if it has an entry or a tombstone here, or is known never to have arrived. A
+        key with no remaining version is dropped.
+        """
+        names = [versions[0].key for versions in keys]
+        records = taken_versions.of_keys(self._name, names)
+        if not names or not (records or self._absent.earlier_import):
+            return keys
+        rows = ObjectVersion.objects.filter(bucket=selectors.find_bucket(self._name), key__in=names)
+        here = set(rows.values_list("key", "version_id"))
+
+        def is_offered(one: ListedVersion) -> bool:
+            if (one.key, one.version_id) in here:
+                return True
+            absence = self._absent.explain(one, taken_versions.record_of(records, one))
+            return absence is Absence.NEVER_ARRIVED
+
+        return list(filter(None, (list(filter(is_offered, versions)) for versions in keys)))
+
+    def list_keys(
+        self, after: str, *, has_versions: bool
+    ) -> tuple[list[list[ListedVersion]], bool]:
+        keys = self.keys_from(after and after + "\0", LISTED_MAX)
+        return keys, len(keys) < LISTED_MAX
+
+    def versions_of(self, key: str) -> list[ListedVersion]:
+        keys = [one for one in minio_catalog.keys_from(self._name, key, 1) if one[0].key == key]
+        return next(iter(self.without_deleted(keys)), [])
+
+    def is_on_drives(self, key: str) -> bool:
+        return bool(self.versions_of(key))
+
+    def keys_below(self, key: str) -> list[list[ListedVersion]]:
+        """The catalog hides none."""
+        return []
+
+    def head(self, key: str, version_id: str = "") -> SourceObject | None:
+        with suppress(EventRefused):
+            return self._describe(key, version_id)
+        return None
+
+    def part_sizes(self, listed: ListedVersion) -> Sequence[int]:
+        return self._describe(listed.key, listed.version_id).part_sizes
+
+    def open(self, key: str, version_id: str = "") -> tuple[SourceObject, Iterator[bytes]]:
+        found = self._describe(key, version_id)
+        return found, self.read(found.listed, 0, found.listed.size_bytes)
+
+    def read(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
+        with _reading(listed.key):
+            reader = self._unchanged(listed)
+            yield from reader.read(start, length, is_strict=not reader.can_be_refuted)
+
+    def verify(self, found: SourceObject, parts: Sequence[PartDigest], pace: Pace) -> bool:
+        """Verify fetched bytes that do not match their entity tag; see `Source.verify`.
+
+        An encrypted object is already verified by its cipher. An object without any record to
+        compare is unverified. Any other object is read again and compared with its additional
+        checksum, and `BytesMismatch` is raised if the bytes contradict MinIO's records or the first
+        read.
+        """
+        with _reading(found.listed.key):
+            reader = self._unchanged(found.listed)
+            if reader.opened.object_key or not reader.can_be_refuted:
+                return bool(reader.opened.object_key)
+            verdict = reader.verify(pace)
+            if list(verdict.digests) != list(parts):
+                raise Mismatch("two reads have given different bytes")
+            return verdict.is_verified
+
+    def judge(self, listed: ListedVersion, pace: Pace) -> Verdict:
+        """Read a whole version; return its digests, and whether a record of MinIO verifies it."""
+        with _reading(listed.key):
+            return self._unchanged(listed).verify(pace)
+
+    def read_for_client(self, listed: ListedVersion, start: int, length: int) -> Iterator[bytes]:
+        with _reading(listed.key):
+            reader = self._unchanged(listed)
+            is_one_block = listed.size_bytes <= reader.opened.stored.block_bytes
+            if reader.opened.object_key or not reader.can_be_refuted:
+                yield from reader.read(start, length, is_strict=True)
+            elif length == listed.size_bytes and (is_one_block or length > WHOLE_BYTES_MAX):
+                yield from reader.read_and_verify()
+            elif listed.size_bytes <= VERIFIED_FIRST_BYTES_MAX:
+                yield from reader.read_again(start, length, self._verify_once(reader))
+            else:
+                self._require_no_failed_copy(listed)
+                yield from reader.read(start, length, is_strict=True)
+
+    def _verify_once(self, reader: VersionReader) -> Sequence[int]:
+        """Verify a whole version unless this process has done so; return its blocks' checksums."""
+        name = self._name, reader.opened.listed
+        with _verifying[hash(name) % len(_verifying)]:
+            if (block_sums := _verified.get(name)) is None:
+                block_sums = reader.verify_blocks()
+                if len(_verified) >= VERIFIED_KEPT_MAX:
+                    _verified.clear()
+                _verified[name] = block_sums
+        return block_sums
+
+    def _require_no_failed_copy(self, listed: ListedVersion) -> None:
+        """Raise `ValueError` if the import has recorded that it could not copy a version."""
+        record = taken_versions.record_of(taken_versions.of_keys(self._name, [listed.key]), listed)
+        if record is not None and record.state == TakenState.MISSING:
+            raise ValueError("its import has found it damaged")
+
+    def _describe(self, key: str, version_id: str) -> SourceObject:
+        with _reading(key):
+            return self._reader(key, version_id).opened.describe()
+
+    def _unchanged(self, listed: ListedVersion) -> VersionReader:
+        reader = self._reader(listed.key, listed.version_id)
+        if reader.opened.listed != listed:
+            raise ValueError("MinIO has changed it")
+        return reader
+
+    def _reader(self, key: str, version_id: str) -> VersionReader:
+        volume = open_drives.volume()
+        if getattr(self._last_key, "name", None) != key:
+            self._last_key.versions = volume.versions(self._name, key)
+            self._last_key.name = key
+        found: Found | None = self._last_key.versions.get(version_id)
+        if found is None or found.held.version.stored is None:
+            raise ValueError("too few drives have it")
+        version = found.held.version
+        return VersionReader(
+            stored_objects.open_object(self._name, key, version, volume.master_key), found
+        )
+
+
+@contextmanager
+def _reading(key: str) -> Iterator[None]:
+    try:
+        yield
+    except Mismatch as error:
+        raise BytesMismatch(f"{key} is wrong on MinIO's drives: {error}") from None
+    except (ValueError, Unreadable) as error:
+        raise EventRefused(f"{key} cannot be read from MinIO's drives: {error}") from None

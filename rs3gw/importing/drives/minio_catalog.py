@@ -1,0 +1,252 @@
+"""The list of all versions on MinIO's drives: an SQLite file in the data directory.
+
+With it, listings are whole before the objects are copied. It is only a cache: if it is lost, the
+next start scans the drives again.
+"""
+
+import os
+import shutil
+import sqlite3
+from collections.abc import Iterable, Iterator
+from contextlib import closing, contextmanager
+from dataclasses import dataclass, field
+from itertools import groupby
+from pathlib import Path
+
+import msgspec
+from django.conf import settings
+
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.importing.core.import_plan import ListedVersion
+from rs3gw.importing.drives.core.stored_objects import Obstacle
+from rs3gw.storage.core.pieces import CODED_BYTES_MIN
+
+FILE_NAME = "minio-catalog.sqlite3"
+# The format number of a catalog. A catalog of 0.5.0 has none, which is read as 0. It has the same
+# tables, but may lack versions.
+FORMAT = 1
+# The catalog that 0.5.0 has left. It shows which versions the imports of that release knew.
+EARLIER_FILE_NAME = "minio-catalog-0.5.0.sqlite3"
+SCHEMA = """
+CREATE TABLE versions (
+    bucket TEXT, key TEXT, version_id TEXT, modified_ns INTEGER, place INTEGER, is_delete INTEGER,
+    tag TEXT, size_bytes INTEGER, obstacle TEXT, PRIMARY KEY (bucket, key, version_id)
+) WITHOUT ROWID;
+CREATE TABLE remarks (kind TEXT, bucket TEXT, key TEXT, PRIMARY KEY (kind, bucket, key)) WITHOUT ROWID;
+CREATE TABLE unread_folders (drive_set INTEGER, bucket TEXT, folder BLOB);
+CREATE TABLE state (json BLOB);
+"""  # noqa: E501
+# Kinds of remarks.
+LEFTOVER, OTHER_FILE, NOT_REMOVED = "leftover", "other file", "not removed"
+ADD_REMARK = "INSERT OR IGNORE INTO remarks VALUES (?, ?, ?)"
+NAMED_MAX = 10
+# What a file takes at least.
+BLOCK_BYTES = 4096
+_OF_KEYS = (
+    "SELECT key, tag, size_bytes, version_id, is_delete, modified_ns FROM versions "
+    "WHERE bucket = ?1 AND key >= ?2 AND key <= (SELECT MAX(key) FROM "
+    "(SELECT DISTINCT key FROM versions WHERE bucket = ?1 AND key >= ?2 ORDER BY key LIMIT ?3)) "
+    "ORDER BY key, modified_ns, place"
+)
+_ONE_VERSION = "SELECT 1 FROM versions WHERE bucket = ? AND key = ? AND version_id = ?"
+_SIZES = (
+    "SELECT COUNT(*), TOTAL(size_bytes) FILTER (WHERE size_bytes <= ?1), "
+    "TOTAL(size_bytes + ?3) FILTER (WHERE size_bytes > ?1 AND size_bytes < ?2), "
+    "TOTAL(size_bytes) FILTER (WHERE size_bytes > ?1 AND size_bytes >= ?2) FROM versions"
+)
+_TOTALS = (
+    "SELECT COUNT(*), TOTAL(bytes) FROM "
+    "(SELECT TOTAL(size_bytes) AS bytes FROM versions GROUP BY bucket, key)"
+)
+
+
+class NoCatalog(Rs3gwError):
+    code = "ServiceUnavailable"
+    retryable = True
+    default_message = (
+        "This node has no list of MinIO's objects. Start it on MinIO's drives, or cancel the "
+        "import to give up what has not been copied."
+    )
+
+
+@dataclass(slots=True, kw_only=True)
+class State:
+    """What a catalog knows besides the versions.
+
+    Attributes:
+        traces: MinIO's, when the scan began.
+        buckets: The folders that are buckets to MinIO; with a report, those that are to be here.
+        outdated_buckets: The buckets that got versions in MinIO after their import had begun, and
+            whose import could not be started again, for example because they were deleted here.
+        report: Of the import of buckets and users, as JSON; "" until that is complete.
+        parity: How many drives could fail under MinIO.
+        hiding_drives: The missing drives, if they may have objects that the scan could not see.
+        total_keys, total_bytes: Of all buckets. An import knows its own only when it has begun.
+        are_files_removed: Whether a removal has deleted all removable files since this scan.
+    """
+
+    traces: dict[str, int]
+    scanned_ms: int
+    format: int = 0
+    buckets: list[str] = field(default_factory=list)
+    outdated_buckets: list[str] = field(default_factory=list)
+    report: str = ""
+    parity: int = 0
+    hiding_drives: list[str] = field(default_factory=list)
+    total_keys: int = 0
+    total_bytes: int = 0
+    are_files_removed: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Named:
+    """How many keys there are of a kind, and the first of them."""
+
+    count: int
+    names: list[str]
+
+    def __str__(self) -> str:
+        more = f", and {self.count - len(self.names):,} more" * (self.count > len(self.names))
+        return ", ".join(name if name.isprintable() else ascii(name) for name in self.names) + more
+
+
+def path() -> Path:
+    return Path(settings.RS3GW_DATA_DIR, FILE_NAME)
+
+
+def earlier_path() -> Path:
+    return Path(settings.RS3GW_DATA_DIR, EARLIER_FILE_NAME)
+
+
+def keep_as_earlier() -> None:
+    """Copy the present catalog to `earlier_path`, unless a copy exists already.
+
+    Call this before a scan replaces a catalog of 0.5.0, which `was_listed_earlier` still needs.
+    """
+    if not earlier_path().exists():
+        copy = earlier_path().with_suffix(".draft")
+        copy.touch(0o600)
+        shutil.copyfile(path(), copy)
+        with copy.open("rb") as file:
+            os.fsync(file.fileno())
+        copy.replace(earlier_path())
+
+
+def delete() -> None:
+    path().unlink(missing_ok=True)
+    earlier_path().unlink(missing_ok=True)
+
+
+@contextmanager
+def _opened(mode: str = "ro", file: Path | None = None) -> Iterator[sqlite3.Connection]:
+    address = f"{(file or path()).as_uri()}?mode={mode}"
+    try:
+        with closing(sqlite3.connect(address, uri=True)) as database:
+            yield database
+    except sqlite3.Error:
+        raise NoCatalog from None
+
+
+def read_state(database: sqlite3.Connection) -> State:
+    [(text,)] = database.execute("SELECT json FROM state")
+    return msgspec.json.decode(text, type=State)
+
+
+def write_state(database: sqlite3.Connection, state: State) -> None:
+    database.execute("DELETE FROM state")
+    database.execute("INSERT INTO state VALUES (?)", [msgspec.json.encode(state)])
+
+
+def state() -> State | None:
+    """Return None if there is no catalog, or it is damaged."""
+    try:
+        with _opened() as database:
+            return read_state(database)
+    except (NoCatalog, ValueError, msgspec.DecodeError):
+        return None
+
+
+def save_state(new: State) -> None:
+    with _opened("rw") as database, database:
+        write_state(database, new)
+
+
+def keys_from(bucket: str, first: str, count: int) -> list[list[ListedVersion]]:
+    """Return the versions of some keys from `first` on, the oldest of each first."""
+    with _opened() as database:
+        rows = database.execute(_OF_KEYS, (bucket, first, count)).fetchall()
+    listed = (
+        ListedVersion(
+            key=key,
+            tag=tag,
+            size_bytes=size_bytes,
+            version_id=version_id,
+            is_delete=bool(is_delete),
+            modified_ms=modified_ns // 1_000_000,
+        )
+        for key, tag, size_bytes, version_id, is_delete, modified_ns in rows
+    )
+    return [list(versions) for _, versions in groupby(listed, key=lambda one: one.key)]
+
+
+def was_listed_earlier(bucket: str, version: ListedVersion, scanned_ms: int) -> bool | None:
+    """Return whether the catalog that release 0.5.0 made at `scanned_ms` lists a version.
+
+    The result is None if that catalog is lost or unreadable, or if the kept catalog is from another
+    scan.
+    """
+    try:
+        with _opened(file=earlier_path()) as database:
+            if read_state(database).scanned_ms != scanned_ms:
+                return None
+            place = bucket, version.key, version.version_id
+            return database.execute(_ONE_VERSION, place).fetchone() is not None
+    except (NoCatalog, ValueError, msgspec.DecodeError):
+        return None
+
+
+def sizes() -> tuple[int, ...]:
+    """Return the number of versions, and the bytes of the inline, the small and the large ones."""
+    limits = (settings.RS3GW_INLINE_BODY_MAX_BYTES, CODED_BYTES_MIN, BLOCK_BYTES)
+    with _opened() as database:
+        return tuple(map(int, database.execute(_SIZES, limits).fetchone()))
+
+
+def totals() -> tuple[int, int]:
+    """Return the number of keys, and the bytes of their versions."""
+    with _opened() as database:
+        [(keys, size_bytes)] = database.execute(_TOTALS)
+        return keys, int(size_bytes)
+
+
+def has_versions_after(bucket: str, time_ms: int) -> bool:
+    """Return whether MinIO has written an object into a bucket after this time."""
+    query = "SELECT 1 FROM versions WHERE bucket = ? AND modified_ns > ? AND NOT is_delete LIMIT 1"
+    with _opened() as database:
+        return bool(database.execute(query, (bucket, time_ms * 10**6)).fetchone())
+
+
+def with_obstacle(obstacle: Obstacle) -> Named:
+    return _named("SELECT DISTINCT bucket, key FROM versions WHERE obstacle = ?", obstacle.name)
+
+
+def with_remark(kind: str, names_max: int = NAMED_MAX) -> Named:
+    return _named("SELECT bucket, key FROM remarks WHERE kind = ?", kind, names_max)
+
+
+def add_remarks(remarks: Iterable[tuple[str, str, str]]) -> None:
+    """Store remarks, each given as its kind, a bucket, and a path there."""
+    with _opened("rw") as database, database:
+        database.executemany(ADD_REMARK, remarks)
+
+
+def delete_remarks(kind: str) -> None:
+    with _opened("rw") as database, database:
+        database.execute("DELETE FROM remarks WHERE kind = ?", [kind])
+
+
+def _named(query: str, value: str, names_max: int = NAMED_MAX) -> Named:
+    with _opened() as database:
+        [(count,)] = database.execute(f"SELECT COUNT(*) FROM ({query})", [value])  # noqa: S608
+        rows = database.execute(f"{query} LIMIT {names_max}", [value]) if count else ()
+        return Named(count, [f"{bucket}/{key}" if key else bucket for bucket, key in rows])

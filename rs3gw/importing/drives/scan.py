@@ -1,0 +1,329 @@
+"""Walks MinIO's drives and writes the catalog. After a kill, it goes on where it was."""
+
+import os
+import shutil
+import sqlite3
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, suppress
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+
+import msgspec
+
+from rs3gw.common import clock
+from rs3gw.common.forked_work import map_in_forks
+from rs3gw.common.private_file import sync_directory
+from rs3gw.importing.core import xl_meta
+from rs3gw.importing.core.import_plan import METADATA_BYTES_MAX, key_problem
+from rs3gw.importing.core.xl_meta import Version
+from rs3gw.importing.drives import drive_reads, minio_catalog, traces
+from rs3gw.importing.drives.core import agreed_versions, stored_objects
+from rs3gw.importing.drives.core.agreed_versions import Agreement, Copy
+from rs3gw.importing.drives.core.stored_objects import Obstacle, Unreadable
+from rs3gw.importing.drives.volume import (
+    DriveSet,
+    Volume,
+    VolumeUnusable,
+    read_records,
+)
+
+FOLDERS_PER_BATCH = 4000
+FOLDERS_PER_PROCESS_MIN = 50
+PROCESSES = 4
+PROGRESS_SECONDS = 5.0
+# Headers of this length cannot be too long for S3, so the scan need not decode them.
+_SHORT_HEADERS_BYTES = METADATA_BYTES_MAX // 4
+_OLDER_FILE = "xl.json"
+# Shards of a write that has failed, and the file with which MinIO would have undone it.
+_UNFINISHED = ("part.", xl_meta.FILE_NAME)
+_ADD_VERSION = (
+    "INSERT INTO versions VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (bucket, key, version_id) "
+    "DO UPDATE SET (modified_ns, is_delete, tag, size_bytes, obstacle) = (excluded.modified_ns, "
+    "excluded.is_delete, excluded.tag, excluded.size_bytes, excluded.obstacle) "
+    "WHERE excluded.modified_ns > modified_ns"
+)
+_ADD_FOLDER = "INSERT INTO unread_folders VALUES (?, ?, ?)"
+_NEXT_FOLDERS = "SELECT rowid, * FROM unread_folders ORDER BY rowid DESC LIMIT ?"
+_MISJUDGED_KEYS = (
+    "SELECT bucket, key FROM remarks WHERE kind = ? "
+    "UNION SELECT bucket, key FROM versions WHERE version_id = ''"
+)
+Row = tuple[object, ...]
+# The number of its set of drives, its bucket, and its path there.
+Unread = tuple[int, str, bytes]
+
+
+@dataclass(slots=True)
+class Folder:
+    """What one drive has in a folder."""
+
+    records: Copy = ()
+    obstacle: Obstacle | None = None
+    folders: list[str] = field(default_factory=list)
+    other_files: list[str] = field(default_factory=list)
+
+
+def read_folder(path: str) -> Folder:
+    found = Folder()
+    try:
+        with os.scandir(path) as entries:
+            for entry in entries:
+                drive_reads.note_progress()
+                if entry.is_dir(follow_symlinks=False):
+                    found.folders.append(entry.name)
+                elif entry.name == xl_meta.FILE_NAME:
+                    _read_metadata(path, found)
+                elif entry.name == _OLDER_FILE:
+                    found.records, found.obstacle = None, Obstacle.OLDER_FORMAT
+                elif not entry.name.startswith(_UNFINISHED):
+                    found.other_files.append(entry.name)
+    except (FileNotFoundError, NotADirectoryError):
+        pass
+    except OSError as error:
+        found.records, found.obstacle = None, _obstacle_of(error)
+    return found
+
+
+def read_folders(folders: Sequence[tuple[DriveSet, str]]) -> list[list[Folder]]:
+    """Read each folder from all drives of its erasure set, and return one `Folder` per drive.
+
+    Each folder is given as its set and its path relative to a drive. For a drive that is missing or
+    hangs, `Folder.records` is None, because the records are not known.
+    """
+    reads = [
+        (drive, partial(read_folder, f"{drive}/{path}") if drive else partial(Folder, None))
+        for drives, path in folders
+        for drive in drives
+    ]
+    answers = iter(drive_reads.read_all(reads))
+    return [[next(answers) or Folder(None) for _ in drives] for drives, _ in folders]
+
+
+def _read_metadata(path: str, found: Folder) -> None:
+    try:
+        found.records = read_records(path)
+    except (OSError, xl_meta.BadFormat) as error:
+        found.records, found.obstacle = None, _obstacle_of(error)
+
+
+def _obstacle_of(error: Exception) -> Obstacle:
+    if isinstance(error, PermissionError):
+        return Obstacle.FORBIDDEN
+    return Obstacle.OLDER_FORMAT if isinstance(error, xl_meta.OlderFormat) else Obstacle.DAMAGED
+
+
+def write_catalog(volume: Volume, before: traces.Traces, say: Callable[[str], None]) -> None:
+    """Replace the catalog with that of the drives, on which MinIO has left the traces `before`."""
+    with closing(_open_draft(volume, before)) as database:
+        [(count,)] = database.execute("SELECT COUNT(*) FROM versions")
+        say(f"listing MinIO's objects{f', from version {count:,} on' if count else ''}")
+        count = _read_queued_folders(database, volume, say)
+    _publish_draft()
+    say(f"listed all {count:,} versions")
+
+
+def update_old_catalog(volume: Volume, say: Callable[[str], None]) -> None:
+    """Correct a catalog of release 0.5.0 by rereading the keys that it lists as deleted or damaged.
+
+    Release 0.5.0 may have misjudged these keys. Rereading only them keeps the start of an upgraded
+    node short.
+    """
+    _draft().unlink(missing_ok=True)
+    _draft().touch(0o600)
+    shutil.copyfile(minio_catalog.path(), _draft())
+    with closing(sqlite3.connect(_draft())) as database:
+        with database:
+            keys = database.execute(_MISJUDGED_KEYS, [minio_catalog.LEFTOVER]).fetchall()
+            database.execute("DELETE FROM versions WHERE version_id = ''")
+            database.execute("DELETE FROM remarks WHERE kind = ?", [minio_catalog.LEFTOVER])
+            for bucket, key in keys:
+                folder = os.fsencode(xl_meta.folder_of(key))
+                places = ((number, bucket, folder) for number in range(len(volume.sets)))
+                database.executemany(_ADD_FOLDER, places)
+        say(f"reading again what 0.5.0 took for deleted or damaged; keys: {len(keys):,}")
+        _read_queued_folders(database, volume, say)
+    _publish_draft()
+
+
+def _read_queued_folders(
+    database: sqlite3.Connection, volume: Volume, say: Callable[[str], None]
+) -> int:
+    """Read all queued folders into a draft catalog, and return the draft's number of versions.
+
+    Each batch is committed with the queue, so an interrupted scan can resume. The scan goes on
+    without a drive that hangs, and raises `VolumeUnusable` if a set then lacks over half its
+    drives.
+    """
+    [(count,)] = database.execute("SELECT COUNT(*) FROM versions")
+    said_at, state = clock.monotonic(), minio_catalog.read_state(database)
+    while batch := database.execute(_NEXT_FOLDERS, [FOLDERS_PER_BATCH]).fetchall():
+        found = _read_batch(volume, [row[1:] for row in batch])
+        if hanging := {drive for rows in found for drive in rows.hanging_drives}:
+            say(f"going on without {', '.join(sorted(hanging))}, which does not answer")
+            drive_reads.give_up(hanging)
+            volume = volume.without_hanging(hanging)
+            if any(2 * drives.count("") > len(drives) for drives in volume.sets):
+                raise VolumeUnusable(f"Too many drives do not answer: {', '.join(volume.absent)}.")
+            # Forgetting a drive's traces makes the next start scan again if the drive answers.
+            state.traces = {one: ns for one, ns in state.traces.items() if one not in hanging}
+        with database:
+            minio_catalog.write_state(database, state)
+            database.execute("DELETE FROM unread_folders WHERE rowid >= ?", batch[-1][:1])
+            for rows in found:
+                database.executemany(_ADD_VERSION, rows.versions)
+                database.executemany(_ADD_FOLDER, rows.folders)
+                database.executemany(minio_catalog.ADD_REMARK, rows.remarks)
+                count += len(rows.versions)
+        if clock.monotonic() - said_at >= PROGRESS_SECONDS:
+            say(f"listed {count:,} versions; now in the bucket {batch[-1][2]}")
+            said_at = clock.monotonic()
+    state.format = minio_catalog.FORMAT
+    state.hiding_drives = sorted(volume.absent) if volume.may_hide_objects else []
+    with database:
+        minio_catalog.write_state(database, state)
+    return int(count)
+
+
+def _draft() -> Path:
+    return minio_catalog.path().with_suffix(".draft")
+
+
+def _publish_draft() -> None:
+    _draft().replace(minio_catalog.path())
+    sync_directory(_draft().parent)
+
+
+def _open_draft(volume: Volume, before: traces.Traces) -> sqlite3.Connection:
+    """Return the draft of an interrupted scan of the same drives, or else a new one."""
+    file = _draft()
+    database = sqlite3.connect(file)
+    with suppress(sqlite3.Error, ValueError, msgspec.DecodeError):
+        state = minio_catalog.read_state(database)
+        if (state.format, state.traces) == (minio_catalog.FORMAT, before):
+            return database
+    database.close()
+    file.unlink(missing_ok=True)
+    file.touch(0o600)
+    database = sqlite3.connect(file)
+    database.executescript(minio_catalog.SCHEMA)
+    buckets = sorted({name for drives in volume.sets for name in _buckets_of(volume, drives)})
+    with database:
+        first = [(n, name, b"") for name in reversed(buckets) for n in range(len(volume.sets))]
+        database.executemany(_ADD_FOLDER, first)
+        state = minio_catalog.State(traces=dict(before), scanned_ms=clock.now_ms(), buckets=buckets)
+        state.format = minio_catalog.FORMAT
+        minio_catalog.write_state(database, state)
+    return database
+
+
+def _buckets_of(volume: Volume, drives: DriveSet) -> list[str]:
+    """Return the names of the buckets on the drives of one erasure set."""
+    present = list(filter(None, drives))
+    answers = drive_reads.read_all([(one, partial(_folders_and_links, one)) for one in present])
+    folders = {drive: set(names) for drive, names in zip(present, answers, strict=True) if names}
+
+    def is_bucket(name: str) -> bool:
+        without = {drive for drive, names in folders.items() if name not in names}
+        holders, lacking = len(folders) - len(without), len(without - volume.healing)
+        return agreed_versions.is_bucket(holders, lacking, len(drives))
+
+    names = {name for names in folders.values() for name in names if not name.startswith(".")}
+    return [_as_text(name) for name in names - {"lost+found"} if is_bucket(name)]
+
+
+def _folders_and_links(drive: str) -> list[str]:
+    try:
+        return [path.name for path in Path(drive).iterdir() if path.is_dir()]
+    except OSError as error:
+        raise VolumeUnusable(f"{drive} cannot be listed: {error.strerror}.") from None
+
+
+@dataclass(slots=True)
+class _Rows:
+    """What some folders add to the tables of the catalog."""
+
+    versions: list[Row] = field(default_factory=list)
+    folders: list[Row] = field(default_factory=list)
+    remarks: list[Row] = field(default_factory=list)
+    hanging_drives: list[str] = field(default_factory=list)
+
+
+def _read_batch(volume: Volume, folders: Sequence[Unread]) -> list[_Rows]:
+    """Several processes use several cores, and keep several drives busy."""
+    step = max(FOLDERS_PER_PROCESS_MIN, -(-len(folders) // PROCESSES))
+    shares = [folders[at : at + step] for at in range(0, len(folders), step)]
+    read = partial(_rows_of, volume)
+    return map_in_forks(read, shares) if len(shares) > 1 else [read(folders)]
+
+
+def _rows_of(volume: Volume, folders: Sequence[Unread]) -> _Rows:
+    """Read folders from the drives, and return the rows that they add to the catalog."""
+    rows = _Rows()
+    places = [(volume.sets[n], f"{bucket}/{os.fsdecode(name)}") for n, bucket, name in folders]
+    for (drive_set, bucket, raw_name), copies in zip(folders, read_folders(places), strict=True):
+        name = os.fsdecode(raw_name)
+        agreement, obstacle = _agree(copies, volume.healing_places(volume.sets[drive_set]))
+        key, prefix = xl_meta.key_of(name), f"{name}/" if name else ""
+        place = bucket, _as_text(key)
+        rows.versions += (place + row for row in _versions(volume, bucket, key, agreement))
+        if obstacle:
+            rows.versions.append(place + _unreadable(0, obstacle))
+        if children := {child for copy in copies for child in copy.folders}:
+            stored = filter(None, (held.version.stored for held in agreement.versions))
+            children -= {xl_meta.id_text(one.data_dir) for one in stored}
+            paths = (os.fsencode(prefix + child) for child in sorted(children, reverse=True))
+            rows.folders += ((drive_set, bucket, path) for path in paths)
+        if agreement.has_leftovers:
+            rows.remarks.append((minio_catalog.LEFTOVER, *place))
+        for file in (file for copy in copies for file in copy.other_files):
+            rows.remarks.append((minio_catalog.OTHER_FILE, bucket, _as_text(prefix + file)))
+    rows.hanging_drives = list(filter(drive_reads.is_hanging, volume.drives))
+    return rows
+
+
+def _versions(volume: Volume, bucket: str, key: str, agreement: Agreement) -> Iterator[Row]:
+    for place, (version, _) in enumerate(agreement.versions):
+        try:
+            yield (
+                version.version_id,
+                version.modified_ns,
+                place,
+                *_facts(volume, bucket, key, version),
+            )
+        except Unreadable as error:
+            yield _unreadable(version.modified_ns, error.obstacle)
+    for version in agreement.doubtful:
+        yield _unreadable(version.modified_ns, Obstacle.DAMAGED)
+
+
+def _facts(volume: Volume, bucket: str, key: str, version: Version) -> Row:
+    if key_problem(key):
+        raise Unreadable(Obstacle.NOT_ALLOWED)
+    if version.stored is None:
+        return True, "", 0, ""
+    opened = stored_objects.open_object(bucket, key, version, volume.master_key)
+    if len(version.stored.raw_headers) > _SHORT_HEADERS_BYTES:
+        opened.describe()
+    return False, opened.listed.tag, opened.listed.size_bytes, ""
+
+
+def _unreadable(modified_ns: int, obstacle: Obstacle) -> Row:
+    """Such a version has no id, and no listing shows it."""
+    return "", modified_ns, 0, False, "", 0, obstacle.name
+
+
+def _agree(copies: Sequence[Folder], healing: Sequence[int]) -> tuple[Agreement, Obstacle | None]:
+    """Return the versions of a key, and the reason if they are not known."""
+    records = [copy.records for copy in copies]
+    try:
+        agreement = agreed_versions.agree(records, healing)
+    except xl_meta.BadFormat as error:
+        return Agreement(), _obstacle_of(error)
+    if agreed_versions.is_unknown(records, healing) and not agreement.versions:
+        return agreement, next(filter(None, (copy.obstacle for copy in copies)), None)
+    return agreement, None
+
+
+def _as_text(name: str) -> str:
+    return name.encode(errors="replace").decode()

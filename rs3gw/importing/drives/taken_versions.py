@@ -1,0 +1,116 @@
+"""Reads and writes the `TakenVersion` records, which hold the state of each of MinIO's versions."""
+
+from collections.abc import Sequence
+from functools import partial
+
+from django.db.models import Exists, OuterRef, QuerySet
+
+from replication.models import TakenState, TakenVersion
+from replication.models.takeover import SETTLED_STATES
+from rs3gw.importing.core.import_plan import ListedVersion
+from rs3gw.importing.drives import minio_catalog
+from rs3gw.storage import commit, selectors
+from rs3gw.storage.core.objects import NULL_VERSION, WRONG_BYTES
+from rs3gw.storage.models import Bucket, BucketState, ObjectVersion
+
+# The records of some keys of one bucket, by key and version id.
+Records = dict[tuple[str, str], TakenVersion]
+ROWS_PER_COMMIT = 200
+# A record in one of these states applies only while the version's entry has the given name in
+# `headers.imported`. Every imported entry has "etag" there, and no client's write has.
+_MARKS = {TakenState.WRONG: WRONG_BYTES, TakenState.UNVERIFIED: "etag"}
+
+
+def of_keys(bucket: str, keys: Sequence[str]) -> Records:
+    """Return the records of all versions of these keys, by key and version id."""
+    found, step = Records(), selectors.KEYS_PER_BATCH
+    for start in range(0, len(keys), step):
+        rows = TakenVersion.objects.filter(bucket=bucket, key__in=keys[start : start + step])
+        found |= {(row.key, row.version_id): row for row in rows}
+    return found
+
+
+def record_of(records: Records, version: ListedVersion) -> TakenVersion | None:
+    """Return the record of a version, unless MinIO has overwritten the version since."""
+    row = records.get((version.key, version.version_id))
+    if row and version.version_id == NULL_VERSION and row.modified_ms < version.modified_ms:
+        return None
+    return row
+
+
+def new_record(bucket: str, version: ListedVersion, state: TakenState) -> TakenVersion:
+    return TakenVersion(
+        bucket=bucket,
+        key=version.key,
+        version_id=version.version_id,
+        modified_ms=version.modified_ms,
+        etag=version.tag,
+        size_bytes=version.size_bytes,
+        state=state,
+    )
+
+
+def save(records: Sequence[TakenVersion]) -> None:
+    """Insert records, replacing any existing record of the same version."""
+    for start in range(0, len(records), ROWS_PER_COMMIT):
+        store = partial(
+            TakenVersion.objects.bulk_create,
+            records[start : start + ROWS_PER_COMMIT],
+            update_conflicts=True,
+            unique_fields=["bucket", "key", "version_id"],
+            update_fields=["modified_ms", "etag", "size_bytes", "state", "is_removed"],
+        )
+        commit.run(store)
+
+
+def forget_unlisted(bucket: str) -> None:
+    """Delete the records of missing versions that the catalog no longer lists.
+
+    A drive that has returned can show that a version which seemed missing was deleted at MinIO.
+    """
+    missing = TakenVersion.objects.filter(bucket=bucket, state=TakenState.MISSING)
+    for pk, key, version_id in list(missing.values_list("pk", "key", "version_id")):
+        listed = [one for versions in minio_catalog.keys_from(bucket, key, 1) for one in versions]
+        if not any((one.key, one.version_id) == (key, version_id) for one in listed):
+            commit.run(TakenVersion.objects.filter(pk=pk).delete)
+
+
+def has_unsettled_listed(bucket: str) -> bool:
+    """Return whether the catalog lists a version in a bucket that has no settled record."""
+    first = ""
+    while listed := minio_catalog.keys_from(bucket, first, selectors.KEYS_PER_BATCH):
+        keys = [versions[0].key for versions in listed]
+        records = of_keys(bucket, keys)
+        found = (record_of(records, one) for versions in listed for one in versions)
+        if any(record is None or record.state not in SETTLED_STATES for record in found):
+            return True
+        first = f"{keys[-1]}\0"
+    return False
+
+
+def in_state(state: TakenState) -> QuerySet[TakenVersion]:
+    """Return the records in a state, except unsettled records that no longer apply.
+
+    A wrong or unverified record stops applying when a client deletes or overwrites the version. A
+    missing or unexplained record stops applying when a client deletes the bucket.
+    """
+    rows = TakenVersion.objects.filter(state=state)
+    if state in SETTLED_STATES:
+        return rows
+    if state not in _MARKS:
+        return rows.filter(bucket__in=Bucket.objects.filter(state=BucketState.LIVE).values("name"))
+    entries = ObjectVersion.objects.filter(
+        bucket__name=OuterRef("bucket"),
+        key=OuterRef("key"),
+        version_id=OuterRef("version_id"),
+        headers__imported__has_key=_MARKS[state],
+    )
+    return rows.filter(Exists(entries))
+
+
+def named(state: TakenState, names_max: int = minio_catalog.NAMED_MAX) -> minio_catalog.Named:
+    """Return the number of versions in a state, and the first few as `bucket/key`."""
+    rows = in_state(state)
+    first = rows.values_list("bucket", "key")[:names_max]
+    names = sorted(f"{bucket}/{key}" for bucket, key in first)
+    return minio_catalog.Named(rows.count() if names else 0, names)

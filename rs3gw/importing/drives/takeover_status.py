@@ -1,0 +1,327 @@
+"""Reports the progress of the takeover of MinIO's drives, and whether its files may be removed."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+
+from django.conf import settings
+
+from replication.core.job_state import percent_done
+from replication.log import job_owners
+from replication.models import (
+    OPEN_STATES,
+    CheckStage,
+    CopyJob,
+    CopyKind,
+    HealingJob,
+    JobKind,
+    JobState,
+    TakenBucket,
+    TakenState,
+)
+from replication.repair.protection import protection_status, region_answers
+from rs3gw.common.cache import Expiring
+from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.importing.core.import_plan import Phase
+from rs3gw.importing.drives import minio_catalog, open_drives, taken_versions, traces
+from rs3gw.storage import selectors
+from rs3gw.storage.models import Bucket, ObjectVersion
+
+FRESH_SECONDS = 3.0
+BUCKETS_NAMED = 5
+_NOTABLE = [
+    state for state in TakenState if state not in (TakenState.VERIFIED, TakenState.REPLACED)
+]
+
+
+class Stage(StrEnum):
+    MINIO_HAS_RUN = "minio_has_run"
+    CHECKING = "checking"
+    WRONG = "wrong"
+    INCOMPLETE = "incomplete"
+    COPYING = "copying"
+    DONE = "done"
+    REMOVED = "removed"
+
+
+@dataclass(frozen=True, slots=True)
+class Takeover:
+    """The state of a takeover, with a headline and advice for the operator.
+
+    Attributes:
+        may_remove: Whether MinIO's files of the settled versions may be removed now.
+    """
+
+    stage: Stage
+    headline: str
+    advice: str
+    may_remove: bool = False
+
+
+def jobs() -> list[CopyJob]:
+    found = CopyJob.objects.filter(kind=CopyKind.IMPORT, region="").order_by("bucket")
+    return [job for job in found if job.options.get("is_from_drives")]
+
+
+def bucket_of(job: CopyJob) -> Bucket | None:
+    """Return the bucket that an import has filled, or None if that bucket was deleted.
+
+    A new bucket with the same name does not count.
+    """
+    bucket = selectors.find_bucket(job.bucket)
+    if bucket is None or job_owners.has_bucket_owner_changed(job):
+        return None
+    if job.is_open or job.finished_at is None or bucket.created_at <= job.finished_at:
+        return bucket
+    # The dates alone could mislead after a clock was set back.
+    imported = ObjectVersion.objects.filter(bucket=bucket, headers__imported__has_key="version")
+    return bucket if imported.exists() else None
+
+
+def is_copying(job: CopyJob) -> bool:
+    """Return whether an import is open and not just waiting for an operator or for protection."""
+    return job.is_open and job.phase not in (Phase.READY, Phase.PROTECT)
+
+
+def buckets_without_import(state: minio_catalog.State) -> list[str]:
+    imported = set(CopyJob.objects.filter(kind=CopyKind.IMPORT).values_list("bucket", flat=True))
+    return [name for name in state.buckets if name not in imported]
+
+
+def unchecked_buckets() -> list[str]:
+    """Return the buckets with copies that this node has yet to compare with MinIO's records."""
+    stages = dict(TakenBucket.objects.values_list("name", "stage"))
+    # On the node with the drives, a bucket without a `TakenBucket` row counts as unchecked.
+    default = CheckStage.UNCHECKED if settings.RS3GW_MINIO_DRIVES else CheckStage.CHECKED
+    return [job.bucket for job in jobs() if stages.get(job.bucket, default) != CheckStage.CHECKED]
+
+
+def open_job(kind: JobKind) -> HealingJob | None:
+    return HealingJob.objects.filter(kind=kind, state__in=OPEN_STATES).first()
+
+
+def _read_state() -> tuple[minio_catalog.State | None, list[str]]:
+    state = minio_catalog.state()
+    return state, [*buckets_without_import(state), *state.outdated_buckets] if state else []
+
+
+def _read_notable() -> dict[TakenState, minio_catalog.Named]:
+    return {state: taken_versions.named(state) for state in _NOTABLE}
+
+
+_jobs = cached_while_quiet(lambda: list(filter(bucket_of, jobs())))
+_state = cached_while_quiet(_read_state)
+_unchecked = cached_while_quiet(unchecked_buckets)
+_notable = cached_while_quiet(_read_notable)
+_traces = Expiring(lambda: traces.read(open_drives.answering()), FRESH_SECONDS)
+
+
+def current() -> Takeover | None:
+    """Return the state of the takeover, or None if there is nothing to report.
+
+    There is something to report while the node has MinIO's files or still needs them, and while
+    objects from MinIO are unchecked or wrong.
+    """
+    now = _traces.get() if settings.RS3GW_MINIO_DRIVES else {}
+    state, skipped = _state()
+    if state and traces.have_changed(state.traces, now):
+        return _after_minio_has_run()
+    if not settings.RS3GW_MINIO_DRIVES and any(map(is_copying, _jobs())):
+        return Takeover(
+            Stage.INCOMPLETE,
+            "The takeover has stopped, because the node does not know MinIO's drives",
+            "Name all of them in RS3GW_MINIO_DRIVES, set RS3GW_CLUSTER_ENABLED=false, and restart "
+            "the node. Keep MinIO's files.",
+        )
+    if _unchecked():
+        return _while_checking(has_files=bool(now))
+    if not now and not any(job.is_open for job in _jobs() if settings.RS3GW_MINIO_DRIVES):
+        return _with_wrong_bytes(has_files=False)
+    if not now or state is None or not state.report:
+        return Takeover(
+            Stage.INCOMPLETE,
+            "MinIO's drives cannot be read",
+            "Mount them, and restart the node: its log says more. Keep MinIO's files.",
+        )
+    return _with_files(state, skipped, _jobs())
+
+
+def _with_files(
+    state: minio_catalog.State, skipped: Sequence[str], all_jobs: Sequence[CopyJob]
+) -> Takeover:
+    """Return the state of a checked takeover whose drives are readable; problems come first.
+
+    Args:
+        skipped: MinIO's buckets that have no import.
+    """
+    is_over = not any(job.is_open for job in all_jobs)
+    trouble = (
+        _with_wrong_bytes(has_files=True)
+        or _with_missing_objects(skipped, all_jobs)
+        or _with_unexplained_versions()
+        or _with_hiding_drives(state)
+    )
+    if trouble:
+        return Takeover(trouble.stage, trouble.headline, trouble.advice, may_remove=is_over)
+    if any(job.is_open and job.phase != Phase.PROTECT for job in all_jobs):
+        return _while_copying(state, all_jobs)
+    if state.are_files_removed:
+        return _after_removal()
+    if not is_over or protection_status.current().degraded_objects != 0:
+        advice = "Keep MinIO's files until they are. The page Protection says what is missing."
+        return Takeover(Stage.COPYING, "MinIO's objects are here, but not protected yet", advice)
+    return _when_done(state)
+
+
+def _after_minio_has_run() -> Takeover:
+    how = (
+        "a node of a cluster cannot copy its changes: import them over S3"
+        if settings.RS3GW_CLUSTER_ENABLED
+        else "restart this node, which then copies its changes"
+    )
+    return Takeover(
+        Stage.MINIO_HAS_RUN,
+        "MinIO runs on this node's drives, or has run there",
+        f"What clients write there is not here. Stop MinIO, and keep its files; {how}.",
+    )
+
+
+def _while_checking(*, has_files: bool) -> Takeover:
+    why = "The check looks for objects that are wrong or missing here."
+    if not all(job.options.get("verifies_all") for job in _jobs()):
+        why = "Release 0.5.0 could store wrong bytes and miss objects."
+    if has_files:
+        why += " Such objects are fetched again from MinIO's files, so keep those."
+    else:
+        why += " MinIO's files are gone, so the check can only name the wrong objects."
+    job = open_job(JobKind.RECHECK)
+    if job is None or job.state == JobState.PAUSED:
+        headline = "The objects from MinIO are not checked yet"
+        return Takeover(Stage.CHECKING, headline, f"{why} Run `rs3gw takeover check`.")
+    headline = f"The objects from MinIO are being checked: {job.percent} %"
+    if job.last_error:
+        headline = "The objects from MinIO are being checked, and the check is waiting"
+    return Takeover(Stage.CHECKING, headline, f"{why} {job.last_error}".strip())
+
+
+def _with_wrong_bytes(*, has_files: bool) -> Takeover | None:
+    wrong = _notable()[TakenState.WRONG]
+    if not wrong.count:
+        return None
+    if has_files:
+        way_out = "Keep MinIO's files. If a drive is missing, mount it and restart the node."
+    else:
+        way_out = "If you have a backup of MinIO's drives, put its files back and restart the node."
+    return Takeover(
+        Stage.WRONG,
+        f"Objects from MinIO with wrong bytes: {wrong.count:,}",
+        f"They are not served: {wrong}. {way_out} Otherwise upload them again, or delete them.",
+    )
+
+
+def _with_missing_objects(skipped: Sequence[str], all_jobs: Sequence[CopyJob]) -> Takeover | None:
+    stopped = (job for job in all_jobs if job.state == JobState.CANCELLED)
+    failing = (job for job in all_jobs if job.is_open and job.left)
+    missing = _notable()[TakenState.MISSING]
+    of_missing = (name.partition("/")[0] for name in missing.names)
+    buckets = sorted({*skipped, *of_missing, *(job.bucket for job in (*stopped, *failing))})
+    if not buckets:
+        return None
+    names = ", ".join(buckets[:BUCKETS_NAMED])
+    if len(buckets) > BUCKETS_NAMED:
+        names += ", and others"
+    advice = (
+        "If a drive is missing, mount it and restart the node. Keep MinIO's files, unless you can "
+        "do without those objects."
+    )
+    if missing.count:
+        advice = f"These could not be copied: {missing}. {advice}"
+    return Takeover(Stage.INCOMPLETE, f"Some of MinIO's objects are not copied: in {names}", advice)
+
+
+def _with_unexplained_versions() -> Takeover | None:
+    absent = _notable()[TakenState.UNEXPLAINED]
+    if not absent.count:
+        return None
+    return Takeover(
+        Stage.INCOMPLETE,
+        f"Versions on MinIO's drives that are not here: {absent.count:,}",
+        f"Either clients have deleted them here, or release 0.5.0 has missed them: {absent}. To "
+        "copy them, run `rs3gw takeover check --unexplained fetch`. If clients have deleted them, "
+        "use `--unexplained drop`.",
+    )
+
+
+def _with_hiding_drives(state: minio_catalog.State) -> Takeover | None:
+    """Return a warning if missing drives may hold objects that the scan could not see."""
+    if not state.hiding_drives:
+        return None
+    return Takeover(
+        Stage.INCOMPLETE,
+        "It is unknown whether all of MinIO's objects are here",
+        "MinIO was still healing drives, so some objects may be only on those that are missing: "
+        f"{', '.join(state.hiding_drives)}. Mount them, and restart the node.",
+    )
+
+
+def _copied_keys_and_bytes(job: CopyJob) -> tuple[int, int]:
+    """The passes after the copy count from zero again."""
+    if job.phase in (Phase.COUNT, Phase.COPY):
+        return job.done_objects, job.done_bytes
+    return job.total_objects, job.total_bytes
+
+
+def _while_copying(state: minio_catalog.State, all_jobs: Sequence[CopyJob]) -> Takeover:
+    keys, sizes = zip(*map(_copied_keys_and_bytes, all_jobs), strict=True)
+    percent = min(
+        percent_done(sum(keys), state.total_keys, is_over=False),
+        percent_done(sum(sizes), state.total_bytes, is_over=False),
+    )
+    return Takeover(
+        Stage.COPYING,
+        f"MinIO's objects are being copied: {percent} %",
+        "S3 clients can read, list and write everything. The admin, backups and replication have "
+        "only what is copied, and lifecycle rules wait. Keep MinIO's files.",
+    )
+
+
+def _when_done(state: minio_catalog.State) -> Takeover:
+    survived = region_answers.expected_margin().disks
+    advice = _describe_verification()
+    if HealingJob.objects.filter(kind=JobKind.REMOVAL).exists():
+        advice += " The removal of MinIO's files has begun: `rs3gw takeover remove-files` goes on."
+    else:
+        advice += " If you will not go back to MinIO, run `rs3gw takeover remove-files`."
+    if survived < state.parity:
+        advice += (
+            f" Under MinIO, {state.parity} of the drives could fail, and here "
+            f"{survived or 'none'}: afterwards, raise that on the page Protection."
+        )
+    headline = f"All of MinIO's objects are here{', and protected' if survived else ''}"
+    return Takeover(Stage.DONE, headline, advice, may_remove=True)
+
+
+def _after_removal() -> Takeover:
+    return Takeover(
+        Stage.REMOVED,
+        "All of MinIO's objects are here, and the files of the verified ones are removed",
+        f"{_describe_verification()} The node does not use what is left on the drives. MinIO's own "
+        "folder .minio.sys has its users and their secret keys.",
+        may_remove=True,
+    )
+
+
+def _describe_verification() -> str:
+    text = "Each was verified against what MinIO recorded when it was written."
+    if (unverified := _notable()[TakenState.UNVERIFIED]).count:
+        text = (
+            f"Versions that nothing at MinIO can verify: {unverified.count:,} ({unverified}). "
+            "All others were verified."
+        )
+    if repaired := _notable()[TakenState.REPAIRED].count:
+        text += (
+            f" Versions that were wrong or missing until they were repaired: {repaired:,}. What "
+            "clients downloaded of those, or copied in parts or with another encryption, is still "
+            "wrong. `rs3gw takeover` lists them."
+        )
+    return text

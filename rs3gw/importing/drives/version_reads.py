@@ -1,0 +1,191 @@
+"""Reads the bytes of an object from its shards, around drives that are missing or damaged.
+
+A spare shard reveals a damaged shard. `core/verification.py` verifies the object as a whole.
+All reads raise `ValueError` for an object that is damaged beyond repair.
+"""
+
+import zlib
+from array import array
+from collections.abc import Generator, Iterable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property, partial
+from pathlib import Path
+from typing import NamedTuple
+
+from django.conf import settings
+
+from rs3gw.importing.core import xl_meta
+from rs3gw.importing.drives import drive_reads
+from rs3gw.importing.drives.core import sealed_data, shard_decoding, verification
+from rs3gw.importing.drives.core.highway_hash import DIGEST_BYTES
+from rs3gw.importing.drives.core.sealed_data import PACKET_BYTES, PAYLOAD_BYTES
+from rs3gw.importing.drives.core.shard_decoding import Shard
+from rs3gw.importing.drives.core.stored_objects import OpenedObject
+from rs3gw.importing.drives.core.verification import Comparison, Mismatch, Verdict
+from rs3gw.importing.drives.volume import Found
+from rs3gw.importing.objects.import_source import Pace
+
+_ZEROED = bytes(DIGEST_BYTES)
+
+
+class _Holder(NamedTuple):
+    """Where one drive has its shards: `inline`, or in a file for each part."""
+
+    number: int
+    drive: str
+    folder: str
+    inline: bytes | None
+
+    def read(self, part: int, start: int, length: int) -> bytes:
+        if self.inline is not None:
+            return self.inline[start : start + length]
+        return (
+            drive_reads.read_one(self.drive, partial(self._read_file, part, start, length)) or b""
+        )
+
+    def _read_file(self, part: int, start: int, length: int) -> bytes:
+        with suppress(OSError), Path(self.folder, f"part.{part}").open("rb") as file:
+            file.seek(start)
+            return file.read(length)
+        return b""
+
+
+@dataclass(frozen=True)
+class VersionReader:
+    opened: OpenedObject
+    found: Found
+
+    @property
+    def can_be_refuted(self) -> bool:
+        """Whether `verify` would notice wrong bytes. If not, only the shards' checksums can."""
+        is_random = settings.RS3GW_MINIO_RANDOM_ETAGS
+        return verification.can_be_refuted(self.opened, has_random_etags=is_random)
+
+    def read(self, start: int, length: int, *, is_strict: bool) -> Iterator[bytes]:
+        """Yield a range of the object. Without `is_strict`, the caller must verify the bytes."""
+        for (number, stored_bytes), size in zip(
+            self.opened.stored.parts, self.opened.part_sizes, strict=True
+        ):
+            first, end = max(0, start), min(size, start + length)
+            if first < end and self.opened.object_key:
+                yield from self._decrypt(number, stored_bytes, first, end)
+            elif first < end:
+                yield from self._read_stored(number, stored_bytes, first, end, is_strict=is_strict)
+            start -= size
+
+    def read_and_verify(self) -> Generator[bytes, None, Verdict]:
+        """Yield the whole object while verifying it, and return the verdict.
+
+        The last block is held back until the comparison has ended, so that a client never receives
+        a complete response with bytes that contradict MinIO's records.
+
+        Raises:
+            Mismatch: The bytes are not those that were written.
+        """
+        comparison = Comparison(self.opened, has_random_etags=settings.RS3GW_MINIO_RANDOM_ETAGS)
+        start, last = 0, b""
+        for size in self.opened.part_sizes:
+            comparison.begin_part()
+            for block in self.read(start, size, is_strict=not self.can_be_refuted):
+                comparison.update(block)
+                if last:
+                    yield last
+                last = block
+            start += size
+        verdict = comparison.finish()
+        yield last
+        return verdict
+
+    def verify(self, pace: Pace = iter) -> Verdict:
+        """Read the whole object, discard the bytes, and return the verdict or raise `Mismatch`."""
+        verdicts = []
+
+        def blocks() -> Iterator[bytes]:
+            verdicts.append((yield from self.read_and_verify()))
+
+        for _ in pace(blocks()):
+            pass
+        return verdicts[0]
+
+    def verify_blocks(self) -> Sequence[int]:
+        """Verify a whole unencrypted object; return the CRC32 of each block for `read_again`."""
+        return array("I", map(zlib.crc32, self.read_and_verify()))
+
+    def read_again(self, start: int, length: int, block_sums: Sequence[int]) -> Iterator[bytes]:
+        """Yield a range of an object that was verified earlier, and compare each block with then.
+
+        Without a spare shard, nothing else would notice a drive that has begun to return other
+        bytes. The shards' own checksums would notice it too, but are many times slower to compute.
+
+        Raises:
+            Mismatch: A block differs from the verified one.
+        """
+        block_bytes, end, at = self.opened.stored.block_bytes, start + length, 0
+        sizes = (
+            min(block_bytes, part_bytes - offset)
+            for part_bytes in self.opened.part_sizes
+            for offset in range(0, part_bytes, block_bytes)
+        )
+        for size, block_sum in zip(sizes, block_sums, strict=True):
+            if start < at + size and at < end:
+                block = b"".join(self.read(at, size, is_strict=False))
+                if zlib.crc32(block) != block_sum:
+                    raise Mismatch("its bytes have changed since they were verified")
+                yield block[max(0, start - at) : end - at]
+            at += size
+
+    def _decrypt(self, part: int, stored_bytes: int, start: int, end: int) -> Iterator[bytes]:
+        key, first = self.opened.part_key(part), start // PAYLOAD_BYTES
+        stored_end = min(stored_bytes, -(-end // PAYLOAD_BYTES) * PACKET_BYTES)
+        blocks = self._read_stored(
+            part, stored_bytes, first * PACKET_BYTES, stored_end, is_strict=False
+        )
+        for number, packet in enumerate(_in_pieces(blocks, PACKET_BYTES), start=first):
+            at = number * PAYLOAD_BYTES
+            yield sealed_data.open_packet(key, packet, number)[max(0, start - at) : end - at]
+
+    def _read_stored(
+        self, part: int, stored_bytes: int, start: int, end: int, *, is_strict: bool
+    ) -> Iterator[bytes]:
+        k, block_bytes = self.opened.stored.data_shards, self.opened.stored.block_bytes
+        stride = DIGEST_BYTES + -(-block_bytes // k)
+        for at in range(start - start % block_bytes, end, block_bytes):
+            shard_bytes = -(-min(block_bytes, stored_bytes - at) // k)
+            shards = self._shards(part, at // block_bytes * stride, shard_bytes)
+            block = shard_decoding.decode(shards, k, is_strict=is_strict)
+            yield block[max(0, start - at) : min(block_bytes, end - at)]
+
+    def _shards(self, part: int, start: int, shard_bytes: int) -> Iterator[Shard]:
+        for holder in self._holders:
+            data = holder.read(part, start, DIGEST_BYTES + shard_bytes)
+            # Files that a crash has filled with zeros would confirm each other.
+            if len(data) == DIGEST_BYTES + shard_bytes and not data.startswith(_ZEROED):
+                yield Shard(holder.number, data[:DIGEST_BYTES], data[DIGEST_BYTES:])
+
+    @cached_property
+    def _holders(self) -> list[_Holder]:
+        """Those with the data come first, because it needs no decoding."""
+        wanted, by_number = self.opened.stored, {}
+        data_dir = xl_meta.id_text(wanted.data_dir)
+        for place, record in self.found.held.records.items():
+            with suppress(xl_meta.BadFormat):
+                own = xl_meta.parse_version(record).stored
+                if own and own.data_dir == wanted.data_dir and place < len(own.shard_numbers):
+                    shards = xl_meta.inline_shards(self.found.files[place])
+                    inline = shards.get(self.opened.version.version_id, shards.get(data_dir))
+                    folder = f"{self.found.folders[place]}/{data_dir}"
+                    number = own.shard_numbers[place] - 1
+                    by_number[number] = _Holder(number, self.found.drives[place], folder, inline)
+        return [by_number[number] for number in sorted(by_number)]
+
+
+def _in_pieces(chunks: Iterable[bytes], size: int) -> Iterator[bytes]:
+    rest = b""
+    for chunk in chunks:
+        data = rest + chunk
+        whole = len(data) - len(data) % size
+        yield from (data[at : at + size] for at in range(0, whole, size))
+        rest = data[whole:]
+    if rest:
+        yield rest

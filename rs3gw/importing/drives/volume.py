@@ -1,0 +1,206 @@
+"""Finds MinIO's drives, and reads the versions of a key from all drives of its set."""
+
+import json
+import os
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+
+from rs3gw.common.environment import minio_drives
+from rs3gw.common.environment.minio_drives import SYSTEM_FOLDER
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.importing.core import xl_meta
+from rs3gw.importing.drives import drive_reads
+from rs3gw.importing.drives.core import agreed_versions
+from rs3gw.importing.drives.core.agreed_versions import Copy, Held
+from rs3gw.importing.drives.core.sealed_data import MasterKey
+
+# Most indexes fit into this, and the shards that follow them need not be read.
+FIRST_READ_BYTES = 4096
+_FORMATS = ("xl", "xl-single")
+# MinIO keeps this file on a drive that it is filling after the drive was replaced.
+_HEALING_FILE = f"{SYSTEM_FOLDER}/buckets/.healing.bin"
+NO_ANSWER = "it does not answer"
+# The folder of each drive of an erasure set; "" for one that is missing.
+DriveSet = tuple[str, ...]
+
+
+class VolumeUnusable(Rs3gwError):
+    """MinIO's drives cannot be taken as they are; the message says why."""
+
+
+class _Healing(msgspec.Struct):
+    """MinIO's progress on a replaced drive. Releases before 2025 delete the file at the end."""
+
+    is_finished: bool = msgspec.field(name="Finished", default=False)
+    failed_objects: int = msgspec.field(name="ItemsFailed", default=0)
+
+
+class Found(NamedTuple):
+    """A version with the drives that have it. `files` are their whole `xl.meta`."""
+
+    held: Held
+    drives: DriveSet
+    folders: Sequence[str]
+    files: Sequence[bytes]
+
+
+@dataclass(frozen=True, slots=True)
+class Volume:
+    """The drives of one MinIO.
+
+    Attributes:
+        sets: Each key lies in one of them.
+        pools: How many groups of drives MinIO's command line has named, as far as they are here.
+        absent: Why each of the other folders is no drive.
+        healing: The drives that MinIO had not finished filling. A version that a healing drive
+            lacks may still exist.
+    """
+
+    sets: Sequence[DriveSet]
+    pools: int
+    absent: dict[str, str]
+    healing: frozenset[str]
+    master_key: MasterKey | None = field(repr=False)
+
+    @property
+    def drives(self) -> list[str]:
+        return [drive for drives in self.sets for drive in drives if drive]
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether all drives are there, and none is healing."""
+        return not self.healing and all(all(drives) for drives in self.sets)
+
+    @property
+    def may_hide_objects(self) -> bool:
+        """Whether the missing drives may hold objects of which the other drives have no trace.
+
+        MinIO acknowledges a write once more than half of a set's drives have it. So an object can
+        be invisible if more than half of a set's drives are missing or healing.
+        """
+        return any(
+            "" in drives and 2 * (drives.count("") + len(self.healing_places(drives))) > len(drives)
+            for drives in self.sets
+        )
+
+    def healing_places(self, drives: DriveSet) -> list[int]:
+        """Return the positions of the healing drives within an erasure set."""
+        return [place for place, drive in enumerate(drives) if drive in self.healing]
+
+    def without_hanging(self, hanging: Collection[str]) -> "Volume":
+        """Return a copy of the volume in which the hanging drives count as missing."""
+        sets = [tuple("" if one in hanging else one for one in drives) for drives in self.sets]
+        return replace(self, sets=sets, absent=self.absent | dict.fromkeys(hanging, NO_ANSWER))
+
+    def versions(self, bucket: str, key: str) -> dict[str, Found]:
+        """Return the versions of a key by their ids; raise `ValueError` if they are not known."""
+        found: dict[str, Found] = {}
+        for drives in self.sets:
+            folders = [drive and f"{drive}/{bucket}/{xl_meta.folder_of(key)}" for drive in drives]
+            reads = [partial(_read_file, folder) for folder in folders]
+            files = drive_reads.read_all(list(zip(drives, reads, strict=True)))
+            copies = list(map(_parse, files))
+            agreement = agreed_versions.agree(copies, self.healing_places(drives))
+            if not agreement.versions and (
+                agreement.doubtful or agreed_versions.is_unknown(copies)
+            ):
+                raise ValueError("it is damaged or in an older format on too many drives")
+            contents = [file or b"" for file in files]
+            for held in agreement.versions:
+                # While MinIO moves a key to another pool, both have it.
+                other = found.get(held.version.version_id)
+                if other is None or other.held.version.modified_ns < held.version.modified_ns:
+                    found[held.version.version_id] = Found(held, drives, folders, contents)
+        return found
+
+
+def open_volume(folders: Sequence[str]) -> Volume:
+    """Read the `format.json` of each drive, or raise `VolumeUnusable`."""
+    layouts: dict[tuple[tuple[str, ...], ...], dict[str, str]] = {}
+    deployments, absent, healing = set(), {}, set()
+    for folder in folders:
+        try:
+            if (answer := drive_reads.read_one(folder, partial(_read_drive, folder))) is None:
+                absent[folder] = NO_ANSWER
+                continue
+            values, is_healing = json.loads(answer[0]), answer[1]
+            if values["format"] not in _FORMATS:
+                raise VolumeUnusable(
+                    f"{folder} has MinIO's older format {values['format']}, with plain files."
+                )
+            layout = tuple(tuple(map(str, ids)) for ids in values["xl"]["sets"])
+            layouts.setdefault(layout, {})[str(values["xl"]["this"])] = folder
+            deployments.add(str(values["id"]))
+            if is_healing:
+                healing.add(folder)
+        except OSError as error:
+            absent[folder] = f"its format.json cannot be read: {error.strerror}"
+        except (ValueError, LookupError, TypeError):
+            absent[folder] = "its format.json is damaged"
+    if len(deployments) > 1:
+        raise VolumeUnusable("These drives belong to several MinIOs. Name those of one.")
+    sets = [
+        tuple(here.get(drive_id, "") for drive_id in ids)
+        for layout, here in layouts.items()
+        for ids in layout
+    ]
+    return Volume(sorted(sets), len(layouts), absent, frozenset(healing), _master_key())
+
+
+def _read_drive(drive: str) -> tuple[bytes, bool]:
+    """Return a drive's `format.json`, and whether MinIO was still healing the drive."""
+    layout = Path(drive, SYSTEM_FOLDER, "format.json").read_bytes()
+    try:
+        progress = msgspec.msgpack.decode(Path(drive, _HEALING_FILE).read_bytes(), type=_Healing)
+    except FileNotFoundError:
+        return layout, False
+    except (OSError, ValueError, msgspec.DecodeError):
+        return layout, True
+    return layout, not progress.is_finished or progress.failed_objects > 0
+
+
+def _master_key() -> MasterKey | None:
+    text = minio_drives.variable(minio_drives.MASTER_KEY)
+    try:
+        return MasterKey.parse(text) if text else None
+    except ValueError:
+        raise VolumeUnusable(
+            f"{minio_drives.MASTER_KEY} must be a name, a colon, and 32 bytes in base64."
+        ) from None
+
+
+def read_records(folder: str) -> list[xl_meta.Record]:
+    """Return the versions that one drive has in a folder; raise `OSError` or `BadFormat`."""
+    descriptor = os.open(f"{folder}/{xl_meta.FILE_NAME}", os.O_RDONLY)
+    try:
+        data = os.read(descriptor, FIRST_READ_BYTES)
+        if (missing := xl_meta.index_end(data) - len(data)) > 0:
+            data += os.read(descriptor, missing)
+    finally:
+        os.close(descriptor)
+    return xl_meta.parse_records(data)
+
+
+def _read_file(folder: str) -> bytes | None:
+    """Return the `xl.meta` in a folder; b"" if the drive lacks it, None if the drive fails."""
+    if not folder:
+        return None
+    try:
+        return Path(folder, xl_meta.FILE_NAME).read_bytes()
+    except (FileNotFoundError, NotADirectoryError):
+        return b""
+    except OSError:
+        return None
+
+
+def _parse(file: bytes | None) -> Copy:
+    if file is not None:
+        with suppress(xl_meta.BadFormat):
+            return xl_meta.parse_records(file) if file else []
+    return None

@@ -1,0 +1,164 @@
+"""Creates MinIO's buckets with their settings, and starts the jobs that copy their objects."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from replication.log import registers
+from replication.log.writes import bucket_writes
+from replication.models import OPEN_STATES, CopyJob, CopyKind, JobState, StorageClass
+from rs3gw.common.crypto import named_keys
+from rs3gw.common.units import format_bytes
+from rs3gw.importing.buckets import import_jobs
+from rs3gw.importing.buckets.import_runs import room_for_objects
+from rs3gw.importing.core.import_plan import Deletes, Options, Phase
+from rs3gw.importing.drives import takeover_status
+from rs3gw.importing.minio.core.access_rules import AccessRules, restriction_of_anonymous
+from rs3gw.importing.minio.core.exports import Contents
+from rs3gw.importing.minio.core.notification_rules import MinioTarget
+from rs3gw.importing.minio.core.setting_conversion import SETTINGS, UNUSED_FILE, Converter
+from rs3gw.importing.minio.import_report import Report, Result, Skipped
+from rs3gw.importing.minio.import_request import ImportRequest
+from rs3gw.s3.setting_handlers import handlers, notification_setting
+from rs3gw.storage import selectors
+from rs3gw.storage.core.bucket_name_rules import check_new_bucket_name
+from rs3gw.storage.models import Bucket
+
+
+def import_buckets(
+    spec: ImportRequest,
+    report: Report,
+    contents: Contents,
+    target_names: Mapping[MinioTarget, str],
+    rules: AccessRules,
+) -> None:
+    exported, listed = contents.buckets, contents.sizes
+    room_bytes = _unclaimed_room_bytes()
+    for name in sorted({*exported, *listed}):
+        with report.item("bucket", name) as item:
+            if name not in exported:
+                raise Skipped("It is not in the bucket export. Export again to import it.")
+            if name not in listed:
+                raise Skipped("MinIO no longer has it, or does not show it to this key.")
+            bucket, job = selectors.find_bucket(name), _earlier_job(spec, name)
+            _check_importable(spec, name, bucket, job)
+            if job is None:
+                _require_room(listed[name], room_bytes)
+                room_bytes -= listed[name]
+            if bucket is not None:
+                item.result = Result.EXISTS
+            elif not report.is_dry_run:
+                bucket_writes.create_bucket(name=name, owner=spec.name)
+            unknown = sorted(exported[name].keys() - {*SETTINGS, UNUSED_FILE})
+            item.notes += [f"The unknown file {file} is left out." for file in unknown]
+            for file in filter(exported[name].__contains__, SETTINGS):
+                _import_setting(
+                    spec, report, name, SETTINGS[file], exported[name][file], target_names, rules
+                )
+            if _is_job_due(spec, job) and not report.is_dry_run:
+                _start_import_job(spec, name, job)
+
+
+def _unclaimed_room_bytes() -> int:
+    jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, state__in=OPEN_STATES)
+    copying = (job for job in jobs if job.phase in (Phase.COUNT, Phase.COPY))
+    return max(0, room_for_objects() - sum(job.total_bytes - job.done_bytes for job in copying))
+
+
+def _require_room(size_bytes: int, room_bytes: int) -> None:
+    if size_bytes > room_bytes:
+        raise Skipped(
+            f"It has {format_bytes(size_bytes)}, but the disks here have room for only "
+            f"{format_bytes(room_bytes)} more, with their protection and a share for clients. "
+            "Add a disk, or move smaller buckets first and then remove those at MinIO."
+        )
+
+
+def _is_job_due(spec: ImportRequest, job: CopyJob | None) -> bool:
+    if job is None or job.state == JobState.CANCELLED:
+        return True
+    if spec.scanned_ms:
+        return Options.from_json(job.options).scanned_ms != spec.scanned_ms
+    # After the end of an import, another one would bring back what clients have deleted.
+    return bool(import_jobs.operator_advice(job))
+
+
+def _earlier_job(spec: ImportRequest, name: str) -> CopyJob | None:
+    job = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=name).first()
+    if job is None or (job.region == spec.region and job.options.get("is_exact")):
+        return job
+    if job.is_open:
+        raise Skipped("Another import into this bucket is under way.")
+    return None
+
+
+def _check_importable(
+    spec: ImportRequest, name: str, bucket: Bucket | None, job: CopyJob | None
+) -> None:
+    rename = "Import it under another name with `rs3gw imports start`."
+    if bucket is None:
+        if problem := check_new_bucket_name(name):
+            raise Skipped(f"{problem} {rename}")
+        if job is not None and (job.state != JobState.CANCELLED or spec.scanned_ms):
+            raise Skipped("It was imported before, and deleted here.")
+    elif spec.scanned_ms and job is not None and takeover_status.bucket_of(job) is None:
+        raise Skipped("It was imported before, and deleted here. Another bucket has its name now.")
+    elif bucket.owner != spec.name or (job is None and not selectors.is_bucket_empty(bucket)):
+        raise Skipped(f"{bucket.owner} already has a bucket with this name here. {rename}")
+
+
+def _import_setting(  # noqa: PLR0913  (the import, the setting, and what it refers to)
+    spec: ImportRequest,
+    report: Report,
+    name: str,
+    setting: str,
+    data: bytes,
+    target_names: Mapping[MinioTarget, str],
+    rules: AccessRules,
+) -> None:
+    bucket, label = selectors.find_bucket(name), setting.replace("_", " ")
+    with report.item("setting", f"{name}: {label}") as item:
+        classes = StorageClass.objects.values_list("name", flat=True)
+        keys = named_keys.service().usable_names(spec.name) if named_keys.exist() else []
+        document = Converter(
+            name, item.notes, classes, report.usable("target"), target_names, keys, rules.is_silo
+        ).convert(setting, data)
+        if not document:
+            item.result = Result.SKIPPED
+        elif bucket and registers.settings_of(bucket).last_write_hlc(setting):
+            item.result = Result.EXISTS
+        elif setting == "policy" and (why := restriction_of_anonymous(rules.restrictions, name)):
+            # The other notes describe a policy that is in force.
+            item.notes.clear()
+            raise Skipped(
+                f"The bucket arrives private. {why.reason} To open it to anonymous requests, give "
+                f"it this policy: {document}"
+            )
+        elif bucket and not report.is_dry_run:
+            handler = handlers.get_handler(setting)
+            if spec.scanned_ms and isinstance(handler, notification_setting.Handler):
+                # In a compose file, the receivers start after the store.
+                handler.write_untested(bucket, document, author=spec.author)
+            else:
+                handler.write(bucket, document, author=spec.author)
+    if item.result == Result.SKIPPED and not item.notes:
+        # MinIO also exports settings that are empty.
+        report.items.pop()
+    elif item.result == Result.SKIPPED and handlers.get_handler(setting).setting.protects_objects:
+        raise Skipped(f"Its objects are not copied without its {label}.")
+
+
+def _start_import_job(spec: ImportRequest, name: str, earlier: CopyJob | None) -> None:
+    limit = spec.bytes_per_second
+    options = Options(source=name, has_versions=True, is_exact=True, bytes_per_second=limit)
+    if spec.scanned_ms:
+        options = replace(
+            options,
+            is_from_drives=True,
+            # Somebody may have started MinIO after deleting some of its files.
+            deletes=Deletes.KEEP.value,
+            scanned_ms=spec.scanned_ms,
+            verifies_all=earlier is None or Options.from_json(earlier.options).verifies_all,
+        )
+    import_jobs.start(
+        bucket=name, region=spec.region, options=options, author=spec.author, restart=True
+    )

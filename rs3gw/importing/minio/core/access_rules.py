@@ -1,0 +1,206 @@
+"""Decides which of MinIO's keys arrive turned off, and which buckets do not stay public."""
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from typing import Any
+
+from rs3gw.importing.minio.core import known_settings
+from rs3gw.importing.minio.core.exports import SHAPE_ERRORS, Contents, Iam, Key
+from rs3gw.importing.minio.core.known_settings import Treatment
+from rs3gw.importing.minio.core.policy_conversion import as_list
+from rs3gw.importing.minio.core.restrictions import Restriction, Scope, because_unknown
+from rs3gw.importing.minio.core.server_config import ServerConfig
+
+_OFF = ("off", "false", "0", "no", "disabled")
+_POLICY_VARIABLE = re.compile(r"\$\{[^}]*\}")
+
+
+@dataclass(frozen=True, slots=True)
+class AccessRules:
+    """The facts about a MinIO that limit access beyond the text of its policies.
+
+    Attributes:
+        restrictions: The reasons to import keys turned off, or public buckets as private.
+        is_silo: Whether the source is Silo, a fork of MinIO that allows less for the same policy.
+    """
+
+    restrictions: Sequence[Restriction] = ()
+    is_silo: bool = False
+
+
+def find_restrictions(config: ServerConfig | None, contents: Contents) -> list[Restriction]:
+    """Return the restrictions in MinIO's configuration, IAM records and bucket settings.
+
+    The restrictions that are known to have locked keys out come first, because `restricted_keys`
+    reports only the first match for each key.
+
+    Args:
+        config: The server's configuration, or None if MinIO's admin API cannot be read.
+    """
+    found = [*(_of_server(config) if config else ()), *contents.iam.restrictions]
+    for bucket, files in sorted(contents.buckets.items()):
+        what = f"The bucket {bucket} has settings"
+        found += because_unknown(Scope.BUCKET, bucket, what, _unknown_bucket_files(files))
+    return sorted(found, key=lambda one: not one.is_certain)
+
+
+def _of_server(config: ServerConfig) -> Iterator[Restriction]:
+    """Yield the restrictions that follow from MinIO's server settings and variables."""
+    # MinIO takes every other value than `on` for `off`.
+    if config.get("api", "root_access") not in ("", "on"):
+        reason = "MinIO refused its root user and that user's service accounts (api root_access)."
+        yield Restriction(Scope.ROOT, "", reason, is_certain=True)
+    for section in ("policy_plugin", "policy_opa", "iam_opa"):
+        if config.get(section, "url"):
+            reason = (
+                f"MinIO let a plugin decide signed requests ({section}). rs3gw asks no plugin, and "
+                "the policies alone may allow more."
+            )
+            # For an anonymous request, MinIO asks only the bucket's policy.
+            yield Restriction(Scope.ALL_KEYS, "", reason)
+    is_ldap_off = config.get("identity_ldap", "enable").lower() in _OFF
+    if config.get("identity_ldap", "server_addr") and not is_ldap_off:
+        reason = "MinIO took its users from LDAP (identity_ldap), and ignored its own users."
+        yield Restriction(Scope.ALL_USERS, "", reason)
+    if config.get("etcd", "endpoints"):
+        reason = "MinIO kept its users and keys in etcd, so those on its drives may be outdated."
+        yield Restriction(Scope.ALL_KEYS, "", reason)
+    yield from because_unknown(Scope.EVERYONE, "", "MinIO has settings", _unknown_settings(config))
+    yield from because_unknown(
+        Scope.EVERYONE, "", "MinIO has variables", _unknown_variables(config)
+    )
+
+
+def _unknown_settings(config: ServerConfig) -> Iterator[str]:
+    """Yield `section key` for each unknown setting with a value, except in disabled sections."""
+    for section, values in sorted(config.sections.items()):
+        kind = section.partition(":")[0]
+        if values.get("enable") == "off":
+            continue
+        for key, value in sorted(values.items()):
+            treatment = known_settings.look_up(known_settings.SETTINGS, f"{kind}_{key}")
+            if value and treatment is Treatment.UNKNOWN:
+                yield f"{section} {key}"
+
+
+def _unknown_variables(config: ServerConfig) -> Iterator[str]:
+    for name, value in sorted(config.variables.items()):
+        if value and known_settings.look_up_variable(name) is Treatment.UNKNOWN:
+            yield name
+
+
+def _unknown_bucket_files(files: Iterable[str]) -> Iterator[str]:
+    for name in sorted(files):
+        if known_settings.look_up(known_settings.BUCKET_FIELDS, name) is Treatment.UNKNOWN:
+            yield name
+
+
+def reasons_to_refuse(config: ServerConfig, contents: Contents) -> Iterator[str]:
+    """Yield a sentence for each setting that forbids a takeover of MinIO's drives.
+
+    With these settings, the objects on the drives may have other names or bytes than the objects
+    that MinIO has served.
+    """
+    unknown = [
+        *(("MinIO's setting", name) for name in _unknown_settings(config)),
+        *(("The variable", name) for name in _unknown_variables(config)),
+        *(
+            (f"In the bucket {bucket}, the setting", name)
+            for bucket, files in sorted(contents.buckets.items())
+            for name in _unknown_bucket_files(files)
+        ),
+    ]
+    for what, name in unknown:
+        if known_settings.may_change_objects(name):
+            yield f"{what} {name} is unknown, and may change the names or the bytes of objects."
+    if config.get("cache", "drives") and config.get("cache", "commit") == "writeback":
+        yield "With `cache commit=writeback`, the newest objects may be on MinIO's cache drives."
+
+
+def is_silo(config: ServerConfig | None, contents: Contents) -> bool:
+    """Return whether the settings or the users were written by Silo, a fork of MinIO."""
+    names = {name for files in contents.buckets.values() for name in files}
+    names.update(config.variables if config else ())
+    return contents.iam.is_of_silo or not names.isdisjoint(known_settings.NAMES_OF_SILO)
+
+
+def restricted_keys(
+    restrictions: Sequence[Restriction], keys: Mapping[str, Key], iam: Iam, root_user: str
+) -> dict[str, Restriction]:
+    """Return the keys that must arrive turned off: each key's name, with its first restriction.
+
+    Keys that are disabled already are left out.
+    """
+    found: dict[str, Restriction] = {}
+    for name, key in keys.items():
+        for restriction in restrictions:
+            if key.is_enabled and _concerns(restriction, name, key, iam, root_user):
+                found[name] = restriction
+                break
+    return found
+
+
+def restriction_of_anonymous(
+    restrictions: Iterable[Restriction], bucket: str
+) -> Restriction | None:
+    """Return the first restriction that forbids anonymous access to a bucket, or None."""
+    for one in restrictions:
+        if one.scope is Scope.EVERYONE or (one.scope, one.name) == (Scope.BUCKET, bucket):
+            return one
+    return None
+
+
+def _concerns(restriction: Restriction, name: str, key: Key, iam: Iam, root_user: str) -> bool:
+    """Return whether a restriction applies to the access key `key`, whose ID is `name`."""
+    is_of_root, user = key.user == root_user, iam.users.get(key.user)
+    match restriction.scope:
+        case Scope.EVERYONE | Scope.ALL_KEYS:
+            concerns = True
+        case Scope.ROOT:
+            concerns = is_of_root
+        case Scope.ALL_USERS:
+            concerns = not is_of_root
+        case Scope.USER:
+            concerns = key.user == restriction.name
+        case Scope.GROUP:
+            concerns = user is not None and restriction.name in user.groups
+        case Scope.POLICY:
+            concerns = restriction.name in iam.policies_of(key.user)
+        case Scope.KEY:
+            concerns = name == restriction.name
+        case Scope.BUCKET:
+            bucket, documents = restriction.name, map(iam.policies.get, iam.policies_of(key.user))
+            user_may = is_of_root or any(_may_reach(one, bucket) for one in documents)
+            concerns = user_may and (key.policy is None or _may_reach(key.policy, bucket))
+    return concerns
+
+
+def _may_reach(document: Any, bucket: str) -> bool:
+    """Return whether a policy may allow access to a bucket or to its objects.
+
+    A policy of an unknown shape is assumed to allow the access.
+    """
+    try:
+        for statement in as_list(document.get("Statement")):
+            patterns = as_list(statement.get("Resource"))
+            matches = any(_may_match(pattern, bucket) for pattern in patterns)
+            if statement["Effect"] == "Allow" and (matches or statement.get("NotResource")):
+                return True
+    except SHAPE_ERRORS:
+        return True
+    return False
+
+
+def _may_match(pattern: str, bucket: str) -> bool:
+    """Return whether a policy's resource pattern may match a bucket or any of its objects.
+
+    A policy variable such as `${aws:username}` counts as a wildcard.
+    """
+    # A star also matches slashes, so only the text before the first star can rule a bucket out.
+    start, star, _ = _POLICY_VARIABLE.sub("*", pattern.removeprefix("arn:aws:s3:::")).partition("*")
+    name, slash, _ = start.partition("/")
+    if star and not slash:
+        name += "*"
+    return fnmatchcase(bucket, name) or fnmatchcase(f"{bucket}/", name[: len(bucket) + 1])

@@ -1,0 +1,128 @@
+"""Checks MinIO's IAM records for content that may restrict access and cannot be imported.
+
+The records describe users, groups, policies and keys, and have the shape of an IAM export. Every
+function may raise `exports.SHAPE_ERRORS`.
+"""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from rs3gw.importing.minio.core import known_settings, silo_revocations
+from rs3gw.importing.minio.core.known_settings import Table, unknown_fields
+from rs3gw.importing.minio.core.restrictions import Restriction, Scope, because_unknown
+
+Record = Mapping[str, Any]
+# For each file of an IAM export: the known fields of its records, the scope of a restriction that a
+# record causes, and the words that name a record in a message.
+_RECORDS: Mapping[str, tuple[Table, Scope, str]] = {
+    "users": (known_settings.USER_FIELDS, Scope.USER, "The user"),
+    "groups": (known_settings.GROUP_FIELDS, Scope.GROUP, "The group"),
+    "svcaccts": (known_settings.SERVICE_ACCOUNT_FIELDS, Scope.KEY, "The service account"),
+    "user_mappings": (known_settings.MAPPING_FIELDS, Scope.USER, "The policy list of the user"),
+    "group_mappings": (known_settings.MAPPING_FIELDS, Scope.GROUP, "The policy list of the group"),
+}
+_KNOWN_VERSIONS = (0, 1)
+_KINDS_OF_POLICY = ("embedded-policy", "inherited-policy")
+
+
+def find_restrictions(files: Mapping[str, Any]) -> Iterator[Restriction]:
+    """Yield a restriction for each record with content that is unknown, or that MinIO refuses."""
+    unknown_files = unknown_fields(known_settings.EXPORT_FILES, files)
+    yield from because_unknown(Scope.EVERYONE, "", "The IAM export has files", unknown_files)
+    for file, (table, scope, noun) in _RECORDS.items():
+        for name, record in sorted(files[file].items()):
+            unknown = unknown_fields(table, record)
+            if record.get("version", 1) not in _KNOWN_VERSIONS:
+                unknown.append("version")
+            yield from because_unknown(scope, name, f"{noun} {name} has fields", unknown)
+    for name, document in sorted(files["policies"].items()):
+        what = f"The policy {name} has elements"
+        yield from because_unknown(Scope.POLICY, name, what, _unknown_elements(document))
+    for name, record in sorted(files["svcaccts"].items()):
+        yield from _of_service_account(name, record, files)
+
+
+def _of_service_account(name: str, record: Record, files: Record) -> Iterator[Restriction]:
+    """Yield the restrictions from a service account's own policy, groups and token claims."""
+    parent, what = record["parent"], f"The service account {name} has"
+    elements = _unknown_elements(record.get("sessionPolicy") or {})
+    yield from because_unknown(Scope.KEY, name, f"{what} policy elements", elements)
+    # MinIO also applies the groups that the user was in when the key was made.
+    for group in record.get("groups") or ():
+        is_left = group in files["groups"] and parent not in (
+            files["groups"][group]["members"] or ()
+        )
+        if is_left and _may_deny(group, files):
+            reason = f"{what} the restrictions of the group {group}, which its user has left."
+            yield Restriction(Scope.KEY, name, reason)
+    # An export of MinIO's release of 2023-08-23 has no claims.
+    if (claims := record.get("claims")) is None:
+        return
+    unknown = unknown_fields(known_settings.CLAIMS, claims)
+    if claims.get("sa-policy") not in _KINDS_OF_POLICY:
+        unknown.append("sa-policy")
+    yield from because_unknown(Scope.KEY, name, f"{what} claims", unknown)
+    if claims.get("parent") != parent:
+        reason = f"MinIO refused the service account {name}, whose token names another user."
+        yield Restriction(Scope.KEY, name, reason, is_certain=True)
+    if silo_revocations.is_key_revoked(claims, files["users"].get(parent, {})):
+        reason = f"Silo refused the service account {name}, which a deleted user {parent} had made."
+        yield Restriction(Scope.KEY, name, reason, is_certain=True)
+    elif is_of_silo(record) and _has_empty_policy(record):
+        reason = f"{what} an empty policy of its own, with which Silo may deny every request."
+        yield Restriction(Scope.KEY, name, reason)
+
+
+def _may_deny(group: str, files: Record) -> bool:
+    """Return whether a group is disabled, or has a policy with a Deny."""
+    names = files["group_mappings"].get(group, {"policy": ""})["policy"].split(",")
+    documents = (files["policies"].get(name.strip()) for name in names)
+    effects = {one.get("Effect") for document in documents for one in _statements(document)}
+    return files["groups"][group]["status"] != "enabled" or not effects <= {"Allow"}
+
+
+def _has_empty_policy(record: Record) -> bool:
+    """Return whether a service account has an embedded policy without any statement."""
+    is_embedded = record["claims"].get("sa-policy") == "embedded-policy"
+    return is_embedded and not (record.get("sessionPolicy") or {}).get("Statement")
+
+
+def is_of_silo(record: Record) -> bool:
+    """Return whether a record has a field or a claim that only Silo writes."""
+    return not known_settings.NAMES_OF_SILO.isdisjoint([*record, *(record.get("claims") or ())])
+
+
+def _statements(document: Any) -> list[Record]:
+    """Return the statements of a policy, and skip anything that is not shaped like a statement.
+
+    A malformed policy raises no error here, because `policy_conversion` reports it.
+    """
+    given = document.get("Statement") if isinstance(document, dict) else None
+    return [one for one in (given if isinstance(given, list) else [given]) if isinstance(one, dict)]
+
+
+def _unknown_elements(document: Any) -> list[str]:
+    """Return the names of the unknown elements in a policy and in its statements."""
+    if not isinstance(document, dict):
+        return []
+    unknown = set(unknown_fields(known_settings.POLICY_ELEMENTS, document))
+    for statement in _statements(document):
+        unknown.update(unknown_fields(known_settings.STATEMENT_ELEMENTS, statement))
+    return sorted(unknown)
+
+
+def without_unknown_elements(document: Any) -> Any:
+    """Return a policy without the elements that rs3gw does not know.
+
+    An Allow statement with an unknown element is left out. A Deny statement is kept without that
+    element. The keys that have the policy arrive turned off, so the result takes effect only after
+    a person has turned the keys on.
+    """
+    if not _unknown_elements(document):
+        return document
+    kept = []
+    for statement in _statements(document):
+        unknown = unknown_fields(known_settings.STATEMENT_ELEMENTS, statement)
+        if not unknown or statement.get("Effect") != "Allow":
+            kept.append({name: value for name, value in statement.items() if name not in unknown})
+    return {"Version": "2012-10-17", "Statement": kept}

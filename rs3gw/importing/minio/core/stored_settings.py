@@ -1,0 +1,189 @@
+"""Turns the settings and users on MinIO's drives into what its exports would have.
+
+Every function may raise `exports.SHAPE_ERRORS`.
+"""
+
+import base64
+import json
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+from typing import Any
+
+import msgspec
+
+from rs3gw.importing.minio.core import exports, known_settings, silo_revocations
+from rs3gw.importing.minio.core.known_settings import Treatment
+from rs3gw.importing.minio.core.restrictions import Restriction, Scope, because_unknown
+from rs3gw.importing.minio.core.server_config import DEFAULT_ID, ServerConfig
+
+# What an old flag for Object Lock stands for.
+_WITH_LOCK = {
+    "versioning.xml": b"<VersioningConfiguration><Status>Enabled</Status>"
+    b"</VersioningConfiguration>",
+    "object-lock.xml": b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>"
+    b"</ObjectLockConfiguration>",
+}
+# The file of an export for each kind of file below `config/iam`.
+_IAM_FILES = {
+    "users": re.compile(r"users/(.+)/identity\.json"),
+    "svcaccts": re.compile(r"service-accounts/(.+)/identity\.json"),
+    "groups": re.compile(r"groups/(.+)/members\.json"),
+    "policies": re.compile(r"policies/(.+)/policy\.json"),
+    "user_mappings": re.compile(r"policydb/users/(.+)\.json"),
+    "group_mappings": re.compile(r"policydb/groups/(.+)\.json"),
+    "stsuser_mappings": re.compile(r"policydb/sts-users/(.+)\.json"),
+}
+# MinIO has these policies without a file. Their rights on its admin API are left out.
+_BUILT_IN_ACTIONS = {
+    "consoleAdmin": ["s3:*"],
+    "readwrite": ["s3:*"],
+    "readonly": ["s3:GetBucketLocation", "s3:GetObject"],
+    "writeonly": ["s3:PutObject"],
+}
+# An unknown file in the folder of a user, key, group or policy restricts only that owner. Each
+# pattern matches a path below `config`, and captures the owner's name.
+_OWNERS_OF_FILES = {
+    Scope.USER: re.compile(r"iam/users/([^/]+)/.+"),
+    Scope.KEY: re.compile(r"iam/(?:policydb/)?service-accounts/([^/]+?)(?:/.+|\.json)"),
+    Scope.GROUP: re.compile(r"iam/groups/([^/]+)/.+"),
+    Scope.POLICY: re.compile(r"iam/policies/([^/]+)/.+"),
+}
+_VERSION_BYTES = 4
+# A bucket's `.metadata.bin` begins with its format and its version, which are both 1.
+_BUCKET_HEADER = b"\x01\x00\x01\x00"
+DEFAULT_PARITY_MAX = 4
+
+
+def bucket_files(data: bytes) -> dict[str, bytes]:
+    """Return the files that an export would have for a bucket's `.metadata.bin`.
+
+    An unknown field with a value becomes an empty file with the name of the field.
+    """
+    if not data.startswith(_BUCKET_HEADER):
+        raise ValueError("it has a newer format than rs3gw knows")
+    fields, files = msgspec.msgpack.decode(data[_VERSION_BYTES:]), {}
+    for name, value in fields.items():
+        if file := known_settings.BUCKET_FILES.get(name):
+            # The field for CORS shows that Silo wrote the bucket, even if the field is empty.
+            if value or file in known_settings.NAMES_OF_SILO:
+                files[file] = bytes(value or b"")
+        elif value and (
+            known_settings.look_up(known_settings.BUCKET_FIELDS, name) is Treatment.UNKNOWN
+        ):
+            files[name] = b""
+    return _WITH_LOCK | files if fields.get("LockEnabled") else files
+
+
+def pools_in_use(data: bytes) -> list[str]:
+    """Return how MinIO's command line has named each pool, given `pool.bin`."""
+    pools = msgspec.msgpack.decode(data[_VERSION_BYTES:])["pls"]
+    return [str(pool["cl"]) for pool in pools if not (pool.get("dec") or {}).get("cmp")]
+
+
+def server_config(data: bytes, variables: Mapping[str, str]) -> ServerConfig:
+    sections = {
+        name if target == DEFAULT_ID else f"{name}:{target}": {
+            str(pair["key"]): str(pair["value"]) for pair in pairs or ()
+        }
+        for name, targets in json.loads(data or "{}").items()
+        for target, pairs in targets.items()
+    }
+    return ServerConfig(variables, sections)
+
+
+def parity(config: ServerConfig, set_drives: int) -> int:
+    """Return how many drives of a set may fail."""
+    chosen = re.fullmatch("EC:([0-9]{1,2})", config.get("storage_class", "standard"))
+    return min(int(chosen[1]) if chosen else DEFAULT_PARITY_MAX, set_drives // 2)
+
+
+def is_iam_file(name: str) -> bool:
+    return any(pattern.fullmatch(name) for pattern in _IAM_FILES.values())
+
+
+def check_iam_format(data: bytes) -> None:
+    """Raise `ValueError` unless `config/iam/format.json` names the layout that `iam` reads."""
+    if data and json.loads(data) != {"version": 1}:
+        raise ValueError("it names a newer format of users and policies than rs3gw knows")
+
+
+def iam(stored: Mapping[str, bytes], unknown_files: Iterable[str] = ()) -> exports.Iam:
+    """Return the policies, groups, users and keys on MinIO's drives.
+
+    Args:
+        stored: The content of each file, by its name below `config/iam`.
+        unknown_files: The names below `config` of the files that the import does not know.
+    """
+    files: dict[str, dict[str, Any]] = {kind: {} for kind in _IAM_FILES}
+    has_deleted_records = False
+    for name, data in stored.items():
+        for kind, pattern in _IAM_FILES.items():
+            if found := pattern.fullmatch(name):
+                record = json.loads(data)
+                if silo_revocations.is_deleted(record):
+                    has_deleted_records = True
+                else:
+                    files[kind][found[1]] = record
+    built_in = {name: _allow(actions) for name, actions in _BUILT_IN_ACTIONS.items()}
+    own = {name: _policy(value) for name, value in files["policies"].items()}
+    users = {name: _user(value) for name, value in files["users"].items()}
+    keys = {name: _service_account(value) for name, value in files["svcaccts"].items()}
+    read = exports.parse_iam(files | {"policies": built_in | own, "users": users, "svcaccts": keys})
+    return replace(
+        read,
+        restrictions=(*read.restrictions, *_of_unknown_files(unknown_files)),
+        is_of_silo=read.is_of_silo or has_deleted_records,
+    )
+
+
+def _of_unknown_files(names: Iterable[str]) -> Iterator[Restriction]:
+    """Yield a restriction for each unknown file: for the file's owner, or else for everyone."""
+    for name in sorted(names):
+        scope, owner = Scope.EVERYONE, ""
+        for kind, pattern in _OWNERS_OF_FILES.items():
+            if found := pattern.fullmatch(name):
+                scope, owner = kind, found[1]
+        yield from because_unknown(scope, owner, "MinIO has files", [f"config/{name}"])
+
+
+def _policy(record: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the policy document in a `policy.json`, which may wrap the document in metadata.
+
+    Unknown fields of the wrapper are copied into the document, so that the check for unknown policy
+    elements finds them.
+    """
+    if "Policy" not in record:
+        return record
+    unknown = known_settings.unknown_fields(known_settings.POLICY_FILE_FIELDS, record)
+    return {**record["Policy"], **{name: record[name] for name in unknown}}
+
+
+def _allow(actions: list[str]) -> dict[str, Any]:
+    statement = {"Effect": "Allow", "Action": actions, "Resource": ["arn:aws:s3:::*"]}
+    return {"Version": "2012-10-17", "Statement": [statement]}
+
+
+def _flattened(record: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of an `identity.json` and of its credentials in one record."""
+    outer = {name: value for name, value in record.items() if name != "credentials"}
+    return {**outer, **record["credentials"]}
+
+
+def _user(record: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert a user's `identity.json` into the record that an IAM export would have."""
+    fields = _flattened(record)
+    is_on = fields.get("status", "") in ("", "on", "enabled")
+    return {"secretKey": "", **fields, "status": "enabled" if is_on else "disabled"}
+
+
+def _service_account(record: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert a service account's `identity.json` into the record that an IAM export would have.
+
+    On the drives, the account's own policy is a claim in its session token, which is a JWT.
+    """
+    fields = _flattened(record)
+    claims = json.loads(base64.urlsafe_b64decode(fields["sessionToken"].split(".")[1] + "=="))
+    policy = json.loads(base64.b64decode(claims.get("sessionPolicy", "")) or "null")
+    parent = fields["parentUser"]
+    return {"status": "on", **fields, "parent": parent, "claims": claims, "sessionPolicy": policy}

@@ -1,0 +1,41 @@
+"""The part of the page "Move from MinIO" on which an admin decides about keys."""
+
+from typing import Any
+
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse, HttpResponseBadRequest
+from django.views.decorators.http import require_POST
+
+from rs3gw.common.web.pages import errors_as_messages, page, redirect_back
+from rs3gw.common.web.results import show_result
+from rs3gw.importing.minio import key_decisions
+from rs3gw.people.core.roles import ADMIN_ONLY
+
+_DECISIONS = {
+    "turn-off": (key_decisions.turn_off, "They are turned off."),
+    "turn-on": (key_decisions.turn_on, "The keys are turned on."),
+    "keep": (key_decisions.keep, "All keys stay as they are."),
+}
+
+
+def page_context(request: HttpRequest) -> dict[str, Any]:
+    """Return the template context of `minio/_keys.html`, the table of keys to decide about.
+
+    Only admins get the review, because the review names access keys.
+    """
+    return {"key_review": key_decisions.current() if request.user.has_perm(ADMIN_ONLY) else None}
+
+
+@page("move-from-minio/keys/", "minio_keys")
+@require_POST
+def decide(request: HttpRequest) -> HttpResponse:
+    """Carry out the decision whose button an admin has pressed: turn off, turn on, or keep."""
+    if not request.user.has_perm(ADMIN_ONLY):
+        raise PermissionDenied
+    if (chosen := _DECISIONS.get(request.POST.get("decision", ""))) is None:
+        return HttpResponseBadRequest("Press one of the buttons on the page Move from MinIO.")
+    carry_out, done = chosen
+    with errors_as_messages(request):
+        carry_out(author=request.user.get_username())
+        show_result(request, done, [])
+    return redirect_back(request, "admin:minio")

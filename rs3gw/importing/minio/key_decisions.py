@@ -1,0 +1,179 @@
+"""Shows the keys that MinIO may have locked out, and carries out what a person decides."""
+
+from dataclasses import dataclass, replace
+from datetime import datetime
+from enum import StrEnum
+
+from replication.log import registers
+from replication.log.writes import bucket_writes
+from rs3gw.importing.minio import key_records
+from rs3gw.importing.minio.key_records import AUTHOR, WHOLE_REVIEW, Record, Subject
+from rs3gw.s3 import bucket_settings
+from rs3gw.s3.accounts import access_keys
+from rs3gw.s3.models import AccessKey
+from rs3gw.storage import selectors
+
+
+class State(StrEnum):
+    # The key or the bucket's public policy is in force, although MinIO may have refused such
+    # requests. Nobody has decided about the item yet.
+    TO_REVIEW = "to_review"
+    # The key arrived turned off, although MinIO may have admitted it. Nobody has decided about the
+    # key yet.
+    HELD = "held"
+    ON = "on"
+    OFF = "off"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReviewedItem:
+    """A key, or a bucket whose policy admits anonymous requests."""
+
+    kind: Subject
+    name: str
+    state: State
+    reason: str
+    is_certain: bool = False
+    decided_by: str = ""
+    owner: str = ""
+    last_used_at: datetime | None = None
+    removed_policy: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KeyReview:
+    """The keys and the public buckets that MinIO has restricted, or may have."""
+
+    items: list[ReviewedItem]
+    to_review: int
+    held: int
+    unknown: str
+    unknown_accepted_by: str
+
+    @property
+    def is_unknown(self) -> bool:
+        """Whether the review is incomplete, and nobody has accepted that."""
+        return bool(self.unknown) and not self.unknown_accepted_by
+
+
+def current() -> KeyReview:
+    """Return the recorded keys and buckets that still exist, each with its present state."""
+    records = key_records.read_all()
+    whole = records.pop(WHOLE_REVIEW, Record())
+    keys = {key.access_key_id: key for key in AccessKey.objects.all()} if records else {}
+    items = []
+    for (subject, name), record in records.items():
+        if subject is Subject.BUCKET:
+            item = _bucket_item(name, record)
+        else:
+            item = _key_item(keys[name], record) if name in keys else None
+        if item is not None:
+            items.append(item)
+    return KeyReview(
+        items=items,
+        to_review=sum(item.state is State.TO_REVIEW for item in items),
+        held=sum(item.state is State.HELD for item in items),
+        unknown=whole.reason,
+        unknown_accepted_by=whole.decided_by,
+    )
+
+
+def _key_item(key: AccessKey, record: Record) -> ReviewedItem:
+    """Return a key's entry in the review, with the state that follows from key and record."""
+    if key.is_enabled:
+        state = State.ON if record.decided_by or record.has_arrived_off else State.TO_REVIEW
+    elif record.has_arrived_off and not (record.decided_by or record.is_certain):
+        state = State.OFF if _was_changed_by_person(key) else State.HELD
+    else:
+        state = State.OFF
+    return ReviewedItem(
+        kind=Subject.KEY,
+        name=key.access_key_id,
+        state=state,
+        reason=record.reason,
+        is_certain=record.is_certain,
+        decided_by=record.decided_by,
+        owner=key.owner,
+        last_used_at=key.last_used_at,
+    )
+
+
+def _was_changed_by_person(key: AccessKey) -> bool:
+    """Return whether the last change to a key was made by someone other than the takeover.
+
+    A key that a person has turned on and then off again is revoked, and must not count as held.
+    """
+    last_write = access_keys.KEYS.last_write(key.access_key_id)
+    return last_write is not None and last_write.author != AUTHOR
+
+
+def _bucket_item(name: str, record: Record) -> ReviewedItem | None:
+    """Return a bucket's entry in the review, or None if the bucket no longer exists."""
+    if (bucket := selectors.find_bucket(name)) is None:
+        return None
+    policy = registers.settings_of(bucket).last_write("policy")
+    if policy is None or policy.is_deleted:
+        state = State.OFF
+    else:
+        state = State.TO_REVIEW if policy.author == AUTHOR and not record.decided_by else State.ON
+    return ReviewedItem(
+        kind=Subject.BUCKET,
+        name=name,
+        state=state,
+        reason=record.reason,
+        decided_by=record.decided_by,
+        removed_policy=record.removed_policy,
+    )
+
+
+def turn_off(*, author: str) -> KeyReview:
+    """Turn off the keys in the state `TO_REVIEW`, and make the buckets in that state private.
+
+    A bucket becomes private by losing its policy. The bucket's record keeps a copy of the policy.
+    """
+    records = key_records.read_all()
+    for item in _items_in(State.TO_REVIEW):
+        name = (item.kind, item.name)
+        if item.kind is Subject.BUCKET:
+            bucket = selectors.get_bucket(item.name)
+            policy = bucket_settings.for_bucket(bucket).texts["policy"]
+            records[name] = replace(records[name], removed_policy=policy)
+            # The only copy of the policy is saved before the policy is removed.
+            key_records.save({name: records[name]}, author=author)
+            bucket_writes.delete_bucket_setting(bucket=bucket, name="policy", author=author)
+        elif key := access_keys.find_key(item.name):
+            access_keys.disable_access_key(key, author=author)
+        key_records.save({name: _decided(records[name], author)}, author=author)
+    return current()
+
+
+def turn_on(*, author: str) -> KeyReview:
+    """Turn on the keys that arrived turned off, unless MinIO is known to have refused them."""
+    records = key_records.read_all()
+    for item in _items_in(State.HELD):
+        name = (item.kind, item.name)
+        if key := access_keys.find_key(item.name):
+            access_keys.enable_access_key(key, author=author)
+        key_records.save({name: _decided(records[name], author)}, author=author)
+    return current()
+
+
+def keep(*, author: str) -> KeyReview:
+    """Record that all undecided keys and buckets stay as they are, which ends the warnings.
+
+    If the review is incomplete, the author also accepts that.
+    """
+    records = key_records.read_all()
+    names = [(item.kind, item.name) for item in _items_in(State.TO_REVIEW, State.HELD)]
+    if records.get(WHOLE_REVIEW, Record()).reason:
+        names.append(WHOLE_REVIEW)
+    key_records.save({name: _decided(records[name], author) for name in names}, author=author)
+    return current()
+
+
+def _items_in(*states: State) -> list[ReviewedItem]:
+    return [item for item in current().items if item.state in states]
+
+
+def _decided(record: Record, author: str) -> Record:
+    return replace(record, decided_by=author or "a command on the node")

@@ -1,0 +1,23 @@
+"""The overview's findings about keys that MinIO may have locked out."""
+
+from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.web.buttons import Button
+from rs3gw.conditions.core import declared
+from rs3gw.conditions.core.condition import Finding
+from rs3gw.importing.minio import key_decisions
+
+_SHOW_KEYS = Button("Show the keys", "admin:minio")
+_review = cached_while_quiet(key_decisions.current)
+
+
+def findings() -> list[Finding]:
+    review, found = _review(), []
+    if review.to_review:
+        found.append(
+            declared.MINIO_KEYS_TO_REVIEW.finding(buttons=[_SHOW_KEYS], value=review.to_review)
+        )
+    if review.is_unknown:
+        found.append(declared.MINIO_KEYS_UNKNOWN.finding(buttons=[_SHOW_KEYS]))
+    if review.held:
+        found.append(declared.MINIO_KEYS_HELD.finding(buttons=[_SHOW_KEYS], value=review.held))
+    return found

@@ -1,0 +1,199 @@
+"""Imports from MinIO, or does a dry run. A second run adds only what is missing."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+
+from django.conf import settings
+
+from replication.log.errors import ControlError
+from replication.models import ReplicationRegion
+from replication.regions.agreed import region_rows
+from replication.regions.connections import region_writes
+from replication.regions.rules.reserved_destinations import minio_connections
+from replication.repair.protection import goal_status
+from rs3gw.importing.minio.bucket_import import import_buckets
+from rs3gw.importing.minio.core import access_rules, exports, server_defaults
+from rs3gw.importing.minio.core.access_rules import AccessRules
+from rs3gw.importing.minio.core.notification_rules import target_names
+from rs3gw.importing.minio.core.policy_conversion import GENERAL_DIFFERENCES
+from rs3gw.importing.minio.core.server_config import ServerConfig
+from rs3gw.importing.minio.identities import IdentityImport
+from rs3gw.importing.minio.import_report import Report, Result
+from rs3gw.importing.minio.import_request import ImportRequest
+from rs3gw.importing.minio.target_import import import_targets
+from rs3gw.s3.accounts import users
+from rs3gw.s3.accounts.core.checks import ROOT
+from rs3gw.storage import selectors
+
+# A takeover puts this prefix before the names of imported groups and policies, if logins of another
+# account could otherwise get their rights.
+TAKEOVER_PREFIX = "minio-"
+_OF_SILO = (
+    "The settings are those of Silo, so its policies are read as Silo does: deleting a version "
+    "needs s3:DeleteObjectVersion, and a resource such as photos/* allows no change of the bucket."
+)
+
+
+def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
+    """Create what MinIO has, and start to copy its objects.
+
+    Raises:
+        BadExport, ControlError: The import is not possible; nothing was changed.
+        Rs3gwError: The region refuses writes now; a second run continues.
+    """
+    buckets = exports.read_buckets(spec.bucket_export)
+    iam = exports.read_iam(spec.iam_export) if spec.iam_export else exports.Iam()
+    if spec.access_key in iam.keys:
+        raise ControlError("Use MinIO's root user: MinIO may hide locks and tags from other keys.")
+    if would_give_rights_to_logins(spec, iam):
+        raise ControlError(
+            "Choose a prefix. Without one, people who sign on with the names of MinIO's groups or "
+            f"policies would get their rights in the team {settings.RS3GW_STS_ACCOUNT}."
+        )
+    endpoints = [spec.endpoint.rstrip("/")]
+    options = region_writes.S3Options(
+        access_key=spec.access_key,
+        secret_key=spec.secret_key,
+        signing_region=spec.signing_region,
+        creates_buckets=False,
+    )
+    region = ReplicationRegion.objects.filter(name=spec.name).first()
+    keys = (spec.access_key, spec.secret_key)
+    if region is None:
+        region_writes.check_new_s3_region(spec.name, endpoints, options)
+    elif region.endpoints != endpoints or tuple(region_rows.credentials_of(region)) != keys:
+        raise ControlError(
+            f"The region {spec.name} has another address or key. Check what you entered, change "
+            "the region, or choose another name."
+        )
+    # The client library is large: only nodes that import load it.
+    from rs3gw.importing.minio.running_minio import RunningMinio
+
+    minio = RunningMinio(spec, endpoints[0])
+    listed, config = minio.bucket_names(), minio.config()
+    _check_account(spec, listed)
+    report = Report(is_dry_run)
+    if region is None and not is_dry_run:
+        region_writes.save_s3_region(
+            name=spec.name, endpoints=endpoints, options=options, author=spec.author
+        )
+    notes = [
+        *_protection_notes(minio.parity()),
+        *_client_notes(spec, config or ServerConfig.parse("")),
+    ]
+    sizes = dict.fromkeys(listed, 0) | minio.sizes(listed & buckets.keys())
+    import_contents(spec, report, exports.Contents(buckets, sizes, iam), config, notes)
+    return report
+
+
+def would_give_rights_to_logins(spec: ImportRequest, iam: exports.Iam) -> bool:
+    is_other_team = settings.RS3GW_STS_ACCOUNT not in ("", spec.name)
+    return bool(iam.policies) and is_other_team and not spec.prefix
+
+
+def import_contents(
+    spec: ImportRequest,
+    report: Report,
+    contents: exports.Contents,
+    config: ServerConfig | None,
+    notes: list[str],
+    *,
+    bucket_defaults: Mapping[str, bytes] | None = None,
+) -> None:
+    """Create MinIO's buckets, settings, users and keys here, and start to copy the objects.
+
+    The contents may come from MinIO's exports or from its drives.
+
+    Args:
+        bucket_defaults: Settings files by name. A bucket gets each of these files that it lacks.
+    """
+    notes = notes + (_permission_notes(config) if contents.iam.keys else [])
+    rules = AccessRules(
+        access_rules.find_restrictions(config, contents), is_silo=is_silo(config, contents)
+    )
+    if rules.is_silo:
+        notes.append(_OF_SILO)
+    _import_account(spec, report, notes)
+    buckets = server_defaults.with_defaults(contents.buckets, bucket_defaults or {})
+    contents = replace(contents, buckets=buckets)
+    settings_of_buckets = contents.buckets.values()
+    names = target_names(
+        files["notification.xml"] for files in settings_of_buckets if "notification.xml" in files
+    )
+    import_targets(spec, report, names, config or ServerConfig.parse(""))
+    # Keys come last, so that no client finds a bucket without its objects.
+    import_buckets(spec, report, contents, names, rules)
+    IdentityImport(spec, report, contents.iam, rules).run()
+
+
+def is_silo(config: ServerConfig | None, contents: exports.Contents) -> bool:
+    """Return whether policies must be read by the stricter rules of Silo, a fork of MinIO."""
+    return bool(settings.RS3GW_MINIO_IS_SILO) or access_rules.is_silo(config, contents)
+
+
+def _protection_notes(parity: int | None) -> Iterator[str]:
+    ours = goal_status.current_plan().copies - 1
+    if parity is None and not ours:
+        yield (
+            "This region keeps one copy of each object. If drives may fail under MinIO, set the "
+            "same protection first: `rs3gw protection set --disks N`."
+        )
+    elif parity is not None and ours < parity:
+        yield (
+            f"The protection is lower here: {parity} of MinIO's drives may fail, but "
+            f"{ours or 'none'} of these disks. Run `rs3gw protection set --disks {parity}` first."
+        )
+
+
+def _client_notes(spec: ImportRequest, config: ServerConfig) -> Iterator[str]:
+    """Say which requests MinIO accepts by its configuration, and this node refuses."""
+    origins = (config.get("api", "cors_allow_origin") or "*").replace(" ", "")
+    ours = set(settings.RS3GW_CORS_ORIGINS)
+    if "*" not in ours and not ours.issuperset(origins.split(",")):
+        yield (
+            f"MinIO answers web pages of {'any origin' if origins == '*' else origins}. If pages "
+            "upload or fetch objects, give their buckets CORS rules here, or set "
+            f"RS3GW_CORS_ORIGINS='{origins}' on all nodes."
+        )
+    if settings.RS3GW_ACCEPT_ANY_REGION:
+        return
+    advice = (
+        f"change their region to {settings.RS3GW_REGION}, unless you set "
+        "RS3GW_ACCEPT_ANY_REGION=true on all nodes."
+    )
+    if (config.region or spec.signing_region) not in ("us-east-1", settings.RS3GW_REGION):
+        yield f"Clients must {advice}"
+    elif not config.region:
+        yield f"MinIO accepts any region. Clients that sign for one like auto must {advice}"
+
+
+def _permission_notes(config: ServerConfig | None) -> list[str]:
+    notes = list(GENERAL_DIFFERENCES)
+    if config is None:
+        notes.append(
+            "MinIO's admin API cannot be read at this address. If MinIO uses an access management "
+            "plugin, its users get the rights of their policies here instead."
+        )
+    return notes
+
+
+def _check_account(spec: ImportRequest, listed: set[str]) -> None:
+    """Refuse an account with other buckets, because MinIO's policies for `*` would cover them."""
+    account = users.find_user(spec.name)
+    is_repeated = spec.name in minio_connections()
+    owned = [] if is_repeated else selectors.list_buckets(spec.name)
+    has_others = any(one.name not in listed or not selectors.is_bucket_empty(one) for one in owned)
+    if has_others or (account is not None and not account.is_account()):
+        raise ControlError(
+            f"{spec.name} is a user here, or a team with buckets of its own. Choose another "
+            "name, so that MinIO's users get no rights there."
+        )
+
+
+def _import_account(spec: ImportRequest, report: Report, notes: list[str]) -> None:
+    is_new = spec.name != ROOT and users.find_user(spec.name) is None
+    if is_new and not report.is_dry_run:
+        users.create_user(user_id=spec.name, author=spec.author)
+    with report.item("account", spec.name) as item:
+        item.result = Result.NEW if is_new else Result.EXISTS
+        item.notes += notes

@@ -1,0 +1,82 @@
+"""The page "Move from MinIO" of a node on MinIO's drives, and its buttons."""
+
+from collections.abc import Iterable
+
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.views.decorators.http import require_POST
+
+from cluster.region_pages import needs_named_node, page_url, with_own_node
+from replication.models import CopyJob, JobKind, TakenState
+from rs3gw.common.web.pages import errors_as_messages, page, respond
+from rs3gw.common.web.results import show_result
+from rs3gw.importing.buckets import import_jobs
+from rs3gw.importing.drives import takeover_status
+from rs3gw.importing.minio import key_buttons, takeover_report, volume_import
+from rs3gw.importing.minio.takeover_report import Decision
+from rs3gw.importing.takeover import file_removal, removal_plan
+from rs3gw.people.core.roles import ADMIN_ONLY
+
+
+def with_advice(jobs: Iterable[CopyJob]) -> list[tuple[CopyJob, str]]:
+    """Pair each import job with the advice that the page shows to the operator."""
+    return [(job, import_jobs.operator_advice(job)) for job in jobs]
+
+
+def show(request: HttpRequest, takeover: takeover_status.Takeover) -> HttpResponse:
+    """Render the page with the takeover's progress, its imports and the keys to decide about."""
+    # The report of the import names users and their keys.
+    is_admin = request.user.has_perm(ADMIN_ONLY)
+    report = volume_import.last_report() if is_admin else None
+    context = {
+        "title": f"Move from MinIO{with_own_node('on')}",
+        "takeover": takeover,
+        "is_admin": is_admin,
+        "removal": takeover_status.open_job(JobKind.REMOVAL),
+        # The function is passed uncalled, and the template calls it. So the part of the page that
+        # refreshes itself avoids the cost of counting the versions.
+        "versions": takeover_report.current if is_admin else None,
+        "unexplained": TakenState.UNEXPLAINED.value,
+        "report": report,
+        "misfits": report and [item for item in report.items if item.notes],
+        "jobs": with_advice(takeover_status.jobs()),
+        **key_buttons.page_context(request),
+    }
+    return respond(request, "minio/takeover.html", context, live=("takeover",))
+
+
+@page("move-from-minio/check/", "minio_check", of_node=True)
+@needs_named_node
+@require_POST
+def check(request: HttpRequest) -> HttpResponse:
+    """Start a new check of the versions that were taken over, and return to the page."""
+    _require_admin(request)
+    decision = {one.value: one for one in Decision}.get(request.POST.get("unexplained", ""))
+    with errors_as_messages(request):
+        takeover_report.start_check(unexplained=decision, author=request.user.get_username())
+        show_result(request, "The check has started.", [])
+    return HttpResponseRedirect(page_url("admin:minio"))
+
+
+@page("move-from-minio/remove-files/", "minio_remove_files", of_node=True)
+@needs_named_node
+def remove_files(request: HttpRequest) -> HttpResponse:
+    """Show what a removal of MinIO's files would delete (GET), or start the removal (POST)."""
+    _require_admin(request)
+    if takeover_status.current() is None:
+        return HttpResponseRedirect(page_url("admin:minio"))
+    if request.method == "POST":
+        with errors_as_messages(request):
+            file_removal.start(request.user.get_username())
+            show_result(request, "The removal of MinIO's files has started.", [])
+        return HttpResponseRedirect(page_url("admin:minio"))
+    context = {
+        "title": "Remove MinIO's files" + with_own_node("on"),
+        "plan": removal_plan.current(),
+    }
+    return respond(request, "minio/remove_files.html", context)
+
+
+def _require_admin(request: HttpRequest) -> None:
+    if not request.user.has_perm(ADMIN_ONLY):
+        raise PermissionDenied

@@ -1,0 +1,124 @@
+"""Reports on a takeover of MinIO's drives, and starts a new check of the copied versions.
+
+The REST API, the commands and the admin all use this module.
+"""
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from replication.jobs import controls
+from replication.log.errors import ControlError
+from replication.models import HealingJob, JobState, TakenBucket, TakenState, TakenVersion
+from replication.models.takeover import SETTLED_STATES
+from rs3gw.importing.drives import taken_versions, takeover_status
+from rs3gw.importing.takeover import recheck, removal_plan
+
+NO_TAKEOVER = "none"
+LISTED_MAX = 1000
+
+
+class Decision(StrEnum):
+    """An admin's decision about the versions in the state `unexplained`.
+
+    These versions are on MinIO's drives but not here: either the import of release 0.5.0 has missed
+    them, or clients have deleted them. `FETCH` copies the versions, and `DROP` counts them as
+    deleted.
+    """
+
+    FETCH = "fetch"
+    DROP = "drop"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VersionCount:
+    """How many versions are in one state."""
+
+    state: str
+    meaning: str
+    count: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VersionState:
+    """A version, and what has become of it."""
+
+    state: str
+    bucket: str
+    key: str
+    version_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TakeoverReport:
+    """The state of this node's takeover of MinIO's drives."""
+
+    stage: str
+    headline: str
+    advice: str
+    counts: list[VersionCount]
+    unsettled: list[VersionState]
+    repaired: list[VersionState]
+    left_count: int
+    left_files: list[str]
+
+
+def current(offset: int = 0) -> TakeoverReport:
+    """Return the takeover's stage, its counts of versions, and a page of the notable versions.
+
+    The page lists unsettled and repaired versions, up to `LISTED_MAX` for each state.
+
+    Args:
+        offset: The number of versions to skip in each state.
+    """
+    takeover, left = takeover_status.current(), removal_plan.files_left()
+    records = {state: taken_versions.in_state(state) for state in TakenState}
+    counts = [
+        VersionCount(state=state.value, meaning=str(state.label), count=rows.count())
+        for state, rows in records.items()
+    ]
+
+    def page(state: TakenState) -> list[VersionState]:
+        rows = records[state].order_by("bucket", "key", "pk")[offset : offset + LISTED_MAX]
+        return list(map(_as_listed, rows))
+
+    return TakeoverReport(
+        stage=takeover.stage.value if takeover else NO_TAKEOVER,
+        headline=takeover.headline if takeover else removal_plan.NO_FILES.rstrip("."),
+        advice=takeover.advice if takeover else "",
+        counts=[one for one in counts if one.count],
+        unsettled=[
+            one for state in TakenState if state not in SETTLED_STATES for one in page(state)
+        ],
+        repaired=page(TakenState.REPAIRED),
+        left_count=left.count,
+        left_files=left.names,
+    )
+
+
+def _as_listed(record: TakenVersion) -> VersionState:
+    return VersionState(
+        state=record.state, bucket=record.bucket, key=record.key, version_id=record.version_id
+    )
+
+
+def start_check(*, unexplained: Decision | None, author: str) -> HealingJob:
+    """Start or resume the job that checks unsettled versions again and fetches them if it can.
+
+    Args:
+        unexplained: What to do with the versions in the state `unexplained`. None leaves them
+            undecided.
+
+    Raises:
+        ControlError: This node has taken over nothing.
+    """
+    recheck.adopt_unrecorded_imports()
+    if unexplained is not None:
+        recheck.decide_unexplained(should_fetch=unexplained is Decision.FETCH)
+    if unexplained is not None or not takeover_status.unchecked_buckets():
+        recheck.check_again()
+    job = recheck.start_if_needed(author) if TakenBucket.objects.exists() else None
+    if job is None:
+        raise ControlError("This node has taken over no drives of MinIO. Ask the node that has.")
+    if job.state == JobState.PAUSED:
+        controls.resume(job, author=author)
+    return job

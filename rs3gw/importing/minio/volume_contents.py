@@ -1,0 +1,110 @@
+"""Creates the buckets, settings, users and keys that were read from MinIO's drives."""
+
+from dataclasses import replace
+
+from django.conf import settings
+
+from rs3gw.common.environment import minio_drives, minio_variables
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.importing.minio import key_records, key_review, services
+from rs3gw.importing.minio.core import access_rules, server_defaults
+from rs3gw.importing.minio.core.exports import Key
+from rs3gw.importing.minio.import_report import Report
+from rs3gw.importing.minio.import_request import ImportRequest
+from rs3gw.importing.minio.key_records import AUTHOR, WHOLE_REVIEW, Record, Subject
+from rs3gw.importing.minio.volume_survey import Say, Survey
+from rs3gw.s3.accounts import access_keys
+from rs3gw.s3.accounts.core.checks import ROOT
+
+__all__ = ["AUTHOR", "create", "log_notes", "review_earlier_takeover"]
+
+
+def create(survey: Survey) -> Report:
+    """Create the buckets, users and keys that the survey found, and start to copy the objects."""
+    access_key, secret_key = map(minio_drives.variable, minio_drives.ROOT_KEY)
+    spec = ImportRequest(
+        endpoint="",
+        access_key=access_key,
+        secret_key=secret_key,
+        bucket_export=b"",
+        name=ROOT,
+        with_root_key=True,
+        author=AUTHOR,
+        scanned_ms=survey.state.scanned_ms,
+    )
+    if services.would_give_rights_to_logins(spec, survey.contents.iam):
+        spec = replace(spec, prefix=services.TAKEOVER_PREFIX)
+    report = Report(is_dry_run=False)
+    with report.item("drives", ", ".join(settings.RS3GW_MINIO_DRIVES)) as drives:
+        drives.notes += survey.notes
+    _record_restricted_keys(survey, access_key)
+    services.import_contents(
+        spec, report, survey.contents, survey.config, [], bucket_defaults=_bucket_defaults(survey)
+    )
+    return report
+
+
+def _bucket_defaults(survey: Survey) -> dict[str, bytes]:
+    """Return MinIO's server-wide encryption and CORS settings as settings files of a bucket.
+
+    The files have the names and the format of a bucket export.
+    """
+    defaults = {}
+    if minio_variables.wants_encryption():
+        defaults["bucket-encryption.xml"] = server_defaults.ENCRYPTION
+    origins = survey.config.get("api", "cors_allow_origin")
+    if origins not in ("", "*") and "*" in settings.RS3GW_CORS_ORIGINS:
+        defaults["cors.xml"] = server_defaults.cors_rule(origins)
+    return defaults
+
+
+def _record_restricted_keys(survey: Survey, root_user: str) -> None:
+    """Record which keys MinIO may have locked out, and why, before the import creates the keys.
+
+    The root key exists before the import. So the first takeover turns that key off here, if the key
+    is restricted.
+    """
+    iam, known = survey.contents.iam, key_records.read_all()
+    restrictions = access_rules.find_restrictions(survey.config, survey.contents)
+    keys = {**iam.keys, root_user: Key(root_user, "")}
+    restricted = access_rules.restricted_keys(restrictions, keys, iam, root_user)
+    is_first = not key_review.has_taken_over()
+    root_key = access_keys.find_key(root_user)
+    if is_first and root_key and root_key.is_enabled and root_user in restricted:
+        # The node's first start has created this key, and no client has been served since.
+        access_keys.disable_access_key(root_key, author=AUTHOR)
+    records = {}
+    for name, restriction in restricted.items():
+        if (Subject.KEY, name) not in known:
+            stored = access_keys.find_key(name)
+            records[Subject.KEY, name] = Record(
+                reason=restriction.reason,
+                is_certain=restriction.is_certain,
+                has_arrived_off=is_first or stored is None,
+            )
+    if is_first and WHOLE_REVIEW not in known:
+        records[WHOLE_REVIEW] = Record()
+    key_records.save(records, author=AUTHOR)
+
+
+def log_notes(report: Report, say: Say) -> None:
+    """Log one line for each thing that was left out, or that works differently here."""
+    for item in report.items:
+        if item.kind in ("drives", "account"):
+            lead = "note: "
+        else:
+            lead = f"{item.kind} {item.name} ({item.result}): "
+        for note in item.notes:
+            say(lead + note)
+
+
+def review_earlier_takeover(say: Say) -> None:
+    """Check the keys that release 0.5.0 has imported from MinIO's drives.
+
+    Call this at every start of a node on MinIO's drives, before anything is imported, and also
+    when MinIO's files are gone.
+    """
+    try:
+        key_review.run(say)
+    except Rs3gwError as error:
+        say(f"The keys from MinIO cannot be reviewed now; the next start does it. {error.message}")

@@ -1,0 +1,211 @@
+"""Takes over the drives of a stopped MinIO when a node starts. The worker then copies the objects.
+
+The first start refuses what it cannot take whole. A later one serves what is here, because clients
+may have written to it, and the overview says what is missing.
+"""
+
+import sqlite3
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
+
+import msgspec
+from django.conf import settings
+
+from replication.models import CopyJob, JobState, TakenState, TakenVersion
+from rs3gw.common.environment import silent_drives
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.importing.buckets import import_jobs
+from rs3gw.importing.core.import_plan import Options, Phase
+from rs3gw.importing.drives import (
+    drive_reads,
+    minio_catalog,
+    scan,
+    taken_versions,
+    takeover_status,
+    traces,
+)
+from rs3gw.importing.drives.volume import VolumeUnusable, open_volume
+from rs3gw.importing.minio import volume_contents, volume_survey
+from rs3gw.importing.minio.import_report import Report, Result
+from rs3gw.importing.minio.volume_contents import AUTHOR
+from rs3gw.importing.minio.volume_survey import MinioRuns, Refused, Say, Survey
+from rs3gw.importing.takeover import recheck
+from rs3gw.storage import selectors
+
+
+def look_first(say: Say) -> Survey:
+    """Return what the drives have, or raise `Refused`. It needs no database."""
+    _skip_silent_drives()
+    try:
+        survey = volume_survey.look(say)
+    except VolumeUnusable as error:
+        raise Refused(error.message) from None
+    if reasons := list(volume_survey.obstacles(survey)):
+        # A key or a permission may be mended without a trace of MinIO.
+        minio_catalog.path().unlink()
+        raise Refused(*reasons)
+    return survey
+
+
+def take_over(say: Say, protect: Callable[[int], None]) -> None:
+    """Create what MinIO has, or what it has got since the last start.
+
+    Args:
+        protect: Lets so many drives fail, unless the node has a protection or buckets.
+    """
+    _skip_silent_drives()
+    jobs, now = takeover_status.jobs(), traces.read(settings.RS3GW_MINIO_DRIVES)
+    is_open = any(job.is_open for job in jobs)
+    if is_open and settings.RS3GW_CLUSTER_ENABLED:
+        raise Refused(volume_survey.NOT_ALONE)
+    volume_contents.review_earlier_takeover(say)
+    unrecorded = recheck.adopt_unrecorded_imports()
+    if now:
+        _update_old_catalog(say, was_served=bool(jobs))
+        _import_what_is_new(say, protect, jobs, now)
+        _retry_unfinished({job.bucket for job in unrecorded})
+    elif not is_open:
+        minio_catalog.delete()
+    if now or settings.RS3GW_MINIO_RANDOM_ETAGS:
+        _retry_unsettled()
+    if recheck.start_if_needed():
+        say("The objects from MinIO are being checked. Buckets > Move from MinIO shows the result")
+
+
+def _skip_silent_drives() -> None:
+    """Do not wait a second time for the drives that hung at the beginning of this start."""
+    drive_reads.give_up(silent_drives.among(settings.RS3GW_MINIO_DRIVES))
+
+
+def _import_what_is_new(
+    say: Say, protect: Callable[[int], None], jobs: Sequence[CopyJob], now: traces.Traces
+) -> None:
+    state = minio_catalog.state()
+    was_served = bool(jobs and state and state.report) or any(job.worked_at for job in jobs)
+    has_minio_run = bool(state and traces.have_changed(state.traces, now))
+    if state and _is_imported(state, now):
+        return
+    if not was_served:
+        survey = look_first(say)
+        if not selectors.list_buckets():
+            protect(parity := volume_survey.parity_that_fits(survey))
+            survey.notes.extend(volume_survey.parity_notes(survey, parity))
+        _import(survey, say, is_first=True)
+    elif not settings.RS3GW_CLUSTER_ENABLED:
+        _import_changes(say, has_minio_run=has_minio_run)
+    elif not has_minio_run and not (
+        state and state.report and volume_survey.is_current(state, now)
+    ):
+        _list_again_in_cluster(say, state)
+
+
+def _update_old_catalog(say: Say, *, was_served: bool) -> None:
+    """Correct a catalog of 0.5.0, and keep the old one, which shows what that release has seen."""
+    state = minio_catalog.state()
+    if state is None or state.format == minio_catalog.FORMAT:
+        return
+    if not was_served:
+        minio_catalog.delete()
+        return
+    try:
+        minio_catalog.keep_as_earlier()
+        scan.update_old_catalog(open_volume(settings.RS3GW_MINIO_DRIVES), say)
+    except (OSError, sqlite3.Error, VolumeUnusable) as error:
+        say(f"MinIO's drives cannot be listed now: {error}")
+
+
+def _list_again_in_cluster(say: Say, before: minio_catalog.State | None) -> None:
+    """List the drives after one has returned or the catalog was lost, and let the check fetch.
+
+    An import cannot run in a cluster, because the other nodes cannot read the drives. The records
+    outlast the catalog, so a bucket stays checked if they settle all of its listed versions.
+    """
+    try:
+        survey = volume_survey.look(say)
+    except Rs3gwError as error:
+        say(f"MinIO's drives cannot be listed now. {error.message}")
+        return
+    # Until the state is saved, each start comes here again, so a kill cannot skip the check.
+    names = [job.bucket for job in takeover_status.jobs()]
+    if unsettled := list(filter(taken_versions.has_unsettled_listed, names)):
+        recheck.check_again(unsettled)
+    no_report = msgspec.json.encode(Report(is_dry_run=False)).decode()
+    _save_state(survey, (before and before.report) or no_report)
+
+
+def _import_changes(say: Say, *, has_minio_run: bool) -> None:
+    if has_minio_run:
+        say("MinIO has run on these drives since the last start, so its changes are copied")
+    try:
+        _import(volume_survey.look(say), say, is_first=False)
+    except MinioRuns:
+        raise
+    except Rs3gwError as error:
+        say(f"What is on MinIO's drives cannot be imported now. {error.message}")
+
+
+def _is_imported(state: minio_catalog.State, now: traces.Traces) -> bool:
+    """The database may be older than the catalog, so that is asked too."""
+    has_all = state.report and not takeover_status.buckets_without_import(state)
+    return bool(has_all) and volume_survey.is_current(state, now)
+
+
+def _retry_unfinished(unrecorded: Collection[str]) -> None:
+    """Start the imports again that have stopped, and the open ones of 0.5.0, from the first key."""
+    for job in () if settings.RS3GW_CLUSTER_ENABLED else takeover_status.jobs():
+        has_stopped = job.state == JobState.CANCELLED or (job.is_open and job.phase == Phase.READY)
+        is_unchecked = takeover_status.is_copying(job) and job.bucket in unrecorded
+        if (has_stopped or is_unchecked) and takeover_status.bucket_of(job):
+            options = replace(Options.from_json(job.options), is_finishing=False)
+            import_jobs.start(
+                bucket=job.bucket, region="", options=options, author=AUTHOR, restart=True
+            )
+
+
+def _retry_unsettled() -> None:
+    """Check the wrong and missing versions again: a drive, a key or a setting may be back."""
+    retrying = {job.bucket for job in takeover_status.jobs() if job.is_open}
+    wrong, missing = (
+        set(taken_versions.in_state(state).values_list("bucket", flat=True).distinct())
+        for state in (TakenState.WRONG, TakenState.MISSING)
+    )
+    if wrong or missing - retrying:
+        recheck.check_again((wrong | missing) - retrying)
+
+
+def _import(survey: Survey, say: Say, *, is_first: bool) -> None:
+    report = volume_contents.create(survey)
+    state = replace(survey.state, buckets=sorted(survey.contents.buckets))
+    if is_first and takeover_status.buckets_without_import(state):
+        skipped = (item for item in report.items if item.result == Result.SKIPPED)
+        raise Refused(*(f"The {i.kind} {i.name}: {' '.join(i.notes)}" for i in skipped))
+    volume_contents.log_notes(report, say)
+    _save_state(survey, msgspec.json.encode(report).decode())
+    say("MinIO's buckets are here. Their objects are copied while clients use them; see the admin")
+
+
+def _save_state(survey: Survey, report: str) -> None:
+    state = replace(survey.state, buckets=sorted(survey.contents.buckets), report=report)
+    state.total_keys, state.total_bytes = minio_catalog.totals()
+    state.are_files_removed = state.are_files_removed or _has_removal_left_nothing(state)
+    scans = {
+        job.bucket: Options.from_json(job.options).scanned_ms for job in takeover_status.jobs()
+    }
+    state.outdated_buckets = [
+        name
+        for name, scanned_ms in scans.items()
+        if scanned_ms != state.scanned_ms and minio_catalog.has_versions_after(name, scanned_ms)
+    ]
+    minio_catalog.save_state(state)
+
+
+def _has_removal_left_nothing(state: minio_catalog.State) -> bool:
+    """Return whether an earlier removal has deleted all versions, which a new catalog forgets."""
+    if state.total_keys or minio_catalog.with_remark(minio_catalog.LEFTOVER).count:
+        return False
+    return TakenVersion.objects.filter(is_removed=True).exists()
+
+
+def last_report() -> Report | None:
+    state = minio_catalog.state()
+    return msgspec.json.decode(state.report, type=Report) if state and state.report else None

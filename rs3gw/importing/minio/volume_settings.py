@@ -1,0 +1,120 @@
+"""Reads MinIO's own objects in `.minio.sys`: its configuration, users and bucket settings."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from rs3gw.common.environment import minio_drives, minio_variables
+from rs3gw.common.environment.minio_drives import MASTER_KEY, SYSTEM_FOLDER
+from rs3gw.importing.core import minio_formats
+from rs3gw.importing.drives import scan
+from rs3gw.importing.drives.core import sealed_data, stored_objects
+from rs3gw.importing.drives.core.stored_objects import Unreadable
+from rs3gw.importing.drives.version_reads import VersionReader
+from rs3gw.importing.drives.volume import Volume, VolumeUnusable
+from rs3gw.importing.minio.core import known_settings, stored_settings
+from rs3gw.importing.minio.core.exports import SHAPE_ERRORS, Iam
+from rs3gw.importing.minio.core.known_settings import Treatment
+from rs3gw.importing.minio.core.server_config import ServerConfig
+from rs3gw.storage.core.objects import NULL_VERSION
+
+_IAM = "config/iam"
+
+
+@dataclass(frozen=True, slots=True)
+class StoredSettings:
+    """Each method raises `VolumeUnusable` for a file that is there, but cannot be read."""
+
+    volume: Volume
+
+    def pools(self) -> list[str]:
+        with _reading("pool.bin"):
+            data = self._read("pool.bin")
+            return stored_settings.pools_in_use(data) if data else []
+
+    def has_config(self) -> bool:
+        """Return whether the drives have `config.json`, which MinIO writes at its first start."""
+        return self._is_file("config/config.json")
+
+    def config(self) -> ServerConfig:
+        variables = minio_variables.current()
+        with _reading(name := "config/config.json"):
+            return stored_settings.server_config(self._read_json(name), variables)
+
+    def bucket_files(self, bucket: str) -> dict[str, bytes]:
+        with _reading(name := f"buckets/{bucket}/.metadata.bin"):
+            data = self._read(name)
+            return stored_settings.bucket_files(data) if data else {}
+
+    def iam(self) -> Iam:
+        with _reading(name := f"{_IAM}/format.json"):
+            stored_settings.check_iam_format(self._read_json(name))
+        files, unknown = {}, []
+        for name in self._names_below("config"):
+            below_iam = name.removeprefix("iam/")
+            treatment = known_settings.look_up(known_settings.CONFIG_FILES, name)
+            with _reading(path := f"config/{name}"):
+                if name != below_iam and stored_settings.is_iam_file(below_iam):
+                    files[below_iam] = self._read_json(path)
+                elif treatment is Treatment.UNKNOWN and self._is_file(path):
+                    unknown.append(name)
+        with _reading(_IAM):
+            return stored_settings.iam({n: data for n, data in files.items() if data}, unknown)
+
+    def open_uploads(self) -> int:
+        return sum(name.count("/") == 1 for name in self._names_below("multipart"))
+
+    def _names_below(self, folder: str) -> set[str]:
+        names, level = set[str](), [""]
+        drives = tuple(self.volume.drives)
+        while level:
+            places = [(drives, f"{SYSTEM_FOLDER}/{folder}/{prefix}") for prefix in level]
+            found = {
+                prefix + name
+                for prefix, copies in zip(level, scan.read_folders(places), strict=True)
+                for copy in copies
+                for name in copy.folders
+            }
+            names, level = names | found, [f"{name}/" for name in found]
+        return names
+
+    def _is_file(self, name: str) -> bool:
+        """Return whether a path in MinIO's system folder names a settings file.
+
+        MinIO stores each such file as an object, which is a folder on the drives. An object with
+        damaged metadata counts as a file too.
+        """
+        try:
+            return bool(self.volume.versions(SYSTEM_FOLDER, name))
+        except ValueError:
+            return True
+
+    def _read(self, name: str) -> bytes:
+        """Return the content of a file in MinIO's system folder, or b"" if the file is absent."""
+        found = self.volume.versions(SYSTEM_FOLDER, name).get(NULL_VERSION)
+        if found is None or found.held.version.stored is None:
+            return b""
+        opened = stored_objects.open_object(SYSTEM_FOLDER, name, found.held.version, None)
+        return b"".join(
+            VersionReader(opened, found).read(0, opened.listed.size_bytes, is_strict=True)
+        )
+
+    def _read_json(self, name: str) -> bytes:
+        data = self._read(name)
+        if sealed_data.is_sealed_file(data):
+            if self.volume.master_key is None:
+                raise ValueError(f"it is encrypted by KES, or {MASTER_KEY} is not set")
+            return self.volume.master_key.open_file(data, SYSTEM_FOLDER, name)
+        if not data or (data.startswith(b"{") and data.rstrip().endswith(b"}")):
+            return data
+        root = map(minio_drives.variable, minio_drives.ROOT_KEY)
+        return minio_formats.decrypt_with_password(data, ":".join(root))
+
+
+@contextmanager
+def _reading(name: str) -> Iterator[None]:
+    try:
+        yield
+    except (*SHAPE_ERRORS, Unreadable) as error:
+        why = str(error) if isinstance(error, ValueError) else "it has an unknown format"
+        raise VolumeUnusable(f"{SYSTEM_FOLDER}/{name} cannot be read: {why}.") from None

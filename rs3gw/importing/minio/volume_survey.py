@@ -1,0 +1,250 @@
+"""Looks at MinIO's drives before anything is served, and refuses what cannot be taken whole."""
+
+import shutil
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+
+from django.conf import settings
+
+from rs3gw.bodies.core.node_room import Room
+from rs3gw.common.environment import env, minio_drives, silent_drives
+from rs3gw.common.environment.minio_drives import OWN_FOLDER
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.units import format_bytes
+from rs3gw.importing.drives import minio_catalog, scan, traces
+from rs3gw.importing.drives.core.stored_objects import Obstacle
+from rs3gw.importing.drives.volume import Volume, VolumeUnusable, open_volume
+from rs3gw.importing.minio.core import access_rules, drive_room, stored_settings
+from rs3gw.importing.minio.core.exports import Contents
+from rs3gw.importing.minio.core.server_config import ServerConfig
+from rs3gw.importing.minio.volume_settings import StoredSettings
+from rs3gw.storage.core.bucket_name_rules import check_new_bucket_name
+from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, by_drive, space_of
+from rs3gw.storage.core.pieces import PARITY_MAX
+from rs3gw.storage.disks import disk_reserve, shared_space
+
+Say = Callable[[str], None]
+CHOSEN_PARITY = "RS3GW_INIT_PROTECTION_DISKS"
+NOT_ALONE = "Other nodes cannot read them. Set RS3GW_CLUSTER_ENABLED=false until all is copied."
+
+
+class MinioRuns(Rs3gwError):
+    def __init__(self, sign: str) -> None:
+        super().__init__(f"MinIO still runs on these drives: {sign}. Stop it, and start again.")
+
+
+class Refused(Rs3gwError):
+    def __init__(self, *reasons: str) -> None:
+        listed = "".join(f"\n- {reason}" for reason in reasons)
+        super().__init__(
+            f"rs3gw cannot take over MinIO's drives.{listed}\n"
+            "MinIO's files are unchanged, and it can start again. Then remove the cause, or move "
+            "over S3: give rs3gw other disks, and use Buckets > Move from MinIO in its admin. See "
+            "docs/guide/move-from-minio.md."
+        )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Survey:
+    """What the drives have besides the objects, which are in the catalog.
+
+    Attributes:
+        notes: What is left out, or works differently here.
+    """
+
+    state: minio_catalog.State
+    contents: Contents
+    config: ServerConfig
+    notes: list[str]
+
+
+def look(say: Say) -> Survey:
+    """Read the drives, and list them unless the catalog is current.
+
+    Raises:
+        MinioRuns: Nothing can be relied on.
+        VolumeUnusable: Drives, settings or users cannot be read.
+    """
+    drives = settings.RS3GW_MINIO_DRIVES
+    if process := traces.running_process(drives):
+        raise MinioRuns(f"it is the process {process}")
+    before, volume = traces.read(drives), open_volume(drives)
+    stored = StoredSettings(volume)
+    _require_all_sets(volume, stored)
+    config, iam = stored.config(), stored.iam()
+    parity = stored_settings.parity(config, len(volume.sets[0]))
+    _require_enough_drives(volume, parity)
+    state = minio_catalog.state()
+    if state is None or not is_current(state, before):
+        scan.write_catalog(volume, before, say)
+    if traces.seconds_until_certain(before):
+        say("waiting a few seconds, to be sure that MinIO has stopped")
+    if not traces.stay_unchanged(before):
+        raise MinioRuns("it has just written to them")
+    state = minio_catalog.state()
+    assert state is not None
+    wanted = [
+        name for name in state.buckets if _has_objects(name) or not check_new_bucket_name(name)
+    ]
+    buckets = {name: stored.bucket_files(name) for name in wanted}
+    return Survey(
+        state=replace(state, parity=parity),
+        contents=Contents(buckets, dict.fromkeys(buckets, 0), iam),
+        config=config,
+        notes=list(_notes(volume, stored, config, sorted(set(state.buckets) - set(wanted)))),
+    )
+
+
+def is_current(state: minio_catalog.State, now: traces.Traces) -> bool:
+    """A drive that has failed since changes nothing, but one that is back may have more."""
+    return now.items() <= state.traces.items()
+
+
+def _has_objects(bucket: str) -> bool:
+    return bool(minio_catalog.keys_from(bucket, "", 1))
+
+
+def _require_all_sets(volume: Volume, stored: StoredSettings) -> None:
+    count, named = sum(map(len, volume.sets)), len(settings.RS3GW_MINIO_DRIVES)
+    advice = "Name all of them, as MinIO's command did. Drives of several machines cannot be read."
+    if count > named:
+        raise VolumeUnusable(f"MinIO had {count} drives, and the command names {named}. {advice}")
+    _require_enough_drives(volume, max(map(len, volume.sets), default=0) // 2)
+    if len(pools := stored.pools()) > volume.pools:
+        raise VolumeUnusable(f"MinIO had the drives {' and '.join(pools)}. {advice}")
+
+
+def _require_enough_drives(volume: Volume, parity: int) -> None:
+    if not volume.sets or any(drives.count("") > parity for drives in volume.sets):
+        why = "; ".join(f"{folder}: {why}" for folder, why in volume.absent.items())
+        raise VolumeUnusable(f"More drives are missing than MinIO can bear. {why}.")
+
+
+def _notes(
+    volume: Volume, stored: StoredSettings, config: ServerConfig, empty_folders: list[str]
+) -> Iterator[str]:
+    for folder, why in volume.absent.items():
+        yield f"MinIO's objects are read without {folder}, because {why}."
+    if volume.healing:
+        yield f"MinIO had not finished healing {', '.join(sorted(volume.healing))}."
+    if (damaged := minio_catalog.with_obstacle(Obstacle.DAMAGED)).count:
+        yield f"These objects {Obstacle.DAMAGED}: {damaged}."
+    if (leftovers := minio_catalog.with_remark(minio_catalog.LEFTOVER)).count:
+        yield (
+            "Versions that too few drives have to be read are left out, as MinIO does, and their "
+            f"files are never removed: {leftovers}."
+        )
+    if (files := minio_catalog.with_remark(minio_catalog.OTHER_FILE)).count:
+        yield f"These files are no objects of MinIO, and are left out: {files}."
+    if empty_folders:
+        yield f"These have no objects, and cannot be buckets here: {', '.join(empty_folders)}."
+    if count := stored.open_uploads():
+        yield f"Multipart uploads that were not completed must begin again: {count:,}."
+    origins = config.get("api", "cors_allow_origin")
+    if origins not in ("", "*") and "*" in settings.RS3GW_CORS_ORIGINS:
+        yield (
+            "MinIO answered only some web pages, so its buckets get a CORS rule for those. For new "
+            f"buckets, set RS3GW_CORS_ORIGINS={origins}."
+        )
+
+
+def obstacles(survey: Survey) -> Iterator[str]:
+    """Yield why a takeover would leave out something that MinIO can still serve."""
+    for obstacle in (one for one in Obstacle if one is not Obstacle.DAMAGED):
+        if (found := minio_catalog.with_obstacle(obstacle)).count:
+            yield f"These objects {obstacle}: {found}."
+    yield from access_rules.reasons_to_refuse(survey.config, survey.contents)
+    for name in survey.contents.buckets:
+        if problem := check_new_bucket_name(name):
+            yield f"The bucket {name} cannot keep its name. {problem}"
+    if not all(map(minio_drives.variable, minio_drives.ROOT_KEY)):
+        yield "Set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD. MinIO's default for both is minioadmin."
+    if settings.RS3GW_CLUSTER_ENABLED:
+        yield NOT_ALONE
+
+
+def parity_that_fits(survey: Survey) -> int:
+    """Return how many drives may fail here: as many as under MinIO, or fewer for lack of room.
+
+    Raises:
+        Refused: The copy does not fit, or only without any protection.
+    """
+    versions, inline_bytes, small_bytes, large_bytes = minio_catalog.sizes()
+    objects = drive_room.Objects(
+        versions=versions,
+        inline_bytes=inline_bytes,
+        small_bytes=small_bytes,
+        large_bytes=large_bytes,
+    )
+    drives, index_free_bytes = _measure_drives(), shutil.disk_usage(settings.RS3GW_DATA_DIR).free
+    is_in_sqlite = settings.RS3GW_DATABASE_URL.startswith("sqlite")
+    if not is_in_sqlite:
+        drives = replace(drives, index_drive=None)
+    elif objects.database_bytes > index_free_bytes:
+        raise Refused(
+            f"The index needs room for about {format_bytes(objects.database_bytes)} in "
+            f"{settings.RS3GW_DATA_DIR}, which has {format_bytes(index_free_bytes)} free."
+        )
+    is_chosen = env.is_set(CHOSEN_PARITY)
+    wanted = settings.RS3GW_INIT_PROTECTION_DISKS if is_chosen else survey.state.parity
+    most = min(wanted, len(drives.total_bytes) - 1, PARITY_MAX)
+    least = most if is_chosen else min(1, most)
+    for parity in range(most, least - 1, -1):
+        if drive_room.fits(objects, drives, parity):
+            return parity
+    raise Refused(_lack_of_room(objects, drives, least))
+
+
+def _lack_of_room(objects: drive_room.Objects, drives: drive_room.Drives, parity: int) -> str:
+    size = format_bytes(objects.inline_bytes + objects.small_bytes + objects.large_bytes)
+    needed = format_bytes(drive_room.needed_bytes(objects, drives, parity))
+    protected = f" if {parity} of them may fail" * bool(parity)
+    text = (
+        f"There is too little room. A copy of the {size} of objects takes about {needed} on the "
+        f"drives{protected}, and they have {format_bytes(sum(drives.usable_bytes))} free besides a "
+        "reserve. Free some room, or add a disk in RS3GW_BODY_DIRS."
+    )
+    if parity and drive_room.fits(objects, drives, 0):
+        return f"{text} With {CHOSEN_PARITY}=0 it fits, but a drive that dies loses objects."
+    return text
+
+
+def parity_notes(survey: Survey, parity: int) -> Iterator[str]:
+    if parity >= survey.state.parity:
+        return
+    why = "there is no room for more until MinIO's files are deleted"
+    if env.is_set(CHOSEN_PARITY):
+        why = f"{CHOSEN_PARITY} says so"
+    elif parity == len(_measure_drives().total_bytes) - 1:
+        why = "drives are missing, or several folders are on one drive"
+    yield (
+        f"The protection is lower here: {survey.state.parity} of the drives could fail under "
+        f"MinIO, and {parity or 'none'} now, because {why}."
+    )
+
+
+def _measure_drives() -> drive_room.Drives:
+    """Folders on one drive count as one."""
+    data_dir = str(settings.RS3GW_DATA_DIR)
+    folders = silent_drives.leave_out(settings.RS3GW_BODY_DIRS or [data_dir])
+    disks = list(filter(None, map(_disk_at, folders)))
+    if not disks:
+        raise Refused(f"The node cannot use the folder {OWN_FOLDER} on any drive.")
+    groups, index_device = by_drive(disks), shared_space.space_at(data_dir).device
+    spaces = list(map(space_of, groups))
+    rooms = (Room(free - int(disk_reserve.reserve_bytes(total)), total) for free, total in spaces)
+    places = (n for n, group in enumerate(groups) if any(d.device == index_device for d in group))
+    return drive_room.Drives(
+        total_bytes=[total for _, total in spaces],
+        usable_bytes=[room.rebuild_bytes for room in rooms],
+        index_drive=next(places, None),
+    )
+
+
+def _disk_at(path: str) -> Disk | None:
+    try:
+        usage, space = shutil.disk_usage(path), shared_space.space_at(path)
+    except OSError:
+        return None
+    disk = Disk(id=path, path=path, use=DiskUse.IN_USE, state=DiskState.OK, **space._asdict())
+    return replace(disk, free_bytes=usage.free, total_bytes=usage.used + usage.free)

@@ -1,0 +1,303 @@
+"""Stores the objects that an import fetches, as if the bucket's owner had written them here."""
+
+import math
+import threading
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from itertools import accumulate
+
+from replication.log.errors import EventRefused
+from replication.log.writes import multipart_uploads, new_bodies, object_writes, part_writes
+from replication.regions.s3_endpoints.parallel_transfers import ParallelTransfers
+from rs3gw.bodies import body_reads
+from rs3gw.bodies.transfers.rate_limiter import RateLimiter
+from rs3gw.common.crypto.named_keys import stored_data_key
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.slots import Slot
+from rs3gw.importing.core.import_plan import (
+    ListedVersion,
+    LocalKeyState,
+    PartDigest,
+    SourceObject,
+    part_count_of,
+    source_mark,
+)
+from rs3gw.importing.objects.import_source import BytesMismatch, Source
+from rs3gw.storage import key_heads, multipart_parts, selectors
+from rs3gw.storage.core.checksums import gives_etag
+from rs3gw.storage.core.objects import UNVERIFIED, Entry, ObjectHeaders
+from rs3gw.storage.errors import InvalidPart
+from rs3gw.storage.models import Bucket, MultipartUpload, UploadPart
+from rs3gw.storage.multipart_parts import upload_headers
+
+
+class KeyChangedLocally(Rs3gwError):
+    """A client wrote or deleted the key here while it was fetched; the client's change stays."""
+
+    code = "PreconditionFailed"
+    default_message = "The key was changed here in the meantime."
+
+
+class NoRoomForImport(Rs3gwError):
+    code = "ServiceUnavailable"
+    retryable = True
+    default_message = (
+        "The import waits for room, and leaves the rest to clients. Add a disk or a node, or "
+        "delete objects here. Delete nothing at the source."
+    )
+
+
+# Applies the S3 settings of a bucket to the headers of a new object.
+apply_s3_defaults: Slot[[Bucket, ObjectHeaders], ObjectHeaders] = Slot()
+
+
+def with_bucket_defaults(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
+    """Return headers with the owner, lock and encryption that a bucket gives its objects."""
+    return apply_s3_defaults(bucket, replace(headers, owner=bucket.owner))
+
+
+# Stores the entry of a fetched object, with its small body, in place of a client's write.
+Save = Callable[[SourceObject, Entry, bytes | None], None]
+
+
+@dataclass(frozen=True, slots=True)
+class ExactCopy:
+    """Tells `import_version` how to store a version that keeps its id and date.
+
+    Attributes:
+        save: Stores the fetched entry, in place of an ordinary write.
+        encryption: The encryption to use, as in `ObjectHeaders`, when the bytes replace those of a
+            stored version. With None, the source and the bucket decide.
+    """
+
+    save: Save
+    encryption: Mapping[str, str] | None = None
+
+
+def headers_of(bucket: Bucket, source_object: SourceObject, *, is_exact: bool) -> ObjectHeaders:
+    """Return the headers to store; SSE-KMS stays encrypted, and SSE-S3 in an exact import."""
+    encryption = {"alg": "AES256"} if is_exact and source_object.is_encrypted else {}
+    if source_object.key_name is not None:
+        encryption = {"alg": "aws:kms", "key_name": source_object.key_name}
+    return with_bucket_defaults(bucket, replace(source_object.headers, encryption=encryption))
+
+
+def _headers_for(
+    bucket: Bucket, source_object: SourceObject, exact: ExactCopy | None
+) -> ObjectHeaders:
+    if exact is not None and exact.encryption is not None:
+        return replace(source_object.headers, encryption=exact.encryption)
+    return headers_of(bucket, source_object, is_exact=exact is not None)
+
+
+def _marked_as_unverified(headers: ObjectHeaders) -> ObjectHeaders:
+    return replace(headers, imported={**headers.imported, UNVERIFIED: "true"})
+
+
+class Transfer(RateLimiter):
+    """The bandwidth and the room that an import's threads share, and the signal to abort them."""
+
+    def __init__(self, bytes_per_second: int = 0) -> None:
+        super().__init__(lambda: bytes_per_second)
+        self.halted = threading.Event()
+        self.room_bytes = math.inf
+
+    def take_room(self, size_bytes: int) -> None:
+        with self._lock:
+            if size_bytes > self.room_bytes:
+                raise NoRoomForImport
+            self.room_bytes -= size_bytes
+
+    def read(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
+        """Yield chunks within the limit; raise `Halted` when the transfer is aborted."""
+        return self.paced(chunks, self.halted.is_set)
+
+    def read_stored(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
+        """Yield the chunks of a locally stored object without a rate limit, until a halt."""
+        return RateLimiter(lambda: 0).paced(chunks, self.halted.is_set)
+
+
+def local_key_state(entry: Entry | None) -> LocalKeyState | None:
+    """Return the local state of a key for an import; None if it has no version."""
+    if entry is None:
+        return None
+    return LocalKeyState(
+        tag=entry.etag,
+        is_deleted=entry.is_tombstone or entry.is_delete_marker,
+        mark=source_mark(entry.headers.imported),
+    )
+
+
+def import_version(
+    source: Source,
+    bucket: Bucket,
+    listed: ListedVersion,
+    transfer: Transfer,
+    exact: ExactCopy | None = None,
+) -> int:
+    """Fetch a version and store it, unless its key was written here; return its size.
+
+    A version whose bytes nothing at the source can verify is stored with the mark `UNVERIFIED`.
+
+    Raises:
+        PeerError: The source stopped answering.
+        EventRefused: The source refuses this object; `BytesMismatch` if its bytes are wrong.
+        KeyChangedLocally: The key was changed here in the meantime.
+        Halted: The transfer was aborted; the parts that have arrived are kept.
+        Rs3gwError: The object cannot be stored.
+    """
+    if listed.is_delete:
+        condition = _unchanged_condition(bucket, listed.key)
+        object_writes.delete_object(
+            bucket=bucket, key=listed.key, condition=condition, imported=listed.mark
+        )
+        return 0
+    transfer.take_room(listed.size_bytes)
+    if part_sizes := source.part_sizes(listed):
+        return _import_in_parts(source, bucket, listed, part_sizes, transfer, exact=exact)
+    return _import_whole(source, bucket, listed, transfer, exact)
+
+
+def _import_whole(
+    source: Source,
+    bucket: Bucket,
+    listed: ListedVersion,
+    transfer: Transfer,
+    exact: ExactCopy | None,
+) -> int:
+    """Fetch an object in one request, verify and store it, and return its size."""
+    key = listed.key
+    source_object, chunks = source.open(key, listed.version_id)
+    size_bytes, etag = source_object.listed.size_bytes, source_object.listed.tag
+    headers = _headers_for(bucket, source_object, exact)
+    body = new_bodies.receive(
+        transfer.read(chunks),
+        bucket,
+        expected_bytes=size_bytes,
+        key=stored_data_key(headers.encryption),
+    )
+    try:
+        if body.size_bytes != size_bytes:
+            raise EventRefused(f"{key}: {body.size_bytes} of {size_bytes} bytes arrived")
+        digests = [PartDigest(size_bytes, body.md5_hex)]
+        if not _is_verified(source, source_object, digests, transfer):
+            headers = _marked_as_unverified(headers)
+        # Keep the ETag, so that clients find the object unchanged.
+        body.md5_hex = etag or body.md5_hex
+        if exact:
+            body.install()
+            entry = Entry(bucket_id=bucket.pk, key=key, headers=headers, etag=body.md5_hex)
+            entry.sha256, entry.size_bytes = body.sha256_hex, body.size_bytes
+            exact.save(source_object, entry, body.inline)
+        else:
+            condition = _unchanged_condition(bucket, key)
+            object_writes.put_object(
+                bucket=bucket, key=key, body=body, headers=headers, condition=condition
+            )
+        return size_bytes
+    finally:
+        body.discard()
+
+
+def _is_verified(
+    source: Source, found: SourceObject, digests: Sequence[PartDigest], transfer: Transfer
+) -> bool:
+    """Return whether bytes match what their source recorded; raise `BytesMismatch` if wrong."""
+    md5s = [part.md5 for part in digests]
+    return gives_etag(md5s, found.listed.tag) or source.verify(found, digests, transfer.read)
+
+
+def _unchanged_condition(bucket: Bucket, key: str) -> Callable[[Entry | None], None]:
+    """Return a condition that refuses to replace a local write or delete."""
+
+    def check(_: Entry | None) -> None:
+        local = local_key_state(selectors.newest_entries(bucket, [key]).get(key))
+        exists = local is not None or key_heads.has_values(bucket.pk, key)
+        if exists and (local is None or not local.mark):
+            raise KeyChangedLocally
+
+    return check
+
+
+def _import_in_parts(
+    source: Source,
+    bucket: Bucket,
+    listed: ListedVersion,
+    part_sizes: Sequence[int],
+    transfer: Transfer,
+    *,
+    exact: ExactCopy | None,
+) -> int:
+    """Fetch a large object in parts; after an interruption, fetch only the missing ones."""
+    source_object = source.head(listed.key, listed.version_id)
+    if source_object is None or source_object.listed != listed:
+        raise EventRefused(f"{listed.key} was changed at its source; the import tries it again")
+    upload = _find_open_upload(bucket, listed) or multipart_parts.create_upload(
+        bucket=bucket,
+        new=multipart_parts.NewUpload(
+            key=listed.key,
+            headers=_headers_for(bucket, source_object, exact),
+            owner=bucket.owner,
+        ),
+    )
+    key = stored_data_key(upload_headers(upload).encryption)
+    sizes = dict(UploadPart.objects.filter(upload=upload).values_list("number", "size_bytes"))
+    starts, lengths = [0, *accumulate(part_sizes)], dict(enumerate(part_sizes, start=1))
+
+    def fetch(number: int) -> None:
+        chunks = transfer.read(source.read(listed, starts[number - 1], lengths[number]))
+        body = new_bodies.receive(chunks, bucket, key=key, expected_bytes=lengths[number])
+        part_writes.put_part(upload, number, body)
+
+    missing = [number for number, length in lengths.items() if sizes.get(number) != length]
+    downloads = ParallelTransfers(source.window, transfer.bytes_per_second())
+    downloads.run(fetch, missing, lambda number: lengths[number], are_parts=True)
+    parts = list(UploadPart.objects.filter(upload=upload).order_by("number"))
+    etags = [(part.number, part.etag) for part in parts]
+    completion = multipart_uploads.Completion(
+        parts=etags,
+        checksums=lambda _: ({}, ""),
+        condition=_unchanged_condition(bucket, listed.key),
+    )
+    try:
+        entry = _entry_of(upload, etags)
+        if not _is_verified(source, source_object, _digests_of(entry, listed, transfer), transfer):
+            entry.headers = _marked_as_unverified(entry.headers)
+            upload.headers = entry.headers.to_json()
+        if exact:
+            exact.save(source_object, entry, None)
+            multipart_uploads.end_saved_upload(upload)
+        else:
+            multipart_uploads.complete_upload(upload=upload, completion=completion)
+    except (KeyChangedLocally, InvalidPart, BytesMismatch) as error:
+        # After a part was lost or is wrong, the next attempt must fetch the parts again.
+        multipart_uploads.abort_upload(upload=upload)
+        if isinstance(error, BytesMismatch) and len(missing) < len(lengths):
+            # The wrong part may be one that an earlier attempt has left.
+            return _import_in_parts(source, bucket, listed, part_sizes, transfer, exact=exact)
+        raise
+    return listed.size_bytes
+
+
+def _entry_of(upload: MultipartUpload, etags: Sequence[tuple[int, str]]) -> Entry:
+    chosen = multipart_uploads.choose_parts(multipart_uploads.gather_parts(upload.upload_id), etags)
+    part_writes.require_bodies(upload, chosen)
+    return multipart_parts.multipart_entry(upload, chosen)
+
+
+def _digests_of(entry: Entry, listed: ListedVersion, transfer: Transfer) -> list[PartDigest]:
+    """Return the digests that are compared with the entity tag of an object fetched in parts.
+
+    If the object has no parts at its source, its entity tag is the MD5 of the whole object. The
+    stored parts are then read back to compute that MD5.
+    """
+    if listed.tag and not part_count_of(listed.tag):
+        [md5] = body_reads.stored_md5s(replace(entry, etag=listed.tag), pace=transfer.read_stored)
+        return [PartDigest(entry.size_bytes, md5)]
+    return [PartDigest(part.size_bytes, part.etag) for part in entry.parts]
+
+
+def _find_open_upload(bucket: Bucket, listed: ListedVersion) -> MultipartUpload | None:
+    """Return the open upload of this version, if there is one."""
+    candidates = selectors.open_uploads().filter(bucket=bucket, key=listed.key)
+    return next((one for one in candidates if upload_headers(one).imported == listed.mark), None)

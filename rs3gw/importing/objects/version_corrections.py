@@ -1,0 +1,127 @@
+"""Corrects the bytes of a stored version, or marks them as wrong.
+
+The version is written again under its id and date, with its tags, access list and locks. The log
+then carries the write to the members and to other regions like any other write. The latest write of
+a key is its current version, so the key's newer versions are written again too, unchanged.
+
+Each rewritten version gets the timestamp directly after its old timestamp. So a correction does not
+undo what a client has written at a site that could not be reached, and a bucket's history shows the
+right bytes for earlier times too.
+"""
+
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import replace
+
+from replication.log.errors import WriteIndeterminate
+from replication.log.writes import object_writes
+from replication.repair import read_repair
+from rs3gw.bodies import body_reads
+from rs3gw.importing.core.import_plan import ListedVersion, SourceObject
+from rs3gw.importing.objects.exact_versions import read_key_entries, with_preserved_date
+from rs3gw.importing.objects.fetched_objects import ExactCopy, Transfer, import_version
+from rs3gw.importing.objects.import_source import Source
+from rs3gw.storage.core import write_causes
+from rs3gw.storage.core.objects import UNVERIFIED, WRONG_BYTES, Entry
+from rs3gw.storage.models import Bucket
+
+
+def fetch_again(
+    source: Source, listed: ListedVersion, bucket: Bucket, stored: Entry, transfer: Transfer
+) -> None:
+    """Replace the bytes of a stored version with those of the version `listed` at the source.
+
+    The stored version keeps its metadata and encryption, and loses its additional checksums. This
+    raises the errors of `import_version`.
+    """
+
+    def save(_: SourceObject, fetched: Entry, inline: bytes | None) -> None:
+        def with_fetched_bytes(entry: Entry) -> Entry:
+            mark = UNVERIFIED if UNVERIFIED in fetched.headers.imported else ""
+            headers = replace(
+                entry.headers,
+                encryption=fetched.headers.encryption,
+                imported=_with_mark(entry.headers.imported, mark),
+            )
+            # The additional checksums of a client's copy were computed from the wrong bytes.
+            entry = replace(entry, headers=headers, checksums={}, checksum_type="")
+            return replace(entry, sha256=fetched.sha256, parts=fetched.parts)
+
+        _rewrite(bucket, stored, with_fetched_bytes, inline)
+
+    import_version(source, bucket, listed, transfer, ExactCopy(save, stored.headers.encryption))
+
+
+def set_mark(bucket: Bucket, stored: Entry, mark: str) -> None:
+    """Mark a stored version with `WRONG_BYTES` or `UNVERIFIED`, or clear both marks with ""."""
+
+    def with_mark(entry: Entry) -> Entry:
+        imported = _with_mark(entry.headers.imported, mark)
+        return replace(entry, headers=replace(entry.headers, imported=imported))
+
+    if with_mark(stored) != stored:
+        _fetch_moved_bodies([stored])
+        _rewrite(bucket, stored, with_mark)
+
+
+def write_again(bucket: Bucket, stored: Entry) -> None:
+    """Rewrite a version unchanged, so that the log sends it to the other regions once more."""
+    _fetch_moved_bodies([stored])
+    _rewrite(bucket, stored, lambda entry: entry)
+
+
+def _with_mark(imported: Mapping[str, str], mark: str) -> dict[str, str]:
+    others = {
+        name: text for name, text in imported.items() if name not in (UNVERIFIED, WRONG_BYTES)
+    }
+    return others | {mark: "true"} if mark else others
+
+
+def _rewrite(
+    bucket: Bucket, stored: Entry, change: Callable[[Entry], Entry], inline: bytes | None = None
+) -> None:
+    """Apply `change` to a stored version, and write it and its newer versions in one transaction.
+
+    Nothing is written if the version was deleted or overwritten in the meantime.
+    """
+
+    def make(current: Bucket) -> list[Entry]:
+        versions = _from_version_on(current, stored)
+        return list(map(_for_rewrite, [*map(change, versions[:1]), *versions[1:]]))
+
+    read_repair.prepare_read(bucket, stored.key, is_behind=True)
+    _fetch_moved_bodies(_from_version_on(bucket, stored)[1:])
+    # An indeterminate write is stored on this node, and the log still delivers it to the others.
+    with suppress(WriteIndeterminate):
+        object_writes.write_entries(bucket, stored.key, make, inline, keeps_times=True)
+
+
+def _from_version_on(bucket: Bucket, stored: Entry) -> list[Entry]:
+    """Return a version and the newer versions of its key, the oldest first.
+
+    The result is empty if the version was deleted or overwritten.
+    """
+    entries = sorted(read_key_entries(bucket, stored.key), key=lambda one: (one.is_latest, one.hlc))
+    winners = {entry.version_id: entry for entry in entries}
+    live = [one for one in entries if one is winners[one.version_id] and not one.is_tombstone]
+    for place, entry in enumerate(live):
+        if entry.version_id == stored.version_id and entry.contents() == stored.contents():
+            return live[place:]
+    return []
+
+
+def _fetch_moved_bodies(entries: list[Entry]) -> None:
+    """Fetch the bodies of tiered versions back from their storage class before a rewrite.
+
+    The storage class keeps a body only for the write that was moved there, not for a rewrite.
+    """
+    for entry in entries:
+        if entry.headers.tier:
+            body_reads.fetch_tiered_bodies(entry)
+
+
+def _for_rewrite(entry: Entry) -> Entry:
+    """Prepare an entry for a rewrite: keep its date, and drop its reference to a storage tier."""
+    # With this cause, a standby does not take a delete marker for a new delete.
+    cause = write_causes.UNDO if entry.is_delete_marker else ""
+    return with_preserved_date(replace(entry, headers=replace(entry.headers, tier="", cause=cause)))

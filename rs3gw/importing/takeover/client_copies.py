@@ -1,0 +1,130 @@
+"""Finds and repairs the copies that clients have made of objects with wrong bytes.
+
+A copy, a move, or a change of metadata keeps the bytes and the entity tag of its source. The search
+therefore reads every version that has a suspect entity tag. An entity tag is suspect if it belongs
+to a version from MinIO that was wrong, or that a client replaced before the check.
+
+Once MinIO's files are gone, the entity tags of the replaced versions are unknown. The search then
+reads every unencrypted version that clients have written, provided that all entity tags here should
+be MD5s.
+"""
+
+from collections.abc import Container, Sequence
+from functools import partial
+
+from django.conf import settings
+
+from replication.jobs.turns import Turn
+from replication.models import CopyJob, CopyKind, HealingJob, TakenBucket, TakenState, TakenVersion
+from rs3gw.importing.buckets.import_runs import room_for_objects
+from rs3gw.importing.core.import_plan import ListedVersion
+from rs3gw.importing.core.version_comparison import is_imported
+from rs3gw.importing.drives import copy_audit, stored_copies, taken_versions
+from rs3gw.importing.drives.stored_copies import StoredCopy
+from rs3gw.importing.takeover.job_threads import JobThreads
+from rs3gw.storage import rows
+from rs3gw.storage.core.objects import WRONG_BYTES, Entry
+from rs3gw.storage.models import Bucket, BucketState, ObjectState, ObjectVersion
+
+ROWS_PER_STEP = 500
+# How many of MinIO's versions are tried as the source of one repair. All versions with the same
+# entity tag have the same bytes, so a second or third is needed only if the first is damaged.
+ORIGINALS_MAX = 3
+_suspects = TakenVersion.objects.filter(
+    state__in=(TakenState.REPAIRED, TakenState.WRONG, TakenState.REPLACED), size_bytes__gt=0
+)
+
+
+def check_all(turn: Turn[HealingJob], threads: JobThreads, *, has_files: bool) -> bool:
+    """Search all buckets for clients' copies of wrongly imported objects, and check each copy.
+
+    The search resumes at the job's cursor. The result is whether the search has ended.
+    """
+    reads_all = not has_files and _are_all_etags_digests()
+    if not TakenBucket.objects.exclude(earlier_import={}).exists():
+        return True
+    while (reads_all or _suspects.exists()) and turn.should_continue():
+        later = ObjectVersion.objects.filter(pk__gt=int(turn.job.cursor or 0)).order_by("pk")
+        page = list(later.values_list("pk", "etag", "state")[:ROWS_PER_STEP])
+        if not page:
+            return True
+        found = _suspects.filter(etag__in={etag for _, etag, _ in page})
+        etags = set(found.values_list("etag", flat=True).distinct())
+        row_ids = [
+            pk
+            for pk, etag, state in page
+            if state == ObjectState.LIVE and (reads_all or etag in etags)
+        ]
+        copies = _copies_among(rows.read_entries(row_ids) if row_ids else [], etags)
+        verify = partial(stored_copies.is_verified, transfer=threads.transfer)
+        results = threads.parallel.run(verify, copies, lambda copy: copy.entry.size_bytes)
+        threads.transfer.room_bytes = room_for_objects()
+        for copy, is_right in zip(copies, results, strict=True):
+            if not is_right or WRONG_BYTES in copy.entry.headers.imported:
+                _repair(copy, threads)
+        turn.job.cursor = str(page[-1][0])
+    return not (reads_all or _suspects.exists())
+
+
+def _are_all_etags_digests() -> bool:
+    """Return whether every unencrypted version here should have an MD5 as its entity tag.
+
+    Only then does a mismatch prove that the takeover stored wrong bytes. An import over S3 keeps
+    entity tags of any form, and a client's copy of an imported object keeps them too.
+    """
+    over_s3 = CopyJob.objects.filter(kind=CopyKind.IMPORT).exclude(region="")
+    return stored_copies.can_prove_wrong() and not over_s3.exists()
+
+
+def _copies_among(entries: Sequence[Entry], suspect_etags: Container[str]) -> list[StoredCopy]:
+    """Select the versions that a client may have made by copying a wrongly imported object.
+
+    Only versions that were written in this region qualify. A version with one of the
+    `suspect_etags` is returned with the originals on MinIO's drives that can repair it.
+    """
+    live = Bucket.objects.filter(state=BucketState.LIVE, writes_held_for="")
+    buckets = live.in_bulk({entry.bucket_id for entry in entries})
+    copies = []
+    for entry in entries:
+        marks, bucket = entry.headers.imported, buckets.get(entry.bucket_id)
+        is_original = is_imported(entry) and marks.get("version") == entry.version_id
+        # A repair gives a version the bytes of the original with the same entity tag. Another
+        # region could claim any entity tag, and so obtain an object that it may not read.
+        is_local = entry.origin_region == settings.RS3GW_REGION and not entry.headers.source
+        if bucket is None or is_original or not is_local:
+            continue
+        if entry.etag in suspect_etags:
+            copies.append(StoredCopy(bucket, entry, _originals_of(entry)))
+        elif not entry.headers.encryption:
+            copies.append(StoredCopy(bucket, entry, []))
+    return copies
+
+
+def _originals_of(entry: Entry) -> list[tuple[str, ListedVersion]]:
+    """Return MinIO's suspect versions with an entry's entity tag and size, with their buckets."""
+    records = _suspects.filter(etag=entry.etag, size_bytes=entry.size_bytes)
+    of_minio = records.filter(bucket__in=TakenBucket.objects.values("name")).order_by("pk")
+    return [(one.bucket, _as_listed(one)) for one in of_minio[:ORIGINALS_MAX]]
+
+
+def _as_listed(record: TakenVersion) -> ListedVersion:
+    return ListedVersion(
+        key=record.key, tag=record.etag, size_bytes=record.size_bytes, version_id=record.version_id
+    )
+
+
+def _repair(copy: StoredCopy, threads: JobThreads) -> None:
+    """Repair a client's copy or mark it as wrong, and store a record of either outcome."""
+    repair = partial(stored_copies.check_and_repair, transfer=threads.transfer)
+    [state] = threads.parallel.run(repair, [copy])
+    was_wrong = WRONG_BYTES in copy.entry.headers.imported
+    if was_wrong and state is not TakenState.WRONG:
+        state = TakenState.REPAIRED
+    if state in (TakenState.REPAIRED, TakenState.WRONG):
+        record = taken_versions.new_record(
+            copy.bucket.name, copy_audit.as_listed(copy.entry), state
+        )
+        taken_versions.save([record])
+        # Marking a copy as wrong gives the copy a new row, which the search finds again. The copy
+        # must not be counted a second time.
+        threads.count_checked([] if was_wrong and state is TakenState.WRONG else [record])

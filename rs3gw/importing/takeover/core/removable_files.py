@@ -1,0 +1,48 @@
+"""Decides which files of a key may be deleted from one of MinIO's drives."""
+
+from collections.abc import Sequence
+
+from rs3gw.importing.core import xl_meta
+from rs3gw.importing.core.import_plan import ListedVersion
+from rs3gw.importing.core.xl_meta import Record, Version
+from rs3gw.storage.core.objects import NULL_VERSION
+
+
+def removable_files(
+    records: Sequence[Record], settled: Sequence[ListedVersion], *, are_drives_whole: bool
+) -> list[str]:
+    """Return the files of a key that may be deleted from one drive, in the order of deletion.
+
+    The paths are relative to the key's folder. A single `xl.meta` describes all versions of the
+    key, so the result is empty unless every version on the drive is accounted for. `xl.meta` comes
+    last, because an interrupted removal needs it to find the remaining part files.
+
+    Args:
+        records: The version records in the drive's `xl.meta`.
+        settled: MinIO's versions of the key. Each is verified here, or was replaced by a client.
+        are_drives_whole: Whether no drive is missing or healing.
+    """
+    try:
+        versions = list(map(xl_meta.parse_version, records))
+    except xl_meta.BadFormat:
+        return []
+    dates = {one.version_id: one.modified_ms for one in settled}
+
+    def is_accounted_for(version: Version) -> bool:
+        if version.is_deleted or version.version_id not in dates:
+            return version.is_deleted and are_drives_whole
+        if version.version_id != NULL_VERSION:
+            return True
+        # An older `null` version is on an outdated drive that missed an overwrite at MinIO.
+        modified_ms, settled_ms = version.modified_ns // 1_000_000, dates[NULL_VERSION]
+        return modified_ms == settled_ms or (modified_ms < settled_ms and are_drives_whole)
+
+    if not versions or not all(map(is_accounted_for, versions)):
+        return []
+    parts = {
+        f"{xl_meta.id_text(version.stored.data_dir)}/part.{number}"
+        for version in versions
+        if version.stored is not None
+        for number, _ in version.stored.parts
+    }
+    return [*sorted(parts), xl_meta.FILE_NAME]

@@ -1,0 +1,41 @@
+"""The threads in which a job of the takeover reads objects, and the job's counters."""
+
+from collections.abc import Iterable
+
+from replication.jobs.turns import Turn
+from replication.models import HealingJob, TakenState, TakenVersion
+from replication.regions.s3_endpoints.parallel_transfers import ParallelTransfers, window_of
+from rs3gw.importing.objects.fetched_objects import Transfer
+
+# The number of keys that a job handles before it saves its position.
+KEYS_PER_STEP = 100
+
+
+class JobThreads:
+    """Runs the reads of a takeover job in parallel threads, and counts the job's progress.
+
+    While the threads read, the job keeps its lease. A pause or a stop interrupts the threads.
+    """
+
+    def __init__(self, turn: Turn[HealingJob]) -> None:
+        self._turn, self.transfer = turn, Transfer()
+        self.parallel = ParallelTransfers(window_of("", is_upload=False), poll=self._poll)
+
+    def _poll(self) -> None:
+        if self._turn.is_halted():
+            self.transfer.halted.set()
+
+    def count_checked(self, records: Iterable[TakenVersion]) -> None:
+        """Add checked versions to the job's counters, and save the job.
+
+        Repaired versions count as moved, and wrong versions as damaged.
+        """
+        job = self._turn.job
+        for record in records:
+            job.done_bytes += record.size_bytes
+            if record.state == TakenState.REPAIRED:
+                job.moved_bodies += 1
+                job.moved_bytes += record.size_bytes
+            elif record.state == TakenState.WRONG:
+                job.damaged_bodies += 1
+        self._turn.save()

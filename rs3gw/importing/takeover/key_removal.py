@@ -1,0 +1,178 @@
+"""Removes MinIO's files for one batch of keys.
+
+The files of a key are deleted only if each of its versions has a record in a settled state:
+verified, repaired or replaced. Each copy that is still stored here is read and verified once more,
+directly before its original is deleted.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from functools import partial
+
+from replication.models import QuarantinedVersion, TakenState, TakenVersion
+from replication.models.takeover import SETTLED_STATES
+from rs3gw.importing.core import xl_meta
+from rs3gw.importing.core.import_plan import ListedVersion
+from rs3gw.importing.core.version_comparison import is_imported
+from rs3gw.importing.drives import (
+    copy_audit,
+    drive_reads,
+    open_drives,
+    scan,
+    stored_copies,
+    taken_versions,
+)
+from rs3gw.importing.drives.stored_copies import StoredCopy
+from rs3gw.importing.takeover import file_deletion
+from rs3gw.importing.takeover.core.removable_files import removable_files
+from rs3gw.importing.takeover.job_threads import JobThreads
+from rs3gw.storage.core.objects import WRONG_BYTES
+from rs3gw.storage.models import Bucket
+
+# The number of files that one call deletes. Each call must end within the disk timeout, which may
+# be too short for an object with 10,000 parts.
+FILES_PER_CALL = 100
+# The versions of one key on MinIO's drives.
+Key = Sequence[ListedVersion]
+
+
+@dataclass(slots=True)
+class Result:
+    """The outcome of removing MinIO's files for a batch of keys.
+
+    Attributes:
+        versions: The versions whose files were deleted.
+        failed_keys: The number of keys with a file that could not be deleted.
+    """
+
+    versions: list[ListedVersion] = field(default_factory=list)
+    freed_bytes: int = 0
+    failed_keys: int = 0
+
+
+class KeyRemoval:
+    """Verifies the copies of some keys of MinIO's bucket `name`, and deletes MinIO's files.
+
+    `bucket` is the bucket in this region, or None if a client has deleted that bucket.
+    """
+
+    def __init__(self, name: str, bucket: Bucket | None, keys: Sequence[Key]) -> None:
+        names = [versions[0].key for versions in keys]
+        self._name, self._bucket, self._volume = name, bucket, open_drives.volume()
+        self._records = taken_versions.of_keys(name, names)
+        self._here = copy_audit.versions_here(bucket, names)
+        self._keys = self._settled(keys)
+        self._files = self._find_files()
+
+    def _settled(self, keys: Sequence[Key]) -> list[Key]:
+        """Return the keys for which the node no longer needs MinIO's files."""
+        etags = {one.tag for versions in keys for one in versions}
+        # A client's copy with wrong bytes can be repaired only from these files.
+        wrong = taken_versions.in_state(TakenState.WRONG).filter(etag__in=etags)
+        needed_etags = set(wrong.values_list("etag", flat=True))
+        # A quarantined entry is absent from the index, although no client has deleted it.
+        quarantined = QuarantinedVersion.objects.filter(bucket=self._name, key__in=self._here)
+        needed_keys = set(quarantined.values_list("key", flat=True))
+        return [
+            versions
+            for versions in keys
+            if versions[0].key not in needed_keys
+            and all(self._is_settled(one) and one.tag not in needed_etags for one in versions)
+        ]
+
+    def _is_settled(self, version: ListedVersion) -> bool:
+        """Return whether a version's record allows the deletion of MinIO's files.
+
+        If a client has deleted or overwritten a wrong or unverified copy, the record is changed to
+        `REPLACED` in memory. `remove` saves that change.
+        """
+        record = taken_versions.record_of(self._records, version)
+        if record is None:
+            return False
+        entry = self._here[version.key].get(version.version_id)
+        is_here = entry and (is_imported(entry) or WRONG_BYTES in entry.headers.imported)
+        if not is_here and record.state in (TakenState.WRONG, TakenState.UNVERIFIED):
+            record.state = TakenState.REPLACED
+        return record.state in SETTLED_STATES
+
+    def _find_files(self) -> dict[str, dict[str, list[str]]]:
+        """Return the paths that may be removed, by key and by drive."""
+        drives, is_whole = tuple(self._volume.drives), self._volume.is_whole
+        folders = [f"{self._name}/{xl_meta.folder_of(versions[0].key)}" for versions in self._keys]
+        read = scan.read_folders([(drives, folder) for folder in folders])
+        found: dict[str, dict[str, list[str]]] = {}
+        for versions, folder, copies in zip(self._keys, folders, read, strict=True):
+            found[versions[0].key] = {
+                drive: [f"{folder}/{file}" for file in files]
+                for drive, copy in zip(drives, copies, strict=True)
+                if (
+                    files := removable_files(
+                        copy.records or (), versions, are_drives_whole=is_whole
+                    )
+                )
+            }
+        return found
+
+    def verify_copies(self, threads: JobThreads) -> bool:
+        """Read the stored copies of the keys to remove, and return whether all are verified.
+
+        A copy that fails is recorded as unverified, so that MinIO's files of its key are kept.
+        """
+        copies = [
+            StoredCopy(self._bucket, entry, [(self._name, one)])
+            for versions in self._keys
+            for one in versions
+            if self._bucket and self._files[one.key] and not one.is_delete
+            if (entry := self._here[one.key].get(one.version_id)) and is_imported(entry)
+        ]
+        verify = partial(stored_copies.is_verified, transfer=threads.transfer)
+        results = threads.parallel.run(verify, copies, lambda copy: copy.entry.size_bytes)
+        failed = [
+            self._record_of(copy.originals[0][1])
+            for copy, is_right in zip(copies, results, strict=True)
+            if not is_right
+        ]
+        for record in failed:
+            record.state = TakenState.UNVERIFIED
+        taken_versions.save(failed)
+        return not failed
+
+    def remove(self) -> Result:
+        """Delete MinIO's files of the settled keys, and mark their records as removed.
+
+        Call this only after `verify_copies` has returned True.
+        """
+        result, removed = Result(), list[TakenVersion]()
+        for versions in self._keys:
+            files = self._files[versions[0].key]
+            deletions = [_delete(drive, paths) for drive, paths in files.items()]
+            result.freed_bytes += sum(one.freed_bytes for one in deletions)
+            if not all(one.is_complete for one in deletions):
+                result.failed_keys += 1
+                continue
+            if files:
+                result.versions += versions
+            # A missing drive still has its files. The records then stay unmarked, so that the plan
+            # of a later removal counts these versions.
+            if not self._volume.absent:
+                removed += map(self._record_of, versions)
+        changed = [record for record in removed if not record.is_removed]
+        for record in changed:
+            record.is_removed = True
+        taken_versions.save(changed)
+        return result
+
+    def _record_of(self, version: ListedVersion) -> TakenVersion:
+        return self._records[version.key, version.version_id]
+
+
+def _delete(drive: str, paths: Sequence[str]) -> file_deletion.Deletion:
+    """Delete files from one drive in batches, until a batch fails or the drive hangs."""
+    freed_bytes = 0
+    for start in range(0, len(paths), FILES_PER_CALL):
+        delete = partial(file_deletion.delete, drive, paths[start : start + FILES_PER_CALL])
+        deletion = drive_reads.read_one(drive, delete)
+        freed_bytes += deletion.freed_bytes if deletion else 0
+        if deletion is None or not deletion.is_complete:
+            return file_deletion.Deletion(freed_bytes, is_complete=False)
+    return file_deletion.Deletion(freed_bytes, is_complete=True)

@@ -1,0 +1,106 @@
+"""Resends corrected versions to the paired regions that ran 0.5.0 when the check repaired them.
+
+Release 0.5.0 refuses new bytes for a version that a lock or a bucket's history protects. The check
+repairs this region without waiting for the older regions. Its job then stays open until all paired
+regions are upgraded and the corrections are sent again.
+"""
+
+from django.db.models import QuerySet
+
+from cluster.errors import PeerError
+from cluster.rpc import call
+from replication.core.failure_causes import Cause
+from replication.jobs.turns import Turn
+from replication.log.sending import event_transport, operator_actions
+from replication.models import (
+    Delivery,
+    DeliveryState,
+    HealingJob,
+    RegionKind,
+    ReplicationRegion,
+    TakenState,
+    TakenVersion,
+)
+from replication.regions.gate.corrected_versions import ACCEPTS_CORRECTIONS
+from replication.regions.sending import region_routes
+from rs3gw.common.releases import Level, fallback_for
+from rs3gw.importing.objects import version_corrections
+from rs3gw.importing.takeover.job_threads import KEYS_PER_STEP
+from rs3gw.storage import selectors
+
+# The phases of the check's job. In `_SENDING_AGAIN`, the job's cursor is the id of the last
+# `TakenVersion` that was sent again.
+_ALL_ACCEPT, _MUST_SEND_AGAIN, _SENDING_AGAIN = range(3)
+_corrected = TakenVersion.objects.filter(state__in=(TakenState.REPAIRED, TakenState.WRONG))
+
+
+@fallback_for(Level.V0_5_0)
+def note_before_repairs(job: HealingJob) -> None:
+    """Note in the check's job that corrections must be resent, if a region may refuse them now.
+
+    Call this before the check repairs any version.
+    """
+    if job.phase == _ALL_ACCEPT and _refusing_regions():
+        job.phase = _MUST_SEND_AGAIN
+
+
+@fallback_for(Level.V0_5_0)
+def postpone_sending(jobs: QuerySet[HealingJob]) -> None:
+    """Let a check that begins again resend its corrections only after its new search."""
+    jobs.filter(phase=_SENDING_AGAIN).update(phase=_MUST_SEND_AGAIN)
+
+
+@fallback_for(Level.V0_5_0)
+def is_sending_again(job: HealingJob) -> bool:
+    return job.phase == _SENDING_AGAIN
+
+
+@fallback_for(Level.V0_5_0)
+def send_again(turn: Turn[HealingJob]) -> bool:
+    """Rewrite the corrected versions so that the log resends them; return whether that is done.
+
+    Nothing is rewritten if all regions accepted corrections from the start. While a region still
+    refuses them, the job's error names the region and the result is False.
+    """
+    job = turn.job
+    if job.phase == _ALL_ACCEPT or not _corrected.exists():
+        return True
+    if regions := _refusing_regions():
+        turn.set_error(
+            f"This region is checked. The check stays open until {', '.join(regions)} answers and "
+            "runs 0.6.0, because 0.5.0 refuses the right bytes of locked versions."
+        )
+        return False
+    if job.phase == _MUST_SEND_AGAIN:
+        job.phase, job.cursor = _SENDING_AGAIN, ""
+        refused = Delivery.objects.filter(state=DeliveryState.PARKED, cause=Cause.LOCKED.value)
+        operator_actions.retry_all(refused)
+    while turn.should_continue():
+        records = list(
+            _corrected.filter(pk__gt=int(job.cursor or 0)).order_by("pk")[:KEYS_PER_STEP]
+        )
+        if not records:
+            return True
+        for record in records:
+            bucket = selectors.find_bucket(record.bucket)
+            entry = bucket and selectors.find_entry(bucket, record.key, record.version_id)
+            if bucket and entry and entry.etag == record.etag and not turn.is_halted():
+                version_corrections.write_again(bucket, entry)
+        if not turn.is_halted():
+            job.cursor = str(records[-1].pk)
+    return False
+
+
+def _refusing_regions() -> list[str]:
+    """Return the paired regions that are not known to accept corrections."""
+    paired = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW, is_enabled=True)
+    return [region.name for region in paired.exclude(sealed_pairing_key="") if not _accepts(region)]
+
+
+def _accepts(region: ReplicationRegion) -> bool:
+    """Ask a region whether it accepts corrections. No answer counts as a refusal."""
+    try:
+        peer = event_transport.peer_group(region_routes.region_destination(region))
+        return call(peer, ACCEPTS_CORRECTIONS, None).get("accepts", False)
+    except PeerError:
+        return False

@@ -1,0 +1,271 @@
+"""The job that checks and repairs the buckets which were taken over from MinIO unverified.
+
+Release 0.5.0 copied MinIO's versions without keeping a `TakenVersion` record of each. The job
+compares these copies with what MinIO recorded, and fetches wrong or missing versions again.
+
+The job belongs to this node and not to the region, because no other node can read the drives. On a
+node in a cluster, where no import from the drives can run, the job also fetches the versions that
+become readable when a missing drive returns.
+"""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import asdict
+from functools import partial
+
+from django.conf import settings
+
+from cluster import selectors as cluster_selectors
+from replication.jobs import controls
+from replication.jobs.turns import Turn
+from replication.log.errors import EventRefused, WritesHeld
+from replication.models import (
+    OPEN_STATES,
+    CheckStage,
+    CopyJob,
+    HealingJob,
+    JobKind,
+    JobState,
+    TakenBucket,
+    TakenState,
+    TakenVersion,
+)
+from rs3gw.importing.buckets.import_runs import NOT_READ, NOT_STORED, room_for_objects
+from rs3gw.importing.core.import_plan import Deletes, ListedVersion, key_problem
+from rs3gw.importing.core.version_comparison import is_missing
+from rs3gw.importing.drives import (
+    copy_audit,
+    minio_catalog,
+    open_drives,
+    taken_versions,
+    takeover_status,
+    traces,
+)
+from rs3gw.importing.drives.copy_audit import CopyAudit
+from rs3gw.importing.drives.core.earlier_imports import EarlierImport
+from rs3gw.importing.drives.drive_source import DriveSource
+from rs3gw.importing.objects.exact_versions import KeyHistory
+from rs3gw.importing.objects.fetched_objects import NoRoomForImport
+from rs3gw.importing.takeover import client_copies, older_regions
+from rs3gw.importing.takeover.job_threads import KEYS_PER_STEP, JobThreads
+from rs3gw.storage import commit
+from rs3gw.storage.models import Bucket, ObjectVersion
+
+REASON = "the objects were not verified when they were taken over"
+_NO_CATALOG = "MinIO's drives cannot be listed. Restart the node: its log says why."
+# Maps each key to its versions in the catalog. A key that exists only in this region has none.
+Keys = Mapping[str, Sequence[ListedVersion]]
+
+
+def adopt_unrecorded_imports() -> list[CopyJob]:
+    """Mark the buckets of imports that have left no records as unchecked; return those imports.
+
+    The outcome of each import is saved as an `EarlierImport`. Call this before an import restarts,
+    because a restart overwrites that outcome in the import's job.
+    """
+    known = set(TakenBucket.objects.values_list("name", flat=True))
+    adopted = [job for job in takeover_status.jobs() if job.bucket not in known and _is_ours(job)]
+    # Only a node that has kept records has a catalog in the present format.
+    state = minio_catalog.state() if adopted else None
+    has_lost_records = state is not None and state.format == minio_catalog.FORMAT
+    for job in adopted:
+        failed = [one["key"] for one in job.sample if one["cause"] in (NOT_READ, NOT_STORED)]
+        earlier = EarlierImport(
+            is_finished=job.state == JobState.DONE,
+            was_cancelled=job.state == JobState.CANCELLED,
+            scanned_ms=job.options.get("scanned_ms", 0),
+            since_ms=job.options.get("since_ms", 0),
+            failed_count=job.left,
+            failed_keys=failed,
+            is_index_the_same=not has_lost_records,
+        )
+        row = TakenBucket(job.bucket, CheckStage.UNCHECKED, earlier_import=asdict(earlier))
+        commit.run(row.save)
+    return adopted
+
+
+def _is_ours(job: CopyJob) -> bool:
+    """Return whether this node must check the objects that an import took from MinIO's drives.
+
+    The check falls to the node that has the drives, or to another node if that node is gone.
+    """
+    if job.options.get("verifies_all"):
+        # This node has lost its records. They matter only while MinIO's files are there.
+        return bool(traces.read(settings.RS3GW_MINIO_DRIVES))
+    others = {node.node_id for node in cluster_selectors.registered_peers()}
+    return bool(settings.RS3GW_MINIO_DRIVES) or not (others and job.node in {"", *others})
+
+
+def check_again(buckets: Collection[str] | None = None) -> None:
+    """Mark the named buckets, or all buckets, as unchecked, so that the check repeats them.
+
+    The check does not read the versions again whose records are already settled.
+    """
+    rows = TakenBucket.objects.all()
+    named = rows if buckets is None else rows.filter(name__in=buckets)
+
+    def mark() -> None:
+        # A client's wrong copy may be in any bucket, so the search for copies is repeated too.
+        rows.filter(stage=CheckStage.CHECKED).update(stage=CheckStage.WALKED)
+        named.update(stage=CheckStage.UNCHECKED, cursor_key="")
+        # Without its lease, a turn that is under way cannot save its former cursor.
+        open_jobs = HealingJob.objects.filter(kind=JobKind.RECHECK, state__in=OPEN_STATES)
+        open_jobs.update(cursor="", lease_token="", lease_until=None)
+        older_regions.postpone_sending(open_jobs)
+
+    commit.run(mark)
+
+
+def decide_unexplained(*, should_fetch: bool) -> None:
+    """Record an admin's decision on the absent versions that no evidence explains.
+
+    With `should_fetch`, the versions count as missed by the import, and the next check copies them.
+    Otherwise they count as deleted by clients.
+    """
+    state = TakenState.MISSING if should_fetch else TakenState.REPLACED
+    rows = TakenVersion.objects.filter(state=TakenState.UNEXPLAINED)
+    while some := list(rows.values_list("pk", flat=True)[: taken_versions.ROWS_PER_COMMIT]):
+        commit.run(partial(TakenVersion.objects.filter(pk__in=some).update, state=state))
+
+
+def start_if_needed(author: str = "") -> HealingJob | None:
+    """Return the open check job, starting it if needed; None if all buckets are checked."""
+    if job := takeover_status.open_job(JobKind.RECHECK):
+        return job
+    if not (names := takeover_status.unchecked_buckets()):
+        return None
+    imports = [job for job in takeover_status.jobs() if job.bucket in names]
+    fields = {
+        "total_bodies": sum(job.total_objects for job in imports),
+        "total_bytes": sum(job.total_bytes for job in imports),
+    }
+    return controls.start_local(JobKind.RECHECK, REASON, author=author, fields=fields)
+
+
+def work(turn: Turn[HealingJob]) -> None:
+    """Continue to check the copies of MinIO's objects until the job's turn ends."""
+    try:
+        _check(turn)
+    except WritesHeld:
+        turn.set_error("A repair waits for a fail-back, because another site takes the writes now.")
+
+
+def _check(turn: Turn[HealingJob]) -> None:
+    """Run one turn of the check: walk the buckets, search clients' copies, resend corrections."""
+    state = minio_catalog.state()
+    has_files = bool(traces.read(open_drives.answering()))
+    if has_files and (state is None or state.format != minio_catalog.FORMAT):
+        turn.set_error(_NO_CATALOG)
+        return
+    turn.set_error("")
+    threads, jobs = JobThreads(turn), {job.bucket: job for job in takeover_status.jobs()}
+    unchecked = TakenBucket.objects.filter(stage=CheckStage.UNCHECKED, name__in=jobs)
+    if unchecked.exists():
+        older_regions.note_before_repairs(turn.job)
+    for taken in unchecked.order_by("name"):
+        # An import that is under way checks the copies that it passes.
+        if not takeover_status.is_copying(job := jobs[taken.name]):
+            _BucketWalk(turn, threads, taken, job, has_catalog=has_files).run()
+    _announce_checked(jobs.values())
+    if waiting := unchecked.first():
+        if turn.should_continue():
+            turn.set_error(f"The check waits for the import of {waiting.name}.")
+        return
+    is_checked = older_regions.is_sending_again(turn.job) or client_copies.check_all(
+        turn, threads, has_files=has_files
+    )
+    if is_checked and older_regions.send_again(turn):
+        walked = TakenBucket.objects.filter(stage=CheckStage.WALKED)
+        commit.run(partial(walked.update, stage=CheckStage.CHECKED))
+        turn.finish(_result())
+
+
+def _announce_checked(jobs: Iterable[CopyJob]) -> None:
+    """Tell the other nodes which buckets are checked, so that their backups count as complete.
+
+    A cancelled import lacks objects in any case. It gets the mark when it is started again.
+    """
+    checked = TakenBucket.objects.exclude(stage=CheckStage.UNCHECKED)
+    names = set(checked.values_list("name", flat=True))
+    for job in jobs:
+        is_news = job.bucket in names and not job.options.get("is_checked")
+        if is_news and job.state != JobState.CANCELLED:
+            controls.note_in_options(job, is_checked=True)
+
+
+def _result() -> str:
+    """Describe the versions that the check could not repair or verify; "" if there are none."""
+    states = TakenState.WRONG, TakenState.MISSING, TakenState.UNEXPLAINED, TakenState.UNVERIFIED
+    named = {state: taken_versions.named(state) for state in states}
+    return " ".join(f"These {state.label}: {keys}." for state, keys in named.items() if keys.count)
+
+
+class _BucketWalk:
+    """Checks one bucket in key order, covering the keys in the catalog and those stored here."""
+
+    def __init__(
+        self,
+        turn: Turn[HealingJob],
+        threads: JobThreads,
+        taken: TakenBucket,
+        job: CopyJob,
+        *,
+        has_catalog: bool,
+    ) -> None:
+        self._turn, self._threads, self._taken = turn, threads, taken
+        self._bucket, self._has_catalog = takeover_status.bucket_of(job), has_catalog
+        self._source = DriveSource(taken.name)
+
+    def run(self) -> None:
+        """Check batches of keys from the bucket's cursor on, until the bucket or the turn ends."""
+        taken, threads = self._taken, self._threads
+        checks = CopyAudit(taken.name, self._bucket, threads.transfer, threads.parallel)
+        while taken.stage == CheckStage.UNCHECKED and self._turn.should_continue():
+            position = TakenBucket.objects.filter(pk=taken.pk, cursor_key=taken.cursor_key)
+            if keys := self._next_keys():
+                threads.transfer.room_bytes = room_for_objects()
+                fetched = self._fetch_missing(self._bucket, keys) if self._bucket else set()
+                records = checks.check(keys, fetched)
+                self._turn.job.done_bodies += len(keys)
+                threads.count_checked(records)
+                taken.cursor_key = max(keys)
+            else:
+                if self._has_catalog:
+                    taken_versions.forget_unlisted(taken.name)
+                taken.stage = CheckStage.WALKED
+            if not commit.run(
+                partial(position.update, stage=taken.stage, cursor_key=taken.cursor_key)
+            ):
+                # `check_again` has reset the bucket's cursor in the meantime.
+                return
+
+    def _next_keys(self) -> Keys:
+        """Return the next batch of keys after the cursor, from the catalog and the index."""
+        name, after = self._taken.name, self._taken.cursor_key
+        listed = []
+        if self._has_catalog:
+            listed = minio_catalog.keys_from(name, after and f"{after}\0", KEYS_PER_STEP)
+        by_key = {versions[0].key: versions for versions in listed}
+        rows = ObjectVersion.objects.filter(bucket=self._bucket, key__gt=after).order_by("key")
+        here = rows.values_list("key", flat=True).distinct()[:KEYS_PER_STEP]
+        return {key: by_key.get(key, []) for key in sorted({*by_key, *here})[:KEYS_PER_STEP]}
+
+    def _fetch_missing(self, bucket: Bucket, keys: Keys) -> set[ListedVersion]:
+        """Copy the versions that have never arrived, and return them."""
+        here = copy_audit.versions_here(bucket, list(keys))
+        listed = [list(versions) for key, versions in keys.items() if not key_problem(key)]
+        lacking = [
+            versions
+            for versions in self._source.without_deleted(list(filter(None, listed)))
+            if any(is_missing(one, here[one.key]) for one in versions)
+        ]
+
+        def fetch(versions: Sequence[ListedVersion]) -> Sequence[ListedVersion]:
+            key, transfer = versions[0].key, self._threads.transfer
+            history = KeyHistory(self._source, bucket, key, transfer, Deletes.KEEP)
+            # The check that follows records a version that cannot be read or stored as missing.
+            with suppress(EventRefused, NoRoomForImport):
+                history.sync(versions)
+            return history.fetched
+
+        return {one for some in self._threads.parallel.run(fetch, lacking) for one in some}

@@ -1,0 +1,134 @@
+"""Previews the removal of MinIO's files, and says why the removal cannot run now."""
+
+from dataclasses import dataclass
+from functools import partial
+
+from django.db.models import Count, Exists, OuterRef, Q, Sum
+
+from replication.models import TakenState, TakenVersion
+from replication.models.takeover import SETTLED_STATES
+from replication.repair.protection import protection_status, region_answers
+from rs3gw.common.environment.minio_drives import SYSTEM_FOLDER
+from rs3gw.importing.drives import (
+    drive_reads,
+    minio_catalog,
+    open_drives,
+    taken_versions,
+    takeover_status,
+    traces,
+)
+from rs3gw.importing.takeover import file_deletion
+
+LEFT_NAMED_MAX = 1000
+NO_FILES = "This node has no files of MinIO."
+_NO_RIGHT = (
+    "The node's user may not delete MinIO's files. Run `rs3gw takeover remove-files` as root where "
+    "the node runs, such as with `docker exec --user 0`."
+)
+_UNSETTLED_STATES = [state for state in TakenState if state not in SETTLED_STATES]
+_REMARKS = {
+    minio_catalog.LEFTOVER: "Versions that too few drives have to be read",
+    minio_catalog.OTHER_FILE: "Files that are no objects of MinIO",
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RemovalPlan:
+    """What a removal of MinIO's files would do now.
+
+    Attributes:
+        versions, size_bytes: Of the versions whose files it would remove.
+        replaced_versions: How many of those clients had deleted or overwritten here before the
+            versions could be verified.
+        protection: How many drives may fail once MinIO's files are gone, in a sentence.
+        stays: What it would leave, in sentences.
+        obstacle: Why it cannot start; "" if it can.
+    """
+
+    versions: int
+    size_bytes: int
+    replaced_versions: int
+    protection: str
+    stays: list[str]
+    obstacle: str
+
+
+def current() -> RemovalPlan:
+    """Return what a removal would delete and keep now, according to the versions' records."""
+    records = TakenVersion.objects.filter(is_removed=False)
+    for state in _UNSETTLED_STATES:
+        of_key = taken_versions.in_state(state).filter(
+            bucket=OuterRef("bucket"), key=OuterRef("key")
+        )
+        records = records.exclude(Exists(of_key))
+    never_here = (TakenState.MISSING, TakenState.UNEXPLAINED)
+    imported = [job.bucket for job in takeover_status.jobs()]
+    totals = (
+        records.filter(bucket__in=imported)
+        .exclude(state__in=never_here)
+        .aggregate(
+            versions=Count("pk"),
+            size_bytes=Sum("size_bytes", default=0),
+            replaced_versions=Count("pk", filter=Q(state=TakenState.REPLACED)),
+        )
+    )
+    obstacle = why_not_now() or ("" if may_delete() else _NO_RIGHT)
+    return RemovalPlan(
+        **totals, protection=_describe_protection(), stays=_what_stays(), obstacle=obstacle
+    )
+
+
+def why_not_now() -> str:
+    """Return the reason why MinIO's files may not be removed now; "" if they may."""
+    takeover, state = takeover_status.current(), minio_catalog.state()
+    # The status may be a few seconds old, so the drives are read again for traces of MinIO.
+    now = traces.read(open_drives.answering())
+    if takeover is None or not now:
+        return NO_FILES
+    if state is not None and traces.have_changed(state.traces, now):
+        return "MinIO has run on these drives. Stop it, and restart the node."
+    if state is None or not takeover.may_remove:
+        return f"{takeover.headline}. {takeover.advice}"
+    if protection_status.current().degraded_objects != 0:
+        return "Some objects lack their protection. The page Protection says what is missing."
+    return ""
+
+
+def may_delete() -> bool:
+    """Return whether this process may delete in MinIO's buckets on every drive that answers."""
+    state = minio_catalog.state()
+    reads = [
+        (drive, partial(file_deletion.may_delete, drive, state.buckets if state else []))
+        for drive in open_drives.answering()
+    ]
+    return False not in drive_reads.read_all(reads)
+
+
+def _describe_protection() -> str:
+    state, survived = minio_catalog.state(), region_answers.expected_margin().disks
+    text = f"Afterwards, {region_answers.expected_text()}."
+    if state is not None and survived < state.parity:
+        text += f" Under MinIO, {state.parity} could: raise that with `rs3gw protection set`."
+    return text
+
+
+def _what_stays() -> list[str]:
+    """Return one sentence for each kind of file that a removal would leave on the drives."""
+    if minio_catalog.state() is None:
+        return []
+    named = {
+        f"Keys with versions that {one.label}": taken_versions.named(one)
+        for one in _UNSETTLED_STATES
+    }
+    named |= {text: minio_catalog.with_remark(kind) for kind, text in _REMARKS.items()}
+    stays = [f"{text}: {keys}." for text, keys in named.items() if keys.count]
+    if absent := open_drives.volume().absent:
+        stays.append(f"Everything on the drives that cannot be read: {', '.join(absent)}.")
+    return [*stays, f"MinIO's users, settings and incomplete uploads, in {SYSTEM_FOLDER}."]
+
+
+def files_left() -> minio_catalog.Named:
+    """Return the count and the first paths of the files that the last removal has left."""
+    if minio_catalog.state() is None:
+        return minio_catalog.Named(0, [])
+    return minio_catalog.with_remark(minio_catalog.NOT_REMOVED, LEFT_NAMED_MAX)
