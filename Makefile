@@ -7,7 +7,7 @@ BIN := $(VENV)/bin
 PYTEST := $(BIN)/python -m pytest
 NEWEST_PYTEST := .venv-3.14/bin/python -m pytest -q --durations 10
 DEMO := .demo
-S3_ENDPOINT_TESTS := $(addprefix tests/integration/,replication/regions/s3_endpoints replication/regions/importing storage/s3_bodies)
+S3_ENDPOINT_TESTS := $(addprefix tests/integration/,replication/regions/s3_endpoints importing/buckets storage/s3_bodies)
 COMPILE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --no-emit-index-url --custom-compile-command "make lock"
 BENCH_OUTPUT := $(if $(BEFORE),--before $(BEFORE),--write-docs)
 # Static checks import the settings; they need a key that nobody uses and no database of a node.
@@ -123,7 +123,7 @@ stories: test-tools ## scripted stories that look inside nodes
 	$(NEWEST_PYTEST) tests/simulation/stories
 
 takeovers: setup programs ## compare takeovers with a real MinIO after random histories, for MINUTES=10; SEED=n replays one
-	$(BIN)/python -m tests.integration.minio.oracle $(SEED) $(if $(MINUTES),--minutes $(MINUTES))
+	$(BIN)/python -m tests.integration.importing.minio.oracle $(SEED) $(if $(MINUTES),--minutes $(MINUTES))
 
 foreign: setup apt .venv-foreign/.installed ## replication to other S3 servers: moto, SeaweedFS
 	@echo "moto takes any credentials and checksums, so tests of wrong ones are left out"

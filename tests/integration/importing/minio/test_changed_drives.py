@@ -12,7 +12,7 @@ from rs3gw.importing.drives.takeover_status import Stage
 from rs3gw.importing.minio.volume_survey import MinioRuns, Refused
 from tests.helpers.minio_server import MinioServer
 from tests.helpers.minio_volumes import content, everything
-from tests.integration.minio.takeovers import takeover  # noqa: F401
+from tests.integration.importing.minio.takeovers import takeover  # noqa: F401
 
 # ruff: noqa: F811
 

@@ -13,7 +13,7 @@ from rs3gw.importing.drives import drive_source, scan, takeover_status
 from rs3gw.importing.drives.takeover_status import Stage
 from tests.helpers.minio_server import ROOT_USER, MinioServer
 from tests.helpers.minio_volumes import MIB, content, everything
-from tests.integration.minio.takeovers import takeover  # noqa: F401
+from tests.integration.importing.minio.takeovers import takeover  # noqa: F401
 
 # ruff: noqa: F811
 MISMATCH = "do not match their entity tags there"

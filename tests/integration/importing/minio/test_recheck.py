@@ -30,7 +30,7 @@ from rs3gw.storage import past_versions
 from rs3gw.storage.models import ObjectVersion, UploadPart
 from rs3gw.storage.selectors import find_entry, get_bucket
 from tests.helpers.minio_volumes import MIB, content, everything, put_in_parts
-from tests.integration.minio.takeovers import filled, takeover  # noqa: F401
+from tests.integration.importing.minio.takeovers import filled, takeover  # noqa: F401
 
 # ruff: noqa: F811
 WRONG = {"kept", "held", "large", "parts", "retyped/5000", "retyped/5001", "gone/ä b+c"}

@@ -10,7 +10,7 @@ from replication.models import JobKind
 from rs3gw.console.minio_findings import minio_findings
 from rs3gw.importing.drives import minio_catalog, takeover_status
 from rs3gw.importing.drives.takeover_status import Stage
-from tests.integration.minio.takeovers import filled, takeover  # noqa: F401
+from tests.integration.importing.minio.takeovers import filled, takeover  # noqa: F401
 
 # ruff: noqa: F811
 

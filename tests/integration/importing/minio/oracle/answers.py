@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import datetime
 from urllib.parse import unquote_plus
 
-from tests.integration.minio.oracle.questions import Kind
+from tests.integration.importing.minio.oracle.questions import Kind
 
 # These headers describe the server or the connection. All others are compared.
 SERVER_HEADERS = (

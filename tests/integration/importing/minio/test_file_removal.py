@@ -15,7 +15,7 @@ from rs3gw.storage import selectors
 from rs3gw.storage.disks import blobs
 from tests.helpers.minio_volumes import MIB, content, everything, files_of
 from tests.integration.healing_rounds import settle
-from tests.integration.minio.takeovers import filled, takeover  # noqa: F401
+from tests.integration.importing.minio.takeovers import filled, takeover  # noqa: F401
 
 # ruff: noqa: F811
 

@@ -22,7 +22,7 @@ from rs3gw.notifications.models import NotificationTarget
 from rs3gw.storage.core.checksums import crt
 from tests.faults.crash.client import SECRET_KEY
 from tests.helpers.minio_volumes import MIB, PART_SIZES, content, everything, files_of
-from tests.integration.minio.takeovers import filled, takeover  # noqa: F401
+from tests.integration.importing.minio.takeovers import filled, takeover  # noqa: F401
 from tests.integration.replication.import_steps import run_import
 from tests.integration.s3.in_process import client_with
 

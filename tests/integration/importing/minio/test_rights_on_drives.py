@@ -28,7 +28,7 @@ from tests.faults.crash.client import SECRET_KEY
 from tests.helpers.command_lines import call_rs3gw
 from tests.helpers.minio_server import ROOT_USER, MinioServer
 from tests.helpers.servers import wait_until
-from tests.integration.minio.takeovers import takeover  # noqa: F401
+from tests.integration.importing.minio.takeovers import takeover  # noqa: F401
 from tests.integration.s3.in_process import client_with
 
 # ruff: noqa: F811

@@ -5,7 +5,7 @@ import shutil
 from contextlib import suppress
 
 from tests.helpers.servers import wait_until
-from tests.integration.minio.oracle.minio_session import BUCKETS, DRIVES
+from tests.integration.importing.minio.oracle.minio_session import BUCKETS, DRIVES
 
 # MinIO writes this file on a new drive. When the drive is healed, the oldest release deletes the
 # file, and the newest sets its field `Finished`, which is encoded as MessagePack.

@@ -3,15 +3,15 @@
 import base64
 from urllib.parse import quote
 
-from tests.integration.minio.oracle import drawn_values
-from tests.integration.minio.oracle.drawn_values import (
+from tests.integration.importing.minio.oracle import drawn_values
+from tests.integration.importing.minio.oracle.drawn_values import (
     ENCRYPTION,
     MIB,
     SSE_KMS,
     SSE_S3,
     checksum_header,
 )
-from tests.integration.minio.oracle.minio_session import BUCKETS, LOCKED
+from tests.integration.importing.minio.oracle.minio_session import BUCKETS, LOCKED
 
 WITH_CONTEXT = "with-context/"
 

@@ -4,8 +4,8 @@ import json
 
 from tests.faults.crash.client import SECRET_KEY
 from tests.helpers.minio_server import ROOT_USER
-from tests.integration.minio.oracle.minio_session import BUCKETS, IDENTITIES
-from tests.integration.minio.oracle.signed_requests import OPERATOR
+from tests.integration.importing.minio.oracle.minio_session import BUCKETS, IDENTITIES
+from tests.integration.importing.minio.oracle.signed_requests import OPERATOR
 
 USER_NAMES = ("ann", "first.last@example.com", "root", "home", "Backup_2", "bob", "ci-job", "a+b")
 GROUP_NAMES = ("team", "guests")

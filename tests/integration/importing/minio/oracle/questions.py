@@ -4,9 +4,9 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from tests.helpers.minio_server import ROOT_USER
-from tests.integration.minio.oracle.drawn_values import MIB, checksum_header
-from tests.integration.minio.oracle.minio_session import BUCKETS, LOCKED, PLAIN
-from tests.integration.minio.oracle.signed_requests import ANONYMOUS, Request
+from tests.integration.importing.minio.oracle.drawn_values import MIB, checksum_header
+from tests.integration.importing.minio.oracle.minio_session import BUCKETS, LOCKED, PLAIN
+from tests.integration.importing.minio.oracle.signed_requests import ANONYMOUS, Request
 
 SETTINGS = ("versioning", "object-lock", "encryption", "tagging", "lifecycle")
 UNKNOWN_VERSION = "00000000-0000-4000-8000-000000000001"

@@ -12,7 +12,7 @@ import sys
 import time
 from pathlib import Path
 
-from tests.integration.minio.oracle.layouts import draw_layout
+from tests.integration.importing.minio.oracle.layouts import draw_layout
 
 TEST_FILE = Path(__file__).with_name("test_random_takeovers.py")
 OPTIONS = ("-n0", "-q", "--tb=short", "--show-capture=no", "-rN", "-k", "at_every_stage")

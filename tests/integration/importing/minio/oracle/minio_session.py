@@ -4,8 +4,8 @@ from collections import defaultdict
 from dataclasses import dataclass
 
 from tests.helpers.servers import wait_until
-from tests.integration.minio.oracle.drawn_values import checksum_header, draw_keys
-from tests.integration.minio.oracle.signed_requests import Request, send_to_minio
+from tests.integration.importing.minio.oracle.drawn_values import checksum_header, draw_keys
+from tests.integration.importing.minio.oracle.signed_requests import Request, send_to_minio
 
 PLAIN, VERSIONED, CHANGING, LOCKED = BUCKETS = ("plain", "versioned", "changing.v2", "locked")
 

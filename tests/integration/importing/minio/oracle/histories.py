@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
 from tests.helpers.minio_server import MinioServer
-from tests.integration.minio.oracle import (
+from tests.integration.importing.minio.oracle import (
     bucket_steps,
     drive_steps,
     identity_steps,
@@ -13,10 +13,10 @@ from tests.integration.minio.oracle import (
     questions,
     rclone_steps,
 )
-from tests.integration.minio.oracle.answers import answer_to
-from tests.integration.minio.oracle.layouts import Ending, draw_layout
-from tests.integration.minio.oracle.minio_session import IDENTITIES, Session
-from tests.integration.minio.oracle.signed_requests import ANONYMOUS, Request
+from tests.integration.importing.minio.oracle.answers import answer_to
+from tests.integration.importing.minio.oracle.layouts import Ending, draw_layout
+from tests.integration.importing.minio.oracle.minio_session import IDENTITIES, Session
+from tests.integration.importing.minio.oracle.signed_requests import ANONYMOUS, Request
 
 STEPS_PER_PERIOD = 40
 STEP_WEIGHTS = {

@@ -8,9 +8,9 @@ from rs3gw.importing.buckets import fetch_on_read
 from rs3gw.importing.drives import takeover_status
 from rs3gw.importing.drives.takeover_status import Stage
 from rs3gw.importing.minio.volume_survey import Refused
-from tests.integration.minio.oracle.layouts import Ending
-from tests.integration.minio.oracle.mismatches import explain, find_mismatches
-from tests.integration.minio.oracle.questions import Kind
+from tests.integration.importing.minio.oracle.layouts import Ending
+from tests.integration.importing.minio.oracle.mismatches import explain, find_mismatches
+from tests.integration.importing.minio.oracle.questions import Kind
 from tests.integration.replication.import_steps import run_import
 
 

@@ -2,10 +2,15 @@
 
 import json
 
-from tests.integration.minio.oracle import drawn_values
-from tests.integration.minio.oracle.identity_steps import draw_statement
-from tests.integration.minio.oracle.minio_session import BUCKETS, CHANGING, LOCKED, VERSIONED
-from tests.integration.minio.oracle.object_steps import tagging_document
+from tests.integration.importing.minio.oracle import drawn_values
+from tests.integration.importing.minio.oracle.identity_steps import draw_statement
+from tests.integration.importing.minio.oracle.minio_session import (
+    BUCKETS,
+    CHANGING,
+    LOCKED,
+    VERSIONED,
+)
+from tests.integration.importing.minio.oracle.object_steps import tagging_document
 
 CANNED_ACTIONS = {"s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:ListBucket"}
 

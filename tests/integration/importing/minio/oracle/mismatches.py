@@ -3,12 +3,12 @@
 import copy
 from dataclasses import dataclass
 
-from tests.integration.minio.oracle.answers import answer_to
-from tests.integration.minio.oracle.documented_differences import DIFFERENCES
-from tests.integration.minio.oracle.minio_deviations import DEVIATIONS
-from tests.integration.minio.oracle.minio_session import DRIVES, IDENTITIES
-from tests.integration.minio.oracle.questions import Kind, Question
-from tests.integration.minio.oracle.signed_requests import send_to_node
+from tests.integration.importing.minio.oracle.answers import answer_to
+from tests.integration.importing.minio.oracle.documented_differences import DIFFERENCES
+from tests.integration.importing.minio.oracle.minio_deviations import DEVIATIONS
+from tests.integration.importing.minio.oracle.minio_session import DRIVES, IDENTITIES
+from tests.integration.importing.minio.oracle.questions import Kind, Question
+from tests.integration.importing.minio.oracle.signed_requests import send_to_node
 
 EXPLAINED_MAX = 3
 LISTED_MAX = 30

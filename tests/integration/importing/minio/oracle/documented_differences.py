@@ -6,8 +6,12 @@ gets the `Recording`, the question, and copies of both answers, and removes one 
 
 from email.header import decode_header, make_header
 
-from tests.integration.minio.oracle.drawn_values import ENCRYPTION, NESTED_KEYS, on_the_wire
-from tests.integration.minio.oracle.signed_requests import ANONYMOUS
+from tests.integration.importing.minio.oracle.drawn_values import (
+    ENCRYPTION,
+    NESTED_KEYS,
+    on_the_wire,
+)
+from tests.integration.importing.minio.oracle.signed_requests import ANONYMOUS
 
 DEFAULT_ENCRYPTION = "Rule/ApplyServerSideEncryptionByDefault"
 

@@ -5,9 +5,9 @@ import subprocess
 
 from tests.faults.crash.client import SECRET_KEY
 from tests.helpers.programs import program
-from tests.integration.minio.oracle import drawn_values
-from tests.integration.minio.oracle.minio_session import BUCKETS, DRIVES
-from tests.integration.minio.oracle.signed_requests import OPERATOR
+from tests.integration.importing.minio.oracle import drawn_values
+from tests.integration.importing.minio.oracle.minio_session import BUCKETS, DRIVES
+from tests.integration.importing.minio.oracle.signed_requests import OPERATOR
 
 FILE_NAMES = ("a.bin", "b.bin", "notes ä.txt", "photos/1.jpg", "photos/2.jpg")
 

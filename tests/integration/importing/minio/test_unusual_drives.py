@@ -8,7 +8,7 @@ from tests.helpers import minio_volumes
 from tests.helpers.minio_server import ROOT_USER, MinioServer
 from tests.helpers.minio_volumes import BUCKETS, content, everything
 from tests.helpers.servers import wait_until
-from tests.integration.minio.takeovers import takeover  # noqa: F401
+from tests.integration.importing.minio.takeovers import takeover  # noqa: F401
 
 # ruff: noqa: F811
 RELEASES = pytest.mark.parametrize("is_oldest", [False, True], ids=["newest", "oldest"])

@@ -6,10 +6,10 @@ from functools import cache
 
 import pytest
 
-from tests.integration.minio.oracle import old_faults
-from tests.integration.minio.oracle.histories import recorded
-from tests.integration.minio.oracle.stages import TakeoverDiffers, check_takeover
-from tests.integration.minio.takeovers import takeover  # noqa: F401
+from tests.integration.importing.minio.oracle import old_faults
+from tests.integration.importing.minio.oracle.histories import recorded
+from tests.integration.importing.minio.oracle.stages import TakeoverDiffers, check_takeover
+from tests.integration.importing.minio.takeovers import takeover  # noqa: F401
 
 # ruff: noqa: F811
 ON_ONE_DRIVE, WITH_ROOT_OFF, WITH_A_MISSING_DRIVE, OLDEST_AND_OUTDATED = 5, 35, 39, 44
