@@ -1,10 +1,16 @@
-"""Recognises writes of this node that its database has lost by going back to an earlier state.
+"""Recognises writes of this node that its database has forgotten by going back to an older state.
 
-Such a database gives their numbers to new writes, so the numbers say that it knew and deleted them.
-Their times say otherwise: they lie in a gap between the database's newest change and a start.
-After an ordinary restart, no write has a time in that gap.
+Each write has the ID of its writer (`actor`), a sequence number, and a timestamp of the hybrid
+logical clock (`hlc`). When regions compare their objects, a write whose number this node has
+already issued, but whose object it lacks, normally counts as deleted here. That conclusion is wrong
+after the database was replaced by an older copy, because such a database issues the same numbers
+again.
 
-The gaps are in a file, so that they outlast a database that is replaced again.
+The timestamps tell the two cases apart. At each start the node records a *gap*: the time from the
+newest change in its database to the start. A forgotten write has a timestamp within such a gap.
+After an ordinary restart, no write has.
+
+The gaps are kept in a file, so that they outlast a database that is replaced again.
 """
 
 import json
@@ -21,18 +27,23 @@ from rs3gw.storage.models import ClockShard
 
 logger = logging.getLogger(__name__)
 FILE_NAME = "clock-gaps.json"
-# The longest ones are kept.
+# How many gaps the file keeps. The longest gaps stay.
 GAPS_MAX = 1000
 
 
 class _Gap(NamedTuple):
+    """A time between two timestamps, in which the database has seen no write of `actor`."""
+
     actor: int
     after_hlc: int
     before_hlc: int
 
 
 def record_gap() -> None:
-    """Record the gap from the newest change to this start, before anything is changed."""
+    """Record the gap from the database's newest change until now.
+
+    Call this when the node starts, before anything is written.
+    """
     now_hlc = hlc.pack(clock.now_ms())
     newest = set(ClockShard.objects.filter(hlc__lt=now_hlc).values_list("actor", "hlc"))
     try:
@@ -48,12 +59,14 @@ def record_gap() -> None:
 
 
 def includes(actor: int, written_hlc: int) -> bool:
+    """Return whether a write lies in a gap, so that this database has never seen it."""
     return any(
         gap.actor == actor and gap.after_hlc < written_hlc < gap.before_hlc for gap in _read()
     )
 
 
 def _read() -> tuple[_Gap, ...]:
+    """Return the recorded gaps; none if the file is missing or damaged."""
     try:
         return _parse(unchanged_files.read_bytes(_path()))
     except (FileNotFoundError, ValueError, TypeError):
@@ -63,6 +76,7 @@ def _read() -> tuple[_Gap, ...]:
 @process_state.resettable
 @lru_cache(maxsize=1)
 def _parse(stored: bytes) -> tuple[_Gap, ...]:
+    """Parse the contents of the file. The last result is cached."""
     return tuple(_Gap(*row) for row in json.loads(stored))
 
 

@@ -1,4 +1,11 @@
-"""The page "Disks": those of every node, and adding, draining, replacing and removing them."""
+"""The admin's page "Disks", the forms that change a disk, and the list of lost objects.
+
+A disk is a folder in which a node stores objects. The page shows the disks of every node of the
+region. Each node describes its own disks (`_own_disks`), and the decorator `with_node_values`
+collects these descriptions. The forms add, drain, replace and remove a disk; to *drain* a disk
+means to move all its objects to the node's other disks. A form runs on the node that has the disk,
+and `disk_jobs` does the work.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -36,8 +43,11 @@ from rs3gw.storage.disks import body_locations, disk_changes
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, data_folder
 from rs3gw.storage.errors import DiskNotMounted, NoSuchDisk
 
+# The permission that is needed to drain a disk.
 MAY_DRAIN = "replication.change_healingjob"
+# How many unreadable objects the page names.
 UNREADABLE_SHOWN = 5
+# The text and the colour ("tone") of the badge for each state of a disk.
 STATE_LABELS = {
     DiskState.OK: ("Works", "ok"),
     DiskState.FULL: ("Full", "warn"),
@@ -48,6 +58,7 @@ STATE_LABELS = {
     DiskState.MISSING: ("Missing", "bad"),
     DiskState.REFUSED: ("Refused", "bad"),
 }
+# The badges for disks that are being taken out of use. They replace the badge for the state.
 USE_LABELS = {
     DiskUse.DRAINING: ("Draining", "info"),
     DiskUse.DRAINED: ("Drained: can be taken out", "off"),
@@ -56,6 +67,8 @@ USE_LABELS = {
 
 
 class LimitForm(forms.Form):
+    """Asks for the speed limit of the job that moves objects; 0 stands for the general limit."""
+
     limit_bytes_per_second = RateField(
         label="Speed limit",
         required=False,
@@ -68,6 +81,8 @@ class LimitForm(forms.Form):
 
 
 class PathForm(LimitForm):
+    """Asks for the folder of a new disk, and for the speed limit of the job that fills it."""
+
     path = forms.CharField(
         label="Folder", max_length=200, help_text="Where the new disk is mounted, such as /mnt/d."
     )
@@ -78,6 +93,7 @@ class PathForm(LimitForm):
     field_order = ["path", "allow_shared"]
 
     def clean_allow_shared(self) -> bool:
+        """Return the checkbox's value, and keep a ticked box visible if the form is shown again."""
         if self.cleaned_data["allow_shared"]:
             self.fields["allow_shared"].widget = forms.CheckboxInput()
         return bool(self.cleaned_data["allow_shared"])
@@ -85,7 +101,14 @@ class PathForm(LimitForm):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Step:
-    """Something to do with a disk. In the texts, `{}` stands for the disk and its node."""
+    """One action on a disk, with the texts and the form of its page.
+
+    In `title` and `success`, `{}` stands for the disk's path and its node.
+
+    Attributes:
+        run: Carries the action out. It gets the disk's ID, and then the form's values and `author`
+            as keywords.
+    """
 
     title: str
     intro: str
@@ -96,6 +119,7 @@ class Step:
 
 
 def _remove(name: str, **_: Any) -> None:
+    """Remove a disk, ignoring the keywords that `Step.run` passes."""
     disk_jobs.remove(name)
 
 
@@ -141,7 +165,7 @@ STEPS = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiskJob:
-    """A job that fills, drains or refills a disk."""
+    """The progress of a job that fills a new disk, drains a disk, or rebuilds a failed disk."""
 
     title: str
     percent: int
@@ -169,6 +193,8 @@ class NodeDisks:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiskRow:
+    """One row of a node's table of disks. `label` and `tone` are the badge's text and colour."""
+
     disk: DiskReport
     label: str
     tone: str
@@ -178,6 +204,7 @@ class DiskRow:
 
 
 def _own_disks(request: HttpRequest) -> NodeDisks:
+    """Describe the disks and the data directory of this node."""
     free_bytes, total_bytes = disk_space.measure_data_directory()
     return NodeDisks(
         disks=disk_reports.local_reports(),
@@ -190,6 +217,7 @@ def _own_disks(request: HttpRequest) -> NodeDisks:
 
 
 def _describe_job(job: HealingJob) -> DiskJob:
+    """Return what the page shows of a job on a disk."""
     return DiskJob(
         title=job.get_kind_display(),
         percent=job.percent,
@@ -204,6 +232,7 @@ def _describe_job(job: HealingJob) -> DiskJob:
 @permission_required("cluster.view_node", raise_exception=True)
 @with_node_values(NodeDisks, _own_disks)
 def disks_page(request: HttpRequest, nodes: NodeValues[NodeDisks]) -> HttpResponse:
+    """Show the disks of all nodes, what may still fail, and what to do about failed disks."""
     protection = protection_status.current()
     answers = region_answers.current(protection)
     guide = disk_guide.current(protection, answers["may_fail"])
@@ -226,7 +255,7 @@ def disks_page(request: HttpRequest, nodes: NodeValues[NodeDisks]) -> HttpRespon
 
 
 def _card(node_id: str, node: NodeDisks) -> dict[str, object]:
-    """Return what the page shows of one node."""
+    """Return the template's values for the card of one node: its disks and its data directory."""
     job = node.jobs.get(DATA_DIRECTORY_ID)
     can_drain = node.disks and node.has_files_in_data_directory and job is None
     used = disk_space.used_fraction(node.data_free_bytes, node.data_total_bytes)
@@ -245,6 +274,7 @@ def _card(node_id: str, node: NodeDisks) -> dict[str, object]:
 
 
 def _row(node_id: str, disk: DiskReport, job: DiskJob | None) -> DiskRow:
+    """Return the row of one disk, with its badge and the buttons for the actions that it allows."""
     label, tone = STATE_LABELS[disk.state]
     if disk.use in USE_LABELS and not (disk.use == DiskUse.DRAINING and disk.has_failed):
         label, tone = USE_LABELS[disk.use]
@@ -267,6 +297,7 @@ def _row(node_id: str, disk: DiskReport, job: DiskJob | None) -> DiskRow:
 
 
 def _button(label: str, step: str, disk_id: str, node_id: str) -> Button:
+    """Return a button that leads to the form of an action in `STEPS`, on the disk's node."""
     needs = STEPS[step].permission
     return Button(label, "admin:disk-step", args=(disk_id, step), permission=needs, node=node_id)
 
@@ -274,6 +305,7 @@ def _button(label: str, step: str, disk_id: str, node_id: str) -> Button:
 @page("disks/<str:disk_id>/<str:name>/", "disk-step", of_node=True)
 @needs_named_node
 def disk_step_page(request: HttpRequest, disk_id: str, name: str) -> HttpResponse:
+    """Show the form of the action `name` for a disk of this node, and carry it out on a POST."""
     if name not in STEPS:
         raise Http404("There is no such step.")
     step = STEPS[name]
@@ -304,6 +336,7 @@ def disk_step_page(request: HttpRequest, disk_id: str, name: str) -> HttpRespons
 
 
 def _path_of(disk_id: str) -> str:
+    """Return the path of a disk or of the data directory; raise `Http404` for an unknown disk."""
     if disk_id == DATA_DIRECTORY_ID:
         return data_folder().root
     try:
@@ -313,6 +346,7 @@ def _path_of(disk_id: str) -> str:
 
 
 def _own_lost_objects(request: HttpRequest) -> LostObjects:
+    """Return this node's page of lost objects, from the position in the parameter `after`."""
     return lost_objects.page(parse_count(request.GET.get("after", "")) or 0)
 
 
@@ -320,5 +354,6 @@ def _own_lost_objects(request: HttpRequest) -> LostObjects:
 @permission_required("cluster.view_node", raise_exception=True)
 @with_node_values(LostObjects, _own_lost_objects)
 def lost_objects_page(request: HttpRequest, nodes: NodeValues[LostObjects]) -> HttpResponse:
+    """List, for each node, the objects that are unreadable or had a file on a failed disk."""
     context = {"title": "Objects that are lost, or were on failed disks", "nodes": nodes}
     return respond(request, "replication/lost_objects.html", context)

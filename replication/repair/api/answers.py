@@ -1,4 +1,9 @@
-"""How REST responses show what may fail, and how much room is left."""
+"""The REST serializers for two summaries of a region: what may fail, and how much room is left.
+
+Several responses include both summaries, by deriving their serializer from `AnswersSerializer`.
+`serializer_of` builds a serializer from the fields of a dataclass. Its keywords give the help texts
+of those fields in the OpenAPI schema.
+"""
 
 from replication.repair.core.may_fail_answer import MayFail
 from replication.repair.core.room_answer import RoomLeft

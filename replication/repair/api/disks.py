@@ -1,4 +1,14 @@
-"""REST API of this node's disks."""
+"""The REST API that lists, adds, drains, replaces and removes the disks of one node.
+
+A disk is a folder in which a node stores objects. To *drain* a disk means to move all its objects
+to the node's other disks. Each change that moves objects answers with the background job that does
+so. `NodeOwnedView` passes a request on to the node that it names, so the code here always works on
+this node's disks.
+
+`serializer_of` builds and registers a serializer for a dataclass. Its keywords give the help texts
+of the fields. Those texts, and the docstrings of the serializers and operations, are published in
+the OpenAPI schema.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -64,6 +74,7 @@ serializer_of(
 LostObjectsSerializer = serializer_of(
     LostObjects, next_after="`after` of the next page; this one may be short or empty."
 )
+# Declares the path parameter `id` for the OpenAPI schema.
 _ID = extend_schema(parameters=[OpenApiParameter("id", str, OpenApiParameter.PATH)])
 
 
@@ -116,7 +127,10 @@ class LostQuerySerializer(Serializer):
 
 @contextmanager
 def _naming_confirmation() -> Iterator[None]:
-    """The hint has a line of its own, because the command asks its question in place of it."""
+    """Add a hint about the field `allow_shared` to the error for a folder that is not mounted.
+
+    The hint is on a line of its own, because the command line replaces that line with a question.
+    """
     try:
         yield
     except DiskNotMounted as error:

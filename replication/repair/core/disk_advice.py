@@ -1,4 +1,10 @@
-"""Tells an operator what to do about a disk that has failed."""
+"""Writes the instructions that tell an operator what to do about a failed disk.
+
+A *disk* is a folder in which a node stores objects, and a *drive* is the hardware beneath it. Each
+node reports its disks' problems to the other nodes as `DiskProblem`s. `step_for` turns such a
+report into a `DiskStep`, which the admin, the command line and the REST API all show. This module
+is pure.
+"""
 
 import shlex
 from collections.abc import Sequence
@@ -8,12 +14,26 @@ from typing import NotRequired, TypedDict
 from rs3gw.storage.core.disk_states import DiskState, DiskUse
 
 BEING_READ = "The node reads which files the disk has. They count again when that is done."
-# The files on such a disk do not count, but the node still tries to read them.
+# The states of a failed disk from which the node still tries to copy files, although those files no
+# longer count as copies.
 PARTLY_READABLE = (DiskState.READ_ONLY, DiskState.FAILING)
 
 
 class DiskProblem(TypedDict):
-    """What the other nodes learn about a disk. `kind` is its state, or another thing to mend."""
+    """A node's report on a problem of one of its disks.
+
+    Attributes:
+        kind: The disk's state, "replaced" for a disk that was given up, or the name of another
+            kind of problem.
+        problem: The problem, as a sentence.
+        objects_at_risk: How many objects have one copy fewer because of this disk.
+        seconds_left: The estimated time until the job that rebuilds the disk's files ends.
+        job_problem: What holds that job up; "" if nothing does.
+        is_being_read: Whether the node is still scanning the disk to learn which files it has.
+        may_fail: Whether SMART expects the drive to fail.
+        also_on_drive: What else is stored on the same drive.
+        was_never_used: Whether the folder has never been set up as a disk.
+    """
 
     path: str
     kind: str
@@ -52,11 +72,12 @@ class DiskStep:
 def step_for(
     node_id: str, disk: DiskProblem, *, has_unreadable: bool, can_be_named: bool = True
 ) -> DiskStep:
-    """Advise on a disk.
+    """Return the advice for one disk with a problem.
 
     Args:
-        has_unreadable: Whether some objects of the region cannot be read.
-        can_be_named: Whether the node's release takes `--node`.
+        has_unreadable: Whether some objects of the region cannot be read. The failed disk may then
+            have their only copies, so the advice is to save it.
+        can_be_named: Whether the node's release understands the option `--node` of the command.
     """
     name = f"{disk['path']} of {node_id}"
     step = DiskStep(
@@ -92,6 +113,7 @@ def step_for(
 
 
 def _after_replacing(step: DiskStep, name: str, *, may_be_needed: bool) -> DiskStep:
+    """Return the advice for a disk that was already replaced, while its files are being rebuilt."""
     title = f"{'Check' if step.obstacle else 'Wait for'} the rebuild of {name}"
     reason = "The old drive was given up. Pull no other drive until its files are rebuilt."
     if may_be_needed:
@@ -103,6 +125,7 @@ def _after_replacing(step: DiskStep, name: str, *, may_be_needed: bool) -> DiskS
 
 
 def _before_pulling(disk: DiskProblem, *, may_be_needed: bool) -> str:
+    """Return the first instruction: what to try before the drive is taken out."""
     if not may_be_needed:
         return "If the disk is only unplugged or not mounted, mount it again. That is all it needs."
     if disk["kind"] in PARTLY_READABLE:
@@ -111,6 +134,7 @@ def _before_pulling(disk: DiskProblem, *, may_be_needed: bool) -> str:
 
 
 def _which_drive(step: DiskStep, also_on_drive: Sequence[str]) -> str:
+    """Return the instruction that says which drive to take out, or warns against doing so."""
     if also_on_drive:
         return f"Do not pull {step.drive} while it also holds {', '.join(also_on_drive)}."
     if step.drive:

@@ -1,4 +1,10 @@
-"""Finds the nodes that share a machine, a drive or a file system, as those of the demo do."""
+"""Finds the nodes of a region that share a machine, a drive or a file system.
+
+Several nodes can run on one machine, as those of the demo do. Copies on such nodes fail together,
+and their free space exists only once. The reports on what may fail and on the room left take that
+into account. Each node announces its `NodeHardware`, in which the `parts` of a disk are the names
+of its file systems and drives. This module is pure.
+"""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
@@ -16,11 +22,13 @@ class Sharing:
     """What the nodes of a region have in common. Each group has at least two nodes.
 
     Attributes:
-        drive_groups: Nodes that keep objects on a common drive, or that a third node joins so.
-        index_groups: The same for the drives of their data directories.
-        file_systems: For each node, the nodes that use each of its file systems, itself included.
-        shared_disk_count: The disks of the nodes in `drive_groups`, each counted once.
-        assumed: Nodes whose release does not name its drives.
+        drive_groups: Nodes that store objects on a common drive, directly or through a third node
+            that shares a drive with each of them.
+        index_groups: The same for the drives of their data directories, which have the databases.
+        machine_groups: Nodes that run on the same machine.
+        file_systems: By node and then by file system, all nodes that use that file system.
+        shared_disk_count: How many separate disks the nodes in `drive_groups` have together.
+        assumed: Nodes whose older release does not announce its drives, so that they are guessed.
     """
 
     drive_groups: tuple[Nodes, ...] = ()
@@ -31,9 +39,12 @@ class Sharing:
     assumed: Nodes = frozenset()
 
     def share_of(self, node_id: str, among: Collection[str], file_system: str = "") -> float:
-        """Return a node's part of a file system that it divides evenly with some other nodes.
+        """Return a node's fraction of a file system that it shares evenly with other nodes.
 
-        Without a known file system, return the average over those of the node.
+        Args:
+            among: Only these other nodes count as users of the file system.
+            file_system: The file system's name. If it is not given or not known, the result is the
+                average over all file systems of the node.
         """
         own = self.file_systems.get(node_id, {})
         groups = [own[file_system]] if file_system in own else own.values()
@@ -41,13 +52,18 @@ class Sharing:
         return sum(shares) / len(shares) if shares else 1.0
 
     def neighbours_of(self, node_id: str) -> Nodes:
-        """Return the other nodes that draw on the same free space."""
+        """Return the other nodes that share a file system, and so free space, with this node."""
         return frozenset[str]().union(*self.file_systems.get(node_id, {}).values()) - {node_id}
 
 
 @lru_cache(maxsize=8)
 def find_sharing(nodes: tuple[tuple[str, NodeHardware], ...], assumed: Nodes) -> Sharing:
-    """Return which machines and drives nodes share, given the name and the hardware of each."""
+    """Work out which machines, drives and file systems the nodes share.
+
+    Args:
+        nodes: The name and the hardware of each node.
+        assumed: The nodes whose hardware is only a guess.
+    """
     users: dict[tuple[str, str], set[str]] = defaultdict(set)
     index_users: dict[tuple[str, str], set[str]] = defaultdict(set)
     machines: dict[str, set[str]] = defaultdict(set)
@@ -96,7 +112,7 @@ def remarks(sharing: Sharing) -> Iterator[str]:
 
 
 def unknown(sharing: Sharing) -> str:
-    """Say whose drives are not known; "" if all nodes name theirs."""
+    """Return a message that names the nodes whose drives are unknown; "" if there are none."""
     if not sharing.assumed:
         return ""
     return (
@@ -106,11 +122,12 @@ def unknown(sharing: Sharing) -> str:
 
 
 def _with_several(groups: Collection[Collection[str]]) -> tuple[Nodes, ...]:
+    """Drop the groups of a single node, and merge the remaining groups where they overlap."""
     return _joined([group for group in groups if len(group) > 1])
 
 
 def _joined(groups: Collection[Collection[str]]) -> tuple[frozenset[str], ...]:
-    """Join the groups that overlap."""
+    """Merge the groups that have a member in common, and return the merged groups in order."""
     found: list[frozenset[str]] = []
     for group in map(frozenset, groups):
         overlapping = [one for one in found if one & group]

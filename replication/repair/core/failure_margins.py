@@ -1,4 +1,13 @@
-"""Counts how many more disks and nodes may fail before an object is lost."""
+"""Counts how many more disks, and how many more nodes, may fail before an object is lost.
+
+A body is the stored bytes of an object. Its files are whole copies (`k` = 1), or pieces of an
+erasure code of which any `k` restore it. These pure functions take three inputs:
+
+- A `PiecePlan` has the wanted protection. A body should be lost only when `copies` disks or
+  `node_copies` nodes have failed.
+- A `Tally` has the counted files of all bodies, in groups of bodies that are on the same nodes.
+- `Sharing` names the nodes that share drives, whose files therefore fail together.
+"""
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
@@ -11,24 +20,29 @@ from rs3gw.bodies.core.copy_tally import Tally
 from rs3gw.bodies.core.piece_plans import PiecePlan
 from rs3gw.bodies.core.schemes import BY_FACTOR
 
-# For each k, how many files of a body each node has, each on another of its disks.
+# The files of one body: for each `k`, how many files each node has, each on a separate disk.
 Files = Mapping[int, Mapping[str, int]]
 
 
 @dataclass(frozen=True, slots=True)
 class Margin:
-    """So many more disks, or so many more nodes, may fail, whichever they are."""
+    """How many more disks, or else how many more nodes, may fail in the worst case without loss."""
 
     disks: int
     nodes: int
 
 
 def wanted(plan: PiecePlan) -> Margin:
+    """Return the margin that a plan asks for."""
     return Margin(plan.copies - 1, plan.node_copies - 1)
 
 
 def counted(tally: Tally, plan: PiecePlan, sharing: Sharing) -> Margin | None:
-    """Return the margin of the weakest body, stored or next; None while that is being counted."""
+    """Return the margin of the least protected body, among the stored bodies and the next write.
+
+    Return None while the files are still being counted, or while uncounted losses could lower the
+    result.
+    """
     by_disks = replace(tally, node_copies=0)
     weakest = min([tally.wanted_copies, *map(by_disks.copies_of, tally.groups)])
     if not tally.is_counted or by_disks.perhaps_below(weakest).bodies:
@@ -38,7 +52,7 @@ def counted(tally: Tally, plan: PiecePlan, sharing: Sharing) -> Margin | None:
 
 
 def expected(plan: PiecePlan, sharing: Sharing) -> Margin:
-    """Return the margin that a plan gives on the working disks, once all bodies have its form."""
+    """Return the margin that a plan will give on the working disks, once all bodies follow it."""
     nodes = {machine.node_id for machine in plan.machines}
     return _weakest(_next_bodies(plan, sharing, nodes), plan, sharing, nodes)
 
@@ -46,7 +60,11 @@ def expected(plan: PiecePlan, sharing: Sharing) -> Margin:
 def _weakest(
     bodies: Iterable[Files], plan: PiecePlan, sharing: Sharing, live: Collection[str]
 ) -> Margin:
-    """Files beyond the wanted ones do not count, because they are about to be deleted."""
+    """Return the smallest margin of these bodies, counting only the files on `live` nodes.
+
+    The result is at most the margin that the plan asks for, because further files are about to be
+    deleted.
+    """
     disks, nodes = plan.copies, plan.node_copies
     for files in bodies:
         present = {k: {n: c for n, c in own.items() if n in live} for k, own in files.items()}
@@ -57,12 +75,15 @@ def _weakest(
 
 
 def _failures_to_lose(k: int, files_per_unit: Iterable[int]) -> int:
-    """Return how few disks or nodes must fail to leave fewer than k files."""
+    """Return the smallest number of disks or nodes whose loss leaves fewer than `k` files."""
     return sum(left >= k for left in accumulate(sorted(files_per_unit)))
 
 
 def _per_drive(files: Mapping[str, int], sharing: Sharing) -> Iterator[int]:
-    """Yield the files on each drive, if nodes that share drives have all chosen the same ones."""
+    """Yield how many files of a body are on each drive, in the worst case.
+
+    The worst case is that nodes that share drives have all put their files on the same drives.
+    """
     alone = set(files).difference(*sharing.drive_groups)
     for nodes in (*sharing.drive_groups, *({name} for name in alone)):
         counts = [files.get(name, 0) for name in nodes]
@@ -70,7 +91,10 @@ def _per_drive(files: Mapping[str, int], sharing: Sharing) -> Iterator[int]:
 
 
 def _next_bodies(plan: PiecePlan, sharing: Sharing, live: Collection[str]) -> Iterator[Files]:
-    """Yield the files of a new small body, and of a new large one, on their worst nodes."""
+    """Yield the files that a new small body and a new large body would get, in the worst case.
+
+    The worst case is that the nodes that share drives are chosen first.
+    """
     disks = {m.node_id: len(m.disks) for m in piece_room.working(plan) if m.node_id in live}
     largest_first = sorted(sharing.drive_groups, key=len, reverse=True)
     sharers = [name for group in largest_first for name in sorted(group) if name in disks]
@@ -86,6 +110,10 @@ def _next_bodies(plan: PiecePlan, sharing: Sharing, live: Collection[str]) -> It
 
 
 def _in_turns(seats: Mapping[str, int], files: int) -> Counter[str]:
-    """Deal the files of an object to the nodes in turn, while a node can take another file."""
+    """Deal `files` files to the nodes in turn, and return how many files each node gets.
+
+    Args:
+        seats: How many files each node can take at most.
+    """
     turns = zip_longest(*([name] * count for name, count in seats.items()))
     return Counter([name for turn in turns for name in turn if name][:files])

@@ -1,4 +1,13 @@
-"""The one answer to "What may fail?", in figures and in words. Every interface shows it."""
+"""Answers the question "What may fail without a loss of data?", in figures and in sentences.
+
+The admin, the REST API and the command line all show this one answer. `region_answers` collects the
+`FailureFacts`, and this pure module turns them into a `MayFail`.
+
+A `Margin` is the number of further disks, or of nodes, that may fail before a stored object is
+lost. A `Promise` is what a write mode (async, quorum or sync) guarantees for a write that was just
+confirmed. `Durability` is the promise of the region's own write mode, together with the number of
+its nodes and the buckets that have other modes.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -12,6 +21,7 @@ from rs3gw.bodies.core.copy_tally import Tally
 from rs3gw.bodies.core.piece_plans import PiecePlan
 from rs3gw.bodies.core.schemes import BY_FACTOR
 
+# How many buckets a sentence names before it says "and N more".
 BUCKETS_NAMED_MAX = 3
 
 
@@ -33,12 +43,16 @@ class MayFail:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FailureFacts:
-    """All that decides what may fail.
+    """The inputs from which `answer` works out what may fail.
 
     Attributes:
+        tally: The counted copies and pieces of all objects.
+        plan: The wanted protection, and the nodes and disks that provide it.
+        sharing: Which nodes share machines or drives, and so fail together.
         has_failures: Whether a disk has failed, or objects have fewer copies than wanted.
-        silent_nodes: Members that do not answer.
-        with_silent_disks: Nodes with a disk that hangs, or whose files are still being read.
+        is_exact: Whether `unreadable_objects` is an exact count, and not an estimate.
+        silent_nodes: The nodes that do not answer.
+        with_silent_disks: The nodes with a disk that hangs, or whose files are still being read.
     """
 
     tally: Tally
@@ -74,7 +88,12 @@ def answer(facts: FailureFacts) -> MayFail:
 
 
 def margin_text(margin: Margin, *, has_other_nodes: bool, has_failures: bool = False) -> str:
-    """Return words such as "2 disks or one node may fail"."""
+    """Return a margin in words, such as "2 disks or one node may fail".
+
+    Args:
+        has_other_nodes: Whether the region has several nodes. If not, nodes are not mentioned.
+        has_failures: Whether something has already failed. The text then says "2 more disks".
+    """
     more, no = (" more", "no further") if has_failures else ("", "no")
     disks, nodes = _amount(margin.disks, "disk", more), _amount(margin.nodes, "node", more)
     if margin.disks and margin.nodes:
@@ -87,10 +106,12 @@ def margin_text(margin: Margin, *, has_other_nodes: bool, has_failures: bool = F
 
 
 def _amount(number: int, noun: str, more: str = "") -> str:
+    """Return words such as "one disk" or "2 more nodes"; `more` is "" or " more"."""
     return f"one{more} {noun}" if number == 1 else f"{number}{more} {noun}s"
 
 
 def _headline(facts: FailureFacts, margin: Margin | None) -> str:
+    """Return the first line: how many objects are unreadable, or else what may still fail."""
     if count := facts.unreadable_objects:
         objects = "1 object" if count == 1 else f"{count:,} objects"
         about = "" if facts.is_exact else "About "
@@ -106,6 +127,7 @@ def _headline(facts: FailureFacts, margin: Margin | None) -> str:
 
 
 def _tone(facts: FailureFacts, margin: Margin | None, *, is_as_wanted: bool | None) -> str:
+    """Return the colour in which the answer is shown: "bad", "warn", "ok" or "info"."""
     has_failures = facts.has_failures or bool(facts.silent_nodes)
     if facts.unreadable_objects or (has_failures and margin == Margin(0, 0)):
         return "bad"
@@ -115,12 +137,14 @@ def _tone(facts: FailureFacts, margin: Margin | None, *, is_as_wanted: bool | No
 
 
 def _remarks(facts: FailureFacts, *, is_as_wanted: bool | None) -> Iterator[str]:
+    """Yield sentences on a protection below the wanted one, and on nodes that fail together."""
     if is_as_wanted is False:
         yield f"The wanted {goal_words.protection(facts.plan).lower()} does not hold now."
     yield from drive_sharing.remarks(facts.sharing)
 
 
 def _unknowns(facts: FailureFacts) -> Iterator[str]:
+    """Yield a sentence for each thing that the answer could not take into account."""
     if facts.silent_nodes:
         yield (
             f"No answer from {format_nodes(facts.silent_nodes)}: the state of the disks there is "
@@ -147,11 +171,15 @@ def _spare_nodes(promise: Promise, durability: Durability) -> int:
 
 
 def _losable_nodes(promise: Promise, margin: Margin | None) -> int | None:
-    """Return how many nodes a write survives from its confirmation on, and later."""
+    """Return how many nodes may fail without the loss of any confirmed write, new or old.
+
+    Return None while the margin is not known.
+    """
     return None if margin is None else min(margin.nodes, promise.nodes_without_data_loss)
 
 
 def _about_writes(durability: Durability, margin: Margin | None) -> Iterator[str]:
+    """Yield a sentence for each write mode in use on what it survives; none for a single node."""
     if durability.members == 1:
         return
     yield f"In {durability.mode} mode, {_promise_text(durability, durability, margin)}."
@@ -161,6 +189,7 @@ def _about_writes(durability: Durability, margin: Margin | None) -> Iterator[str
 
 
 def _promise_text(promise: Promise, durability: Durability, margin: Margin | None) -> str:
+    """Return a clause that says when writes stop in one mode, and when they can be lost."""
     spare, losable = _spare_nodes(promise, durability), _losable_nodes(promise, margin)
     if spare < 0:
         return "writes are refused until more nodes are up"
@@ -182,10 +211,12 @@ def _promise_text(promise: Promise, durability: Durability, margin: Margin | Non
 
 
 def _zone_text(*, may_fail: bool | None) -> str:
+    """Return the words that add whether a whole zone of nodes may fail too."""
     return " or a whole zone" if may_fail else " (but not every zone)"
 
 
 def _bucket_names(names: Sequence[str], count: int) -> str:
+    """Return the first few bucket names, followed by how many of the `count` are not named."""
     listed = ", ".join(names[:BUCKETS_NAMED_MAX])
     if count > BUCKETS_NAMED_MAX:
         return f"{listed} and {count - BUCKETS_NAMED_MAX:,} more"

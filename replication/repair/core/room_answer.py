@@ -1,4 +1,12 @@
-"""The one answer to "How much room is left?", in figures and in words. Every interface shows it."""
+"""Answers the question "How much room is left?" for a region, in figures and in sentences.
+
+The admin, the REST API and the command line all show this one answer. The room left is the size of
+the objects that clients can still write. It is less than the disks' free space, because each object
+is stored as several copies or erasure-coded pieces, which must go to different disks and nodes. A
+file system that several nodes share is divided evenly among them, so that its space counts once.
+
+This module is pure. `answer` turns the collected `RoomFacts` into a `RoomLeft`.
+"""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -17,7 +25,12 @@ from rs3gw.common.units import format_bytes
 
 
 class FileSystemSpace(TypedDict):
-    """A file system of a node. Those that count as one disk have the same number in `disk`."""
+    """The space of one file system of a node.
+
+    Attributes:
+        disk: A number that is equal for file systems that share a drive, and so count as one disk.
+        room_bytes: The free bytes that objects may take, that is, without the reserve.
+    """
 
     name: str
     disk: int
@@ -28,12 +41,12 @@ class FileSystemSpace(TypedDict):
 
 @dataclass(frozen=True, slots=True)
 class NodeSpace:
-    """The space that a node sees, whether or not it shares that space.
+    """The space that a node sees, whether or not it shares that space with other nodes.
 
     Attributes:
-        room: What bodies may still take; `UNLIMITED` for a node that has reported no disk.
-        free_bytes: What is free, with the reserves.
-        file_systems: Empty if only the sums are known.
+        room: The space that objects may still take; `UNLIMITED` if the node has reported no disk.
+        free_bytes: The free space, including the reserves that objects may not take.
+        file_systems: The space of each file system; empty if only the sums are known.
     """
 
     room: Room
@@ -56,13 +69,18 @@ class RoomLeft:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RoomFacts:
-    """All that decides how much room is left.
+    """The inputs from which `answer` works out how much room is left.
 
     Attributes:
-        large_share: The part of all bytes that is in bodies large enough to be coded.
-        full_bytes: With less room than this, the region is full.
-        silent_nodes: Members whose space is that of their last report.
-        unreported_nodes: Members that have disks, and have never reported their space.
+        plan: The placement map. Its `pieces` is set if the region has a protection goal.
+        replication_factor: How many nodes get a whole copy of an object; 0 for all nodes.
+        spaces: The space of each node, by the node's name.
+        sharing: Which nodes share drives and file systems.
+        working_disks: How many working disks each node has.
+        large_share: The fraction of all bytes that is in objects large enough for erasure coding.
+        full_bytes: With less room than this, the room is reported as 0.
+        silent_nodes: The nodes that do not answer, whose space is that of their last report.
+        unreported_nodes: The nodes that have disks, but have never reported their space.
     """
 
     plan: Plan
@@ -77,7 +95,7 @@ class RoomFacts:
 
 
 def answer(facts: RoomFacts) -> RoomLeft:
-    """Return the room for new objects with all their copies or pieces, and that of the disks."""
+    """Return the room for new objects with all their copies or pieces, and the disks' raw space."""
     free_bytes = writable_bytes(facts)
     with_disks = [name for name, space in facts.spaces.items() if space.room != UNLIMITED]
     parts = [_own_part(facts, name, with_disks) for name in with_disks]
@@ -94,7 +112,7 @@ def answer(facts: RoomFacts) -> RoomLeft:
 
 
 def writable_bytes(facts: RoomFacts) -> int | None:
-    """Return the size of the new objects that fit; None without a known limit."""
+    """Return the total size of the new objects that still fit; None without a known limit."""
     takers = [member.node_id for member in facts.plan.members if member.weight > 0]
     takers = takers or list(facts.spaces)
     parts = {name: _own_part(facts, name, takers) for name in takers if name in facts.spaces}
@@ -112,7 +130,7 @@ def writable_bytes(facts: RoomFacts) -> int | None:
 
 
 def capacity_bytes(facts: RoomFacts) -> int | None:
-    """Return what would fit if all disks were empty."""
+    """Return the total size of the objects that would fit if all disks were empty."""
     empty = {
         name: NodeSpace(replace(space.room, free_bytes=space.room.total_bytes))
         for name, space in facts.spaces.items()
@@ -121,7 +139,7 @@ def capacity_bytes(facts: RoomFacts) -> int | None:
 
 
 def with_fair_shares(plan: PiecePlan, sharing: Sharing) -> PiecePlan:
-    """Return a plan with the size of each disk divided among the nodes that use it."""
+    """Return the plan with the size of each shared disk divided among the nodes that use it."""
     names = [one.node_id for one in plan.machines]
     shares = {name: sharing.share_of(name, names) for name in names}
     machines = (
@@ -149,6 +167,7 @@ def _own_part(facts: RoomFacts, node_id: str, among: Collection[str]) -> NodeSpa
 
 
 def _scaled(space: FileSystemSpace, share: float) -> FileSystemSpace:
+    """Return a file system's figures, multiplied by one node's share of the file system."""
     return {
         **space,
         "free_bytes": round(share * space["free_bytes"]),
@@ -158,6 +177,10 @@ def _scaled(space: FileSystemSpace, share: float) -> FileSystemSpace:
 
 
 def _with_goal(plan: PiecePlan, parts: Mapping[str, NodeSpace], large_share: float) -> int:
+    """Return the bytes of objects that still fit in a region that has a protection goal.
+
+    There each copy or piece needs a disk of its own, so the space of each single disk counts.
+    """
     machines = piece_room.with_rooms(plan, {name: part.room for name, part in parts.items()})
     for name, part in parts.items():
         by_disk: dict[int, int] = defaultdict(int)
@@ -175,12 +198,14 @@ def _count_disks(facts: RoomFacts, nodes: Collection[str]) -> int:
 
 
 def _headline(facts: RoomFacts, free_bytes: int | None) -> str:
+    """Return the first line of the answer, such as "Room left: 2 TiB"."""
     if free_bytes is not None:
         return f"Room left: {format_bytes(free_bytes)}"
     return "Room left: not known yet" if facts.unreported_nodes else "Room left: no known limit"
 
 
 def _detail(facts: RoomFacts, free_bytes: int | None, disk_free_bytes: int | None) -> str:
+    """Return the sentences that explain how the room left relates to the disks' free space."""
     if free_bytes is None or disk_free_bytes is None:
         return "" if facts.unreported_nodes else "Objects are stored at an S3 endpoint."
     copies = wanted_copies(facts.plan, facts.replication_factor)
@@ -196,6 +221,7 @@ def _detail(facts: RoomFacts, free_bytes: int | None, disk_free_bytes: int | Non
 
 
 def _unknowns(facts: RoomFacts) -> Iterator[str]:
+    """Yield a sentence for each thing that the answer could not take into account."""
     if silent := facts.silent_nodes - facts.unreported_nodes:
         yield (
             f"No answer from {format_nodes(silent)}: the space there is unknown, and counts as "

@@ -1,4 +1,13 @@
-"""Lets a member take back the disks in its settings once it has copied the region's index."""
+"""Decides whether a used disk belongs to this node, and takes the node's own disks back.
+
+Each disk has a *marker*: a file that names the disk's ID, its node and its cluster. A node that has
+lost its data directory joins its region again with an empty database. It then refuses the disks in
+its settings, because it does not know their markers. Once the node has copied the region's index of
+objects from the other nodes, `tend` adds those disks again, with their files.
+
+`cluster_id` and `owner_named` give the storage layer, which knows nothing of the cluster, the facts
+that it needs to judge a marker.
+"""
 
 import logging
 from contextlib import suppress
@@ -18,10 +27,16 @@ logger = logging.getLogger(__name__)
 
 
 def cluster_id() -> str:
+    """Return the ID that this node writes into markers; "" if clustering is turned off."""
     return conf.cluster_id() if conf.is_enabled() else ""
 
 
 def owner_named(node_id: str) -> Owner:
+    """Return whether the node that a marker names is running, dead, or unknown in this region.
+
+    Raises:
+        DiskError: This node is not an active member of the region yet, and so cannot tell.
+    """
     snapshot = cluster.read_fresh_snapshot()
     row = snapshot.rows.get(node_id)
     if snapshot.closed_because or snapshot.is_copying:
@@ -38,14 +53,21 @@ def owner_named(node_id: str) -> Owner:
 
 
 def tend() -> None:
-    """Call this when the disks have changed: one may have been mounted after the node joined."""
+    """Take this node's former disks back and update markers, if the node has caught up.
+
+    Call this whenever the disks have changed, because a disk may be mounted after the node has
+    joined.
+    """
     if cluster.peers() and cluster.self_info().has_all_writes:
         take_back()
         _update_markers()
 
 
 def take_back() -> None:
-    """Use the disks in the settings that an earlier data directory of this member has written."""
+    """Add the refused disks in the settings that this node wrote with an earlier data directory.
+
+    A disk that cannot be added is logged and skipped.
+    """
     for disk in disk_list.all_disks():
         is_waiting = disk.state == DiskState.REFUSED and not disk.has_marker
         if not is_waiting or not (marker := disk_probes.marker_at(disk)):
@@ -59,13 +81,18 @@ def take_back() -> None:
 
 
 def _is_own(path: str, marker: Marker) -> bool:
+    """Return whether a marker names this node and region, and a disk that is not listed yet."""
     if marker.node_id != identity.load().node_id or disk_list.find(marker.disk_id):
         return False
     return used_disks.is_from_this_region(path, marker)
 
 
 def _update_markers() -> None:
-    """Name the cluster in markers stored up to 0.4.0, and after its secret was changed."""
+    """Rewrite the markers of working disks that do not have the present cluster ID.
+
+    Markers that were stored up to release 0.4.0 have no cluster ID, and the ID changes with the
+    cluster's secret.
+    """
     for disk in disk_list.all_disks():
         marker = disk_probes.marker_at(disk) if disk.is_working else None
         if marker and marker.disk_id == disk.id and marker.cluster_id != cluster_id():

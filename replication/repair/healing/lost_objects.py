@@ -1,4 +1,13 @@
-"""Lists the objects that lack a file of a failed disk, and those that the region cannot read."""
+"""Lists the objects that had a file on a failed disk of this node, or that are unreadable.
+
+A body is the stored bytes of an object or of one of its parts, named by their SHA-256. Its files
+are whole copies or erasure-coded pieces. The name of each file begins with the body's hash.
+`BodyLocation` says on which disk of this node each file is, and `RegionBody` says which nodes have
+files of each body.
+
+The admin, the REST API and the command line show this list, so that an operator can see which
+objects a failure has put at risk, and whether other copies exist.
+"""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -23,8 +32,12 @@ from rs3gw.storage.models import (
     UploadPart,
 )
 
+# How many rows one page may search. With more affected files or bodies than this, a page scans this
+# many versions in the order of their IDs, and may come out short or empty.
 SEARCH_ROWS = 20_000
+# How many objects one page lists at most.
 PAGE_ROWS = 200
+# The body's hash, cut from a column `sha256` that may hold the longer name of a piece.
 _HASH = Substr("sha256", 1, pieces.HASH_CHARS)
 
 
@@ -49,12 +62,12 @@ class LostObjects:
 
 
 def versions_on(disk_ids: Sequence[str]) -> QuerySet[ObjectVersion]:
-    """Return the versions that have a body or a part on these disks, in the order of their rows."""
+    """Return the live versions that have a file on these disks, in the order of their IDs."""
     return _versions_with(BodyLocation.objects.filter(disk__in=disk_ids))
 
 
 def _versions_with(*tables: QuerySet[Any]) -> QuerySet[ObjectVersion]:
-    """Return the versions with a body or a part that these rows name in their column `sha256`."""
+    """Return the live versions that use a body named in the column `sha256` of these queries."""
     ids: list[QuerySet[Any, Any]] = []
     for names in (table.order_by().values(hash=_HASH) for table in tables):
         # SQLite uses the partial index only if the query repeats its condition.
@@ -67,9 +80,13 @@ def _versions_with(*tables: QuerySet[Any]) -> QuerySet[ObjectVersion]:
 
 
 def estimate_versions(disk_id: str, bodies: int, *, sample_size: int) -> int:
-    """Estimate how many versions have one of the `bodies` of a disk, from a sample of them.
+    """Estimate how many versions have a file on a disk, from a sample of the disk's files.
 
-    Copies of an object share a body, and an object with parts has many.
+    The number of files is no good estimate, because copies of an object share one body, and an
+    object with parts has many bodies.
+
+    Args:
+        bodies: How many files the disk has in all.
     """
     sample = BodyLocation.objects.filter(disk=disk_id).order_by("sha256")[:sample_size]
     names = sample.values(hash=_HASH)
@@ -83,7 +100,11 @@ def estimate_versions(disk_id: str, bodies: int, *, sample_size: int) -> int:
 
 
 def page(after: int = 0) -> LostObjects:
-    """Return the next objects, and ask the other nodes and regions whether they have them."""
+    """Return the next page of affected objects, and whether other nodes or regions have them.
+
+    Args:
+        after: The `next_after` of the previous page, which is the ID of a version's row.
+    """
     failed = [disk.id for disk in disk_list.all_disks() if disk.has_marker and not disk.is_working]
     unreadable = _unreadable_bodies()
     listed, searched_to = _versions_after(failed, unreadable, after)
@@ -95,6 +116,7 @@ def page(after: int = 0) -> LostObjects:
     in_regions = region_bodies.find([body for body in sizes.items() if body[0] in missing])
 
     def region_with(entry: Entry) -> str:
+        """Return a paired region that has all bodies that this region lacks of a version, or ""."""
         needed = missing.intersection(name for name, _ in entry.bodies())
         return next((one.region for one in in_regions if needed and needed <= one.present), "")
 
@@ -113,14 +135,20 @@ def page(after: int = 0) -> LostObjects:
 
 
 def uploads_with_lost_parts() -> list[str]:
-    """Return `bucket/key` of the first open uploads that lack a part; they have no version yet."""
+    """Return `bucket/key` of the first open multipart uploads that have lost a part.
+
+    `page` does not list them, because they have no version yet.
+    """
     parts = UploadPart.objects.filter(sha256__in=body_queue.lost_items().values("sha256"))
     names = parts.values_list("upload__bucket__name", "upload__key").order_by().distinct()
     return sorted(f"{bucket}/{key}" for bucket, key in names[:PAGE_ROWS])
 
 
 def _unreadable_bodies() -> QuerySet[RegionBody]:
-    """Return the bodies of which the census counts too few files, on whichever nodes they were."""
+    """Return the needed bodies that have too few files on the running nodes to be read.
+
+    The result is empty while the region's files are still being counted.
+    """
     tally = copy_counts.tally()
     groups = [" ".join(sorted(group)) for group in tally.below(1) if tally.is_counted]
     return RegionBody.objects.filter(is_needed=True, nodes__in=groups)
@@ -129,7 +157,10 @@ def _unreadable_bodies() -> QuerySet[RegionBody]:
 def _versions_after(
     disk_ids: Sequence[str], unreadable: QuerySet[RegionBody], after: int
 ) -> tuple[QuerySet[ObjectVersion], int | None]:
-    """Return the next versions to list, and the last id searched unless that is the end."""
+    """Return the affected versions whose IDs follow `after`, and where the search has stopped.
+
+    The second value is the last ID that was searched, or None if the search has reached the end.
+    """
     files = BodyLocation.objects.filter(disk__in=disk_ids)
     if not (files[SEARCH_ROWS:].exists() or unreadable[SEARCH_ROWS:].exists()):
         return _versions_with(files, unreadable).filter(pk__gt=after), None
@@ -149,6 +180,14 @@ def _versions_after(
 def _without_other_copy(
     sizes: dict[str, int], disk_ids: Sequence[str], unreadable: QuerySet[RegionBody]
 ) -> set[str]:
+    """Return the hashes of those of these bodies that no reachable node can restore.
+
+    Only the bodies that had a file on one of these disks, or that count as unreadable, are searched
+    for.
+
+    Args:
+        sizes: The size of each body, by its hash.
+    """
     doubtful = set[str]()
     for names in body_queue.batches(list(sizes)):
         files = body_locations.files_of(names).items()

@@ -1,14 +1,20 @@
-"""Finds out since when the members provably have every write that their region has acknowledged.
+"""Works out since when the region provably has not lost any acknowledged write.
 
-Each member records since when, without a break, it has had its index and has seen that all writes
-wait for a majority. Every majority has one of those witnesses if too few members are left to form
-one. A file from that time which no index refers to is then from a write that was never
-acknowledged, or from an object that is gone.
+`outdated_files` needs this to delete files safely. After a node has lost its index (its database of
+objects), its disks have files that no object refers to. If every write at a file's time had to
+reach a majority of the members (the nodes of the region), then the other members would know the
+file's object. So the file is from a write that was never acknowledged, or from a deleted object.
 
-A member that is cut off can get another write mode that nobody else sees. So a witness does not
-vouch for a time in which any member was absent, or for the time before its own start.
+Each member keeps a record, its `Testimony`: since when, without a break, it has had its index and
+has seen that all writes wait for a majority. A member with such a record is a *witness*. If the
+members that are no witnesses are too few to form a majority, then every acknowledged write has
+reached at least one witness.
 
-The record is a file with the writer id, so it does not count for a restored or copied index.
+A member that is cut off can get another write mode without anybody else seeing that. So a witness
+does not vouch for a time in which any member was absent, nor for the time before its own start.
+
+The record is a file that contains the node's writer ID (`actor`). A restored or copied index gets
+another writer ID, so the record does not count for it.
 """
 
 import json
@@ -41,34 +47,43 @@ from rs3gw.common.slots import Slot
 from rs3gw.storage import selectors
 
 FILE_NAME = "majority-writes.json"
-# After a change, the clocks of the members may differ, and earlier writes may still be under way.
+# For how many milliseconds after a change a witness does not vouch yet. The members' clocks may
+# differ, and writes from before the change may still be under way.
 MARGIN_MS = 60_000
-# Whether a paired region is a standby of this one, and so sends no objects.
+# Returns whether the paired region with this name is a standby of this region, and so sends it no
+# objects.
 is_own_standby: Slot[[str], bool] = Slot()
-# With more, a witness vouches only for the time after the oldest ones.
+# How many gaps a record keeps. When a further gap opens, the oldest gap is dropped, and the witness
+# vouches only for the time after that gap.
 GAPS_MAX = 50
 
 
 @dataclass(frozen=True, slots=True)
 class Gap:
-    """A time in which some member was absent. `until_ms` is None while that lasts."""
+    """A time in which some member was absent, in Unix milliseconds. An open gap has no end yet."""
 
     since_ms: int
     until_ms: int | None = None
 
     def covers(self, at_ms: int) -> bool:
+        """Return whether a time lies within this gap."""
         return self.since_ms <= at_ms and (self.until_ms is None or at_ms <= self.until_ms)
 
 
 @dataclass(frozen=True, slots=True)
 class Testimony:
-    """The time in which all writes have waited for a majority; `since_ms` is None without one."""
+    """The time for which it is known that all writes have waited for a majority.
+
+    Attributes:
+        since_ms: When that time began, in Unix milliseconds; None if there is no such time.
+        gaps: The later times that are excepted, because a member was absent.
+    """
 
     since_ms: int | None = None
     gaps: tuple[Gap, ...] = ()
 
     def covers(self, at_ms: int) -> bool:
-        """Return whether a write at this time would have waited for a majority."""
+        """Return whether a write at this time is known to have waited for a majority."""
         is_after = self.since_ms is not None and at_ms > self.since_ms
         return is_after and not any(gap.covers(at_ms) for gap in self.gaps)
 
@@ -86,7 +101,10 @@ MAJORITY_WRITES = Endpoint(
 
 
 def observe() -> None:
-    """Keep this member's record true. It writes only when the answer changes."""
+    """Update this member's record from the present write modes and the absent members.
+
+    Call this regularly. The file is written only when the record changes.
+    """
     if not cluster.registered_peers():
         _path().unlink(missing_ok=True)
         return
@@ -104,13 +122,13 @@ def observe() -> None:
 
 
 def begin_anew() -> None:
-    """End this member's testimony at its start, because it has seen nothing while it was down."""
+    """Clear this member's record when it starts, because it has seen nothing while it was down."""
     if (record := _load()) and record.since_ms is not None:
         _store(Testimony())
 
 
 def _with_present_absence(record: Testimony) -> Testimony:
-    """Open a gap if a member has become absent, or close it if all are back."""
+    """Return the record with a gap opened if a member is absent now, or closed if all are back."""
     gaps, is_anybody_absent = record.gaps, bool(cluster.absent_peers())
     is_open = bool(gaps) and gaps[-1].until_ms is None
     if is_open and not is_anybody_absent:
@@ -123,7 +141,11 @@ def _with_present_absence(record: Testimony) -> Testimony:
 
 
 def ask_witnesses() -> Testimony | None:
-    """Return the time in which no acknowledged write is lost; None if a member has not answered."""
+    """Ask the members for their records, and return the time in which no write can be lost.
+
+    The result is an empty `Testimony` if the witnesses are too few, or if a member's release is too
+    old. It is None if a reachable member has failed to answer, so that the caller should try again.
+    """
     if cluster.nodes_below(Level.V0_6_0):
         return Testimony()
     endpoint = MAJORITY_WRITES.parsed_by(partial(json_codec.decode, Testimony))
@@ -145,17 +167,23 @@ def ask_witnesses() -> Testimony | None:
 
 
 def witnessed_since_ms(times_ms: Collection[int], member_count: int) -> float:
-    """Return since when each majority has had a witness, given since when each member is one."""
+    """Return since when every possible majority has included a witness; infinity if it has not.
+
+    Args:
+        times_ms: For each witness, since when it has been a witness.
+    """
     needed = member_count - majority(member_count) + 1
     return sorted(times_ms)[needed - 1] if len(times_ms) >= needed else math.inf
 
 
 @serve(MAJORITY_WRITES)
 def handle_majority_query(_: Caller, __: None) -> dict[str, Any]:
+    """Answer another member's request for this member's record."""
     return asdict(_own_testimony())
 
 
 def _own_testimony() -> Testimony:
+    """Return what this member can vouch for now, which may be less than its stored record says."""
     record = _load()
     if record is None or record.since_ms is None or not cluster.has_vote() or not _do_all_wait():
         return Testimony()
@@ -166,7 +194,7 @@ def _own_testimony() -> Testimony:
 
 
 def _do_all_wait() -> bool:
-    """Return whether no member acknowledges an object before a majority has its entry."""
+    """Return whether every write in the region waits until a majority of members has it."""
     labels = (node.metadata.get(LABEL_SETTINGS, "") for node in cluster.registered_peers())
     modes = {from_label(label).get("RS3GW_REPLICATION_MODE") for label in labels}
     modes.add(settings.RS3GW_REPLICATION_MODE)
@@ -175,7 +203,11 @@ def _do_all_wait() -> bool:
 
 @cached_while_quiet
 def _has_exceptions() -> bool:
-    """One node alone acknowledges a change from another region, or to a degraded bucket."""
+    """Return whether some writes skip the majority, although the region's mode asks for it.
+
+    A single node acknowledges the changes that come from another region. It also acknowledges the
+    writes to a bucket that is asynchronous, or that may fall back to a weaker mode.
+    """
     paired = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW).values_list("name", flat=True)
     if not all(map(is_own_standby, paired)):
         return True
@@ -188,7 +220,7 @@ def _has_exceptions() -> bool:
 
 
 def _load() -> Testimony | None:
-    """Return the record; None if there is none of this index."""
+    """Return the stored record; None if it is missing, damaged, or from another writer ID."""
     with suppress(OSError, ValueError, TypeError, KeyError):
         record = json.loads(unchanged_files.read_bytes(_path()))
         if record.pop("actor") == identity.load().actor:
@@ -197,6 +229,7 @@ def _load() -> Testimony | None:
 
 
 def _store(record: Testimony) -> None:
+    """Write the record durably. If that fails, delete the former record."""
     text = json.dumps({"actor": identity.load().actor, **asdict(record)})
     try:
         write_durably(_path(), text, mode=0o644)

@@ -1,8 +1,17 @@
-"""Releases the unknown files of disks that were taken over, if no lost object can need them.
+"""Releases the unknown files on a taken-over disk that provably belong to no lost object.
 
-That is so if a member saw their objects go, or if the members have every write that was
-acknowledged at their time. Any other file stays on the list: it may be the only trace of a write
-that the lost index had told nobody.
+When a node takes over a used disk, such as that of a dead node, it finds files that no object in
+its index refers to. `unknown_files` puts them on a list, which protects them from garbage
+collection, because they may be the only copies of objects whose entries were lost. Most of them are
+merely left over from deleted objects.
+
+This module asks the other members (nodes of the region), and takes a file off the list if:
+
+- an object refers to the file again, or
+- a member has seen the file's object being deleted (`deleted_bodies`), or
+- no write that was acknowledged at the file's time can have been lost (`majority_writes`).
+
+Any other file stays on the list until a person releases it.
 """
 
 from collections.abc import Mapping, Sequence
@@ -20,26 +29,43 @@ from rs3gw.storage.disks import body_locations, disk_list, unknown_files
 from rs3gw.storage.disks.body_references import is_referenced
 from rs3gw.storage.models import UnknownFile
 
+# For how many seconds one call of `take_turn` goes on with further pages of the list.
 TURN_SECONDS = 1.0
+# After how many seconds a pass through the list is repeated if it has left questions open.
 RETRY_SECONDS = 30.0
-# A piece may be finished just after its object was deleted. A later file is from a new write.
+# How many milliseconds after its object's deletion a file may have been written, and still belong
+# to that object. A piece may be finished just after the deletion. A later file is from a new write.
 LATE_FILE_MS = 10_000
 
 
 @dataclass(slots=True)
 class _Pass:
+    """The progress of one pass through the list of unknown files.
+
+    Attributes:
+        after: The name of the last file that was reviewed.
+        due_at: When the pass may begin, by `clock.monotonic`.
+        must_repeat: Whether some files could not be decided, so that another pass must follow.
+        is_done: Whether no further pass is needed.
+    """
+
     after: str = ""
     due_at: float = 0.0
     must_repeat: bool = False
     is_done: bool = False
 
 
-# The present pass through the list, by the disks and the members that it is for.
+# The present pass. Its key is made of the taken-over disks and the reachable members, so that a new
+# pass begins when either changes.
 _passes: dict[object, _Pass] = process_state.resettable({})
 
 
 def take_turn() -> None:
-    """Go through the list once after disks were taken, and again when another member answers."""
+    """Review the list of unknown files for about a second, from where the last call stopped.
+
+    It does nothing unless this node has lately taken over a disk. The list is gone through once,
+    and again whenever the disks or the reachable members change.
+    """
     taken_ms = {
         disk.id: disk.taken_ms
         for disk in disk_list.all_disks()
@@ -63,7 +89,14 @@ def take_turn() -> None:
 
 
 def _review(page: Sequence[UnknownFile], taken_ms: Mapping[str, int]) -> bool:
-    """Take the files off the list that are explained; return False if more may be soon."""
+    """Take the files of one page off the list if they belong to no lost object.
+
+    Return False if the page must be reviewed again: a member has not answered, or a member uses a
+    file's body for an object that has not reached this node yet.
+
+    Args:
+        taken_ms: When each disk was taken over, in Unix milliseconds, by the disk's ID.
+    """
     hashes = sorted({pieces.hash_of(row.name) for row in page})
     peers = body_requests.reachable_peers()
     replies = call_many(peers, DELETED_BODIES, hashes)

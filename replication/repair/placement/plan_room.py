@@ -1,4 +1,13 @@
-"""Measures the room that the region has for a plan, and says what a change of scheme lacks."""
+"""Measures whether the region's data fits under a placement plan, and explains what is lacking.
+
+A body is the stored bytes of an object. A plan says in which *form* bodies are kept: as whole
+copies, or as the pieces of an erasure code of which any `k` restore the body. `PlanInputs` has all
+that a plan is computed from: the nodes, the protection goal and the stored maps.
+
+Before the region changes its protection or admits a node, and before a disk is drained,
+`lack_of_room` checks that the change can be completed. This module collects the stored sizes and
+the free space of the nodes, and `core.change_room` does the arithmetic.
+"""
 
 from collections import Counter
 from collections.abc import Collection, Mapping
@@ -20,13 +29,15 @@ from rs3gw.storage.core.disk_states import DiskUse, by_drive, sum_by_file_system
 from rs3gw.storage.disks import body_locations, disk_list
 from rs3gw.storage.disks.disk_reserve import RESERVE_FRACTION
 
-# What a new disk gives at least.
+# The fraction of a new disk that rebuilt data can use at least. The rest is the disk's reserve, and
+# the space that rebuilds leave for the writes of clients.
 USABLE_SHARE = 1 - CLIENT_SHARE - RESERVE_FRACTION
-# The room of nodes that are yet to join.
+# The space of nodes that have not joined yet, by their names; None if there are no such nodes.
 NewRooms = Mapping[str, Room] | None
 
 
 def stored() -> Stored:
+    """Return the counts and sizes of the small and the large bodies, by their group of nodes."""
     large = copy_counts.large_groups()
     return Stored(copy_tally.minus(copy_counts.groups(), large), large)
 
@@ -34,11 +45,14 @@ def stored() -> Stored:
 def lack_of_room(
     after: PlanInputs, before: PlanInputs | None = None, rooms: NewRooms = None, disk_id: str = ""
 ) -> str:
-    """Say why a change does not fit, and what to add; "" if it fits.
+    """Return a message that says why a change does not fit and what to add; "" if it fits.
 
     Args:
-        before: What holds without the change. Clients must not lose their last room by it.
-        disk_id: A disk of this node that is to be drained.
+        after: The inputs with the change.
+        before: The inputs without the change. If they are given, and bodies must be rewritten, the
+            change must also leave room for new objects.
+        rooms: The space of nodes that are about to join.
+        disk_id: A disk of this node that is to be drained, and so does not count.
     """
     plan, bodies, share = after.piece_plan(), stored(), copy_counts.large_share()
     needed_bytes = stored_bytes = move_previews.total_load().size_bytes
@@ -65,6 +79,7 @@ def lack_of_room(
 
 
 def _what_to_add(space: Space, needed_bytes: int) -> str:
+    """Return the advice on how much disk space to add, and to which nodes."""
     missing = change_room.missing_by_node(space, needed_bytes)
     parts = [
         f"at least {format_bytes(int(size / USABLE_SHARE))} to {name}"
@@ -76,27 +91,33 @@ def _what_to_add(space: Space, needed_bytes: int) -> str:
 
 
 def holds_all(inputs: PlanInputs) -> bool:
-    """Return whether all bodies fit in their final form."""
+    """Return whether all stored bodies fit on the disks in the form of this plan."""
     return _room_bytes(inputs) >= move_previews.total_load().size_bytes
 
 
 def spare_bytes() -> int:
-    """Return the bytes of further bodies that fit in their final form, besides clients' share."""
+    """Return how many more bytes of bodies fit under the present plan.
+
+    The space that rebuilds leave for the writes of clients does not count.
+    """
     return max(
         0, _room_bytes(body_holders.current_inputs()) - move_previews.total_load().size_bytes
     )
 
 
 def too_full_to_begin(inputs: PlanInputs) -> list[str]:
+    """Return the nodes that are too full to hold a body in its old and its new form at once."""
     return change_room.too_full_to_begin(inputs.piece_plan(), _space(inputs), stored())
 
 
 def _room_bytes(inputs: PlanInputs, rooms: NewRooms = None) -> int:
+    """Return how many bytes of bodies fit in all under the plan for these inputs."""
     plan, share = inputs.piece_plan(), copy_counts.large_share()
     return change_room.room_bytes(plan, _space(inputs, rooms), share)
 
 
 def _space(inputs: PlanInputs, rooms: NewRooms = None, disk_id: str = "") -> Space:
+    """Collect the capacity, the free space and the share of each node, for `change_room`."""
     plan = inputs.piece_plan()
     k, all_rooms = goal_costs.large_form(plan).k, _rooms(plan, rooms)
 
@@ -114,7 +135,11 @@ def _space(inputs: PlanInputs, rooms: NewRooms = None, disk_id: str = "") -> Spa
 
 
 def _without_leftovers(machine: Machine, k: int) -> Machine:
-    """A waiting node must have room beside the files that an abandoned change has left on it."""
+    """Return a node with its disks reduced by the files that an abandoned change has left there.
+
+    This applies only to a node that waits to be admitted. Its files of another code than `k` take
+    space until the new change is complete.
+    """
     name = machine.node_id
     if name not in body_holders.current_inputs().waiting_nodes:
         return machine
@@ -129,7 +154,10 @@ def _without_leftovers(machine: Machine, k: int) -> Machine:
 
 
 def _rooms(plan: PiecePlan, new: NewRooms) -> dict[str, Room]:
-    """A node that has announced its disks, but not yet its room, has none so far."""
+    """Return the space of each node of a plan.
+
+    A node that has announced its disks, but has not reported its free space yet, counts as full.
+    """
     rooms = {}
     for one in plan.machines:
         room = (new or {}).get(one.node_id) or member_room.room_of(one.node_id)
@@ -140,7 +168,15 @@ def _rooms(plan: PiecePlan, new: NewRooms) -> dict[str, Room]:
 def usable(
     plan: PiecePlan, down: Collection[str], disk_id: str, new: NewRooms = None
 ) -> list[Machine]:
-    """Return what each disk has of bodies, plus what a rebuild may add."""
+    """Return each node with the capacity of its disks for bodies.
+
+    The capacity is the bytes of bodies that a disk stores now, plus the free bytes that a rebuild
+    may use. This node's disks are measured one by one. For another node only the total is known.
+
+    Args:
+        down: The nodes whose space does not count.
+        disk_id: A disk of this node that does not count; "" for none.
+    """
     groups, reported, rooms = copy_counts.groups(), _rooms(plan, new), {}
     for name in plan.working_disks.keys() - down:
         size_bytes = reported[name].rebuild_bytes + copy_tally.bytes_on(groups, name)

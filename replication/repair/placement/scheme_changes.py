@@ -1,7 +1,15 @@
-"""Decides whether a change of scheme may begin, whatever has caused it.
+"""Decides whether the region may begin to rewrite its data in another scheme.
 
-Each node keeps to the scheme, the nodes and the factor in the stored map of pieces. Here the
-options for the next map are tried, the wanted one first, and the first that fits is taken.
+The *scheme* is the erasure code, or the whole copies, in which large objects are kept. A new node,
+a new disk, a higher replication factor or a new protection goal can each call for another scheme or
+for more copies. Such a change must not begin unless it fits on the disks.
+
+Every node therefore keeps to the scheme, the *admitted* nodes and the factor in the stored
+placement map, and new nodes *wait* without getting data. When the next map is made, `decide` tries
+the options, from the full change down to smaller steps, and takes the first option that fits.
+
+Each option is a `PlanInputs`: all that a placement plan is computed from. The argument `now` always
+has the inputs that are in force, and is not a time.
 """
 
 from collections.abc import Iterator, Sequence
@@ -18,12 +26,13 @@ from rs3gw.bodies.core import admissions
 from rs3gw.bodies.core.admissions import Admitted
 from rs3gw.bodies.core.schemes import Goal
 
-# Any node has room for less, so a new region takes its nodes without waiting for a decision.
+# While a region stores fewer bytes than this, changes are not checked. Any node has room for that
+# much, so a new region takes its nodes without waiting for a decision.
 CHECKED_BYTES_MIN = 16 * 2**20
 
 
 def decide(now: PlanInputs) -> PlanInputs:
-    """Return the inputs from which the next map is made."""
+    """Return the inputs for the next map: the best change that fits, or else the present state."""
     if now.admitted is None:
         return _first_decision(now)
     if not is_change(now, best := wanted(now)):
@@ -38,7 +47,11 @@ def is_about_to_begin() -> bool:
 
 
 def for_goal(goal: Goal) -> PlanInputs:
-    """Return the inputs that a person's new goal would get; they may not fit."""
+    """Return the inputs that the region would use if a person set this protection goal.
+
+    If no option fits, the result is the best scheme on the present nodes, which the caller must
+    check for room.
+    """
     now = replace(body_holders.current_inputs(), goal=goal)
     if now.admitted is None:
         return now
@@ -52,23 +65,33 @@ def for_goal(goal: Goal) -> PlanInputs:
 
 
 def wanted(now: PlanInputs) -> PlanInputs:
-    """Return the inputs with all nodes, the configured factor, and the best scheme for them."""
+    """Return the inputs with all nodes, the configured factor and the best scheme, unchecked."""
     return _admit(now, (), now.factor).with_best_scheme()
 
 
 def is_change(before: PlanInputs, after: PlanInputs) -> bool:
+    """Return whether two inputs differ in how objects are stored: in form, scheme or factor."""
     one, other = before.piece_plan(), after.piece_plan()
     return (one.form, one.scheme, one.factor) != (other.form, other.scheme, other.factor)
 
 
 def first_that_fits(now: PlanInputs, rooms: NewRooms = None) -> PlanInputs | None:
-    """Return the best change that fits; `rooms` has those of nodes that are yet to join."""
+    """Return the best change that fits on the disks; None if no change does.
+
+    Args:
+        rooms: The space of nodes that have not joined yet.
+    """
     changes = (one for one in _options(now) if is_change(now, one))
     return next((one for one in changes if not plan_room.lack_of_room(one, now, rooms)), None)
 
 
 def _options(now: PlanInputs) -> Iterator[PlanInputs]:
-    """Yield ever smaller steps: with the old scheme, without small nodes, at the old factor."""
+    """Yield the possible next inputs, from the full change down to ever smaller steps.
+
+    Each set of nodes is tried with its best scheme, and then with the present scheme. The waiting
+    nodes are left out one by one, the smallest first. Then all that is repeated with the former
+    replication factor.
+    """
     waiting = now.waiting_nodes
     by_size = [name for name in admissions.storing(now.nodes) if name in waiting]
     for factor in dict.fromkeys((now.factor, now.factor_in_force)):
@@ -79,11 +102,16 @@ def _options(now: PlanInputs) -> Iterator[PlanInputs]:
 
 
 def _as_it_is(now: PlanInputs) -> PlanInputs:
+    """Return the inputs that change nothing: waiting nodes still wait, and the factor stays."""
     return _admit(now, now.waiting_nodes, now.factor_in_force)
 
 
 def _admit(now: PlanInputs, without: Sequence[str], factor: int) -> PlanInputs:
-    """An admitted node stays so for as long as it is a member, even while it stores nothing."""
+    """Return the inputs with this factor and all storing nodes admitted, except those `without`.
+
+    A node that was admitted before stays admitted while it is a member, even while it is leaving or
+    joining again, unless its weight is 0.
+    """
     members = {node.node_id for node in cluster.members() if node.lifecycle != Lifecycle.LEFT}
     members -= {node.node_id for node in now.nodes if not node.weight}
     names = members.intersection(now.admitted.nodes if now.admitted else ())
@@ -93,7 +121,12 @@ def _admit(now: PlanInputs, without: Sequence[str], factor: int) -> PlanInputs:
 
 
 def _first_decision(now: PlanInputs) -> PlanInputs:
-    """Admit what is in force, unless it is a change that began unchecked and cannot end."""
+    """Return the inputs for a region whose map does not record any admitted nodes yet.
+
+    That is a new region, or a region just upgraded from a release without this check. Normally all
+    its nodes are admitted. But if the older release has begun a change that cannot be completed for
+    lack of room, the region goes back to a plan that fits.
+    """
     if copy_counts.total().size_bytes < CHECKED_BYTES_MIN:
         return now
     best = wanted(now)
@@ -113,10 +146,11 @@ def _first_decision(now: PlanInputs) -> PlanInputs:
 
 
 def _ways_back(stuck: PlanInputs) -> Iterator[PlanInputs]:
-    """Yield plans without the smallest nodes, or with a lower factor, that hold all bodies.
+    """Yield the inputs to which a region can go back from a change that does not fit.
 
-    They survive as many disks. They survive fewer nodes only if no person has given that number,
-    and the region has never reached it.
+    Each option leaves out the smallest nodes or has a lower factor, and has room for all data. It
+    survives as many failed disks as the `stuck` plan. It may survive fewer failed nodes only if no
+    person has set that number, and the region has never reached it.
     """
     plan, bodies, names = stuck.piece_plan(), plan_room.stored(), admissions.storing(stuck.nodes)
     fewer_nodes = [(names[count:], stuck.factor) for count in range(len(names) - 1, 0, -1)]
@@ -133,6 +167,6 @@ def _ways_back(stuck: PlanInputs) -> Iterator[PlanInputs]:
 
 
 def _is_counted(now: PlanInputs) -> bool:
-    """Return whether this node knows the files of all running nodes that have had bodies."""
+    """Return whether this node knows the files of all running nodes, except for waiting nodes."""
     running = {node.node_id for node in cluster.routable()}.difference(now.waiting_nodes)
     return {cluster.self_info().node_id, *running}.isdisjoint(copy_counts.coverage().incomplete)

@@ -1,4 +1,12 @@
-"""Tells people which change of scheme waits for room, and which one a join would cause."""
+"""Writes the messages about a change of scheme that waits for room, or that a join would cause.
+
+The *scheme* is the erasure code, or the whole copies, in which the region keeps large objects. A
+new node or a new protection goal can call for another scheme. `scheme_changes` holds such a change
+back until it fits on the disks, and this module explains that to the operator.
+
+`PlanInputs` has all that a placement plan is computed from. In this module, `now` and `plan` are
+the present inputs and their plan, and `then` is the plan after the change.
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -19,7 +27,14 @@ from rs3gw.storage.disks import disk_reserve
 
 
 def held_back(now: PlanInputs | None = None, rooms: NewRooms = None) -> str:
-    """Say what waits, why, what holds meanwhile and what to do; "" if nothing waits for room."""
+    """Return a message about the change that waits for room; "" if no change waits.
+
+    The message says what waits and why, how objects are stored meanwhile, and what the operator can
+    do.
+
+    Args:
+        rooms: The space of nodes that have not joined yet.
+    """
     now = now or body_holders.current_inputs()
     if now.admitted is None or not scheme_changes.is_change(
         now, best := scheme_changes.wanted(now)
@@ -42,6 +57,7 @@ def held_back(now: PlanInputs | None = None, rooms: NewRooms = None) -> str:
 
 
 def _aim(plan: PiecePlan, then: PiecePlan) -> str:
+    """Return the words that complete "The change to ...", naming what the change would alter."""
     if plan_texts.failures(plan) != plan_texts.failures(then):
         return f"{plan_texts.form(then)}, to survive {plan_texts.failures(then)},"
     if plan_texts.form(plan) != plan_texts.form(then):
@@ -50,7 +66,10 @@ def _aim(plan: PiecePlan, then: PiecePlan) -> str:
 
 
 def _offer_fewer_nodes(now: PlanInputs, rooms: NewRooms) -> str:
-    """Name the command that keeps the present protection on all nodes, if that fits."""
+    """Return a sentence with the command that uses all nodes at the present protection.
+
+    Return "" if some node would have to wait for room even then.
+    """
     plan = now.piece_plan()
     goal = replace(plan.goal, disks=plan.copies - 1, nodes=plan.node_copies - 1)
     option = replace(now, goal=goal)
@@ -60,12 +79,19 @@ def _offer_fewer_nodes(now: PlanInputs, rooms: NewRooms) -> str:
 
 
 def _command_for(plan: PiecePlan) -> str:
+    """Return the command, in backquotes, that sets a plan's number of nodes that may fail."""
     flags = f"--nodes {plan.node_copies - 1}{' --copies-only' * plan.goal.copies_only}"
     return f"`rs3gw protection set {flags}`"
 
 
 def for_join(node_id: str, labels: Mapping[str, str]) -> str:
-    """Say what happens to the objects if a node with these labels and empty disks joins."""
+    """Return a message on how objects would be stored if a new node with empty disks joined.
+
+    Return "" if nothing would change, or if the node is a member already.
+
+    Args:
+        labels: What the new node announces about itself, such as its disks, weight and zone.
+    """
     now = body_holders.current_inputs()
     if any(node.node_id == node_id for node in now.nodes) or not _has_scheme(now):
         return ""
@@ -89,7 +115,10 @@ def for_join(node_id: str, labels: Mapping[str, str]) -> str:
 
 
 def for_any_join() -> str:
-    """Like `for_join`, while the disks of the new node are not known."""
+    """Return a message on what a further node would change, before its disks are known.
+
+    The new node is assumed to be like the largest present node. Return "" if nothing would change.
+    """
     now = body_holders.current_inputs()
     if not _has_scheme(now) or not (names := admissions.storing(now.nodes)):
         return ""
@@ -104,14 +133,17 @@ def for_any_join() -> str:
 
 
 def _has_scheme(now: PlanInputs) -> bool:
+    """Return whether a join can change anything: the region has a protection goal, or data."""
     return bool(now.goal or copy_counts.total().bodies)
 
 
 def _with_node(now: PlanInputs, node: NodeView) -> PlanInputs:
+    """Return the inputs with one more node."""
     return replace(now, nodes=(*now.nodes, node))
 
 
 def _change_and_room(plan: PiecePlan, then: PiecePlan) -> str:
+    """Describe the change between two plans, with the capacity before and after; "" if none."""
     change = plan_texts.change(plan, then)
     before, after = (goal_costs.capacity_bytes(p, goal_costs.large_form(p)) for p in (plan, then))
     if not (change and before and after):

@@ -1,4 +1,10 @@
-"""Leads an operator through the failure of a disk. Pages, commands and REST all show this."""
+"""Builds the guide that leads an operator through the failure of disks anywhere in the region.
+
+The guide says what is still safe, how far the repair has got, and what to do next for each failed
+disk. The admin, the command line and the REST API all show it. `Protection` is the region's count
+of degraded and unreadable objects, and `MayFail` says how many further failures the region
+survives. `core.disk_advice` writes the advice for each disk.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -24,6 +30,7 @@ class DiskGuide:
 
 
 def current(protection: Protection, may_fail: MayFail) -> DiskGuide:
+    """Return the guide for the present state of the region."""
     found = steps(protection)
     sentences = (repair_text(protection, found), may_fail.detail, may_fail.unknown)
     return DiskGuide(
@@ -38,13 +45,17 @@ def current(protection: Protection, may_fail: MayFail) -> DiskGuide:
 def repair_text(protection: Protection, found: Sequence[DiskStep]) -> str:
     """Return a sentence on the progress of the repair after a disk has failed.
 
-    The sentence is left out if each step of the guide shows its own time left.
+    Return "" if the guide has steps (`found`) and the repair has an estimated end, because each
+    step then shows its own time left.
     """
     return "" if found and protection.repaired_at else protection.detail
 
 
 def steps(protection: Protection) -> list[DiskStep]:
-    """Return the steps for the disks of all nodes; those that need a person come first."""
+    """Return a step for each disk of the region that has failed or is still being scanned.
+
+    Steps with a command for the operator come first.
+    """
     older = cluster.nodes_below(Level.V0_6_0)
     found = (
         disk_advice.step_for(

@@ -1,4 +1,13 @@
-"""Gives a region without a protection the one of the settings, and logs if disks have none."""
+"""Sets a region's first protection goal from the settings, and warns if several disks have none.
+
+The *goal* says how many disks and nodes may fail without a loss of objects. It is stored once for
+the whole region, and normally a person sets it. The settings `RS3GW_INIT_PROTECTION_*` let an
+automated installation set it instead. They apply only while the region has no goal, and only when
+that is safe: another node might know of a goal, or the new goal might delete copies.
+
+A background task calls `record_if_possible` until the goal is set. `record_for_new_drives` is for
+the first start of a single node with several drives.
+"""
 
 import logging
 
@@ -23,16 +32,22 @@ from rs3gw.storage.disks import disk_list
 from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
+# For how many seconds one attempt fetches missing changes from the other nodes, one of which may be
+# a goal.
 CATCH_UP_SECONDS_MAX = 5.0
+# How many different warnings `_warn_once` logs in one process.
 WARNINGS_MAX = 20
+# By default half of a new node's drives may fail, but no more than this many, as with MinIO.
 DEFAULT_DISKS_MAX = 4
+# The warnings that this process has logged already.
 _warnings: set[str] = process_state.resettable(set())
-# The numbers of folders and of drives for which the lack of a protection was logged.
+# Each pair of a number of disks and a number of separate drives for which the warning about a
+# missing protection was logged already.
 _logged_disks: set[tuple[int, int]] = process_state.resettable(set())
 
 
 def awaited() -> Goal | None:
-    """Return the goal of this node's settings, while the region has recorded none."""
+    """Return the goal in this node's settings; None if there is none, or the region has a goal."""
     disks, nodes = settings.RS3GW_INIT_PROTECTION_DISKS, settings.RS3GW_INIT_PROTECTION_NODES
     if not (disks or nodes) or protection_goal.current():
         return None
@@ -41,7 +56,7 @@ def awaited() -> Goal | None:
 
 
 def why_it_waits(goal: Goal) -> str:
-    """Return "" if the goal of the settings can be recorded now."""
+    """Return why the goal from the settings cannot be set yet, as a sentence; "" if it can."""
     if _awaits_other_nodes():
         return "This node has not joined the other nodes yet."
     if absent := [node.node_id for node in cluster.absent_peers()]:
@@ -55,7 +70,12 @@ def why_it_waits(goal: Goal) -> str:
 
 
 def record_if_possible() -> bool:
-    """Return whether to try again although nothing changes on this node."""
+    """Set the goal from the settings if that is safe now; otherwise log why it is not set.
+
+    Returns:
+        True if this node is still fetching changes from other nodes, so that the caller should
+        try again soon, even if nothing else changes.
+    """
     if (goal := awaited()) is None:
         _warn_of_unprotected_disks()
     elif reason := why_it_waits(goal):
@@ -70,9 +90,14 @@ def record_if_possible() -> bool:
 
 
 def record_for_new_drives(disks: int | None = None) -> Goal | None:
-    """Protect a lone node without buckets at once.
+    """Set the goal of a new single node at once, and return the goal; None if none was set.
 
-    Its settings say how many disks may fail; or else `disks`, or else MinIO's default.
+    Nothing is set if the node already has a goal, buckets or other nodes, or if its drives cannot
+    meet the goal.
+
+    Args:
+        disks: How many disks may fail if the settings do not say. By default, half of the drives,
+            up to `DEFAULT_DISKS_MAX`.
     """
     has_others = _awaits_other_nodes() or cluster.registered_peers()
     if protection_goal.current() or has_others or Bucket.objects.exists():
@@ -90,10 +115,12 @@ def record_for_new_drives(disks: int | None = None) -> Goal | None:
 
 
 def own_disk_count() -> int:
+    """Return how many disks this node has, without those that were replaced or removed."""
     return sum(bool(disk.path) for disk in disk_list.all_disks())
 
 
 def _awaits_other_nodes() -> bool:
+    """Return whether this node has yet to join its region, or is still copying the index."""
     has_seeds = conf.is_enabled() and bool(
         conf.cluster_config().other_seeds() or last_members.addresses()
     )
@@ -101,6 +128,11 @@ def _awaits_other_nodes() -> bool:
 
 
 def _warn_of_unprotected_disks() -> None:
+    """Log a warning if this node has several disks, but keeps each object on only one of them.
+
+    There is no warning if other nodes keep further copies. It is repeated only when the number of
+    disks or drives changes.
+    """
     if (count := own_disk_count()) < 2 or protection_goal.current() or _awaits_other_nodes():
         return
     if cluster.registered_peers() and settings.RS3GW_REPLICATION_FACTOR != 1:
@@ -118,6 +150,7 @@ def _warn_of_unprotected_disks() -> None:
 
 
 def _warn_once(text: str) -> None:
+    """Log a warning, unless this process has logged the same text or too many others."""
     # A reason that names sizes changes with each write.
     if text not in _warnings and len(_warnings) < WARNINGS_MAX:
         _warnings.add(text)

@@ -1,4 +1,9 @@
-"""Finds the next step towards surviving a dead disk. It never names a command that is refused."""
+"""Advises the operator of unprotected disks on the next step towards surviving a dead disk.
+
+A region's protection goal says how many disks may fail without a loss of objects. The advice is the
+command that sets such a goal. Each goal is tried in a preview first, so the advice never names a
+command that would be refused.
+"""
 
 from typing import NamedTuple
 
@@ -6,19 +11,29 @@ from replication.repair.core import drive_sharing, drive_words
 from replication.repair.protection import goal_changes, goal_status, member_drives, region_answers
 from rs3gw.storage.disks import disk_list
 
+# The command that is advised if the region has too few separate drives.
 ADD_DISK = "rs3gw disks add PATH"
+# From this many disks on, the advice is to survive two failed disks, and not just one.
 DISKS_FOR_TWO_FAILURES = 4
 
 
 class Advice(NamedTuple):
-    """Advice on setting a protection: the obstacle and the command to run, each "" if none."""
+    """Advice on setting a protection goal.
+
+    Attributes:
+        obstacle: Why no goal can be set now, as sentences; "" if a goal can be set.
+        command: The command to run next; "" if no command helps.
+    """
 
     obstacle: str
     command: str
 
 
 def for_unprotected_disks() -> Advice:
-    """Return the highest usual protection that would be accepted, or else what to do first."""
+    """Return the command that protects against two failed disks, or else against one.
+
+    If neither goal would be accepted, return the obstacle instead.
+    """
     count = sum(len(one.disks) or 1 for one in goal_status.current_plan().machines)
     lowest = goal_status.plan_for(goal_changes.goal_for(disks=1))
     if count < 2 or not region_answers.expected_margin(lowest).disks:

@@ -1,4 +1,9 @@
-"""The nodes and their disks, with an example of how one large object lies on them."""
+"""Collects the data for the admin's drawing of the region's nodes and their disks.
+
+The drawing also shows, as an example, how one large object could lie on the disks: as whole copies,
+or as the data and parity pieces of an erasure code. Each node is asked for the paths and drives of
+its disks. A node that does not answer is drawn from the sizes that it has announced by gossip.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -18,7 +23,12 @@ from rs3gw.storage.disks import disk_list
 
 
 class NamedDisk(TypedDict):
-    """The folders of a node that count as one disk."""
+    """A node's description of one disk. Folders that share a drive are described as one disk.
+
+    Attributes:
+        paths: The paths of these folders, separated by commas.
+        drive: The device names, models and serial numbers of the drives, in words.
+    """
 
     size_bytes: int
     is_working: bool
@@ -38,7 +48,12 @@ NAMED_DISKS = Endpoint(
 
 @dataclass(slots=True)
 class DrawnDisk:
-    """`size_bytes` is 0 for a store of unknown size; `holds` is "copy", "data", "parity" or ""."""
+    """One disk in the drawing.
+
+    Attributes:
+        size_bytes: The disk's size; 0 if it is unknown, as for an S3 endpoint.
+        holds: What the disk has of the example object: "copy", "data", "parity", or "" for nothing.
+    """
 
     size_bytes: int
     is_working: bool
@@ -49,6 +64,8 @@ class DrawnDisk:
 
 @dataclass(frozen=True, slots=True)
 class DrawnNode:
+    """One node in the drawing, with its disks."""
+
     node_id: str
     zone: str
     is_up: bool
@@ -57,6 +74,10 @@ class DrawnNode:
 
 
 def draw(plan: PiecePlan) -> list[DrawnNode]:
+    """Return all nodes with their disks, and with the files of an example object dealt to them.
+
+    The nodes get the files in turn. The example does not follow the real placement map.
+    """
     up = {node.node_id for node in (cluster.self_info(), *cluster.routable())}
     named, problems = _named_by_node(), disk_reports.problems_by_node()
     nodes = [
@@ -84,6 +105,7 @@ def draw(plan: PiecePlan) -> list[DrawnNode]:
 
 
 def _named_by_node() -> dict[str, list[DrawnDisk]]:
+    """Ask all reachable nodes for their disks, and return the answers together with this node's."""
     peers = body_requests.reachable_peers()
     answers = {**call_many(peers, NAMED_DISKS, None).answers, cluster.self_info().node_id: _own()}
     return {
@@ -93,7 +115,12 @@ def _named_by_node() -> dict[str, list[DrawnDisk]]:
 
 
 def _from_gossip(sizes: Sequence[int], problems: Sequence[DiskProblem]) -> list[DrawnDisk]:
-    """Draw a node that has not named its disks. Gossip has the names of the failed ones only."""
+    """Return the disks of a node that has not answered, from what it has announced by gossip.
+
+    Args:
+        sizes: The size of each disk, negative for a failed disk.
+        problems: The node's reported problems, which give the paths of the failed disks only.
+    """
     working = [DrawnDisk(size, is_working=True) for size in sizes or (0,) if size >= 0]
     failed_sizes = [-size for size in sizes if size < 0]
     size_bytes = failed_sizes[0] if len(set(failed_sizes)) == 1 else 0
@@ -106,16 +133,19 @@ def _from_gossip(sizes: Sequence[int], problems: Sequence[DiskProblem]) -> list[
 
 @serve(NAMED_DISKS)
 def handle_disks_request(_: Caller, __: None) -> list[NamedDisk]:
+    """Answer another node's request for a description of this node's disks."""
     return _own()
 
 
 def _own() -> list[NamedDisk]:
+    """Describe this node's disks that are in use, sorted by their paths."""
     in_use = [disk for disk in disk_list.all_disks() if disk.use == DiskUse.IN_USE]
     # A new disk takes the place of the one that it replaces, and /mnt/10 follows /mnt/9.
     return list(map(_name, by_drive(sorted(in_use, key=lambda disk: (len(disk.path), disk.path)))))
 
 
 def _name(group: Sequence[Disk]) -> NamedDisk:
+    """Describe a group of folders that share a drive as one disk."""
     return NamedDisk(
         size_bytes=space_of(group)[1],
         is_working=not any(map(disk_reports.has_failed, group)),

@@ -1,4 +1,10 @@
-"""Names this node's drives for the other members, and reads from their labels what they share."""
+"""Announces this node's hardware to the region, and works out which hardware the nodes share.
+
+Several members (nodes of the region) may run on one machine and use the same drives. Their copies
+of an object then fail together. Each node therefore publishes a *label* by gossip, with short names
+for its machine, its file systems and its drives. `own_label` builds this node's label. `current`
+compares the labels of all members, with the help of `core.drive_sharing`.
+"""
 
 import socket
 from collections.abc import Iterable, Sequence
@@ -20,7 +26,10 @@ from rs3gw.storage.disks.shared_space import Space, space_at
 
 
 def current() -> Sharing:
-    """Return which machines and drives the members share, without a request or a disk read."""
+    """Return which machines and drives the members share, without a request or a disk read.
+
+    The hardware of a member whose older release publishes no label is guessed.
+    """
     own = _own_hardware()
     members = (cluster.self_info(), *cluster.peers())
     named = {node.node_id: own if node.is_self else _announced_hardware(node) for node in members}
@@ -35,22 +44,32 @@ def current() -> Sharing:
 
 
 def own_label() -> str:
+    """Return the text of the label in which this node announces its hardware."""
     return drive_labels.to_label(_unshortened_hardware())
 
 
 def _own_hardware() -> NodeHardware | None:
-    """Return what the others read in this node's label, so that all come to the same result."""
+    """Return this node's hardware as the other nodes read it from its label.
+
+    A label may be shortened. Reading it back lets all nodes come to the same result.
+    """
     return drive_labels.parse(own_label())
 
 
 def _announced_hardware(node: NodeInfo) -> NodeHardware | None:
+    """Return the hardware in a member's label; None if the member has no valid label."""
     return drive_labels.parse(node.metadata.get(LABEL_DRIVES, ""))
 
 
 def _hardware_while_down(
     node: NodeInfo, members: Sequence[NodeInfo], known: dict[str, NodeHardware]
 ) -> NodeHardware:
-    """Return a failed node's hardware. If its machine has restarted since, its label is stale."""
+    """Return the best guess at the hardware of a node that is down.
+
+    The name of a machine changes when it restarts, so the node's last label may be out of date. The
+    label is used if a running node has the same machine. Otherwise the hardware of a running twin
+    is preferred.
+    """
     announced = known[node.node_id]
     running = [one for one in members if one.liveness != Liveness.FAILED and one.node_id in known]
     if any(known[one.node_id].machine == announced.machine for one in running):
@@ -61,7 +80,11 @@ def _hardware_while_down(
 def _hardware_of_twin(
     node: NodeInfo, members: Sequence[NodeInfo], known: dict[str, NodeHardware]
 ) -> NodeHardware | None:
-    """Return the hardware of a member with the same host and size, which a node then shares."""
+    """Return the known hardware of a node's *twin*; None if the node has no twin.
+
+    A twin is a member with the same host address and the same total size of disks. Such nodes are
+    assumed to share their drives.
+    """
     for other in sorted(members, key=lambda one: one.node_id):
         is_alike = _host_of(other) == _host_of(node) and other.size_bytes == node.size_bytes
         if is_alike and node.size_bytes and other.node_id in known:
@@ -71,15 +94,18 @@ def _hardware_of_twin(
 
 @fallback_for(Level.V0_5_0)
 def _own_machine(node: NodeInfo) -> NodeHardware:
+    """Return made-up hardware that shares nothing, for a node without a label or a twin."""
     disk = Hardware(frozenset({"assumed"}))
     return NodeHardware(f"machine of {node.node_id}", disk, (disk,))
 
 
 def _host_of(node: NodeInfo) -> str:
+    """Return the host of a node's address, without the port."""
     return node.address.rpartition(":")[0]
 
 
 def _unshortened_hardware() -> NodeHardware:
+    """Return this node's machine, and the hardware of its data directory and of each disk."""
     machine, data_directory = _machine_and_data_directory(str(settings.RS3GW_DATA_DIR))
     if settings.RS3GW_BODY_STORE == "s3":
         return NodeHardware(machine, data_directory, ())
@@ -103,6 +129,7 @@ def _machine_and_data_directory(path: str) -> tuple[str, Hardware]:
 
 
 def _hardware_of(folders: Iterable[Disk | Space]) -> Hardware:
+    """Return the short names of the file systems and of the drives beneath some folders."""
     file_systems, drives = set[str](), set[str]()
     for folder in folders:
         file_systems.add(drive_labels.file_system_name(folder.device))

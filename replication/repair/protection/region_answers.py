@@ -1,4 +1,9 @@
-"""Gathers the facts for what may fail and for the room left. Every interface asks here."""
+"""Gives the two summaries of a region's safety: what may fail, and how much room is left.
+
+The admin, the REST API and the command line all get these answers here, so that they agree. This
+module collects the facts from the counts of copies, the disks' reports and the membership. The pure
+modules `core.may_fail_answer` and `core.failure_margins` compute the figures and the sentences.
+"""
 
 from typing import TypedDict
 
@@ -15,7 +20,8 @@ from rs3gw.bodies.core.piece_plans import PiecePlan
 from rs3gw.common.slots import Slot
 from rs3gw.storage.core.disk_states import DiskState
 
-# It asks the members for their space, and waits for them briefly.
+# Returns how much room the region has left. The function that is connected to this slot asks the
+# other nodes for their space, and waits briefly for their answers.
 room_left: Slot[[], RoomLeft] = Slot()
 
 
@@ -35,7 +41,11 @@ def current(protection: CountedProtection | None = None) -> Answers:
 
 
 def may_fail(protection: CountedProtection | None = None) -> MayFail:
-    """Return what may fail now. No member is asked."""
+    """Return how many further disks and nodes may fail now, without asking any other node.
+
+    Args:
+        protection: The present counts of degraded and unreadable objects, if the caller has them.
+    """
     protection = protection or protection_status.current()
     problems = [
         (node_id, disk) for node_id, own in disk_reports.problems_by_node().items() for disk in own
@@ -62,12 +72,15 @@ def may_fail(protection: CountedProtection | None = None) -> MayFail:
 
 
 def expected_margin(plan: PiecePlan | None = None) -> Margin:
-    """Return what may fail once all objects have the form of a plan, or of the present one."""
+    """Return how many disks and nodes may fail once all objects are stored according to a plan.
+
+    By default the plan is the region's present plan.
+    """
     return failure_margins.expected(plan or goal_status.current_plan(), member_drives.current())
 
 
 def expected_text(plan: PiecePlan | None = None) -> str:
-    """Return `expected_margin` in the words of the answer, such as "2 disks may fail"."""
+    """Return the result of `expected_margin` in words, such as "2 disks may fail"."""
     plan = plan or goal_status.current_plan()
     has_other_nodes = len(plan.machines) > 1
     return may_fail_answer.margin_text(expected_margin(plan), has_other_nodes=has_other_nodes)

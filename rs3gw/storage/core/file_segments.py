@@ -1,4 +1,13 @@
-"""Turns the bytes of a body into those of its files, a segment at a time and in one pass."""
+"""Turns the bytes of a body into the bytes of its files, a segment at a time and in one pass.
+
+A body is the stored bytes of an object, named by their SHA-256. Its files are whole copies (`k` =
+1), or pieces of an erasure code of which any `k` restore it. For the code, the body is cut into
+*stripes* of `k` blocks. A piece's file has a header, and then one block of each stripe, each
+followed by a checksum. `docs/internals/piece-format.md` describes the format.
+
+A write never holds a large body in memory. A `Gatherer` collects about 2 MiB of arriving chunks,
+and a `Cutter` turns them into a `Segment`: the next bytes of each file. This module does no I/O.
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -7,17 +16,19 @@ from rs3gw.storage.core import erasure_code, pieces
 from rs3gw.storage.core.block_sums import BlockHasher, BlockSums
 from rs3gw.storage.core.pieces import BLOCK_BYTES, Block, Piece
 
-# So much of a body is in memory at once. A body that is no larger is hashed before it is written.
+# How many bytes of a body are in memory at once: 2 MiB and a small allowance. A body that is no
+# larger is hashed before any of it is written.
 SEGMENT_BYTES = 2 * 2**20 + 64 * 1024
 
 
 @dataclass(frozen=True, slots=True)
 class Ending:
-    """What is known about the files only at the end of their body.
+    """The data that completes the files of a body, and is known only at the body's end.
 
     Attributes:
-        headers: Replace those with which these pieces began.
-        sums: Those of a whole copy.
+        sha256: The body's hash, which gives the files their names.
+        headers: The final header of each piece whose provisional header must be overwritten.
+        sums: The checksums of the blocks of a whole copy; None for pieces, which contain theirs.
     """
 
     sha256: str
@@ -27,7 +38,14 @@ class Ending:
 
 @dataclass(frozen=True, slots=True)
 class Segment:
-    """The next `size_bytes` of each file, from `offset` on. Whole copies share their `data`."""
+    """The next bytes of each file of a body.
+
+    Attributes:
+        offset: Where these bytes begin in each file.
+        size_bytes: How many bytes each file gets.
+        data: The bytes for each file. Whole copies all refer to the same bytes.
+        ending: Set in the last segment of a body, and None in all others.
+    """
 
     offset: int
     size_bytes: int
@@ -36,10 +54,11 @@ class Segment:
 
 
 class Cutter:
-    """Makes the segments of some files that have the same k.
+    """Makes the successive segments for some files of one body, which all have the same `k`.
 
     Args:
-        name: The body's hash if it is known; otherwise a text that no other write has.
+        name: The body's hash if it is known; otherwise a text that no other write uses. The
+            checksums in a piece are seeded with this name.
         expected_bytes: The body's size; 0 if it is not known.
     """
 
@@ -53,10 +72,10 @@ class Cutter:
         self._offset = self._body_bytes = self._stripe_count = 0
 
     def cut(self, chunks: Sequence[Block], sha256: str = "") -> Segment:
-        """Return the segment for the next bytes; with `sha256`, they are the last ones.
+        """Return the segment for the body's next chunks. Pass `sha256` with the last chunks.
 
         Raises:
-            CodeBroken: The parity would not give these bytes back.
+            CodeBroken: The computed parity would not restore these bytes.
         """
         self._body_bytes += sum(map(len, chunks))
         data = self._copy(chunks) if self.k == 1 else self._code(chunks, is_last=bool(sha256))
@@ -65,11 +84,13 @@ class Cutter:
         return Segment(offset, size_bytes, data, self._ending(sha256) if sha256 else None)
 
     def _copy(self, chunks: Sequence[Block]) -> Mapping[Piece, Sequence[Block]]:
+        """Return the chunks as the data of every whole copy, and add them to its checksums."""
         for chunk in chunks:
             self._copy_sums.update(chunk)
         return dict.fromkeys(self.files, chunks)
 
     def _code(self, chunks: Sequence[Block], *, is_last: bool) -> Mapping[Piece, Sequence[Block]]:
+        """Encode the complete stripes, and return each piece's blocks with their checksums."""
         start = [] if self._offset else [self._plain_header]
         data: dict[Piece, list[Block]] = {piece: [*start] for piece in self.files}
         numbers = [piece.number for piece in self.files]
@@ -83,9 +104,11 @@ class Cutter:
 
     @property
     def _plain_header(self) -> bytes:
+        """The header with which each piece begins. It is final if hash and size were known."""
         return pieces.HEADER.pack(pieces.MAGIC, self._expected_bytes)
 
     def _ending(self, sha256: str) -> Ending:
+        """Return the ending: the checksums of a whole copy, or the changed headers of pieces."""
         if self.k == 1:
             return Ending(sha256, sums=self._copy_sums.result())
         headers = {
@@ -96,13 +119,17 @@ class Cutter:
 
 
 class StripeBuffer:
-    """Cuts chunks of any sizes into stripes, and keeps the rest for the next call."""
+    """Regroups chunks of any size into stripes of `k` blocks each."""
 
     def __init__(self, k: int) -> None:
         self._stripe_bytes = self._missing_bytes = k * BLOCK_BYTES
         self._parts: list[memoryview] = []
 
     def take(self, chunks: Iterable[Block], *, is_last: bool) -> Iterator[bytes]:
+        """Yield each stripe that these chunks complete, and keep the rest for the next call.
+
+        With `is_last`, the rest is yielded too, as a shorter stripe.
+        """
         for chunk in chunks:
             rest = memoryview(chunk)
             while len(rest) >= self._missing_bytes:
@@ -118,10 +145,15 @@ class StripeBuffer:
 
 
 class Gatherer:
-    """Collects chunks until they would exceed a segment. `rest` has those that were not given out.
+    """Collects arriving chunks into groups of at most one segment.
 
     Args:
-        bytes_max: What it may keep while it waits for the next chunk.
+        bytes_max: How many bytes it may hold while it waits for the next chunk. With 0, each chunk
+            is passed on at once.
+
+    Attributes:
+        rest: The chunks that were not yielded yet. At the body's end they are its last segment.
+        size_bytes: How many bytes were added in all.
     """
 
     def __init__(self, bytes_max: int = SEGMENT_BYTES) -> None:
@@ -130,7 +162,7 @@ class Gatherer:
         self.size_bytes = 0
 
     def add(self, chunk: bytes) -> Iterator[list[Block]]:
-        """Yield the chunks of each segment that is due now."""
+        """Add a chunk, and yield each group of chunks that is now full."""
         self.size_bytes += len(chunk)
         starts = range(0, len(chunk), SEGMENT_BYTES)
         for part in (memoryview(chunk)[start : start + SEGMENT_BYTES] for start in starts):
@@ -142,5 +174,6 @@ class Gatherer:
             yield self._take()
 
     def _take(self) -> list[Block]:
+        """Remove and return the chunks that were collected so far."""
         taken, self.rest, self._rest_bytes = self.rest, [], 0
         return taken

@@ -1,11 +1,20 @@
-"""Tells whether a disk is newer or older than the index.
+"""Detects whether a disk is newer or older than the node's index (its database of objects).
 
-After a disk has changed, it gets a stamp with a higher generation, in three durable steps: the
-index notes the generation as `issued`, the disk gets the stamp, and the index notes it as
-`written`. Wherever the power fails, the stamp lies between these two. Any other stamp proves that
-the disk or the database was replaced.
+That happens when somebody puts back an old copy of the database or of a disk. A node with an old
+index would take the files of newer objects for garbage, and delete them.
 
-A generation is the time in Unix seconds, unless that would not be higher than the last one.
+Each disk therefore has a *stamp*: a small file with a generation number. After a disk has changed,
+it gets a higher generation, in three durable steps:
+
+1. The index records the new generation as `issued`.
+2. The disk gets the stamp.
+3. The index records the generation as `written`.
+
+Wherever the power fails, the disk's generation lies between `written` and `issued`. Any other
+generation proves that the disk or the database was replaced. A generation is the time in Unix
+seconds, unless that would not be higher than the last generation.
+
+This module has the pure comparison. `disks.disk_stamps` reads and writes the stamps.
 """
 
 from collections.abc import Sequence
@@ -15,10 +24,11 @@ from enum import Enum, auto
 
 @dataclass(frozen=True, slots=True)
 class Stamp:
-    """What a disk says; the defaults stand for a disk without a stamp.
+    """The contents of a disk's stamp. The defaults stand for a disk without a stamp.
 
     Attributes:
-        is_alone: The node had no other member, so nobody else has its index.
+        is_alone: Whether the node was the only node of its region when it wrote the stamp. No
+            other node then has a copy of its index.
     """
 
     generation: int = 0
@@ -26,6 +36,8 @@ class Stamp:
 
 
 class Age(Enum):
+    """How a disk compares with the index. `NEWER` means that the index is out of date."""
+
     OLDER = auto()
     SAME = auto()
     NEWER = auto()
@@ -33,11 +45,14 @@ class Age(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Expected:
-    """What the index knows of a disk's stamp.
+    """What the index has recorded about the stamp of one disk.
 
     Attributes:
-        noticed: A generation from another index, to which the node has reacted already.
-        contents: Describes what the disk had when it got its stamp.
+        written: The last generation that is known to have reached the disk.
+        issued: The last generation that the node has begun to write to the disk.
+        noticed: A generation from another index, to which the node has already reacted.
+        contents: A fingerprint of the disk's files at the time of the stamp. The disk needs a new
+            stamp when its fingerprint differs.
     """
 
     written: int = 0
@@ -47,16 +62,18 @@ class Expected:
 
     @property
     def highest(self) -> int:
+        """The highest generation that the disk can have without being newer than the index."""
         return max(self.issued, self.noticed)
 
     def age_of(self, generation: int) -> Age:
+        """Return how a disk whose stamp has this generation compares with the index."""
         if generation > self.highest:
             return Age.NEWER
         return Age.OLDER if generation < self.written else Age.SAME
 
 
 def describe_newer_disks(paths: Sequence[str]) -> str:
-    """Return why a lone node with these newer disks is unconfirmed."""
+    """Return the message for the operator of a single node whose database is out of date."""
     return (
         f"Its database is older than its disks {', '.join(paths)}. If you have a newer database or "
         "backup, stop the node and put that back. `rs3gw confirm --dry-run` says what the disks "

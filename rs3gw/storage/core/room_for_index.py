@@ -1,30 +1,47 @@
-"""Computes the room that other drives keep free for an index that lies on one of the drives."""
+"""Computes how much space a drive keeps free so that the node's index could be restored there.
+
+The index is the node's SQLite database of objects. If it lies on one of the drives that also store
+objects, and that drive dies, the index must be recovered from its backup onto another drive. So the
+drives with such a backup *keep* some bytes free. `disks.spare_drives` and `disks.disk_reserve`
+apply these pure formulas.
+"""
 
 import math
 
-# For SQLite's log, the catalogs of the backups, and rows that a restore packs less tightly.
+# The fraction of the index's size that a recovery needs in addition: for SQLite's log, for the
+# catalogs of the backups, and for rows that a restore packs less tightly.
 MARGIN_FRACTION = 0.25
-# The room is stored again only when it must grow, or may shrink by more than this part.
+# The kept space is set this fraction higher than needed, and shrinks only when it is twice this
+# fraction too high. So it need not be stored again after each small change of the index.
 STEP_FRACTION = 0.05
 
 
 def needed_bytes(index_bytes: int) -> int:
-    """Return the room in which an index of this size can be recovered."""
+    """Return the space in which an index of this size can be recovered."""
     return math.ceil((1 + MARGIN_FRACTION) * index_bytes)
 
 
 def spare_bytes(free_bytes: int, kept_bytes: int, index_bytes: int) -> int:
-    """Return what is left of a drive's last measured `free_bytes` beside an index of this size.
+    """Return how many bytes a drive has left, beyond the space for an index of the present size.
 
-    Growth since `kept_bytes` was set counts twice, because the journal on that drive has grown too.
+    Growth of the index since `kept_bytes` was set counts twice, because the journal of changes that
+    belongs to the backup on that drive has grown too.
+
+    Args:
+        free_bytes: The drive's free space at its last measurement, without `kept_bytes`.
+        kept_bytes: The space that the drive keeps for the index so far.
     """
     return free_bytes - 2 * max(0, needed_bytes(index_bytes) - kept_bytes)
 
 
 def next_kept_bytes(kept_bytes: int, index_bytes: int, usable_bytes: float) -> int:
-    """Return how many bytes a drive reserves for a recovery of the index from now on.
+    """Return how many bytes a drive keeps free for a recovery of the index from now on.
 
-    A drive that could not hold the index even if it were empty keeps no room.
+    A drive that could not hold the index even if it were empty keeps no space.
+
+    Args:
+        kept_bytes: What the drive has kept so far.
+        usable_bytes: The drive's total size without its general reserve.
     """
     wanted_bytes = needed_bytes(index_bytes)
     if wanted_bytes > usable_bytes:

@@ -1,4 +1,12 @@
-"""Adds, replaces and removes disks. `replication.repair.healing.disk_jobs` moves their bodies."""
+"""Adds, replaces and removes the disks of this node.
+
+A *disk* is a folder in which the node keeps the files of objects, usually the mount point of a
+drive. A *marker* is the small file in that folder with the IDs of the disk and of its node. To
+*drain* a disk means to move all its files to other disks.
+
+This module checks the folder, writes its marker and changes the node's list of disks. It moves no
+files: `replication.repair.healing.disk_jobs` calls it, and then starts the job that does.
+"""
 
 import os
 import shlex
@@ -20,14 +28,15 @@ from rs3gw.storage.disks import disk_list, disk_probes, mount_checks, used_disks
 from rs3gw.storage.disks.body_folders import disk_folder
 from rs3gw.storage.errors import DiskError, NoSuchDisk
 
+# How many disks one node may list, including replaced disks that are still in the list.
 DISKS_MAX = 256
 
 
 def named(name: str) -> Disk:
-    """Return the disk with this ID or path, or in `.rs3gw` on the drive with this path.
+    """Return the disk with this ID or path. The path of a drive also finds its folder `.rs3gw`.
 
     Raises:
-        NoSuchDisk: This node has none.
+        NoSuchDisk: This node has no such disk.
     """
     for path in minio_drives.disk_paths_for(name):
         for disk in disk_list.all_disks():
@@ -37,10 +46,11 @@ def named(name: str) -> Disk:
 
 
 def folder_on(path: str) -> str:
-    """Return the folder of the disk that a person means by a path, which may be a mount point.
+    """Return the folder that a person means by a path: the path itself, or `.rs3gw` inside it.
 
-    After a takeover, a node's disks are the folders `.rs3gw` on its drives. A further drive gets
-    one too, because `rs3gw server` looks for the same folder on all drives.
+    After a node has taken over the drives of MinIO, its disks are the folders `.rs3gw` on those
+    drives. A further drive then gets such a folder too, because `rs3gw server` looks for the same
+    folder on all drives.
     """
     if not Path(path).is_absolute() or "\0" in path:
         return path
@@ -62,7 +72,13 @@ def folder_on(path: str) -> str:
 
 
 def add(path: str, *, allow_shared: bool | None = None) -> Disk:
-    """Use a folder as another disk. That of this node or of a dead member keeps its files.
+    """Add a folder to this node's disks, and return the disk.
+
+    A folder that was a disk of this node or of a dead node of the region keeps its files.
+
+    Args:
+        allow_shared: Whether the folder may share its file system with the operating system or
+            with another disk; see `mount_checks.require_mounted`.
 
     Raises:
         DiskError: The folder cannot be used, or a known disk belongs there.
@@ -75,6 +91,11 @@ def add(path: str, *, allow_shared: bool | None = None) -> Disk:
 
 
 def _use_again(disk: Disk) -> Disk:
+    """Handle the adding of a path that is already listed; raise `DiskError` if that is a mistake.
+
+    A drained disk is put back into use. If another disk with a marker is mounted at the path, it
+    replaces the listed disk.
+    """
     if disk.state == DiskState.REFUSED:
         # Another used disk is mounted in its place, so the folder is no empty mount point.
         return _set_up(disk.path, disk, allow_shared=False)
@@ -92,7 +113,7 @@ def _use_again(disk: Disk) -> Disk:
 
 
 def replace_disk(old: Disk, path: str = "", *, allow_shared: bool | None = None) -> Disk:
-    """Give up a disk, and use the folder at its path, or at `path`, as a new one.
+    """Give up a failed or drained disk, and return the new disk at its path, or at `path`.
 
     Raises:
         DiskError: The old disk is still there, or the folder cannot be used.
@@ -112,7 +133,7 @@ def remove(disk: Disk) -> None:
     """Give up a disk that was drained or has failed. Its files are not deleted.
 
     Raises:
-        DiskError: It is in use, or the settings still name it.
+        DiskError: The disk is in use, or the settings still name it.
     """
     if disk.is_working and disk.use != DiskUse.DRAINED:
         raise DiskError(f"{disk.path} is in use. Drain it before you remove it.")
@@ -121,12 +142,17 @@ def remove(disk: Disk) -> None:
 
 
 def _require_unlisted(disk: Disk) -> None:
+    """Raise `DiskError` if the setting `RS3GW_BODY_DIRS` still names the disk."""
     if disk.path in settings.RS3GW_BODY_DIRS:
         raise DiskError(f"Take {disk.path} out of RS3GW_BODY_DIRS and restart the node first.")
 
 
 def _without(disks: tuple[Disk, ...], old: Disk) -> list[Disk]:
-    """Mark a disk as replaced. It stays in the list until no object lacks a body that it had."""
+    """Return the list of disks in which `old` is marked as replaced, and has no path.
+
+    The entry stays until every file that the disk had is rebuilt. A disk that never had a marker is
+    left out at once.
+    """
     gone = old.with_state(DiskState.MISSING, "It was given up.", clock.now_ms())
     gone = replace(
         gone,
@@ -139,6 +165,7 @@ def _without(disks: tuple[Disk, ...], old: Disk) -> list[Disk]:
 
 
 def _set_up(path: str, old: Disk | None, *, allow_shared: bool | None) -> Disk:
+    """Check a folder, make it a disk in place of `old` if that is given, and return that disk."""
     if not Path(path).is_absolute() or "\0" in path or ".." in Path(path).parts:
         raise DiskError("Give the absolute path of the disk's folder, such as /mnt/d.")
     if len(disk_list.all_disks()) >= DISKS_MAX:
@@ -168,7 +195,10 @@ def _set_up(path: str, old: Disk | None, *, allow_shared: bool | None) -> Disk:
 
 
 def _make_own_folder(folder: Path) -> None:
-    """Create `.rs3gw` on a drive. A new file system belongs to root, so the node may be unable."""
+    """Create the folder if its name is `.rs3gw`; raise `DiskError` with advice if that fails.
+
+    A new file system belongs to root, so the node may lack the permission.
+    """
     minio_drives.make_own_folder(folder)
     is_missing = folder.name == minio_drives.OWN_FOLDER and not os.access(folder, os.F_OK)
     if is_missing and os.access(folder.parent, os.F_OK):
@@ -179,7 +209,10 @@ def _make_own_folder(folder: Path) -> None:
 
 
 def _claim(path: str, old: Disk | None) -> Disk:
-    """Return the disk that a folder becomes, and write its marker unless it has one."""
+    """Write a marker into a folder, and return the disk that the folder becomes.
+
+    A folder that already has a marker is taken over with its files, if `used_disks` allows that.
+    """
     found, node_id = disk_probes.probe_path(path), identity.load().node_id
     if found.state not in {DiskState.OK, DiskState.FULL}:
         raise DiskError(f"{path} cannot be used. {found.problem}")

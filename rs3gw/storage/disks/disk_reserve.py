@@ -1,4 +1,13 @@
-"""Keep some of the data disk free of objects: the database needs room to record a delete."""
+"""Keeps some space free on each disk, and decides whether a new file or object still fits.
+
+The database needs space even to record a delete, so a node with a completely full disk could never
+recover. Up to three kinds of space are kept free of bodies (the files of objects):
+
+- Every disk has a small *reserve* of bytes and inodes.
+- The data directory, which has the database, keeps more in a large region (`index_room_bytes`).
+- A disk with a backup of the index (the database) may keep the space that a recovery of the index
+  would need. `spare_drives` sets that amount, `Disk.kept_bytes`.
+"""
 
 import errno
 import os
@@ -16,18 +25,22 @@ from rs3gw.storage.core import room_for_index
 from rs3gw.storage.core.disk_states import Disk
 from rs3gw.storage.disks import disk_list
 
+# The reserve of a disk is this many bytes, or `RESERVE_FRACTION` of the disk if that is less.
 RESERVE_BYTES = 256 * 2**20
 RESERVE_FRACTION = 0.05
-# For the files that a start makes.
+# How many inodes stay free, for the files that a node creates when it starts.
 RESERVE_INODES = 100
-# With less room than this besides the reserve, a disk that refuses a body is full.
+# A disk that refuses a file counts as full if it has fewer bytes than this left beyond its reserve.
+# With more, the file counts as too large.
 FULL_BYTES = 2 * 2**20
-# Whether the other nodes of the region take the bodies for which this one has no room.
+# Returns whether the other nodes of the region take the bodies for which this node has no room.
 others_have_room: Slot[[], bool] = Slot()
-# Whether the region has more nodes than copies. A full node then still gets all entries and small
-# objects, so bodies leave it this part of its data directory.
+# Returns whether the region has more nodes than copies. A full node then passes large objects on,
+# but still gets all index entries and small objects, and so needs more space for its database.
 has_stand_ins: Slot[[], bool] = Slot()
+# The fraction of the data directory's disk that stays free for the database in that case.
 INDEX_FRACTION = 0.01
+# These two queries return the bytes of the unused pages, and of the used pages, in SQLite's file.
 _UNUSED = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size"
 _USED = (
     "SELECT (page_count - freelist_count) * page_size "
@@ -36,21 +49,27 @@ _USED = (
 
 
 def disk_full_error() -> OSError:
+    """Return the error with which a write to a full disk is refused."""
     return OSError(errno.ENOSPC, "the disk of this node is full")
 
 
 def reserve_bytes(total_bytes: int) -> float:
+    """Return the reserve of a disk of this size."""
     return min(RESERVE_BYTES, RESERVE_FRACTION * total_bytes)
 
 
 def index_room_bytes(total_bytes: int) -> int:
-    """Return what bodies in the data directory leave to the database, besides the reserve."""
+    """Return how many bytes the data directory keeps for the database, beyond the reserve."""
     more_bytes = int(INDEX_FRACTION * total_bytes) - RESERVE_BYTES
     return more_bytes if more_bytes > 0 and has_stand_ins() else 0
 
 
 def has_free_space(reserves: float = 1, *, more_bytes: int = 0) -> bool:
-    """Return whether the disk of the data directory has `reserves` times its reserve free."""
+    """Return whether the data directory's disk has `reserves` times its reserve free.
+
+    Args:
+        more_bytes: Bytes that count as free in addition, such as unused pages of the database.
+    """
     disk = shutil.disk_usage(settings.RS3GW_DATA_DIR)
     return disk.free + more_bytes >= reserves * reserve_bytes(disk.total)
 
@@ -64,10 +83,12 @@ def has_free_inodes(directory: Path | str, reserves: float = 1) -> bool:
 
 
 def require_space(directory: str, size_bytes: int = 0, kept_share: float = 0.0) -> None:
-    """Raise `OSError` unless so many more bytes leave the reserve of a directory's disk free.
+    """Raise `OSError` unless a file of this size fits beside the space that its disk keeps free.
+
+    The error is `ENOSPC` if the disk is full, and `EFBIG` if only this file is too large.
 
     Args:
-        kept_share: A further part of the disk that must stay free.
+        kept_share: A further fraction of the disk that must stay free.
     """
     disk = shutil.disk_usage(directory)
     spare_bytes = disk.free - reserve_bytes(disk.total) - _kept_for_index(directory)
@@ -84,7 +105,7 @@ def require_space(directory: str, size_bytes: int = 0, kept_share: float = 0.0) 
 
 
 def _kept_for_index(directory: str) -> int:
-    """Return the room for the index on the disk whose folder for bodies this is."""
+    """Return the bytes that the disk with this directory keeps for a recovery of the index."""
     if directory == str(settings.RS3GW_DATA_DIR):
         return 0
     disks = (disk for disk in disk_list.all_disks() if disk.kept_bytes)
@@ -92,15 +113,19 @@ def _kept_for_index(directory: str) -> int:
 
 
 def may_index_grow() -> bool:
-    """Return False if drives keep room for the index, and that room can grow on none of them."""
+    """Return whether the index may grow: False if it could then be recovered on no disk.
+
+    The answer is True if no disk keeps space for the index at all.
+    """
     spare = [disk for disk in disk_list.all_disks() if disk.kept_bytes and disk.is_working]
     return not spare or any(map(has_room_for_index, spare))
 
 
 def has_room_for_index(disk: Disk) -> bool:
-    """Return whether a disk keeps room for the index, and that room can grow.
+    """Return whether a disk keeps space for a recovery of the index, and that space can grow.
 
-    It may grow into half of the reserve, so small objects are accepted longer than large ones.
+    The space may grow into half of the reserve, so small objects, which are stored in the index,
+    are accepted for longer than large objects.
     """
     if not disk.kept_bytes or connection.vendor != "sqlite":
         return False
@@ -119,7 +144,10 @@ def index_bytes() -> int:
 @process_state.resettable
 @lru_cache(maxsize=1)
 def has_database_space(_moment: int) -> bool:
-    """Return whether small objects fit; the result is cached while `_moment` stays the same."""
+    """Return whether the database has space for further small objects.
+
+    The argument `_moment` is only a cache key: the result is reused while it stays the same.
+    """
     if not may_index_grow():
         return False
     if has_free_space() or connection.vendor != "sqlite":

@@ -1,9 +1,17 @@
-"""Stamps the folders of bodies that have changed, and compares their stamps with the index.
+"""Reads and writes the stamps that show whether a disk matches this node's index.
 
-`generations` has the rule. A folder that differs is read again. If a disk is newer, its unknown
-files stay, and a node that has no member to learn from becomes unconfirmed, and so deletes nothing.
-The data directory is stamped once it has had a body. It keeps its own record of the times that the
-index has missed (`blind_periods`), so a newer one needs nothing but to be read again.
+The index is the node's database of objects. A *stamp* is a small file on each disk with a
+generation number, which rises after the disk's files have changed. The index records which
+generation each disk should have; `core.generations` explains the comparison. A mismatch shows that
+somebody has put back an old copy of a disk or of the database. The node then reacts:
+
+- A disk that is older or newer than the index is scanned again, to learn which files it has.
+- On a newer disk, files that the index does not know are kept, and not deleted as garbage.
+- If a disk is newer and the node had no other node from which it could learn the missing objects,
+  the node becomes *unconfirmed*: it deletes and sends nothing until a person confirms it.
+
+The data directory gets a stamp too, once it has stored files of objects. It keeps its own record of
+the times that the index has missed (`blind_periods`), so after a mismatch it is only scanned again.
 """
 
 import json
@@ -32,23 +40,27 @@ from rs3gw.storage.models import DiskStamp
 
 logger = logging.getLogger(__name__)
 FILE_NAME = "stamp.json"
-# A restore writes the row of this name. It stands for each disk that has no row yet.
+# The name of the row of `DiskStamp` that applies to every disk without a row of its own. A restore
+# of the index writes this row.
 ANY_DISK = "any"
-# A disk that keeps changing gets a stamp this often.
+# The shortest time in seconds between two stamps on a disk that keeps changing.
 PAUSE_SECONDS = 5
+# The longest wait in seconds for the lock under which stamps are compared and written.
 LOCK_SECONDS_MAX = 60.0
 _ROWS = "SELECT disk, written, issued, noticed, contents FROM storage_diskstamp"
+# Returns whether this node's region has any other node.
 has_other_members: Slot[[], bool] = Slot()
 
 
 class Expectations(dict[str, Expected]):
-    """By the ID of the disk."""
+    """The generations that the index expects, by the disk's ID, with a default for other disks."""
 
     def __missing__(self, disk_id: str) -> Expected:
         return self.get(ANY_DISK, Expected())
 
 
 def expectations() -> Expectations:
+    """Read from the database which generation each disk should have."""
     return Expectations({row[0]: Expected(*row[1:]) for row in database.fetch_all(_ROWS, ())})
 
 
@@ -56,7 +68,7 @@ _cached_expectations = cached_while_quiet(expectations)
 
 
 def read_file(root: Path) -> Stamp:
-    """Return the stamp in a disk's folder. A damaged one counts as none."""
+    """Return the stamp in a disk's folder; a missing or damaged stamp gives generation 0."""
     try:
         return json_codec.decode(Stamp, json.loads(unchanged_files.read_bytes(root / FILE_NAME)))
     except (OSError, ValueError):
@@ -64,6 +76,7 @@ def read_file(root: Path) -> Stamp:
 
 
 def _read(folder: Folder) -> Stamp:
+    """Return a folder's stamp; raise `OSError` if its disk is not mounted."""
     stamp = read_file(Path(folder.root))
     folder.require_mounted()
     return stamp
@@ -80,11 +93,16 @@ def _read_all(disks: Iterable[Disk], wait: Wait) -> dict[Disk, Stamp]:
 
 
 def _present_disks() -> list[Disk]:
+    """Return the disks whose files can be listed now."""
     return [disk for disk in disk_list.all_disks() if disk.can_be_listed]
 
 
 def compare(wait: Wait = Wait.BRIEFLY) -> list[Disk]:
-    """React to each disk that differs from the index; return the disks that have answered."""
+    """Compare each disk's stamp with the index, and react to mismatches.
+
+    Returns:
+        The disks whose stamps could be read.
+    """
     stamps = _read_all(_present_disks(), wait)
     expected = _cached_expectations() if stamps else Expectations()
     if any(expected[d.id].age_of(one.generation) is not Age.SAME for d, one in stamps.items()):
@@ -96,7 +114,15 @@ def compare(wait: Wait = Wait.BRIEFLY) -> list[Disk]:
 
 
 def ages(*, leave_out: Collection[str]) -> dict[str, tuple[Age, bool]]:
-    """Return by path how each disk compares with the index, and whether a lone node stamped it."""
+    """Compare the disks with the index, without reacting.
+
+    Args:
+        leave_out: The paths of disks that must not be read.
+
+    Returns:
+        By the disk's path: its age compared with the index, and whether its stamp was written by
+        a node that was alone in its region.
+    """
     stamps = _read_all((one for one in _present_disks() if one.path not in leave_out), Wait.BRIEFLY)
     expected = expectations()
     return {
@@ -106,11 +132,16 @@ def ages(*, leave_out: Collection[str]) -> dict[str, tuple[Age, bool]]:
 
 
 def has_newer_disk() -> bool:
+    """Return whether any disk is newer than the index."""
     expected, stamps = expectations(), _read_all(_present_disks(), Wait.FULLY).items()
     return any(expected[disk.id].age_of(one.generation) is Age.NEWER for disk, one in stamps)
 
 
 def _react(stamps: Mapping[Disk, Stamp]) -> None:
+    """Handle the disks whose stamps do not match the index, as the module's docstring describes.
+
+    The index then adopts these stamps, so that each mismatch is handled only once.
+    """
     expected = expectations()
     ages = {disk: expected[disk.id].age_of(one.generation) for disk, one in stamps.items()}
     newer = [disk for disk in stamps if ages[disk] is Age.NEWER]
@@ -127,6 +158,7 @@ def _react(stamps: Mapping[Disk, Stamp]) -> None:
 
 
 def _wait_for_confirmation(newer: Sequence[Disk]) -> None:
+    """Mark this node as unconfirmed because of these newer disks, unless it is marked already."""
     if node_confirmation.has_unconfirmed_mark():
         return
     reason = describe_newer_disks([disk.path for disk in newer])
@@ -135,13 +167,14 @@ def _wait_for_confirmation(newer: Sequence[Disk]) -> None:
 
 
 def accept(disk: Disk) -> None:
-    """Record that a person has given this node a disk that another index may have stamped."""
+    """Make the index adopt a disk's stamp, because a person has deliberately added the disk."""
     with _locked():
         for stamp in _read_all([disk], Wait.FULLY).values():
             _accept(disk.id, stamp)
 
 
 def _accept(folder_id: str, stamp: Stamp) -> None:
+    """Record a folder's present stamp in the index, so that it no longer counts as a mismatch."""
     known = expectations()[folder_id]
     noticed = max(known.noticed, stamp.generation)
     _store({folder_id: Expected(stamp.generation, known.issued, noticed)})
@@ -157,6 +190,7 @@ def age_of_data_directory() -> Age:
 
 
 def _age_of(folder: Folder, expected: Expectations) -> Age:
+    """Read a folder's stamp, and return how the folder compares with the index."""
     return expected[folder.id].age_of(_read(folder).generation)
 
 
@@ -179,13 +213,18 @@ def compare_data_directory(read_again: Callable[[], None]) -> None:
 
 
 def _log_difference(path: str, age: Age) -> None:
+    """Log that a folder is older or newer than the index."""
     logger.warning("%s is %s than the index, and is read again", path, age.name.lower())
 
 
 def note_restore(*, restored: int, found: int) -> None:
-    """Record the generation of a restored index, and that the present disks may be newer.
+    """Record the generation of an index that was just restored from a backup.
+
+    The disks may be newer than the restored index. That is expected, so their present generations
+    are recorded as noticed, and do not count as newer afterwards.
 
     Args:
+        restored: The generation of the restored backup.
         found: The generation of the newest backup of the index on the disks.
     """
     stamps = _read_all(_present_disks(), Wait.FULLY).values()
@@ -194,7 +233,10 @@ def note_restore(*, restored: int, found: int) -> None:
 
 
 def renew_changed(disks: Iterable[Disk]) -> None:
-    """Stamp those of the disks whose files have changed. The others can go on sleeping."""
+    """Write new stamps on those of these disks whose files have changed.
+
+    The other disks are not touched, so that they can stay asleep.
+    """
     due = [disk for disk in disks if disk.is_working and _is_due(disk.id)]
     if due:
         _stamp_disks(due, 0, Wait.BRIEFLY)
@@ -219,21 +261,29 @@ _has_had_bodies = cached_while_quiet(disk_totals.has_rows)
 
 
 def _is_due(folder_id: str) -> bool:
+    """Return whether a folder has changed, and its last stamp is at least `PAUSE_SECONDS` old."""
     is_recent = 0 <= clock.now() - _cached_expectations()[folder_id].issued < PAUSE_SECONDS
     return not is_recent and _has_changed(folder_id)
 
 
 def _has_changed(folder_id: str) -> bool:
+    """Return whether a folder's fingerprint has changed since its last stamp."""
     return _cached_expectations()[folder_id].contents != _contents_of(folder_id)
 
 
 @cached_while_quiet
 def _contents_of(folder_id: str) -> str:
+    """Return a fingerprint that changes with a folder's files, and when the node gets company.
+
+    The second part is whether the region has other nodes, because the stamp records that too.
+    """
     return f"{disk_totals.change_mark(folder_id)} {has_other_members()}"
 
 
 def renew(disk: Disk, *, above: int) -> int:
-    """Stamp a disk before its backup of the index is replaced, and return the generation.
+    """Write a new stamp on a disk, before the disk's backup of the index is replaced.
+
+    Return the new generation, which is higher than `above`.
 
     Raises:
         DiskError: The disk is newer than the index, or cannot be written.
@@ -275,6 +325,8 @@ def _stamp(folders: Sequence[Folder], above: int, wait: Wait) -> int:
 
 
 def _write(folder: Folder, stamp: Stamp, wait: Wait) -> bool:
+    """Write a stamp durably; on a failure, report the disk's error and return False."""
+
     def write() -> None:
         folder.require_mounted()
         write_durably(Path(folder.root, FILE_NAME), json.dumps(asdict(stamp)))
@@ -288,6 +340,8 @@ def _write(folder: Folder, stamp: Stamp, wait: Wait) -> bool:
 
 
 def _store(rows: Mapping[str, Expected]) -> None:
+    """Save the expected generations of some disks, and wait until the database has synced them."""
+
     def write() -> None:
         if connection.vendor == "postgresql":
             # Even a server that may lose its last commits must not fall behind a stamp.
@@ -302,6 +356,7 @@ def _store(rows: Mapping[str, Expected]) -> None:
 
 @contextmanager
 def _locked() -> Iterator[None]:
+    """Hold the lock on stamps, which all processes of this node share; may raise `DiskError`."""
     lock = NamedLock(body_locations.LOCK_NAME, "stamps")
     if not lock.acquire(LOCK_SECONDS_MAX):
         raise DiskError("Another process still waits for a disk. `rs3gw disks` shows which.")

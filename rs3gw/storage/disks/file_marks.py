@@ -1,12 +1,13 @@
-"""Marks the files that may lie on a disk without a row in the table of files.
+"""Marks the files that may lie on a disk without a row in the node's table of files.
 
-A new file gets its name before its row is committed, and a replaced file loses its row before it is
-deleted. The collector finds files only by their rows, so a process that dies between the two steps
-would leave a file that is never deleted. A mark is an empty file in the data directory that exists
-during that time. `marked_files` gives a row to each file whose mark was left behind.
+These files are the copies and erasure-coded pieces of objects. A new file gets its name before its
+row is committed, and a replaced file loses its row before it is deleted. The garbage collector
+finds files only by their rows, so a process that dies between the two steps would leave a file that
+is never deleted. A *mark* is an empty file in the data directory that exists between the two steps.
+`marked_files` later adds a row for each file whose mark was left behind.
 
-Marks are not synced, so they add no wait to a write. A mark outlasts a killed process, but a loss
-of power can take it. Only the scrub finds the file then.
+Marks are not synced, so they add no wait to a write. A mark outlasts a killed process, but may be
+lost in a power failure. The file is then found only by the scrub, which reads all disks regularly.
 """
 
 import os
@@ -16,14 +17,16 @@ from typing import NamedTuple
 
 from django.conf import settings
 
+# The folder within the data directory that has the marks.
 DIRECTORY_NAME = "unrecorded"
 _CREATE_FLAGS = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
-# No name of a copy or a piece contains this character.
+# Separates the file's name from the disk's ID in the name of a mark. No name of a copy or a piece
+# contains this character.
 _SEPARATOR = "@"
 
 
 class Mark(NamedTuple):
-    """The mark for the file `name` on the disk `disk_id`, which is stored at `path`."""
+    """The mark for the file `name` on the disk `disk_id`. `path` is the mark's own path."""
 
     disk_id: str
     name: str
@@ -65,4 +68,5 @@ def existing() -> list[Mark]:
 
 
 def _directory() -> str:
+    """Return the path of the folder that has the marks."""
     return f"{settings.RS3GW_DATA_DIR}/{DIRECTORY_NAME}"

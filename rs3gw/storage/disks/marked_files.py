@@ -1,7 +1,11 @@
-"""Records the files that a killed process or a failed write has left without a row.
+"""Adds the missing database rows for files that a killed process or a failed write has left.
 
-`file_marks` names these files. With its row, such a file counts as a copy or a piece while an
-object needs it, and is collected afterwards. If another disk has the same file, one is deleted.
+Each copy or erasure-coded piece of an object is a file on a disk, with a row in the node's table of
+files. While a file may exist without its row, it has a *mark* (see `file_marks`). A background task
+calls `record_abandoned` to deal with marks that nobody has removed.
+
+Once such a file has its row, it counts as a copy or a piece while an object needs it, and is
+deleted as garbage afterwards. If another disk has the same file, one of the two is deleted.
 """
 
 from collections import defaultdict
@@ -16,13 +20,19 @@ from rs3gw.storage.disks import blind_periods, body_locations, disk_comparison, 
 from rs3gw.storage.disks.body_folders import Folder, Wait
 from rs3gw.storage.disks.file_marks import Mark
 
-# A mark of this age counts as left behind. A healthy write removes its marks within a second, and
-# a slower write takes no harm if its file gets a row early.
+# The age in seconds at which a mark counts as left behind. A healthy write removes its marks within
+# a second, and a slower write takes no harm if its file gets a row early.
 ABANDONED_SECONDS = 10.0
 
 
 def record_abandoned() -> bool:
-    """Record a batch of files with old marks on each disk; return whether marks may be left."""
+    """Record one batch of files with old marks on each disk, and remove those marks.
+
+    The marks for a disk that the node no longer has are simply removed.
+
+    Returns:
+        Whether any working disk had marks, in which case the caller should call again soon.
+    """
     by_disk = defaultdict(list)
     for mark in file_marks.existing():
         by_disk[mark.disk_id].append(mark)
@@ -43,8 +53,9 @@ def record_abandoned() -> bool:
 def _is_ready(folder: Folder) -> bool:
     """Return whether the marks for a working disk can be dealt with now.
 
-    A slow disk may still be renaming a file that its write has given up. During the search for
-    unknown files, the marks must stay, because they keep their files off that list.
+    They cannot while the disk is slow, because it may still be renaming a file that its write has
+    given up. Nor can they while the disk awaits a search for files of lost objects
+    (`unknown_files`), because a mark tells that search that its file is not such a file.
     """
     is_slow = folder.disk is not None and folder.disk.state == DiskState.SLOW
     return not is_slow and folder.id not in blind_periods.open_periods()
@@ -59,7 +70,7 @@ def _is_abandoned(mark: Mark) -> bool:
 
 
 def _record(folder: Folder, marks: Sequence[Mark]) -> None:
-    """Make the table agree with a disk about the marked files, and remove their marks."""
+    """Add a row for each marked file that is on the disk but not in the table; remove the marks."""
     names = [mark.name for mark in marks if pieces.is_file_name(mark.name)]
     recorded = body_locations.disks_of(names)
     unrecorded = [

@@ -1,7 +1,13 @@
-"""Moves the synced files of a body into place, and records them in the table.
+"""Moves the finished temporary files of a body into place, and records them in the database.
 
-The same bytes may be here already, or arrive at the same moment, and on other disks. The rows of a
-body then change in one transaction, so that its files never lie closer together than before.
+A body is the stored bytes of an object, named by their SHA-256. Its files on this node are whole
+copies (`k` = 1, the first of which is `WHOLE`), or pieces of an erasure code. Each file should be
+on a separate *device*, which is a group of disks that fail together. Each has a row in the table of
+files, which names its disk. `segment_writes` has written and synced the temporary files before.
+
+The node may already have files of the same body, or receive them at the same moment, on other
+disks. The new files then replace the old files under a lock, and all rows of the body change in one
+transaction. So the body's files never end up on fewer devices than before.
 """
 
 from collections.abc import Collection, Iterator, Mapping
@@ -30,16 +36,20 @@ from rs3gw.storage.disks.body_folders import Folder
 from rs3gw.storage.disks.incoming_files import no_disk_error
 from rs3gw.storage.disks.segment_writes import Purpose, TemporaryFile, Terms
 
+# The folder and the temporary path of each file that is to be moved into place.
 _Arrivals = Mapping[Piece, tuple[Folder, Path]]
 
 
 class NewFiles:
-    """Files of one body and one size.
+    """The new files of one body on this node, which all have the same size.
+
+    Call `install`, and then `record`. Between the two, `record_in_transaction` can save a commit.
 
     Attributes:
-        folders: Those that are in place. A copy may have got another number than it came with.
+        folders: The folder of each file that is in place. A whole copy may have got another number
+            than it arrived with.
         has_older_files: Whether the node had files of this body before.
-        error: Why a file is not in place.
+        error: The last reason why a file could not be moved into place.
     """
 
     def __init__(
@@ -55,11 +65,11 @@ class NewFiles:
         self._marks: dict[Piece, file_marks.Mark] = {}
 
     def install(self, files: Mapping[Piece, TemporaryFile]) -> None:
-        """Move files into place, or else delete them. Call one of the methods for rows afterwards.
+        """Move the temporary files into place, and delete those that are not moved.
 
         Raises:
             OSError: Another process is busy with this body.
-            BodyStoreDown: It belongs to an S3 endpoint that has not confirmed it.
+            BodyStoreDown: The node stores bodies at an S3 endpoint, which has not confirmed it.
         """
         try:
             self._install(self._on_working_disks(files))
@@ -68,14 +78,14 @@ class NewFiles:
                 segment_writes.discard(files.values())
 
     def record_in_transaction(self) -> None:
-        """Add the rows to the caller's transaction, which saves a commit. `record` must follow."""
+        """Add the files' rows to the caller's transaction. Call `record` afterwards in any case."""
         rows = self._rows() if self._lacks_rows else []
         added = [body_locations.record_first(disk, name, size) for name, disk, size in rows]
         if added and all(added):
             database.thread_connection().on_commit(self._mark_recorded)
 
     def record(self) -> None:
-        """Commit the rows that no transaction of the caller has added."""
+        """Commit the files' rows, unless a transaction of the caller has already added them."""
         if self._lacks_rows:
             commit.run(self.record_without_object)
         if self._lacks_rows:
@@ -87,7 +97,10 @@ class NewFiles:
             self._lacks_rows = False
 
     def record_without_object(self) -> None:
-        """Like `record_in_transaction`, if nothing else in it tells that a disk has changed."""
+        """Add the files' rows to a transaction that stores no object, and note the disk's change.
+
+        The note takes the place of the object as the record of when the disk last changed.
+        """
         if self._lacks_rows:
             self.record_in_transaction()
             disk_totals.note_change(next(iter(self.folders.values())).id)
@@ -102,11 +115,15 @@ class NewFiles:
             self._marks.pop(piece).remove()
 
     def _rows(self) -> list[tuple[str, str, int]]:
+        """Return the name, the disk's ID and the size of each file that is in place."""
         files = sorted(self.folders.items())
         return [(p.file_name(self.sha256), folder.id, self._file_bytes) for p, folder in files]
 
     def _on_working_disks(self, files: Mapping[Piece, TemporaryFile]) -> _Arrivals:
-        """A disk may have been drained, or have failed, while the body arrived."""
+        """Return those of the temporary files whose disks still take files.
+
+        A disk may have been drained, or have failed, while the body arrived.
+        """
         arrivals = {}
         for piece, file in files.items():
             folder = body_locations.folder_of(file.disk)
@@ -118,6 +135,7 @@ class NewFiles:
         return arrivals
 
     def _install(self, arrivals: _Arrivals) -> None:
+        """Move files into place. If the body has older files, also replace its rows, under lock."""
         if settings.RS3GW_BODY_ENDPOINT is not None and list(arrivals) == [WHOLE]:
             blobs.install_file(*arrivals[WHOLE], self.sha256)
             self.folders = {WHOLE: arrivals[WHOLE][0]}
@@ -134,10 +152,16 @@ class NewFiles:
             self._replace_rows()
 
     def _recorded(self) -> dict[Piece, str]:
+        """Return the ID of the disk of each file that the table lists for this body."""
         return body_locations.files_of([self.sha256]).get(self.sha256, {})
 
     def _beside_older(self, arrivals: _Arrivals, older: Mapping[Piece, str]) -> _Arrivals:
-        """Return the files to install, by the names that they get."""
+        """Return the files to install, given the body's older files on this node.
+
+        Whole copies are renumbered so that they replace older copies. A piece is left out if it
+        would replace an older piece on another disk while other older pieces stay. A repair has
+        chosen its disks with the older files in mind, so all its files are installed.
+        """
         k, working = min(arrivals, default=WHOLE).k, body_locations.working_ids() if older else ()
         older = {piece: disk for piece, disk in older.items() if piece.k == k and disk in working}
         if self._terms.purpose is Purpose.REPAIR:
@@ -152,10 +176,12 @@ class NewFiles:
         return {p: one for p, one in arrivals.items() if older.get(p, one[0].id) == one[0].id}
 
     def _create_mark(self, piece: Piece, folder: Folder) -> None:
+        """Mark a file as possibly lacking its row, so that it is found after a crash."""
         self._marks[piece] = file_marks.mark_for(folder.id, piece.file_name(self.sha256))
         self._marks[piece].create()
 
     def _move(self, arrivals: _Arrivals) -> None:
+        """Rename the files on all disks in parallel, and set `folders` and `error`."""
         if self.has_older_files or self._needs_marks:
             for piece, (folder, _) in arrivals.items():
                 self._create_mark(piece, folder)
@@ -175,7 +201,7 @@ class NewFiles:
 
     @contextmanager
     def _exclusively(self, folders: Mapping[Piece, Folder]) -> Iterator[None]:
-        """Hold the locks of these files. Afterwards, delete the files that they have replaced."""
+        """Hold the locks of the body and of these files; at the end, delete replaced files."""
         lock = NamedLock(body_locations.LOCK_NAME, f"files {self.sha256}")
         database.release_connections()
         with ExitStack() as locks:
@@ -193,12 +219,13 @@ class NewFiles:
                     body_locations.delete_spare_copy(former, piece.file_name(self.sha256))
 
     def _replace_rows(self) -> None:
+        """Commit the rows of the new files, in place of any older rows with the same names."""
         body_locations.record_all(self._rows())
         self._mark_recorded()
 
 
 def record_together(bodies: Collection[NewFiles]) -> None:
-    """Like `NewFiles.record` for each, in one commit."""
+    """Commit the rows of the new files of several bodies, in one transaction where possible."""
     # In one order, so that two requests cannot deadlock.
     ordered = sorted(bodies, key=lambda files: files.sha256)
 
@@ -217,7 +244,15 @@ def _number_copies(
     older: Mapping[Piece, str],
     staying: Collection[Piece],
 ) -> _Arrivals:
-    """A new copy replaces the one on its device, or else one elsewhere; only then it adds one."""
+    """Give each arriving whole copy its number, and so decide which older copy it replaces.
+
+    A new copy replaces the older copy on its own device. Any other new copy gets the lowest free
+    number, and so replaces an older copy elsewhere before it adds a further copy.
+
+    Args:
+        older: The disk of each copy that the node has already.
+        staying: Older copies that must not be replaced from another device.
+    """
     device_of = disk_devices.by_disk() if older else {}
     numbered, others = dict[Piece, tuple[Folder, Path]](), []
     for arrival in arrivals:

@@ -1,4 +1,9 @@
-"""Does work on several disks at once, and goes on without one that is far behind the others."""
+"""Runs one job on each of several disks in parallel, and can abandon a disk that is too slow.
+
+A write uses this to store the copies or pieces of an object on several disks of this node. One slow
+or hanging disk must not delay the write if the other disks have enough files. Each disk has threads
+of its own (`disk_threads`), so a call that hangs blocks no other disk.
+"""
 
 import queue
 from collections.abc import Callable, Collection, Mapping
@@ -15,22 +20,30 @@ from rs3gw.storage.disks.disk_threads import DiskTimeout, threads_of
 
 Key = TypeVar("Key")
 T = TypeVar("T")
+# For each key that the caller chooses: the folder of a disk, and the work to do there.
 Jobs = Mapping[Key, tuple[Folder, Callable[[], T]]]
-# Once the others are done, a disk gets so many times as long again. Load makes all of them slow.
+# Once the other disks are done, a late disk gets this many times as long again as they took. The
+# limit is relative, because under load all disks are slow.
 BEHIND_FACTOR = 2
-# It gets `SLOW_SECONDS` on top of that, or this much if it is known to be slow.
+# On top of that, a late disk gets `SLOW_SECONDS`, or only this many seconds if it is already known
+# to be slow.
 KNOWN_SLOW_SECONDS = 0.25
 
 
 def run(
     jobs: Jobs[Key, T], *, size_bytes: int = 0, may_lose: int = 0, has_other_disk: bool = False
 ) -> dict[Key, T | OSError]:
-    """Return the result or the error of each job. Work that has timed out may still be done later.
+    """Run the jobs, and return the result or the `OSError` of each job by its key.
+
+    A job that was abandoned has the error `DiskTimeout`, but may still complete later. The jobs of
+    background work run one after the other.
 
     Args:
-        size_bytes: How much each writes or syncs.
-        may_lose: So many jobs may fail or be left behind, but never the majority.
-        has_other_disk: The caller can repeat a single job elsewhere, so it waits only briefly.
+        size_bytes: How many bytes each job writes or syncs, which extends its time.
+        may_lose: How many jobs may fail or be abandoned early. Never more than half of the jobs
+            are abandoned that way.
+        has_other_disk: Whether the caller can repeat a job on another disk. Jobs that do not run
+            in parallel then wait only briefly for a slow disk.
     """
     are_threaded = len(jobs) > 1 and all(folder.disk for folder, _ in jobs.values())
     if are_threaded and not disk_priority.is_background.get():
@@ -48,6 +61,7 @@ def run(
 def _run_in_threads(
     jobs: Jobs[Key, T], expected_seconds: float, may_lose: int
 ) -> dict[Key, T | OSError]:
+    """Run each job in a thread of its disk, wait for the results, and report the late disks."""
     finished: queue.SimpleQueue[tuple[Key, T | Exception]] = queue.SimpleQueue()
     folders, began_at = {key: folder for key, (folder, _) in jobs.items()}, clock.monotonic()
     results: dict[Key, T | OSError] = dict.fromkeys(_far_behind(folders, may_lose), DiskTimeout())
@@ -82,6 +96,7 @@ def _run_in_threads(
 def _run_and_report(
     key: Key, work: Callable[[], T], finished: "queue.SimpleQueue[tuple[Key, T | Exception]]"
 ) -> None:
+    """Run one job, and put its key and its result or exception into the queue `finished`."""
     try:
         finished.put((key, work()))
     except Exception as error:  # noqa: BLE001  (the caller gets it)
@@ -89,7 +104,10 @@ def _run_and_report(
 
 
 def _far_behind(folders: Mapping[Key, Folder], may_lose: int) -> list[Key]:
-    """Return the jobs that are not worth starting, because their disks are stuck with others."""
+    """Return up to `may_lose` jobs that are not worth starting, because their disks are stuck.
+
+    A disk is stuck if its earlier work is much further overdue than that of the median disk.
+    """
     late_seconds = {key: threads_of(folder.id).late_seconds() for key, folder in folders.items()}
     usual_seconds = sorted(late_seconds.values())[(len(folders) - 1) // 2]
     limit_seconds = SLOW_SECONDS + (1 + BEHIND_FACTOR) * usual_seconds
@@ -97,11 +115,13 @@ def _far_behind(folders: Mapping[Key, Folder], may_lose: int) -> list[Key]:
 
 
 def _grace_seconds(late: Collection[Folder], expected_seconds: float) -> float:
+    """Return the fixed extra time that the late disks get before they are abandoned."""
     are_known = all(one.disk and one.disk.state == DiskState.SLOW for one in late)
     return KNOWN_SLOW_SECONDS if are_known else SLOW_SECONDS + expected_seconds
 
 
 def _report_late(folder: Folder) -> None:
+    """Record a late disk as hanging if it has exceeded the disk timeout, and otherwise as slow."""
     timeout_seconds = settings.RS3GW_DISK_TIMEOUT_SECONDS
     if threads_of(folder.id).late_seconds() >= timeout_seconds:
         folder.report(DiskState.HANGING, f"It has not answered for {timeout_seconds:g} s.")

@@ -1,8 +1,13 @@
-"""Marks the bodies that a paired region has shown to have, until their objects arrive.
+"""Remembers which bodies a paired region has shown that it possesses, until their objects arrive.
 
-A mark is an empty file among the incoming ones, so every process of the node sees the mark, and an
-unused mark is deleted after the same grace period as an unused body. A mark is not synced: if it is
-lost, the region shows the body once more.
+A body is the stored bytes of an object, named by their SHA-256. Another region may replicate an
+object only if it really has the object's body, because knowing a hash must not give access to bytes
+that are stored here. The region *shows* a body by sending its bytes or a proof of them. This module
+keeps a mark for each such pair of a region and a body.
+
+A mark is an empty file in the data directory's folder `incoming`. So every process of the node sees
+the mark, and an unused mark is deleted after the same grace period as an unused body. A mark is not
+synced: if it is lost, the region shows the body once more.
 """
 
 import hashlib
@@ -45,9 +50,10 @@ def remove(region: str, sha256: str) -> None:
 
 
 def name_digest(text: str) -> str:
-    """Return a digest that stands for a text from another region in the name of a file."""
+    """Return a digest of a text from another region, which is safe to use in a file's name."""
     return hashlib.blake2b(text.encode(errors="replace"), digest_size=DIGEST_BYTES).hexdigest()
 
 
 def _path(region: str, sha256: str) -> Path:
+    """Return the path of the mark for a region and a body."""
     return data_folder().incoming / f"{SHOWN_PREFIX}{name_digest(f'{region}/{sha256}')}"

@@ -1,7 +1,8 @@
-"""Asks smartctl about each drive, and stores its warnings in the list of disks.
+"""Runs smartctl for each drive of this node, and stores its warnings in the list of disks.
 
-A question can keep a drive from falling asleep, and some USB bridges wake it in spite of
-`--nocheck`. So after the first time, a drive is asked only just after it has read or written.
+A *disk* is a storage folder of the node, and a `Drive` is the hardware beneath it. A SMART query
+can keep a drive from falling asleep, and some USB bridges wake the drive in spite of `--nocheck`.
+So after its first query, a drive is queried only just after it has read or written anyway.
 """
 
 import json
@@ -24,14 +25,24 @@ from rs3gw.storage.disks import block_devices, disk_list
 from rs3gw.storage.disks.disk_threads import Call, threads_of
 
 logger = logging.getLogger(__name__)
+# The shortest time in seconds between two queries of the same drive.
 INTERVAL_SECONDS = 3600.0
+# For how many seconds smartctl may run.
 TIMEOUT_SECONDS = 30.0
+# The value of the setting `RS3GW_SMARTCTL` that turns the queries off.
 OFF = "off"
 
 
 @dataclass(slots=True)
 class _Check:
-    """The last question to a drive, and its count of requests since the next became due."""
+    """The state of the SMART queries of one drive.
+
+    Attributes:
+        asked_at: When the last query began, by `clock.monotonic`.
+        call: The query that is running, or whose result was not stored yet.
+        request_counts: The drive's counts of reads and writes at the last look since the next
+            query became due. A change shows that the drive is awake.
+    """
 
     asked_at: float = -math.inf
     call: Call[str | None] | None = None
@@ -43,7 +54,10 @@ os.register_at_fork(after_in_child=_checks.clear)
 
 
 def check_due(disks: Iterable[Disk]) -> None:
-    """Store the answers that have come, and ask the drives that are due. It waits for none."""
+    """Store the results of finished queries, and start the queries that are due, without waiting.
+
+    If the queries are turned off, all stored warnings are removed.
+    """
     if settings.RS3GW_SMARTCTL == OFF:
         for drive in (one for disk in disks for one in disk.drives):
             _store(drive, "")
@@ -61,6 +75,10 @@ def check_due(disks: Iterable[Disk]) -> None:
 
 
 def _is_due(check: _Check, drive: Drive) -> bool:
+    """Return whether a drive was never queried, or the interval has passed and it is awake.
+
+    It also stores the drive's present counts of requests in `check`, for the next call.
+    """
     if clock.monotonic() - check.asked_at < INTERVAL_SECONDS:
         return False
     before, check.request_counts = check.request_counts, block_devices.request_counts(drive)
@@ -68,7 +86,11 @@ def _is_due(check: _Check, drive: Drive) -> bool:
 
 
 def _ask(drive: Drive) -> str | None:
-    """Return the drive's warning; None if it sleeps, has no SMART, or may not be asked."""
+    """Run smartctl, and return the drive's warning, or "" for a healthy drive.
+
+    Return None if there is no verdict: smartctl is missing or lacks permission, or the drive sleeps
+    or has no SMART.
+    """
     name = settings.RS3GW_SMARTCTL
     if not (program := shutil.which(name) or shutil.which(name, path="/usr/sbin")):
         return None
@@ -88,6 +110,7 @@ def _ask(drive: Drive) -> str | None:
 
 
 def _store(drive: Drive, warning: str | None) -> None:
+    """Save and log a drive's changed warning. With None, the former warning stays."""
     if warning is None or warning == drive.warning:
         return
 

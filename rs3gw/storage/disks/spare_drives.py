@@ -1,8 +1,12 @@
-"""Keeps room for the index on spare drives, where the data directory is one of the node's disks.
+"""Keeps space free on spare drives, so that the index can be recovered if its own drive dies.
 
-Such a node has nowhere else to recover its index when that disk dies. The spare drives are those
-with a backup of the index, because only they also have the node's key. Their room for the index
-counts as used in `Disk.free_bytes`, so placement, reports and alerts need not know of it.
+The index is the node's SQLite database of objects, in its data directory. This module applies when
+the data directory is also one of the node's storage disks. Such a node has no separate system drive
+on which it could recover the index.
+
+The *spare* drives are the other drives that have a backup of the index, because only they also have
+the node's key. The space that they keep (`Disk.kept_bytes`) counts as used in `Disk.free_bytes`, so
+placement, reports and alerts need not know about it.
 """
 
 from collections.abc import Sequence
@@ -18,16 +22,20 @@ from rs3gw.storage.disks import disk_devices, disk_list, disk_reserve
 
 
 def keep_room(chosen: Sequence[Disk]) -> list[Disk]:
-    """Let the room on these disks follow the size of the index, and give it up on all others.
+    """Adjust the space that these disks keep to the index's size, and free it on all other disks.
+
+    Args:
+        chosen: The disks that have a backup of the index.
 
     Returns:
-        The chosen disks as they are listed now.
+        The chosen disks, with their updated figures.
     """
     disk_ids = [disk.id for disk in chosen]
     spare = {disk.device for disk in _other_drives() if disk.id in disk_ids}
     size_bytes = disk_reserve.index_bytes() if spare else 0
 
     def renewed(disk: Disk) -> Disk:
+        """Return a disk with its new `kept_bytes`, and with `free_bytes` reduced by any growth."""
         kept_bytes = 0
         if disk.is_working and disk.device in spare:
             usable_bytes = disk.total_bytes - disk_reserve.reserve_bytes(disk.total_bytes)
@@ -41,7 +49,11 @@ def keep_room(chosen: Sequence[Disk]) -> list[Disk]:
 
 
 def successor() -> Disk | None:
-    """Return a drive with ample room for the index and its backup, if no spare drive has room."""
+    """Return the disk that should become a spare drive, because all present ones are too full.
+
+    That is the emptiest disk with space for both the index and its backup. Return None if there is
+    no such disk, or if a present spare drive still has space.
+    """
     if disk_reserve.may_index_grow():
         return None
     needed_bytes = 2 * max(disk.kept_bytes for disk in disk_list.all_disks())
@@ -55,7 +67,10 @@ def successor() -> Disk | None:
 
 
 def _other_drives() -> list[Disk]:
-    """Return the working disks that outlive the index; none unless the index is on a disk."""
+    """Return the working disks that do not share a drive with the index.
+
+    The list is empty unless the index is an SQLite database on one of the node's storage disks.
+    """
     if connection.vendor != "sqlite" or not Path(settings.RS3GW_DATA_DIR, MARKER_NAME).exists():
         return []
     beside_index = disk_devices.beside_data_directory()

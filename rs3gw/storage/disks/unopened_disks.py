@@ -1,4 +1,8 @@
-"""Measures the disks in the settings of a node that has not started yet. Nothing is written."""
+"""Measures the storage folders that the settings name, before the node has set them up.
+
+A new node sends these sizes when it asks to join a region, so that the region can tell what the
+join would change. Nothing is written to the folders.
+"""
 
 import shutil
 from pathlib import Path
@@ -10,7 +14,13 @@ from rs3gw.storage.disks import shared_space
 
 
 def sizes() -> list[int]:
-    """Return the bytes of each drive that will keep bodies; raises `OSError`."""
+    """Return the size in bytes of each separate drive that will store objects.
+
+    The list is empty if the node stores its objects at an S3 endpoint.
+
+    Raises:
+        OSError: A folder cannot be measured.
+    """
     if settings.RS3GW_BODY_STORE == "s3":
         return []
     folders = settings.RS3GW_BODY_DIRS or [str(settings.RS3GW_DATA_DIR)]
@@ -18,7 +28,10 @@ def sizes() -> list[int]:
 
 
 def _measure(folder: Path) -> Disk:
-    """A folder that does not exist yet will be on the file system of its parent."""
+    """Return a provisional `Disk` with the size and the drives of a folder's file system.
+
+    For a folder that does not exist yet, the nearest existing parent is measured.
+    """
     path = next(filter(Path.exists, (folder, *folder.parents)))
     usage = shutil.disk_usage(path)
     return Disk(

@@ -1,7 +1,11 @@
-"""Takes over disks that come with files: this node's own from before, or those of a dead member.
+"""Takes over a disk that already has files: this node's own former disk, or a dead node's disk.
+
+A disk is a folder with a *marker*: a small file that names the disk's ID, its node and its cluster.
+The files of objects are in a subfolder that is named after the disk's ID. `disk_changes` calls
+`take` when an operator adds a folder that has a marker.
 
 The disk of another node gets a new ID. If that node comes back, it does not recognise the disk, so
-two indexes never delete from one folder.
+two nodes never delete files from the same folder.
 """
 
 from dataclasses import replace
@@ -19,25 +23,31 @@ from rs3gw.storage.disks import blind_periods, body_references, disk_list, disk_
 from rs3gw.storage.disks.body_folders import DIRECTORIES, PREFIXES, disk_folder
 from rs3gw.storage.errors import DiskError
 
-# If the index knows none of so many files, their disk is taken for that of another region.
+# How many files of a disk are compared with the index (the database of objects), if its marker
+# names no cluster. If the index knows none of them, the disk counts as that of another region.
 SAMPLE_FILES = 5000
 
 
 class Owner(Enum):
-    """What this node knows of the other node that a marker names."""
+    """The state of the node that a marker names. `UNKNOWN` means that it is not of this region."""
 
     RUNNING = auto()
     DEAD = auto()
     UNKNOWN = auto()
 
 
+# Returns the state of the node with this name.
 owner_named: Slot[[str], Owner] = Slot()
-# Says why the disk at a path is for a recovery, and not to be added; "" if it is not.
+# Returns why the disk at a path should be used to recover the index, and not simply be added; "" if
+# it may be added.
 why_for_recovery: Slot[[str], str] = Slot()
 
 
 def take(path: str, marker: Marker) -> Disk:
-    """Return the disk that a folder with a marker becomes. All of its files stay.
+    """Make a folder with a marker a disk of this node, and return the disk. All its files stay.
+
+    The caller adds the disk to the node's list. Its files are then scanned, and those that the
+    index does not know are protected from garbage collection.
 
     Raises:
         DiskError: This node may not take the disk, or cannot write to it.
@@ -54,6 +64,7 @@ def take(path: str, marker: Marker) -> Disk:
 
 
 def _why_not_taken(path: str, marker: Marker) -> str:
+    """Return why this node must not take the disk, as a message for the operator; "" if it may."""
     own_id, name = identity.load().node_id, marker.node_id
     paths = {disk.id: disk.path for disk in disk_list.all_disks() if disk.path}
     if marker.disk_id in paths:
@@ -76,7 +87,14 @@ def _why_not_taken(path: str, marker: Marker) -> str:
 
 
 def is_from_this_region(path: str, marker: Marker) -> bool:
-    """Nodes of two regions may have the same name. Raises `OSError` if the disk cannot be read."""
+    """Return whether a disk was written by a node of this region.
+
+    The node's name does not show that, because nodes of two regions may have the same name. An
+    empty disk whose marker names no cluster counts as from this region.
+
+    Raises:
+        OSError: The disk cannot be read.
+    """
     if marker.cluster_id:
         return marker.cluster_id == disk_probes.cluster_id()
     # Up to 0.4.0 a marker named no cluster, so only the files can tell.
@@ -92,6 +110,7 @@ def is_from_this_region(path: str, marker: Marker) -> bool:
 
 
 def _make_own(path: str, marker: Marker) -> Disk:
+    """Return the disk for a marked folder. Another node's disk gets a new ID and a new marker."""
     own_id = identity.load().node_id
     is_own = marker.node_id == own_id
     disk = Disk(id=marker.disk_id, path=path) if is_own else disk_probes.new_disk(path)
@@ -106,7 +125,7 @@ def _make_own(path: str, marker: Marker) -> Disk:
 
 
 def _rename_folder(path: str, marker: Marker) -> None:
-    """Give the folder of a disk the ID that its marker has, if it still has the former one."""
+    """Rename the subfolder of a disk from its former ID to the ID in its marker, if needed."""
     if marker.former_id.isalnum() and marker.disk_id.isalnum():
         former = Path(disk_folder(Disk(id=marker.former_id, path=path)).root)
         if former.is_dir():
