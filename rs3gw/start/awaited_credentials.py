@@ -1,6 +1,10 @@
-"""Creates and prints the first login and access key of a new region, once its nodes have met.
+"""Creates and prints the first admin login and access key of a new region, once its nodes have met.
 
-A node that has seeds leaves both open at its start, and asks the others while it serves.
+A region is a cluster of nodes. An empty node that is configured with the addresses of other nodes
+(its seeds) cannot tell whether the region is new or the others are only down. So it creates no
+credentials at its start, and marks them as awaited. While the node serves, a background thread of
+this module asks the other nodes. When all have answered that they have none, exactly one node is
+chosen to create and print each credential, and the others print where to find it.
 """
 
 import logging
@@ -20,6 +24,8 @@ from rs3gw.s3.accounts.core.first_creator import Credential, Outcome, Report, ch
 from rs3gw.start import first_key, first_login
 
 logger = logging.getLogger(__name__)
+# The pause between two rounds of questions grows from the first value to the second: short for
+# nodes that start together, and long while a node is still missing.
 FIRST_PAUSE_SECONDS = 0.5
 PAUSE_SECONDS_MAX = 5.0
 NAMES = {Credential.LOGIN: "login", Credential.KEY: "access key"}
@@ -27,17 +33,21 @@ COMMANDS = {Credential.LOGIN: "rs3gw createsuperuser", Credential.KEY: "rs3gw ke
 
 
 def settle_in_background() -> None:
-    """Start a thread that asks the other nodes, if this node awaits a credential."""
+    """Start the thread that settles the first credentials, if this node awaits any."""
     if conf.is_enabled() and _awaited():
         threading.Thread(target=_settle, name="first-credentials", daemon=True).start()
 
 
 def _awaited() -> list[Credential]:
+    """Return the kinds of credential that this node is still waiting for."""
     return list(filter(first_credentials.is_awaited, Credential))
 
 
 def _settle() -> None:
-    """Ask until nothing is awaited. The last node of a new region may start days later."""
+    """Poll the other nodes and print each new message, until no credential is awaited any more.
+
+    There is no time limit, because the last node of a new region may start days later.
+    """
     printed: set[str] = set()
     pause_seconds = FIRST_PAUSE_SECONDS
     while _awaited() and not stopping.is_stopping():
@@ -57,7 +67,14 @@ def _settle() -> None:
 
 
 def advance(credential: Credential, answers: Mapping[str, Report | None]) -> str:
-    """Act on the answers of the other nodes; return what to tell the operator, or ""."""
+    """Create one credential, stop awaiting it, or keep waiting, as the nodes' answers require.
+
+    Args:
+        answers: The report of each other node by its address; None for a node that did not answer.
+
+    Returns:
+        The text to print for the operator; "" if there is nothing to say.
+    """
     own = first_credentials.own_report()
     choice = choose(credential, own, answers)
     name, region, creator = NAMES[credential], settings.RS3GW_REGION, choice.creator
@@ -71,7 +88,8 @@ def advance(credential: Credential, answers: Mapping[str, Report | None]) -> str
     is_own = creator is not None and creator.node_id == own.node_id
     if choice.outcome is Outcome.CHOSEN and is_own:
         return _create(credential)
-    # While another node is only chosen, this one stays ready to take its place.
+    # If another node is chosen but has not created the credential yet, this node keeps waiting, so
+    # that it can take that node's place.
     if choice.outcome is not Outcome.CHOSEN:
         first_credentials.end_waiting(credential)
     if is_own:
@@ -87,11 +105,11 @@ def advance(credential: Credential, answers: Mapping[str, Report | None]) -> str
 
 
 def _create(credential: Credential) -> str:
-    """Create a credential and return its lines; "" while this node is still joining."""
+    """Create a credential and return the lines to print; "" while this node refuses writes."""
     if selectors.write_refusal_reason():
         return ""
-    # Nothing may fail between the creation and the printing: the secret is known only here. The
-    # next round finds the credential, and ends the wait.
+    # Nothing may fail between the creation and the printing, because the secret is known only here.
+    # So the wait is not ended now: the next round finds the credential, and ends the wait.
     first_credentials.record_creation(credential)
     if credential is Credential.KEY:
         return first_key.create_awaited()

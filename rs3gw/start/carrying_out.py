@@ -1,4 +1,15 @@
-"""Carries out the verdict of a start. Nothing here decides whether a store is old or foreign."""
+"""Carries out the verdict of a start: creates, migrates, recovers or opens the node.
+
+This is the last of a start's three steps. `gathering` has collected the evidence about the node's
+folders and database, `core.verdict` has decided what to do, and `starting` has locked the folders.
+This module decides nothing about whether the data is old or foreign.
+
+The index is the metadata of all objects in the database. A node without peers can keep a backup of
+the index on its drives, with a journal of the later changes. An unconfirmed node is a restored or
+copied node, which deletes and sends nothing until an operator confirms it. A writer ID (in code
+also "actor") identifies the changes that one database has made, so no two running nodes may share
+one.
+"""
 
 import logging
 import tempfile
@@ -30,24 +41,26 @@ from rs3gw.storage.disks import disk_probes
 from rs3gw.storage.errors import DiskError
 
 logger = logging.getLogger(__name__)
+# A function that shows one line to the operator.
 Say = Callable[[str], None]
 
 
 class Next(Enum):
-    """What follows an action that has changed the evidence."""
+    """What the caller must do after an action that has made the evidence out of date."""
 
+    # Gather the evidence again, and ask for a new verdict.
     ASK_AGAIN = auto()
-    # The settings must be read again too.
+    # Restart the process, because the settings must be read again too.
     RESTART = auto()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Started:
-    """What a start has done, with the credentials that it has created for the operator.
+    """The result of a finished start, with the credentials that it has created for the operator.
 
     Attributes:
-        admin_user: "" if no admin was created.
-        admin_password: "" unless it was generated.
+        admin_user: The name of the new admin; "" if no admin was created.
+        admin_password: The admin's password if it was generated; otherwise "".
     """
 
     action: Action
@@ -57,7 +70,15 @@ class Started:
 
 
 def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
-    """Do what the verdict says, as far as the way of this start goes."""
+    """Do what the verdict says, as far as the command that asked for the start (`way`) requires.
+
+    A restore, a join, `migrate` and plain commands only need the data directory, and do their own
+    work afterwards. The other commands also get migrated tables and an opened node. Those that
+    initialise a node also get the first admin and the first access key.
+
+    Returns:
+        `Started` if the start is finished, or else what the caller must do next.
+    """
     way, action = evidence.way, verdict.action
     if way is Way.RESTORE:
         return Started(action=action)
@@ -65,7 +86,8 @@ def carry_out(evidence: Evidence, verdict: Verdict, say: Say) -> Started | Next:
         return Next.RESTART if _recover_index(say) else Next.ASK_AGAIN
     if settings.RS3GW_MINIO_DRIVES and way.initialises:
         minio_variables.resolve()
-    # Before the node is made, because that shows its first password only once.
+    # An unusable root user of MinIO must fail the start before the node is created, because the
+    # admin's generated password is shown only by the start that creates it.
     minio_key = first_key.from_minio() if way.initialises else ("", "")
     if evidence.is_new and not _prepare_data_directory(evidence, action, say):
         return Next.RESTART
@@ -97,7 +119,14 @@ def make_data_directory() -> None:
 
 
 def _prepare_data_directory(evidence: Evidence, action: Action, say: Say) -> bool:
-    """Make a new node's folder and key; return False if another process has made another key."""
+    """Create a new node's data directory, test its file system, and store the generated secret key.
+
+    Before a takeover of MinIO's drives, this also checks that the takeover is possible.
+
+    Returns:
+        False if another process has stored a different key first. This process must then restart,
+        to read that key.
+    """
     data_dir = settings.RS3GW_DATA_DIR
     if evidence.way is Way.MIGRATE and evidence.database.is_named:
         if Path(connection.settings_dict["NAME"]).is_relative_to(data_dir):
@@ -131,6 +160,7 @@ def _recover_index(say: Say) -> bool:
 
 
 def _mark_unconfirmed(doubt: Doubt) -> None:
+    """Mark the node as unconfirmed, and record where its data directory is now."""
     if doubt.is_copy:
         actor = identity.load().actor
         node_confirmation.mark_unconfirmed(Cause.COPIED, doubt.reason, shared_actor=actor)
@@ -140,7 +170,11 @@ def _mark_unconfirmed(doubt: Doubt) -> None:
 
 
 def _open_node(evidence: Evidence, verdict: Verdict) -> None:
-    """Give the node its identity and clock, and note what it has missed while it was down."""
+    """Make the node ready for work: set up its identity and clock, and check its disks.
+
+    This also records that the node may have missed writes while it was down, and schedules the
+    search for files that the index does not know.
+    """
     identity.ensure()
     if evidence.database.contents is Contents.FORMER:
         logger.warning("this node has run with another database since it last used this one")
@@ -153,7 +187,8 @@ def _open_node(evidence: Evidence, verdict: Verdict) -> None:
         for warning in report.warnings(evidence):
             logger.warning("%s", warning)
         disk_probes.check_all()
-    # Only a process that does not serve yet can tell that the journal's state is from before.
+    # Call this now for its side effect: only a process that does not serve yet can tell that the
+    # journal's shared state was left by an earlier run.
     with suppress(OperationalError):
         index_copies.may_have_journal()
     unseen_writes.record_gap()
@@ -164,19 +199,27 @@ def _open_node(evidence: Evidence, verdict: Verdict) -> None:
 
 
 def _hold_unconfirmed_node() -> None:
-    """Keep an unconfirmed node from passing for its original; its ports are not open yet."""
+    """Keep an unconfirmed node from acting as its original, and warn the operator.
+
+    This runs before the ports open, and does nothing on a confirmed node. The node stops relying on
+    the backups on its drives. If its database is a private copy, the node also ends the journal and
+    takes a new writer ID. A rehearsal, which only tries out a restore, just gets a warning.
+    """
     if node_confirmation.is_rehearsal():
         logger.warning("this node is a rehearsal. %s", rehearsal_mark.EFFECT)
         return
     mark, row = node_confirmation.unconfirmed_mark(), member_table.own_row()
     if mark is None:
         return
-    # The members are asked again, and the node's row gets its new address in a moment.
+    # Forget the last obstacle to a confirmation, so that the members are asked again. Save the
+    # original's address now, because the node's row in the table of members is about to get the new
+    # one.
     address = mark.original_address or ("" if row is None else str(row.address))
     node_confirmation.save(replace(mark, obstacle="", original_address=address), is_update=True)
     opening.give_up_backups()
     if _has_own_database():
-        # New notes would make an old database look as new as the journal on the disks.
+        # If changes went on being recorded for the journal, an old database would soon look as new
+        # as the journal on the disks.
         opening.end()
         confirming.renew_shared_writer_id()
     logger.warning(

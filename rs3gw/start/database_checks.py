@@ -1,4 +1,8 @@
-"""Checks at the start that the database can hold a node, and says what to do if it cannot."""
+"""Checks at a node's start that its SQLite or PostgreSQL database is usable, and gives advice.
+
+`check` refuses a database on which a node cannot run. Some problems only refuse a new, empty
+database, because a node that has its data there must still start; `log_warnings` reports those.
+"""
 
 import logging
 import shlex
@@ -20,7 +24,8 @@ _STATUS_QUERY = (
     "to_regclass('storage_objectversion') IS NOT NULL, "
     "'off' IN (current_setting('fsync'), current_setting('synchronous_commit'))"
 )
-# What `postgresql_session` sets, a pooler may not restore, and the server's default gets wrong.
+# Finds the server's defaults that differ from what rs3gw sets for each session. They matter behind
+# a connection pooler such as PgBouncer, which may lose the settings of a session.
 _WRONG_DEFAULTS = (
     "SELECT name, boot_val FROM pg_settings "
     "WHERE (name IN ('default_transaction_isolation', 'IntervalStyle') AND reset_val <> boot_val) "
@@ -149,6 +154,7 @@ def _read_postgresql_status() -> _PostgresqlStatus:
 
 
 def _pooler_problem() -> str:
+    """Return the advice for a connection pooler that may lose needed settings; otherwise ""."""
     wrapper: Any = connection
     if not wrapper.is_behind_pooler:
         return ""
@@ -164,7 +170,7 @@ def _pooler_problem() -> str:
 
 
 def _connection_error() -> str:
-    """Return why a connection fails; the pool only says that it has waited in vain."""
+    """Connect directly and return the error, or "". The pool itself only reports a timeout."""
     wrapper: Any = connection
     try:
         wrapper.Database.connect(**wrapper.get_connection_params()).close()

@@ -1,4 +1,10 @@
-"""Finds the folders of `rs3gw server /data{1...4}`, before the settings are read."""
+"""Finds the node's folders on the drives of `rs3gw server /data{1...4}`, and exports them.
+
+That command gets only a list of drives. This module examines each drive in a child process, so that
+a hanging ("silent") drive cannot block the start, and lets `core.drive_choice` choose the data
+directory, which has the index (the database of the objects' metadata). The result goes into
+environment variables, so this must run before Django reads the settings.
+"""
 
 import os
 import shlex
@@ -16,10 +22,11 @@ from rs3gw.start.core.verdict import WAIT_SECONDS_MAX
 
 
 def survey(drives: Sequence[Path], failed: str = "") -> Layout:
-    """Return where a node has its files on these drives. It changes nothing.
+    """Examine the drives, and return which folders the node would use. Nothing is changed.
 
     Args:
-        failed: The real path of the folder whose failure has restarted the node.
+        failed: The real path of a folder whose failure has made the node restart. This folder is
+            not chosen as the data directory.
     """
     paths = [Path(os.path.abspath(one)) for one in drives]  # noqa: PTH100  (`resolve` could hang)
     found = {one.top.path: (one, real) for one, real in silent_drives.ask_each(paths, _look_at)}
@@ -35,9 +42,11 @@ def survey(drives: Sequence[Path], failed: str = "") -> Layout:
 
 
 def use(drives: Sequence[Path], failed: str = "") -> Layout:
-    """Choose the data directory and the disks on these drives, and set their RS3GW_ variables.
+    """Choose the node's folders on these drives, export them as RS3GW_ variables, and return them.
 
-    If all that is left of a store may be on a drive that hangs, this waits for that drive.
+    If no answering drive has the index and another drive hangs, this waits for the hanging drive.
+    The process exits with a message if that wait times out, or if the drives belong to different
+    stores and none has a majority.
     """
     deadline = clock.monotonic() + WAIT_SECONDS_MAX
     while (layout := survey(drives, failed)).must_wait:
@@ -66,25 +75,29 @@ def use(drives: Sequence[Path], failed: str = "") -> Layout:
 
 
 def follow_data_dir_variable() -> None:
-    """Let `RS3GW_DATA_DIR` name the drives that `server` was given, as in `docker exec`."""
+    """Resolve `RS3GW_DATA_DIR` as `rs3gw server` would, if it names a range or a drive of MinIO.
+
+    This lets other commands, as in `docker exec`, find the node by the argument that `server` got.
+    """
     named = os.environ.get("RS3GW_DATA_DIR", "")
     if minio_drives.RANGE.search(named) or (named and minio_drives.may_be_of_minio(Path(named))):
         use(list(map(Path, minio_drives.expand([named]))))
 
 
 def listed_disks() -> list[str]:
-    """Return the disks that the environment names."""
+    """Return the paths in the environment variable RS3GW_BODY_DIRS."""
     return list(filter(None, map(str.strip, os.environ.get("RS3GW_BODY_DIRS", "").split(","))))
 
 
 def _look_at(path: Path) -> tuple[Drive, list[str]]:
-    """Return what a drive has, and the real paths of its two folders."""
+    """Examine a drive's top folder and hidden folder; also return the real paths of the two."""
     silent_drives.try_writing(path)
     both = path, path / minio_drives.OWN_FOLDER
     return Drive(*map(folders.look, both)), list(map(os.path.realpath, both))
 
 
 def _silent(path: Path) -> Drive:
+    """Return the placeholder for a drive that has not answered."""
     return Drive(folders.silent(path), folders.silent(path / minio_drives.OWN_FOLDER))
 
 

@@ -1,4 +1,10 @@
-"""Creates the first access key of a new region."""
+"""Creates the first S3 access key when a node is initialised.
+
+A region is one node or a cluster of nodes, which share their access keys. The first key comes from
+RS3GW_INIT_ACCESS_KEY and RS3GW_INIT_SECRET_KEY, or from MinIO's root user, or is generated. A node
+that is configured with the addresses of other nodes (its seeds) must not generate a second first
+key, so it leaves the decision to `awaited_credentials`, which asks those nodes later.
+"""
 
 import contextlib
 import logging
@@ -20,6 +26,7 @@ from rs3gw.s3.models import AccessKey
 from rs3gw.start import minio_root_key
 
 logger = logging.getLogger(__name__)
+# The number of existing access keys that the message of a joining node lists by name.
 KEYS_SHOWN_MAX = 5
 
 
@@ -28,9 +35,9 @@ class FirstKey:
     """What a start has to tell the operator about access keys.
 
     Attributes:
-        access_key: "" if no key was created.
+        access_key: The ID of the new key; "" if no key was created.
         is_from_minio: Whether the key is MINIO_ROOT_USER with MINIO_ROOT_PASSWORD.
-        keys_of_region: For a node that joins others: a message that names their access keys.
+        keys_of_region: For a node that joins others, a message about the region's access keys.
     """
 
     access_key: str = ""
@@ -40,9 +47,10 @@ class FirstKey:
 
 
 def from_minio() -> tuple[str, str]:
-    """Return MinIO's root user and password for a new standalone node that is given no other key.
+    """Return MinIO's root user and password if they are to become the first key; else ("", "").
 
-    An empty node of a cluster cannot know that its region is new: the others may just be down.
+    They apply only to a new node without a cluster that is given no other key. An empty node of a
+    cluster cannot know that its region is new, because the other nodes may just be down.
     """
     is_awaited = (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).exists()
     is_new = (is_awaited or not identity.path().exists()) and not cluster_conf.is_enabled()
@@ -51,11 +59,12 @@ def from_minio() -> tuple[str, str]:
 
 
 def ensure(minio_key: tuple[str, str], *, may_defer: bool) -> FirstKey:
-    """Create the first access key, unless this node or its region has one.
+    """Create the first access key, unless this node or its region has one or another node makes it.
 
     Args:
         minio_key: What `from_minio` returned before the node got its identity.
-        may_defer: Whether this start goes on to serve, and so can print a key later.
+        may_defer: Whether this start goes on to serve, and so can print a key later, after it has
+            asked the other nodes.
     """
     minio_user, minio_password = minio_key
     if minio_user:
@@ -68,12 +77,14 @@ def ensure(minio_key: tuple[str, str], *, may_defer: bool) -> FirstKey:
     if keys_of_region := _region_keys_message():
         return FirstKey(keys_of_region=keys_of_region)
     config = cluster_conf.cluster_config()
-    # All nodes of a new region create a named key, which is the same everywhere.
+    # A key from the settings is the same everywhere, so every node may create it. A generated key
+    # must be created by one node only.
     if cluster_conf.is_enabled() and config.other_seeds() and not settings.RS3GW_INIT_ACCESS_KEY:
         if may_defer:
             first_credentials.begin_waiting(Credential.KEY)
             return FirstKey()
-        # `init-node` runs before the nodes can meet, and scripts read the key from its output.
+        # `init-node` runs before the nodes can meet, and scripts read the key from its output. So
+        # the node with the lowest address creates the key.
         first = min([config.advertise_addr, *config.other_seeds()])
         if first != config.advertise_addr:
             return FirstKey(
@@ -91,7 +102,7 @@ def ensure(minio_key: tuple[str, str], *, may_defer: bool) -> FirstKey:
 
 
 def create_awaited() -> str:
-    """Create the key of a new region whose nodes have chosen this one; return the line to print."""
+    """Create the first key, after the region's nodes chose this node; return the line to print."""
     given_secret = settings.RS3GW_INIT_SECRET_KEY
     key, secret = access_keys.create_access_key(name="first", secret_key=given_secret or None)
     if given_secret:
@@ -100,6 +111,7 @@ def create_awaited() -> str:
 
 
 def _has_access_key(wanted: str) -> bool:
+    """Return whether the key with the ID `wanted` exists, or any key if `wanted` is ""."""
     keys = AccessKey.objects.filter(access_key_id=wanted) if wanted else AccessKey.objects.all()
     return keys.exists()
 
@@ -120,6 +132,7 @@ def _warn_of_changed_secret() -> None:
 
 
 def _note_ignored_minio_key() -> None:
+    """Log a hint if MinIO's root user is set, but no access key has that name and secret."""
     with contextlib.suppress(SettingError, SealError):
         name, secret = minio_root_key.read()
         key = AccessKey.objects.filter(access_key_id=name).first()
@@ -131,7 +144,11 @@ def _note_ignored_minio_key() -> None:
 
 
 def _region_keys_message() -> str:
-    """Return a message about the access keys of the region; "" if it may have none yet."""
+    """Return a message that the region's existing access keys work on this node too.
+
+    If this node has no keys yet, it asks its seeds for theirs. The result is "" if the node has no
+    peers, or if the region may have no key yet.
+    """
     config = cluster_conf.cluster_config()
     seeds = config.other_seeds()
     has_others = seeds or last_members.addresses() or Node.objects.exclude(is_self=True).exists()

@@ -1,4 +1,10 @@
-"""Creates the first login of a new region's admin."""
+"""Creates the first administrator of the web interface when a node is initialised.
+
+A region is one node or a cluster of nodes, which share their logins. The administrator comes from
+RS3GW_INIT_ADMIN_USER and RS3GW_INIT_ADMIN_PASSWORD, or is `admin` with a random password. A node
+that is configured with the addresses of other nodes (its seeds) cannot know yet whether the region
+has logins. It leaves the random password to `awaited_credentials`, which asks those nodes.
+"""
 
 import logging
 import secrets
@@ -25,12 +31,14 @@ ADMIN_USER = "admin"
 
 
 def ensure_admin() -> tuple[str, str]:
-    """Create the admin that the settings name; by default, one with a random password.
+    """Create the admin that the settings name, unless that user exists.
 
-    A node with seeds cannot know yet whether its region has people. It leaves the random password
-    to `awaited_credentials`, which asks the other nodes.
+    If the settings name none, a node that has generated its own secret key and has no users creates
+    `admin` with a random password.
 
-    Returns the name ("" if no admin was created), and the password if it was generated.
+    Returns:
+        The name of the new admin, or "" if none was created; and the password if it was
+        generated, or else "".
     """
     name, password = settings.RS3GW_INIT_ADMIN_USER, settings.RS3GW_INIT_ADMIN_PASSWORD
     users = get_user_model().objects
@@ -47,13 +55,19 @@ def ensure_admin() -> tuple[str, str]:
                 name,
             )
         return "", ""
-    # The same settings give the same hash on all nodes, so they recognise the same user.
+    # Derive the salt from the cluster's secret. The same settings then give the same hash on all
+    # nodes, which therefore recognise each other's admin as the same user.
     secret = settings.RS3GW_CLUSTER_SECRET
     salt = secretbox.derive_key(secret, f"first-admin/{name}").hex()[:32] if secret else None
     return (str(name), "") if _create_admin(name, make_password(password, salt)) else ("", "")
 
 
 def _ensure_generated_admin() -> tuple[str, str]:
+    """Create `admin` with a random password, unless other nodes may have logins already.
+
+    Returns:
+        The name and the password, or ("", "") if no admin was created.
+    """
     if join_grant.exists(settings.RS3GW_DATA_DIR):
         return "", ""
     if cluster_conf.is_enabled() and cluster_conf.cluster_config().other_seeds():
@@ -68,7 +82,11 @@ def _ensure_generated_admin() -> tuple[str, str]:
 
 
 def create_awaited() -> str:
-    """Create the admin of a new region whose nodes have chosen this one; return lines to print."""
+    """Create `admin`, after the region's nodes chose this node, and send the login to the others.
+
+    Returns:
+        The lines to print, with the address and the password; "" if the user exists already.
+    """
     if not (password := _create_generated_admin()):
         return ""
     # If this fails, the worker shares the admin a few seconds later.
@@ -87,6 +105,7 @@ def _create_generated_admin() -> str:
 
 
 def _create_admin(name: str, hashed_password: str) -> bool:
+    """Create a superuser unless the name is taken, and return whether it was created."""
     fields = {"password": hashed_password, "is_staff": True, "is_superuser": True}
     # Hashing takes a while, and the worker may have received this user from the region meanwhile.
     _, is_new = get_user_model().objects.get_or_create(username=name, defaults=fields)

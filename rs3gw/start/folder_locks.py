@@ -1,12 +1,15 @@
-"""Lets one running node own its data directory and its drives, by a lock file in each folder.
+"""Locks a node's data directory and drives, so that no second node can start on them.
 
-The kernel frees the locks when the node's main process ends, however it ends. The file says who
+Each folder has a lock file, which is locked with `flock`. The kernel frees the locks when the
+node's main process ends, however it ends. The file contains a description of the process that
 holds its lock, so that a second start can name the owner.
 
 A process that has a file open on a drive that hangs may be unable to end or to restart, and would
 then keep the locks of the healthy drives too. So the main process keeps none of these files open.
-Each locked file is sent into a socket of the main process, for a drive by a short-lived child. The
-file stays unread in that socket, and locked, until the socket is closed.
+Instead, it has one Unix socket pair for each folder. The descriptor of the locked file is sent into
+that socket and is never received. The kernel keeps a descriptor in transit open, and its file
+locked, until the socket is closed. For a drive, a short-lived child process opens, locks and sends
+the file, so that only the child can hang.
 """
 
 import errno
@@ -29,8 +32,10 @@ logger = logging.getLogger(__name__)
 FILE_NAME = ".rs3gw-lock"
 # A node of 0.5.0 has no lock file, but keeps a shared lock on this file of its data directory.
 ANCHOR_NAME = "location.anchor"
+# The description of the holder is padded to this size, so that it overwrites a longer, older one.
 RECORD_BYTES = 512
-# Whoever only looks at a lock holds it for a moment, so a busy lock is tried again.
+# How often a busy lock is tried, and the pause between the tries. A process that only checks a
+# lock, as `holder_of` does, holds it for a moment, and must not be taken for a running node.
 TRIES, PAUSE_SECONDS = 4, 0.05
 
 
@@ -39,13 +44,21 @@ class Outcome(Enum):
 
     LOCKED = auto()
     IN_USE = auto()
+    # The file system does not support locks.
     NO_LOCKS = auto()
-    # The folder is absent, full, read-only or failing, which the node reports by itself.
+    # The lock file cannot be opened, because the folder is absent, full, read-only or failing. The
+    # node reports those problems elsewhere.
     NO_FILE = auto()
 
 
 class _Locks:
-    """The locks of this node. They live in its main process, and no child inherits them."""
+    """The locks of this node. They live in its main process, and no child inherits them.
+
+    Attributes:
+        sockets: For each folder's path, the socket that keeps the folder's lock file open.
+        record: What is written into each lock file: a random `token` by which the node recognises
+            its own locks, and the description of the `holder`.
+    """
 
     def __init__(self) -> None:
         self.sockets: dict[str, socket.socket] = {}
@@ -64,16 +77,19 @@ class _Locks:
 
 
 _locks = _Locks()
+# A proxy through which the node's other processes call the `_locks` of the main process.
 _locks_of_node = shared_state.in_supervisor(__name__, _locks)
 
 
 def take(data_dir: str, drives: Sequence[str], purpose: str, seconds_max: float) -> bool:
-    """Lock the folders of a node; return False, and hold none, if another process has any.
+    """Lock the folders of a node, and return True. If any is in use, hold none and return False.
+
+    A folder that cannot be locked for another reason does not make this fail.
 
     Args:
-        data_dir: "" if there is none to lock.
+        data_dir: The path of the data directory; "" if there is none to lock.
         purpose: Tells others what this process does, such as "serving at 127.0.0.1:9000".
-        seconds_max: How long to wait for a drive. A silent drive is left out.
+        seconds_max: How long to wait for the drives. A drive that hangs is left out.
     """
     _locks.record = {
         "token": _locks.record.get("token") or secrets.token_hex(8),
@@ -101,13 +117,13 @@ os.register_at_fork(after_in_child=release_all)
 
 
 def change(*, released: Sequence[str], kept: Sequence[str]) -> None:
-    """Let the main process free some folders, and then lock those of `kept` that it lacks."""
+    """Make the main process unlock the folders `released`, and lock any of `kept` that it lacks."""
     _locks_of_node.release(released)
     _locks_of_node.take_later(kept)
 
 
 def holder_of(folder: Path) -> str:
-    """Describe the other process that owns a folder; return "" if none does, or none can."""
+    """Describe the other process that has locked a folder; "" if there is none or that is unknown."""
     try:
         with (folder / FILE_NAME).open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
@@ -123,7 +139,7 @@ def holder_of(folder: Path) -> str:
 
 @contextmanager
 def _new_sockets(paths: Sequence[str]) -> Iterator[dict[str, socket.socket]]:
-    """Make a socket for each folder that has none, and yield the ends that send into them."""
+    """Make a socket pair for each folder that has none, and yield the sending ends by path."""
     senders = {}
     for path in paths:
         if path not in _locks.sockets:
@@ -136,6 +152,7 @@ def _new_sockets(paths: Sequence[str]) -> Iterator[dict[str, socket.socket]]:
 
 
 def _lock_and_report(senders: Mapping[str, socket.socket], path: str) -> Outcome:
+    """Lock one folder, and log a warning if it is in use or its file system has no locks."""
     outcome = _lock(Path(path), senders[path])
     if outcome is Outcome.NO_LOCKS:
         logger.warning(
@@ -149,9 +166,10 @@ def _lock_and_report(senders: Mapping[str, socket.socket], path: str) -> Outcome
 
 
 def _lock(folder: Path, sender: socket.socket) -> Outcome:
-    """Lock a folder, and hand the lock to the process that has the other end of the socket."""
-    # A file that is open for writing keeps its file system from being remounted read-only. But NFS
-    # locks no other file.
+    """Lock a folder, send the locked file into `sender`, and write the holder into the file."""
+    # Try read-only access first, because a file that is open for writing keeps its file system from
+    # being remounted read-only. NFS grants an exclusive lock only on a file that is open for
+    # writing, and fails with EBADF otherwise.
     for access in (os.O_RDONLY, os.O_RDWR):
         try:
             file = os.open(folder / FILE_NAME, access | os.O_CREAT, 0o644)
@@ -159,7 +177,7 @@ def _lock(folder: Path, sender: socket.socket) -> Outcome:
             return Outcome.NO_FILE
         try:
             if not _try_lock(file):
-                # One folder may have two paths.
+                # This node may hold the lock itself, if two of its paths lead to one folder.
                 return Outcome.IN_USE if _other_holder(folder) else Outcome.LOCKED
             socket.send_fds(sender, [b"lock"], [file])
             break
@@ -168,14 +186,14 @@ def _lock(folder: Path, sender: socket.socket) -> Outcome:
                 return Outcome.NO_LOCKS
         finally:
             os.close(file)
-    # In place, so that a full drive takes it too.
+    # Overwrite the file in place, which also works on a full drive.
     with suppress(OSError), (folder / FILE_NAME).open("r+", encoding="ascii") as record:
         record.write(json.dumps(_locks.record).ljust(RECORD_BYTES))
     return Outcome.LOCKED
 
 
 def _try_lock(file: int) -> bool:
-    """Return whether the lock was free; raise `OSError` if the file system has no locks."""
+    """Lock an open file and return True, or False if it is busy; raise `OSError` without locks."""
     for attempt in range(TRIES):
         clock.sleep(PAUSE_SECONDS if attempt else 0)
         with suppress(BlockingIOError):

@@ -1,4 +1,9 @@
-"""Reads what a data directory or a drive has, without changing it. It needs no settings."""
+"""Examines a node's data directory or drive without changing it, and returns a `Folder`.
+
+A start calls this to find out what is in each folder before it decides anything. A data directory
+is recognised by its `identity.json`, and a drive of a node by its disk marker, a small JSON file
+with the node's name. This module needs no Django settings, so it can run before they are read.
+"""
 
 import errno
 import json
@@ -27,7 +32,11 @@ FSTAB, MOUNTS = Path("/etc/fstab"), Path("/proc/self/mounts")
 def look_at_node(
     data_dir: Path, drives: Sequence[Path], seconds_max: float | None = None
 ) -> tuple[Folder, tuple[Folder, ...]]:
-    """Return what the data directory and each drive have. A drive that hangs is `SILENT`."""
+    """Examine the data directory and all drives, and return their `Folder`s.
+
+    The drives are examined at the same time, in child processes. A drive that does not answer
+    within `seconds_max` is returned as `Reach.SILENT`.
+    """
     look_at = partial(look, own_folders=[data_dir, *drives])
     others = [one for one in drives if one != data_dir]
     answers = [look_at(data_dir), *silent_drives.ask_each(others, look_at, seconds_max)]
@@ -36,12 +45,15 @@ def look_at_node(
 
 
 def silent(path: Path) -> Folder:
-    """Return the evidence of a folder that has not answered."""
+    """Return the `Folder` for a path whose drive has not answered."""
     return Folder(path=str(path), reach=Reach.SILENT)
 
 
 def look(path: Path, own_folders: Collection[Path] = ()) -> Folder:
-    """Return what a folder has. This call hangs if the folder's drive does.
+    """Examine one folder. This call hangs if the folder's drive hangs.
+
+    If no node has used the folder, this also checks whether its file system should be mounted but
+    is not, and searches it for the files of any object store.
 
     Args:
         own_folders: The node's other folders, whose files are not taken for another store's.
@@ -68,7 +80,7 @@ def require_working(folder: Path) -> None:
 
 
 def can_map(file: Path) -> bool:
-    """Return False if the file system of this file refuses to share its pages among processes."""
+    """Return False if this file's file system lacks the shared memory mappings that SQLite needs."""
     try:
         with file.open("rb") as opened, mmap.mmap(opened.fileno(), 1, prot=mmap.PROT_READ):
             return True
@@ -77,6 +89,7 @@ def can_map(file: Path) -> bool:
 
 
 def _read(path: Path) -> Folder:
+    """Read a folder's identity, marker, lock and free space; raise `OSError` if that fails."""
     status, is_writable = path.stat(), False
     identity, marker = _read_json(path / IDENTITY), _read_json(path / MARKER_NAME)
     with suppress(OSError):
@@ -100,12 +113,13 @@ def _read(path: Path) -> Folder:
 
 
 def _require_writable(folder: Path) -> None:
+    """Raise `OSError` if the folder is read-only, or its file system has halted after an error."""
     disk_check.require_writable(folder)
     disk_check.require_not_halted(folder / MARKER_NAME)
 
 
 def _read_json(file: Path) -> dict[str, Any] | None:
-    """Return the fields of a file: None if it is absent, and none if it is damaged."""
+    """Return the JSON object in a file; None if the file is absent, and {} if it is damaged."""
     try:
         stored = json.loads(file.read_bytes())
     except FileNotFoundError:

@@ -1,4 +1,13 @@
-"""Gathers the evidence of a start. It changes nothing."""
+"""Collects the facts from which a start decides what to do. Nothing is changed here.
+
+This is the first of a start's three steps; `core.verdict` and `carrying_out` are the others. The
+facts (the `Evidence`) are read in two stages: `read_files` looks at folders and settings, and
+`add_database` opens the database. They are separate because a server's main process forks later,
+and so runs the second stage in a child process.
+
+The index is the metadata of all objects in the database; a node without peers can keep a backup of
+the index on its drives. `core.evidence` explains each fact.
+"""
 
 import os
 from contextlib import suppress
@@ -51,7 +60,7 @@ def gather(way: Way) -> Evidence:
 
 
 def read_files(way: Way) -> Evidence:
-    """Return the evidence that needs neither the database nor a thread."""
+    """Return the evidence from folders and settings, without using the database or a thread."""
     identity.load.cache_clear()
     expected = _drive_paths()
     data_dir, drives = folders.look_at_node(
@@ -75,7 +84,10 @@ def read_files(way: Way) -> Evidence:
 
 
 def add_database(evidence: Evidence) -> Evidence:
-    """Return the evidence with the state of the database, and how it compares with the drives."""
+    """Return the evidence with the state of the database, and how it compares with the drives.
+
+    A database that cannot be used raises no error here: the reason goes into `database.problem`.
+    """
     is_needed = evidence.way not in {Way.RESTORE, Way.JOIN} and not evidence.data_dir.is_unknown
     if not is_needed or evidence.settings.name_problem:
         return evidence
@@ -84,7 +96,8 @@ def add_database(evidence: Evidence) -> Evidence:
         evidence = replace(evidence, database=_read_database(evidence))
         is_current = evidence.database.tables is Tables.CURRENT
         if is_current and evidence.database.contents is Contents.OWN:
-            # A node must start with a damaged page in its index.
+            # These facts are optional, because a node must be able to start even if a page of its
+            # database is damaged.
             with suppress(DatabaseError):
                 evidence = _add_stamps(_add_membership(evidence))
     except database_checks.UnusableDatabase as error:
@@ -103,10 +116,11 @@ def drive_seconds_max() -> float:
 def _drive_paths() -> dict[str, bool]:
     """Return the paths of the node's drives, and for each whether a known disk belongs there."""
     if settings.IS_REHEARSAL:
-        # Its backup may name the drives of the real node.
+        # A rehearsal tries out the restore of a backup, which may name the drives of the real node.
+        # It must leave those drives alone.
         return {}
     paths = dict.fromkeys(settings.RS3GW_BODY_DIRS, False)
-    # The node's first look at its disks reports a list that cannot be read.
+    # If the list of disks cannot be read, the node reports that later, when it checks its disks.
     with suppress(OSError, DiskError):
         for disk in disk_list.all_disks():
             if disk.path and (disk.path in paths or disk.use is not DiskUse.UNUSED):
@@ -115,6 +129,7 @@ def _drive_paths() -> dict[str, bool]:
 
 
 def _read_settings(evidence: Evidence) -> Settings:
+    """Return what the settings say, and which likely mistakes they contain."""
     name_problem = ""
     try:
         if not evidence.is_new:
@@ -123,7 +138,8 @@ def _read_settings(evidence: Evidence) -> Settings:
         name_problem = error.message
     own = [one.path for one in (evidence.data_dir, *evidence.drives) if not one.is_unknown]
     has_secret = cluster_conf.is_enabled() and settings.RS3GW_CLUSTER_SECRET
-    # A node that has joined by token keeps the secret, sealed with its secret key.
+    # A node that has joined by token needs no cluster secret in its settings: it keeps the secret
+    # in an encrypted file, the join grant.
     has_grant = join_grant.exists(settings.RS3GW_DATA_DIR)
     return Settings(
         has_key=not settings.RS3GW_LACKS_KEY,
@@ -139,7 +155,11 @@ def _read_settings(evidence: Evidence) -> Settings:
 
 
 def _unread_settings_file() -> str:
-    """Return the settings of this folder or machine, unless the environment names a node."""
+    """Return the path of a settings file that exists but was not read; otherwise "".
+
+    The file may be that of the current folder or of the system service. It does not count if the
+    environment chooses a node explicitly.
+    """
     if any(map(env.is_set, folder_node.CHOOSE_A_NODE)):
         return ""
     files = [
@@ -150,7 +170,7 @@ def _unread_settings_file() -> str:
 
 
 def _other_volume_of_minio(own_folders: list[str]) -> str:
-    """Return a folder where MinIO would keep its data with these variables, and this node not."""
+    """Return a volume of MinIO's variables or image that has none of the node's folders, or ""."""
     of_image = [Path(os.environ.get("MINIO_DATA_DIR") or BITNAMI_VOLUME)]
     named = map(Path, minio_drives.expand(os.environ.get("MINIO_VOLUMES", "").split()))
     volumes = [*filter(os.path.isdir, of_image), *filter(minio_drives.may_be_of_minio, named)]
@@ -161,6 +181,7 @@ def _other_volume_of_minio(own_folders: list[str]) -> str:
 
 
 def _read_peers() -> Peers:
+    """Return whether the node has, or is about to have, other members in its cluster."""
     if settings.RS3GW_JOIN_TOKEN and not settings.RS3GW_CLUSTER_SECRET:
         return Peers.AWAITED
     if not cluster_conf.is_enabled():
@@ -174,6 +195,7 @@ def _read_peers() -> Peers:
 
 
 def _read_history() -> History:
+    """Return what the files in the data directory and the settings say about the node's past."""
     return History(
         has_run=data_location.is_recorded(),
         copy_reason=data_location.why_copy(),
@@ -184,6 +206,7 @@ def _read_history() -> History:
 
 
 def _read_database(evidence: Evidence) -> Database:
+    """Return whose the database is, its release, and whether the drives have a newer index."""
     state = newer_index.database_state()
     database = replace(evidence.database, contents=Contents[state.name], tables=Tables.OLDER)
     if state is newer_index.Database.DAMAGED:
@@ -205,11 +228,16 @@ def _read_database(evidence: Evidence) -> Database:
 
 
 def _add_membership(evidence: Evidence) -> Evidence:
-    """Add what the node's own row in the table of members reveals."""
+    """Add to the history whether the node was restored, and whether its original still runs.
+
+    Both follow from the node's own row in the table of members. If the node's address has changed,
+    this sends a request to the former address.
+    """
     row, history = member_table.own_row(), evidence.history
     if row is None:
         return evidence
-    # A release before 1901a5e7 has restored it, and it has not run since.
+    # A row with another writer ID (`actor`) shows that a build before commit 1901a5e7 has restored
+    # the node, and that the node has not run since.
     was_restored = not history.has_run and row.actor not in {0, identity.load().actor}
     # A cloned machine has files that look the same as before, but it has a new address.
     has_moved = str(row.address) not in {"", settings.RS3GW_CLUSTER_ADVERTISE_ADDR}
@@ -225,7 +253,10 @@ def _add_membership(evidence: Evidence) -> Evidence:
 
 
 def _add_stamps(evidence: Evidence) -> Evidence:
-    """Add the age of each folder, unless a running node keeps stamping them."""
+    """Add whether each folder is older or newer than the database, according to its stamp file.
+
+    This is skipped while a node runs on the folders, because that node keeps rewriting the stamps.
+    """
     if evidence.data_dir.holder:
         return evidence
     data_dir = replace(evidence.data_dir, age=disk_stamps.age_of_data_directory())

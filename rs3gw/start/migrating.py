@@ -1,4 +1,8 @@
-"""Finds and runs the migrations that the database lacks."""
+"""Finds and runs the Django migrations that the node's database lacks.
+
+A start uses this module to upgrade the tables, and to refuse a database that a newer release has
+migrated already.
+"""
 
 from pathlib import Path
 
@@ -14,6 +18,8 @@ from rs3gw.version import VERSION
 
 
 class TablesNewer(Rs3gwError):
+    """The database has a migration that this release does not know."""
+
     code = "TablesNewer"
     default_message = "A newer release of rs3gw has changed this database."
 
@@ -43,6 +49,8 @@ def pending() -> list[Migration]:
     Raises:
         TablesNewer: This release is older than the tables.
     """
+    # In the usual case nothing is pending. Comparing names shows that without importing every
+    # migration.
     if MigrationRecorder(connection).applied_migrations().keys() == migration_names():
         return []
     executor = MigrationExecutor(connection)

@@ -1,4 +1,9 @@
-"""MinIO's root user as the first access key of a new node."""
+"""Reads MinIO's root user and password, which become the first access key of a new node.
+
+This lets clients keep their credentials when rs3gw replaces MinIO. The values come from
+MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, or from the files that the same variables with the ending
+`_FILE` name.
+"""
 
 import os
 from contextlib import suppress
@@ -6,13 +11,19 @@ from contextlib import suppress
 from rs3gw.common.environment.minio_drives import MASTER_KEY, ROOT_KEY, variable
 from rs3gw.common.errors import SettingError
 
-# In the data directory of a node that `server` has made without a root user. It takes one later.
+# The name of a file in the data directory of a node that `rs3gw server` has created without a root
+# user. While the file exists, a later start may still take the root user as an access key.
 AWAITED_MARK = ".awaits-root-user"
 
 
 def read() -> tuple[str, str]:
-    """Return access key and secret, both "" if neither is set; raise `SettingError` if unusable."""
-    # Every command imports this module, and few need the policies that these load.
+    """Return MinIO's root user and password as access key and secret; ("", "") if neither is set.
+
+    Raises:
+        SettingError: One of the two cannot be read, or is not valid for an access key.
+    """
+    # Imported late, because every command imports this module, and few need the code for policies
+    # that `checks` loads.
     from rs3gw.s3.accounts.core import checks
 
     user, password = map(variable, ROOT_KEY)
@@ -26,7 +37,11 @@ def read() -> tuple[str, str]:
 
 
 def move_files_to_variables() -> None:
-    """Read the files now, for a process that will lose the right to."""
+    """Replace MinIO's `NAME_FILE` variables by `NAME` variables with the contents of the files.
+
+    Call this before the process drops the privileges that it needs to read those files. A file that
+    cannot be read is skipped here, and is reported when its value is needed.
+    """
     for name in (*ROOT_KEY, MASTER_KEY):
         with suppress(SettingError):
             if value := variable(name):

@@ -1,7 +1,8 @@
-"""Keeps the locks of a running node on exactly those disks that it uses.
+"""Keeps the lock files of a running node on exactly those disks that the node uses.
 
-A lock keeps its file system busy. So a disk that has failed or was drained is freed, and can be
-unmounted. A disk that is added or returns is locked.
+The node's main process holds a lock on each disk, so that no second node can start there (see
+`folder_locks`). But a lock keeps its file system busy. So a disk that has failed, or was drained of
+its data, is unlocked and can then be unmounted. A disk that is added or returns is locked.
 """
 
 from contextlib import suppress
@@ -21,8 +22,13 @@ class OwnedDisks:
         self._ids: dict[str, str] = {}
 
     def follow_list(self) -> None:
-        """Have the main process lock the disks that came into use, and unlock those that left."""
-        # The node reports a list that cannot be read, and the next call tries again.
+        """Have the main process lock the disks that came into use, and unlock those that left.
+
+        A web process calls this periodically. If another disk has appeared at the same path, the
+        old lock is released and a new lock is taken.
+        """
+        # If the list of disks cannot be read, other code reports that, and the next call tries
+        # again.
         with suppress(OSError, Rs3gwError):
             now = _ids_in_use()
             if now != self._ids:

@@ -1,4 +1,12 @@
-"""What a node that is going to serve does before and after it opens its ports."""
+"""The steps of a start that only a serving node takes, before and after it opens its ports.
+
+`prepare` runs while the start opens the node, and can still refuse the start. `rs3gw serve` calls
+`begin` once the ports are open.
+
+A body is the content of an object; it is stored as whole copies or as erasure-coded pieces, on
+disks or at another S3 endpoint. The protection goal says how many disks or nodes may fail. A lane
+is the queue of changes for one other node or region.
+"""
 
 import logging
 from collections.abc import Callable
@@ -40,7 +48,14 @@ def prepare() -> None:
 
 
 def begin(way: Way, say: Callable[[str], None]) -> None:
-    """Protect new drives, take over MinIO's, and begin to join the region; the ports are open."""
+    """Start the node's work after its ports have opened.
+
+    This sets up new drives or takes over MinIO's drives, starts to join the cluster, and creates
+    the lanes. A node without a cluster also creates the buckets that its settings name.
+
+    Args:
+        say: Shows one line to the operator.
+    """
     if way is Way.SERVE_DRIVES or settings.RS3GW_MINIO_DRIVES:
         _prepare_drives(say)
     majority_writes.begin_anew()
@@ -65,6 +80,7 @@ def _check_body_endpoint() -> None:
 
 
 def _prepare_drives(say: Callable[[str], None]) -> None:
+    """Protect a new node's drives or take over MinIO's, and warn if the key is on the drives."""
     if settings.RS3GW_MINIO_DRIVES:
         from rs3gw.importing.minio import volume_import
 
@@ -79,7 +95,11 @@ def _prepare_drives(say: Callable[[str], None]) -> None:
 
 
 def _protect_new_node(say: Callable[[str], None], disks: int | None) -> None:
-    """Give a node without buckets its protection, and its drives the index."""
+    """Give a node without buckets its first protection goal, and back its index up to its drives.
+
+    Args:
+        disks: In a takeover, how many disks may fail; None to choose by the number of drives.
+    """
     if first_goal.record_for_new_drives(disks):
         from rs3gw.backup.on_disks import copy_upkeep
 

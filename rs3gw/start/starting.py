@@ -1,4 +1,10 @@
-"""The one way to start a node. Each command only says which `Way` it wants."""
+"""Starts a node. Every command that needs a node calls `start`, and says which `Way` it is.
+
+A start has three steps. `gathering` collects facts about the node's folders and database (the
+evidence). `core.verdict` decides from those whether to create, upgrade, recover or serve the node,
+to wait, or to refuse (the verdict). This module then locks the folders, and `carrying_out` does
+what was decided. The steps are repeated if one of them has changed the facts.
+"""
 
 import logging
 from collections.abc import Callable
@@ -17,14 +23,16 @@ from rs3gw.start.core.evidence import Evidence, Peers, Reach, Way
 from rs3gw.start.core.verdict import Action, Verdict, decide
 
 logger = logging.getLogger(__name__)
+# The pause before a start that waits, or has lost the race for the locks, looks again.
 POLL_SECONDS = 0.5
-# An upgrade, a failed recovery and each lost race for the locks make a start ask again.
+# The most rounds of one start. An upgrade, a failed recovery and each lost race for the locks take
+# one more round; the limit only ends a start that would otherwise loop forever.
 QUESTIONS_MAX = 20
 Result = TypeVar("Result")
 
 
 class StartRefused(Rs3gwError):
-    """The verdict is a refusal, or a store has failed while the verdict was carried out."""
+    """The start was refused, or the database or a folder failed during the start."""
 
     code = "StartRefused"
 
@@ -40,14 +48,16 @@ def _run_here(work: Callable[[], Result]) -> Result:
 
 
 def start(way: Way, say: Say = logger.info, run: Runner = _run_here) -> Started:
-    """Gather the evidence, ask for the verdict, and carry it out.
+    """Gather the evidence, get the verdict, and carry the verdict out.
 
-    After a wait, an upgrade or a failed recovery, the question is asked again. A start that serves
-    or restores goes on owning the node's folders.
+    After a wait, an upgrade or a failed recovery, the start begins again with fresh evidence. It
+    may also replace this process by a new one, if the settings must be read again. A start that
+    serves or restores keeps the node's folders locked when it returns.
 
     Args:
-        say: Gets lines for the operator.
-        run: A process that forks later passes a function that runs the work in a child.
+        say: Shows one line to the operator.
+        run: Runs the steps that use the database or threads. A process that forks later passes a
+            function that runs them in a child process.
 
     Raises:
         Rs3gwError: The node does not start. The message says why, and what to do.
@@ -55,7 +65,7 @@ def start(way: Way, say: Say = logger.info, run: Runner = _run_here) -> Started:
     try:
         return _start(way, say, run)
     except Rs3gwError:
-        # Some of these are errors of the system too, and have better advice.
+        # Some of our errors are also an `OSError`. Their own advice is better than that below.
         raise
     except DatabaseError as error:
         raise StartRefused(database_checks.describe_failure(error)) from error
@@ -70,8 +80,10 @@ def start(way: Way, say: Say = logger.info, run: Runner = _run_here) -> Started:
 
 
 def _start(way: Way, say: Say, run: Runner) -> Started:
+    """Repeat the three steps until the node has started, for at most `QUESTIONS_MAX` rounds."""
     for _ in range(QUESTIONS_MAX):
-        # A full or read-only folder cannot say whose its lock is, not even to the holder.
+        # Drop the locks of the previous round. In a full or read-only folder, the lock file cannot
+        # record its holder, so this process would take its own lock for another node's.
         folder_locks.release_all()
         evidence, verdict = _wait_for_verdict(way, say, run)
         if not _take_folders(evidence):
@@ -83,7 +95,8 @@ def _start(way: Way, say: Say, run: Runner) -> Started:
         if outcome is carrying_out.Next.RESTART:
             installation.restart_process()
         if verdict.action is Action.RECOVER:
-            # The drives may lack changes, so a person must decide about a recovery.
+            # The automatic recovery has failed, as the drives may lack changes. Go on as `serve
+            # --init`, which never recovers by itself, so that a person decides.
             way = Way.CREATE_AND_SERVE
     raise StartRefused(
         "The folders of this node cannot all be locked. Another process may keep starting on them, "
@@ -92,11 +105,18 @@ def _start(way: Way, say: Say, run: Runner) -> Started:
 
 
 def _wait_for_verdict(way: Way, say: Say, run: Runner) -> tuple[Evidence, Verdict]:
-    """Return the first verdict that is not to wait; raise `StartRefused` for a refusal."""
+    """Gather evidence until the verdict is no longer to wait, and return evidence and verdict.
+
+    After a wait, the process is restarted instead if its settings may be out of date.
+
+    Raises:
+        StartRefused: The verdict is a refusal, or the wait has timed out.
+    """
     began, waited_for, must_restart = clock.monotonic(), "", False
     while True:
         evidence = gathering.read_files(way)
-        # The database is left alone while its node runs: a second start waits whatever it has.
+        # Do not open the database of a running node. A second server waits for the locks, whatever
+        # the database contains.
         if not (way.serves and any(one.holder for one in evidence.own_folders)):
             evidence = run(partial(_add_database, evidence, is_quiet=bool(waited_for)))
         verdict = decide(evidence)
@@ -106,7 +126,8 @@ def _wait_for_verdict(way: Way, say: Say, run: Runner) -> tuple[Evidence, Verdic
             waited_for = verdict.reason
             minutes = verdict.wait_seconds / 60
             say(f"The start waits, for {minutes:.0f} minutes at most. {waited_for}")
-        # Meanwhile another process may move the index to another drive, or make the secret key.
+        # During the wait, another process may move the database to another drive, or generate the
+        # secret key. Only a restart reads such changes into the settings.
         must_restart = way.serves or not evidence.settings.has_key
         silent_drives.forget()
         connections.close_all()
@@ -121,6 +142,7 @@ def _wait_for_verdict(way: Way, say: Say, run: Runner) -> tuple[Evidence, Verdic
 
 
 def _add_database(evidence: Evidence, *, is_quiet: bool) -> Evidence:
+    """Add the database's state to the evidence; `is_quiet` silences the connection pool's log."""
     # The pool would log every failed attempt of a long wait.
     pool_logger = logging.getLogger("psycopg.pool")
     pool_logger.disabled = is_quiet
@@ -131,14 +153,16 @@ def _add_database(evidence: Evidence, *, is_quiet: bool) -> Evidence:
 
 
 def _take_folders(evidence: Evidence) -> bool:
-    """Own the node's folders if this start needs that; return False if another was quicker."""
+    """Lock the node's folders if this start needs that; return False if another process has any."""
     way, data_dir = evidence.way, evidence.data_dir
     if not (way.serves or way in {Way.INITIALISE, Way.RESTORE}) or data_dir.holder:
         return True
     is_restore = way is Way.RESTORE
     if not is_restore:
         carrying_out.make_data_directory()
-    # Nothing is written into the empty mount point of a known disk, or before a restore.
+    # A drive without a disk marker gets no lock file if a known disk belongs there, because the
+    # folder is then an empty mount point. Nor does it get one before a restore. The first of
+    # `own_folders` is the data directory.
     drives = [
         one.path
         for one in evidence.own_folders[1:]

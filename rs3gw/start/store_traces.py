@@ -1,4 +1,9 @@
-"""Looks for the data of a store in a folder that has no node, so that none is created over it."""
+"""Searches a folder for the files of an object store, so that no new node is created over them.
+
+A start calls `find` for each folder that has neither the identity nor the disk marker of a node. A
+trace is one file or folder whose name is typical of rs3gw, MinIO or another store. The search is
+limited, so that it is quick even in a large folder of unrelated files.
+"""
 
 import os
 from collections.abc import Collection, Iterator
@@ -9,7 +14,7 @@ from pathlib import Path
 from rs3gw.start.core.evidence import Trace
 from rs3gw.start.core.new_nodes import MINIO, OUR_STORE
 
-# The names by which each store is known, wherever they are below the folder.
+# The names of files and folders that identify a store, at any depth below the searched folder.
 _STORE_BY_NAME = {
     ".minio.sys": MINIO,
     "xl.meta": MINIO,
@@ -21,26 +26,29 @@ _STORE_BY_NAME = {
     "vol_dir.uuid": "SeaweedFS",
     "ceph_fsid": "Ceph",
 }
-# Files of the folder itself, or of a folder in it, that only a node makes.
+# Glob patterns, relative to the searched folder, for files that only rs3gw makes: the contents of
+# objects, which are named by their SHA-256, and a file of a data directory one level down.
 _OUR_PATTERNS = (
     *(f"{top}{kind}/??/{'?' * 64}*" for top in ("", "disk-*/") for kind in ("blobs", "pieces")),
     "*/location.anchor",
 )
-# File systems and network storage make these. Their snapshots and bins hold no live store.
+# Folders that file systems and network storage make, by name and by prefix. They are skipped,
+# because their snapshots and recycle bins hold no live store.
 _SYSTEM_NAMES = frozenset({"lost+found", "System Volume Information"})
 _SYSTEM_PREFIXES = (".", "@", "#", "$")
-# The first object of a bucket is found long before these limits, which only end the search among
-# unrelated files.
+# The limits of the search: the subfolders of the searched folder, the folders visited below each of
+# those, and the names read from any folder. The first object of a bucket is found long before these
+# limits, which only end the search among unrelated files.
 TOP_FOLDERS_MAX = 100
 FOLDERS_BELOW_EACH_MAX = 50
 NAMES_IN_FOLDER_MAX = 1000
 
 
 def find(folder: Path, own_folders: Collection[Path]) -> Trace | None:
-    """Return a sign that a store has data in this folder; None if it has only unrelated files.
+    """Return a file that shows that a store has data in this folder, or None if none is found.
 
     Args:
-        own_folders: The node's other folders. They may lie in this one, and are not searched.
+        own_folders: The node's other folders. They may lie inside `folder`, and are not searched.
     """
     names, tops = _list(folder)
     if trace := _trace_among(folder, names):
@@ -68,7 +76,7 @@ def _walk(top: Path) -> Iterator[tuple[Path, list[str]]]:
 
 
 def _list(folder: Path) -> tuple[list[str], list[Path]]:
-    """Return the first names in a folder, and those of its folders that may hold a store."""
+    """Return the first names in a folder and the subfolders to search; nothing after an error."""
     with suppress(OSError), os.scandir(folder) as found:
         entries = list(islice(found, NAMES_IN_FOLDER_MAX))
         folders = [one.name for one in entries if one.is_dir(follow_symlinks=False)]
@@ -82,5 +90,6 @@ def _is_of_system(name: str) -> bool:
 
 
 def _trace_among(folder: Path, names: Collection[str]) -> Trace | None:
+    """Return a `Trace` if one of the `names` in `folder` identifies a store; otherwise None."""
     name = next((one for one in _STORE_BY_NAME if one in names), None)
     return Trace(store=_STORE_BY_NAME[name], file=str(folder / name)) if name else None

@@ -1,1 +1,1 @@
-"""The decisions of a start, as pure functions."""
+"""The decisions that a node makes at its start, as pure functions without any I/O."""

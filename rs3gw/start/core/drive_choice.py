@@ -1,9 +1,15 @@
-"""Decides where the node of `rs3gw server /data{1...4}` has its files on those drives.
+"""Decides which folders on the drives of `rs3gw server /data{1...4}` the node uses.
 
-The drives vote, because one of them may not be what it seems: the mount point of a drive that is
-not mounted can have the files of a node that was once started before the drives were there.
+That command gets only a list of drives, so it must work out two things. First, the node's files are
+either at the top of each drive, or, on drives taken over from MinIO, in a hidden folder beside
+MinIO's files. Second, one of these folders is the data directory, which has the index (the database
+with the metadata of all objects).
 
-A wrong choice of the index loses nothing: the verdict compares that database with the drives.
+The drives decide by majority, because a single drive can mislead: the mount point of an unmounted
+drive may contain the files of a node that was once started before the drives were mounted.
+
+A wrong choice of the data directory loses nothing, because the start afterwards compares the chosen
+database with the backups on the drives.
 """
 
 from collections import defaultdict
@@ -24,14 +30,15 @@ class Drive(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Layout:
-    """Where the node has its files.
+    """The folders that the node uses on its drives.
 
     Attributes:
-        folders: The node's folder on each drive.
+        is_beside_minio: Whether the node uses the hidden folders instead of the top folders.
+        folders: The node's folder on each drive, in the order of the drives.
         index: The folder that has the index or can recover it; None if no drive does.
-        data_dir: `index`, or else the folder that a new node would use.
-        strangers: Drives that have the files of another node, and lost the vote.
-        tie: Two drives of different nodes, if neither node has won the vote.
+        data_dir: The same as `index`, or else the folder that a new node would use.
+        strangers: The paths of the drives that have another node's files, and were outvoted.
+        tie: The paths of two drives that contradict each other, if the vote has no winner.
     """
 
     is_beside_minio: bool
@@ -54,13 +61,13 @@ class Layout:
 
     @property
     def older_indexes(self) -> list[str]:
-        """The other folders of this node that have had its index."""
+        """The paths of this node's other folders that have been its data directory before."""
         others = (one for one in self.folders if one != self.data_dir and one.node is not None)
         return [one.path for one in others if one.path not in self.strangers]
 
     @property
     def must_wait(self) -> bool:
-        """Whether a drive that does not answer may have all that there is of a store."""
+        """Whether the start must wait for a hanging drive, which may have the only index."""
         is_silent = any(one.reach is Reach.SILENT for one in self.folders)
         is_before_takeover = self.is_beside_minio and not self.has_node
         return is_silent and self.index is None and not is_before_takeover
@@ -70,10 +77,12 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
     """Decide which node these drives belong to, and which folder is its data directory.
 
     Args:
-        may_recover: Whether the index may move to another drive that has a backup of it.
-        failed: The folder whose failure has restarted the node; it gets no index.
+        may_recover: Whether the index may move to another drive, to be restored from a backup.
+        failed: The path of a folder whose failure has made the node restart. This folder is not
+            chosen for the index.
     """
-    # On a single drive, a node at its top was there before MinIO.
+    # First vote: the top folders or the hidden folders. If a single drive has a node in both, the
+    # node at the top was there before MinIO, and is preferred.
     prefers_top = len(drives) == 1
     voters, tie = _majority(drives, lambda one: _is_beside_minio(one, prefers_top=prefers_top))
     is_beside_minio = bool(voters and _is_beside_minio(voters[0], prefers_top=prefers_top))
@@ -81,6 +90,7 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
     def folder_of(drive: Drive) -> Folder:
         return drive.hidden if is_beside_minio else drive.top
 
+    # Second vote, among the winners of the first: the name of the node.
     winners, tie_of_names = _majority(voters, lambda one: _voting_name(folder_of(one)))
     own_names = {None, "", *(folder_of(one).name for one in winners)}
     strangers = [
@@ -90,11 +100,13 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
         or (winners and folder_of(one).name not in own_names)
     ]
     if not tie and all(folder_of(one).name is None for one in voters):
-        # No new node replaces one on mounted drives, however many of MinIO's drives are added.
+        # The winning drives have no node, but an outvoted drive that is really mounted may have
+        # one. Report that as a tie, so that adding MinIO's drives never replaces an existing node.
         tie = next(((one.top.path, voters[0].top.path) for one in strangers if one.top.device), ())
     usable = [one for one in drives if one not in strangers and not one.top.is_unknown] or drives
     index = _choose_index([folder_of(one) for one in usable], failed, may_recover=may_recover)
-    # A drive without MinIO's files may be the empty place of one that is not mounted.
+    # A new node beside MinIO prefers a drive with MinIO's files, because a folder without them may
+    # be the empty mount point of an unmounted drive.
     first = next((one for one in usable if one.top.has_minio or not is_beside_minio), usable[0])
     return Layout(
         is_beside_minio=is_beside_minio,
@@ -107,14 +119,18 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
 
 
 def _is_beside_minio(drive: Drive, *, prefers_top: bool) -> bool | None:
-    """Return whether this drive has its node in the hidden folder; None if it does not tell."""
+    """Return a drive's vote: True for the hidden folder, False for the top, None to abstain."""
     if drive.top.name is not None and (prefers_top or drive.hidden.name is None):
         return False
     return True if drive.top.has_minio or drive.hidden.reach is Reach.PRESENT else None
 
 
 def _voting_name(folder: Folder) -> str | None:
-    """Return the node for which a folder votes. A member may have got the disks of a dead one."""
+    """Return the name of the node for which a folder votes, or None if the folder abstains.
+
+    A disk of a cluster's member abstains, because a member may have been given the disks of a dead
+    member, which still bear the old name.
+    """
     is_disk_of_member = folder.cluster_id and folder.node is None
     return None if is_disk_of_member else folder.name or None
 
@@ -122,9 +138,13 @@ def _voting_name(folder: Folder) -> str | None:
 def _majority(
     drives: Sequence[Drive], vote_of: Callable[[Drive], Hashable]
 ) -> tuple[list[Drive], tuple[str, ...]]:
-    """Return the drives with the winning vote, and one drive of each side if there is a tie.
+    """Count the votes of the drives, and return the winning drives and the tie.
 
-    Mounted file systems count first: mount points without a drive all lie on the system's disk.
+    The tie is empty, or has the path of one drive from each of the two leading sides. A drive for
+    which `vote_of` returns None abstains.
+
+    The number of separately mounted file systems counts before the number of drives, because the
+    mount points of unmounted drives all lie on the root file system, whose `device` is 0.
     """
     sides: defaultdict[Hashable, list[Drive]] = defaultdict(list)
     for drive in drives:
@@ -141,7 +161,10 @@ def _majority(
 
 
 def _choose_index(folders: Sequence[Folder], failed: str, *, may_recover: bool) -> Folder | None:
-    """Return the folder with the newest index, or else the best place for a recovered one."""
+    """Return the folder with the newest index, or else the best place to recover the index.
+
+    Returns None if no folder has an index and none can recover one.
+    """
     folders = [one for one in folders if one.path != failed]
     working = [one for one in folders if one.disk_of is not None and one.is_writable]
     if not (may_recover and working and any(one.has_backup for one in folders)):
@@ -150,4 +173,5 @@ def _choose_index(folders: Sequence[Folder], failed: str, *, may_recover: bool) 
 
 
 def _rank(folder: Folder) -> tuple[float, ...]:
+    """Return a sort key by which the best folder for the index is the greatest."""
     return folder.index_made_at, folder.has_key, folder.has_backup, folder.free_bytes

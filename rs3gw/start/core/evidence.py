@@ -1,6 +1,15 @@
-"""What a start has found out about the stores of a node, before it changes any of them.
+"""Defines the facts that a starting node collects about its storage, before it changes anything.
 
-A fact that could not be found out has a value of its own. It is never recorded as "nothing there".
+`rs3gw.start.gathering` fills in an `Evidence`, and `verdict.decide` chooses from that alone whether
+to create, upgrade, recover or serve the node, or to refuse the start.
+
+A node has a data directory with its identity and usually its database, and may have further drives
+for the contents of objects. The index is the metadata of all objects in the database; a node
+without peers can keep a backup of the index on its drives. An unconfirmed node is a restored or
+copied node, which deletes and sends nothing until an operator confirms it.
+
+A fact that could not be determined has a value of its own. It is never recorded as "nothing there",
+because a new node could then be created over existing data.
 """
 
 from dataclasses import dataclass
@@ -8,12 +17,12 @@ from enum import StrEnum
 
 from rs3gw.storage.core.generations import Age
 
-# An index needs this much for its empty tables and their log.
+# The free space that a new node needs for the empty tables of its database and their log.
 NEW_NODE_BYTES = 8 * 2**20
 
 
 class Way(StrEnum):
-    """What the command that asks for a start wants to do."""
+    """The command that asks for a start, and thereby what the start is allowed to do."""
 
     SERVE = "serve"
     CREATE_AND_SERVE = "serve --init"
@@ -39,7 +48,7 @@ class Way(StrEnum):
 
 
 class Reach(StrEnum):
-    """Whether a folder could be looked at."""
+    """Whether a folder could be examined. Each value completes the sentence "The folder ..."."""
 
     PRESENT = "is there"
     ABSENT = "does not exist"
@@ -50,7 +59,12 @@ class Reach(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Trace:
-    """A file that shows that a store has used a folder. `store` is the name of its program."""
+    """A file which shows that an object store has used a folder.
+
+    Attributes:
+        store: The name of the store's program, such as "MinIO" or "rs3gw".
+        file: The path of the file.
+    """
 
     store: str
     file: str
@@ -58,24 +72,27 @@ class Trace:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Folder:
-    """The data directory or a drive.
+    """What was found in the data directory or on one drive.
 
     Attributes:
-        problem: The error of the system, if the folder cannot be read.
-        node: The name in its `identity.json`; None if it is no node's data directory.
-        index_made_at: When that file was written, in Unix seconds.
-        disk_of: The node that its disk marker names; None without a marker.
-        cluster_id: The cluster that its disk marker names; "" for a lone node's.
-        has_backup: Whether it has a backup of an index.
-        has_key: Whether it has a secret key that a node has generated.
-        has_minio: Whether MinIO's system folder is in it.
-        trace: For a folder with neither identity nor marker: the data of a store, if any.
-        holder: Describes the running process that owns it; "" if there is none.
-        can_map: Whether its file system can map files into memory, which SQLite needs.
-        device: The number of its file system; 0 for that of the system's root.
-        is_expected: Whether the node's list of disks says that a disk belongs here.
-        age: How its stamp compares with the database; None if that is not known.
-        was_alone: Whether the node that stamped it had no other member.
+        problem: The operating system's error text, if the folder cannot be read.
+        node: The node's name in the folder's `identity.json`; "" if that file is damaged, and None
+            if the folder is no node's data directory.
+        index_made_at: When `identity.json` was written, in Unix seconds.
+        disk_of: The node's name in the disk marker, the file by which a node claims a drive; None
+            without a marker.
+        cluster_id: The cluster's ID in the disk marker; "" for a node without a cluster.
+        has_backup: Whether the folder has a backup of an index.
+        has_key: Whether the folder has a secret key that a node has generated.
+        has_minio: Whether the folder contains MinIO's system folder.
+        trace: A file of any object store, if the folder has neither an identity nor a marker.
+        holder: A description of the running process that has locked the folder; "" if none has.
+        can_map: Whether the file system can map files into memory, which SQLite needs.
+        device: The device number of the file system; 0 for the root file system.
+        is_expected: Whether the node's list of disks says that a known disk belongs at this path.
+        age: Whether the folder's stamp, a file with a generation number, is older or newer than
+            the database expects; None if that is not known.
+        was_alone: Whether the node that wrote the stamp had no peers at that time.
     """
 
     path: str
@@ -105,7 +122,7 @@ class Folder:
 
     @property
     def is_unknown(self) -> bool:
-        """Whether anything at all may be in this folder."""
+        """Whether the folder could not be examined, and so may contain anything."""
         return self.reach in {Reach.UNMOUNTED, Reach.SILENT, Reach.UNREADABLE}
 
 
@@ -121,7 +138,7 @@ class Contents(StrEnum):
 
 
 class Tables(StrEnum):
-    """Which release has made the tables."""
+    """Which release has made the tables. Each value completes "The tables are ..."."""
 
     OLDER = "missing, or of an older release"
     CURRENT = "of this release"
@@ -130,12 +147,14 @@ class Tables(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Database:
-    """The node's database.
+    """The state of the node's database.
 
     Attributes:
-        is_named: Whether RS3GW_DATABASE_URL names it; otherwise it is in the data directory.
-        problem: Why it cannot be used, or why its tables are too new, with the advice.
-        newer_index: Says from when the index on the drives is, if that one is newer.
+        is_named: Whether RS3GW_DATABASE_URL is set; otherwise the database is in the data
+            directory.
+        problem: A message with advice, if the database cannot be used or its tables are too new.
+        newer_index: A text such as "from 2026-01-02 03:04:05 UTC" if the drives have a newer index
+            than the database; otherwise "".
         expects_backups: Whether the data directory says that the drives have a copy of the index.
     """
 
@@ -149,12 +168,13 @@ class Database:
 
 
 class Peers(StrEnum):
-    """What a node knows of other members. Each value completes the sentence "The node ..."."""
+    """Whether the node has other cluster members. Each value completes "The node ..."."""
 
     NONE = "has no other member"
     UNDECIDED = "has addresses of a cluster in its settings, but no RS3GW_CLUSTER_ENABLED"
     AWAITED = "has a join token, and has not joined yet"
-    # The membership compares the node's data with theirs whenever one of them answers.
+    # The start does not wait for the members. The running node compares its data with a member's
+    # whenever that member answers.
     UNKNOWN = "has other members, whose state is unknown until they answer"
 
 
@@ -163,13 +183,15 @@ class History:
     """What the data directory and the settings say about the node's past.
 
     Attributes:
-        has_run: Whether a start of this node has been completed.
-        copy_reason: Why the data directory is a copy; "" if nothing proves that.
-        original_at: The former address of this node, if its name still answers there.
+        has_run: Whether a start of this node has ever been completed.
+        copy_reason: The proof, as a sentence, that the data directory is a copy; "" without proof.
+        original_at: The former address of this node, if a node of the same name still answers
+            there; otherwise "".
         is_marked: Whether the node is marked as unconfirmed already.
-        stays_unconfirmed: Whether it is a rehearsal, or has RS3GW_STAY_UNCONFIRMED.
-        was_restored: Whether it was restored by a release that left no mark.
-        was_interrupted: Whether its recovery from the drives has not ended.
+        stays_unconfirmed: Whether the node can never be confirmed, because it only rehearses a
+            restore or has RS3GW_STAY_UNCONFIRMED.
+        was_restored: Whether an older release restored the node without marking it as unconfirmed.
+        was_interrupted: Whether a recovery of the index from the drives began but did not finish.
     """
 
     has_run: bool = True
@@ -183,18 +205,22 @@ class History:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Settings:
-    """What the settings say, and what they overlook.
+    """What the node's settings say, and which likely mistakes were found in them.
+
+    Each text is "" if there is nothing to report.
 
     Attributes:
         has_key: Whether the secret key is set, or stored in the data directory.
-        cluster_id: The cluster that the secret and the region name; "" without a cluster.
-        lacks_cluster_secret: Whether the cluster is turned on without a secret.
-        name_problem: Why the node's identity cannot be used with these settings.
-        takes_over: Whether the node is to take over the drives of a MinIO.
-        unsafe_folder: Says which folder MinIO would show as a bucket, and could erase.
-        unread_file: The settings of this folder or of the service, if they were not read.
+        cluster_id: The cluster's ID, which is derived from its secret and its region.
+        lacks_cluster_secret: Whether clustering is turned on without a secret.
+        name_problem: Why the node's stored identity cannot be used with these settings.
+        takes_over: Whether the node is to take over the drives of a MinIO server.
+        unsafe_folder: A message that names a folder of the node which MinIO would show as a
+            bucket, and could erase.
+        unread_file: The path of a settings file, in the current folder or of the system service,
+            that exists but was not read.
         other_volume: A folder that MinIO's variables or image use, and this node would not.
-        recovery_command: The command that recovers this node from its drives.
+        recovery_command: The shell command that recovers this node from its drives.
     """
 
     has_key: bool = True
@@ -210,7 +236,7 @@ class Settings:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evidence:
-    """Everything that the verdict depends on."""
+    """All facts from which `verdict.decide` chooses what a start does."""
 
     way: Way
     data_dir: Folder
@@ -222,7 +248,7 @@ class Evidence:
 
     @property
     def is_new(self) -> bool:
-        """Whether the data directory has no node."""
+        """Whether the data directory has no node's identity yet."""
         return self.data_dir.node is None
 
     @property
@@ -234,7 +260,11 @@ class Evidence:
 
     @property
     def compared_drives(self) -> tuple[Folder, ...]:
-        """The drives whose backups count: this node's, or all if none is marked as this node's."""
+        """The drives whose backups of the index are compared with the database.
+
+        These are all drives except those marked as another node's. If no drive is marked as this
+        node's, all drives are compared.
+        """
         name = self.data_dir.name
         if name is None or all(one.disk_of != name for one in self.drives):
             return self.drives

@@ -1,4 +1,13 @@
-"""Decides whether a new node may be created in some folders. `rs3gw setup` asks this early too."""
+"""Decides whether a new node may be created in some folders, and words the refusals.
+
+A new node must never be created over existing data: the files of an earlier node, the files of
+another object store, or a drive that cannot be examined. The verdict of a start calls these
+functions, and so does `rs3gw setup` before it changes anything. Each function returns a message for
+the operator that ends with advice.
+
+A node's index is its database with the metadata of all objects. Without the index, the files on the
+node's drives are of no use.
+"""
 
 import shlex
 from collections.abc import Sequence
@@ -18,13 +27,15 @@ def why_not_here(
     takes_over: bool,
     cluster_id: str = "",
 ) -> str:
-    """Return why no new node is created in these folders, and what to do; "" if one may be.
+    """Return why no new node may be created in these folders, and what to do; "" if one may be.
 
     Args:
-        is_member: Whether the node joins other members. It then gets its index from them, and so
-            may bring the disks and files of a former node along.
-        takes_over: Whether the drives are those of MinIO. A takeover reads around a missing one.
-        cluster_id: The cluster of the new node. Its members find a node that has their disks.
+        is_member: Whether the node joins other nodes. It then gets its index from those nodes, and
+            so may bring the disks and files of a former node along.
+        takes_over: Whether the node takes over MinIO's drives. An unmounted drive is then no
+            obstacle, because MinIO's objects can be read from the other drives.
+        cluster_id: The cluster of the new node. Disks of a former node of the same cluster are
+            accepted.
     """
     for folder in (data_dir,) if takes_over else (data_dir, *drives):
         if folder.reach is Reach.UNMOUNTED:
@@ -38,7 +49,7 @@ def why_not_here(
 
 
 def why_unknown(folder: Folder) -> str:
-    """Return the refusal for a folder that could not be looked at."""
+    """Return the refusal for a folder that is unmounted, hangs or cannot be read."""
     found = f"{folder.path} {folder.reach}" + (f" ({folder.problem})" if folder.problem else "")
     path = shlex.quote(folder.path)
     advice = {
@@ -53,7 +64,7 @@ def why_unknown(folder: Folder) -> str:
 
 
 def why_no_room(data_dir: Folder) -> str:
-    """Return why a folder cannot be the data directory of a new node; "" if it can."""
+    """Return the refusal for a read-only or full data directory of a new node; otherwise ""."""
     if data_dir.reach is not Reach.PRESENT:
         return ""
     if not data_dir.is_writable:
@@ -69,6 +80,7 @@ def why_no_room(data_dir: Folder) -> str:
 
 
 def _why_not_over_former_node(data_dir: Folder, drives: Sequence[Folder], cluster_id: str) -> str:
+    """Return the refusal for folders that have an earlier node's backup or files; otherwise ""."""
     if with_backup := [one for one in drives if one.has_backup]:
         paths = shlex.quote(",".join(one.path for one in drives))
         return (
@@ -90,6 +102,7 @@ def _why_not_over_former_node(data_dir: Folder, drives: Sequence[Folder], cluste
 
 
 def _describe_trace(folder: Folder, trace: Trace) -> str:
+    """Return the refusal for a folder in which `trace`, a file of an object store, was found."""
     found = f"{folder.path} has data of {trace.store}, such as {trace.file}."
     elsewhere = f"RS3GW_DATA_DIR={shlex.quote(f'{folder.path}-rs3gw')} rs3gw serve"
     if trace.store == OUR_STORE:

@@ -1,4 +1,8 @@
-"""Says in words what a start has found, for `rs3gw check` and for the log of a start."""
+"""Turns the facts that a start has collected into sentences, for `rs3gw check` and for the log.
+
+The facts (the `Evidence`) cover the node's data directory, its database, its drives and its peers.
+The values of the enums that appear here are parts of sentences, such as "is empty".
+"""
 
 from collections.abc import Iterator
 
@@ -8,7 +12,7 @@ from rs3gw.storage.core.generations import Age
 
 
 def facts(evidence: Evidence) -> list[tuple[str, str]]:
-    """Return the name of each store, and a sentence about its state."""
+    """Return a label and a sentence for the data directory, database, each drive and the peers."""
     return [
         ("data directory", _describe_folder(evidence.data_dir)),
         ("database", _describe_database(evidence.database)),
@@ -18,7 +22,7 @@ def facts(evidence: Evidence) -> list[tuple[str, str]]:
 
 
 def warnings(evidence: Evidence) -> Iterator[str]:
-    """Yield what does not stop the start of an existing node, but may cost its data."""
+    """Yield the warnings about settings that let an existing node start, but endanger its data."""
     settings = evidence.settings
     if settings.unsafe_folder:
         yield settings.unsafe_folder
@@ -30,6 +34,7 @@ def warnings(evidence: Evidence) -> Iterator[str]:
 
 
 def _describe_folder(folder: Folder) -> str:
+    """Return one sentence about a folder: why it cannot be examined, or what it contains."""
     if folder.reach is not Reach.PRESENT:
         problem = f" ({folder.problem})" if folder.problem else ""
         unknown = ", so its contents are unknown" if folder.is_unknown else ""
@@ -38,6 +43,7 @@ def _describe_folder(folder: Folder) -> str:
 
 
 def _states_of(folder: Folder) -> Iterator[str]:
+    """Yield the phrases that describe a readable folder: its owner, backup, age, space and lock."""
     if folder.node is not None:
         yield f"has the node {folder.node}".rstrip()
     elif folder.disk_of is not None:
@@ -58,6 +64,7 @@ def _states_of(folder: Folder) -> Iterator[str]:
 
 
 def _describe_database(database: Database) -> str:
+    """Return sentences on whose the database is, its release, and a newer index on the drives."""
     text = f"The database {database.contents}."
     if database.contents in {Contents.OWN, Contents.FORMER, Contents.FOREIGN}:
         text += f" Its tables are {database.tables}."

@@ -1,7 +1,14 @@
-"""Decides what a start does, from the evidence alone.
+"""Decides what a starting node does: create itself, upgrade, recover, serve, wait or refuse.
 
-`decide` asks the rules in order, and the first rule with an answer gives the verdict.
-docs/reference/starts.md has the outcomes as a table.
+`decide` is a pure function of the `Evidence`, the facts that were collected about the node's data
+directory, drives, database and settings. It tries a list of rules in order. Each rule returns a
+`Verdict`, or None to leave the decision to the later rules, so a rule may assume that no earlier
+rule applied. docs/reference/starts.md has the outcomes as a table.
+
+The index is the metadata of all objects in the database; a node without peers can keep a backup of
+the index on its drives. A member is a node of a cluster, which can fetch the index from the other
+members. An unconfirmed node is a restored or copied node, which deletes and sends nothing until an
+operator confirms that it replaces the original.
 """
 
 import shlex
@@ -14,8 +21,10 @@ from rs3gw.start.core.new_nodes import RECOVERY_GUIDE
 from rs3gw.storage.core import generations
 from rs3gw.storage.core.generations import Age
 
+# How long a start waits for a drive, a lock or the web process before it gives up.
 WAIT_SECONDS_MAX = 600.0
-# A person may have to approve a join.
+# How long a worker waits for its node to join a cluster. This is longer than other waits, because a
+# person may have to approve the join.
 JOIN_SECONDS_MAX = 3600.0
 NOT_JOINED = (
     "This node has a join token but has not joined yet. Its web process joins, and its log says "
@@ -49,7 +58,12 @@ class Action(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Doubt:
-    """Why a node is to be marked as unconfirmed. A copy shares its writer id with the original."""
+    """The reason why a node is to be marked as unconfirmed.
+
+    Attributes:
+        is_copy: True if the node may be a copy, which shares with its original the writer ID that
+            identifies its changes. False if the node was restored from a backup.
+    """
 
     reason: str
     is_copy: bool = True
@@ -57,12 +71,12 @@ class Doubt:
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """What a start does.
+    """What a start does, and why.
 
     Attributes:
-        reason: For people. That of a refusal names what was found, and a command.
+        reason: A message for the operator. A refusal names what was found, and a command to run.
         doubt: Set if the node must be marked as unconfirmed before it does anything else.
-        wait_seconds: How long a start may wait before the reason becomes a refusal.
+        wait_seconds: For `Action.WAIT`, how long the start may wait before it is refused.
     """
 
     action: Action
@@ -72,7 +86,7 @@ class Verdict:
 
 
 def decide(evidence: Evidence) -> Verdict:
-    """Return what a start does with these stores."""
+    """Return the verdict of the first rule that applies to the evidence."""
     rules = (
         _only_tables_elsewhere,
         _wrong_name,
@@ -118,12 +132,18 @@ def _only_tables_elsewhere(evidence: Evidence) -> Verdict | None:
 
 
 def _wrong_name(evidence: Evidence) -> Verdict | None:
+    """Refuse a node whose stored identity does not fit its settings, except for a restore."""
     problem = evidence.settings.name_problem
     return _refuse(problem) if problem and evidence.way is not Way.RESTORE else None
 
 
 def _folders_in_use(evidence: Evidence) -> Verdict | None:
-    """Keep a second node off the folders of a running one; its worker and commands are no node."""
+    """Wait or refuse if a running process has locked one of the node's folders.
+
+    A server or worker waits for the lock, and other starts are refused. Workers and commands may
+    run beside the node that holds their own data directory, but a second server or a restore may
+    not.
+    """
     taken = next((one for one in evidence.own_folders if one.holder), None)
     if taken is None or evidence.way is Way.COMMAND:
         return None
@@ -139,6 +159,7 @@ def _folders_in_use(evidence: Evidence) -> Verdict | None:
 
 
 def _unusable_data_directory(evidence: Evidence) -> Verdict | None:
+    """Refuse a data directory that cannot be examined, or in which SQLite cannot map files."""
     data_dir = evidence.data_dir
     if data_dir.is_unknown:
         return _refuse(new_nodes.why_unknown(data_dir))
@@ -146,14 +167,17 @@ def _unusable_data_directory(evidence: Evidence) -> Verdict | None:
 
 
 def _restore(evidence: Evidence) -> Verdict | None:
-    """Leave the rest to a restore, which compares the stores with its backup."""
+    """Let a restore begin. The restore itself compares the folders with its backup."""
     if evidence.way is Way.RESTORE:
         return Verdict(Action.RECOVER, "No node runs on these folders, so a restore may begin.")
     return None
 
 
 def _worker_before_its_node(evidence: Evidence) -> Verdict | None:
-    """Let a worker wait for the web process, which alone creates, joins, upgrades and recovers."""
+    """Make a worker wait until the web process has prepared the node.
+
+    Only the web process creates, joins, upgrades and recovers a node.
+    """
     if evidence.way is not Way.WORK:
         return None
     if evidence.peers is Peers.AWAITED:
@@ -174,7 +198,11 @@ def _worker_before_its_node(evidence: Evidence) -> Verdict | None:
 
 
 def _join_by_token(evidence: Evidence) -> Verdict | None:
-    """Join before anything is stored, because the region's secret must seal what is stored."""
+    """Let a node that has a join token join its cluster, unless its folders are unfit for that.
+
+    The join comes before anything is stored, because the node needs the region's secret to encrypt
+    what it stores.
+    """
     awaits_join = evidence.peers is Peers.AWAITED
     if awaits_join and evidence.way is Way.INITIALISE:
         return _refuse(NOT_JOINED)
@@ -186,12 +214,17 @@ def _join_by_token(evidence: Evidence) -> Verdict | None:
 
 
 def _missing_cluster_secret(evidence: Evidence) -> Verdict | None:
-    """Tell `rs3gw check` what the settings of a real start refuse by themselves."""
+    """Refuse to serve if clustering is turned on without a cluster secret.
+
+    A real start fails earlier, while it reads the settings. This rule lets `rs3gw check` report the
+    same refusal.
+    """
     is_missing = evidence.settings.lacks_cluster_secret and evidence.way.serves
     return _refuse(CLUSTER_INCOMPLETE) if is_missing else None
 
 
 def _unusable_database(evidence: Evidence) -> Verdict | None:
+    """Refuse a database that cannot be opened, or whose tables are of a newer release."""
     database = evidence.database
     if database.contents is not Contents.UNKNOWN and database.tables is not Tables.NEWER:
         return None
@@ -201,11 +234,15 @@ def _unusable_database(evidence: Evidence) -> Verdict | None:
 
 
 def _lost_index(evidence: Evidence) -> Verdict | None:
-    """Keep a database that knows less than the drives from replacing the index on them."""
+    """Recover or refuse if the database is lost, or is older than the index on the drives.
+
+    A node that ran with such a database would overwrite the better backup on its drives.
+    """
     database, history = evidence.database, evidence.history
     if history.stays_unconfirmed:
         return None
-    # An unconfirmed node replaces nothing, and its confirmation warns of the newer index.
+    # An unconfirmed node overwrites no backup, so it may start. The operator is warned of the newer
+    # index before confirming the node.
     is_held = database.contents is Contents.OWN and bool(history.is_marked or history.copy_reason)
     lacks_drives = database.contents is not Contents.OWN and database.expects_backups
     is_behind = not is_held and bool(database.newer_index or lacks_drives)
@@ -226,6 +263,14 @@ def _lost_index(evidence: Evidence) -> Verdict | None:
 
 
 def _recovers_unasked(evidence: Evidence, *, is_behind: bool) -> bool:
+    """Return whether the start may recover the index from the drives without an operator's order.
+
+    Only `rs3gw server` with SQLite does that, and never over an intact database of another
+    identity.
+
+    Args:
+        is_behind: Whether the drives have, or should have, a newer index than the database.
+    """
     has_backup = any(one.has_backup for one in evidence.drives)
     if not (evidence.way is Way.SERVE_DRIVES and evidence.database.is_sqlite and has_backup):
         return False
@@ -235,8 +280,10 @@ def _recovers_unasked(evidence: Evidence, *, is_behind: bool) -> bool:
 
 
 def _new_node(evidence: Evidence) -> Verdict | None:
+    """Decide whether to create a node, if the data directory has none yet."""
     data_dir, database = evidence.data_dir, evidence.database
-    # A restore that was killed at its very end has only proposed the identity of its database.
+    # A restore that was killed just before its end leaves a complete database, but only a proposed
+    # identity in the data directory. Such a node is not new.
     if not evidence.is_new or database.contents is Contents.OWN:
         return None
     is_member = evidence.peers in {Peers.UNKNOWN, Peers.AWAITED}
@@ -253,7 +300,7 @@ def _new_node(evidence: Evidence) -> Verdict | None:
         return _refuse(f"{data_dir.path} has no node. This creates one:\n  rs3gw init-node")
     unknown = next((one for one in evidence.drives if one.is_unknown), None)
     if unknown and not is_member and not evidence.settings.takes_over:
-        # That drive may have all that is left of a node.
+        # The drive that could not be examined may hold all that is left of an earlier node.
         may_return = unknown.reach is Reach.SILENT and evidence.way.serves
         return Verdict(Action.WAIT if may_return else Action.REFUSE, new_nodes.why_unknown(unknown))
     if evidence.settings.takes_over:
@@ -262,6 +309,11 @@ def _new_node(evidence: Evidence) -> Verdict | None:
 
 
 def _why_no_new_node(evidence: Evidence, *, is_member: bool) -> str:
+    """Return the message that refuses a new node with these folders and settings, or "".
+
+    Args:
+        is_member: Whether the new node is going to join other nodes.
+    """
     settings, data_dir = evidence.settings, evidence.data_dir
     if not settings.has_key and evidence.database.is_named:
         return NO_KEY
@@ -322,11 +374,16 @@ def _mismatched_stores(evidence: Evidence) -> Verdict | None:
 
 
 def _has_had_an_index(evidence: Evidence) -> bool:
-    """Return False for a first start that was interrupted, and for a node that stays harmless."""
+    """Return whether the node should have rows in its database, so that an empty one is a loss.
+
+    This is false after a first start that was interrupted, and for a node that can never be
+    confirmed, because such a node can do no harm.
+    """
     return evidence.history.has_run and not evidence.history.stays_unconfirmed
 
 
 def _existing_node(evidence: Evidence) -> Verdict:
+    """Return the verdict for an existing node to which none of the other rules applied."""
     database, doubt = evidence.database, _doubt(evidence)
     if database.tables is Tables.OLDER and database.contents is not Contents.EMPTY:
         if doubt and database.is_named and evidence.way is Way.SERVE:
@@ -347,7 +404,7 @@ def _existing_node(evidence: Evidence) -> Verdict:
 
 
 def _doubt(evidence: Evidence) -> Doubt | None:
-    """Return why this may be a second node beside its original, or one that has lost writes."""
+    """Return why the node may be a copy or may have lost writes; None if nothing suggests that."""
     history = evidence.history
     if history.copy_reason:
         return Doubt(history.copy_reason)
@@ -365,6 +422,10 @@ def _doubt(evidence: Evidence) -> Doubt | None:
 
 
 def _drives_ahead_of_lone_node(drives: tuple[Folder, ...]) -> list[str]:
-    """Return the drives that are newer than the database, unless members have their changes."""
+    """Return the paths of the drives that are newer than the database.
+
+    The list is empty if any of these drives was last written by a member of a cluster, because the
+    other members then have the changes that the database lacks.
+    """
     newer = [one for one in drives if one.age is Age.NEWER]
     return [one.path for one in newer] if all(one.was_alone for one in newer) else []
