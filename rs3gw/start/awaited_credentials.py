@@ -79,7 +79,7 @@ def advance(credential: Credential, answers: Mapping[str, Report | None]) -> str
     choice = choose(credential, own, answers)
     name, region, creator = NAMES[credential], settings.RS3GW_REGION, choice.creator
     if choice.outcome is Outcome.UNKNOWN:
-        silent = ", ".join(sorted(address for address, one in answers.items() if one is None))
+        silent = ", ".join(sorted(address for address, report in answers.items() if report is None))
         return (
             f"If the region {region} is new, one node prints its first {name} once all have "
             f"answered. This node waits for {silent}. To go on without them, run "

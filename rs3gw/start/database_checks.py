@@ -163,7 +163,9 @@ def _pooler_problem() -> str:
         fixes = " ".join(
             f"ALTER ROLE CURRENT_USER SET {name} = '{value}';" for name, value in cursor
         )
-    return fixes and (
+    if not fixes:
+        return ""
+    return (
         "A pooler such as PgBouncer can lose the settings that rs3gw gives each connection. Run "
         f"this as the user of RS3GW_DATABASE_URL, and restart the pooler: {fixes}"
     )

@@ -28,13 +28,14 @@ def survey(drives: Sequence[Path], failed: str = "") -> Layout:
         failed: The real path of a folder whose failure has made the node restart. This folder is
             not chosen as the data directory.
     """
-    paths = [Path(os.path.abspath(one)) for one in drives]  # noqa: PTH100  (`resolve` could hang)
-    found = {one.top.path: (one, real) for one, real in silent_drives.ask_each(paths, _look_at)}
-    seen = [found[str(one)][0] if str(one) in found else _silent(one) for one in paths]
+    paths = [Path(os.path.abspath(drive)) for drive in drives]  # noqa: PTH100  (`resolve` could hang)
+    answers = silent_drives.ask_each(paths, _look_at)
+    answered = {drive.top.path: drive for drive, _ in answers}
+    seen = [answered.get(str(path)) or _silent(path) for path in paths]
     failed_folders = (
         folder.path
-        for drive, real in found.values()
-        for folder, real_path in zip(drive, real, strict=True)
+        for drive, real_paths in answers
+        for folder, real_path in zip(drive, real_paths, strict=True)
         if real_path == failed
     )
     may_recover = not env.is_set("RS3GW_DATABASE_URL")
@@ -51,7 +52,7 @@ def use(drives: Sequence[Path], failed: str = "") -> Layout:
     deadline = clock.monotonic() + WAIT_SECONDS_MAX
     while (layout := survey(drives, failed)).must_wait:
         if clock.monotonic() > deadline:
-            unknown = next(one for one in layout.folders if one.reach is Reach.SILENT)
+            unknown = next(folder for folder in layout.folders if folder.reach is Reach.SILENT)
             sys.exit(f"rs3gw: {new_nodes.why_unknown(unknown)}")
         problem = silent_drives.describe(silent_drives.among(drives))
         _say(f"{problem} The start goes on asking, because no other drive has the index.")
@@ -68,7 +69,7 @@ def use(drives: Sequence[Path], failed: str = "") -> Layout:
     if layout.is_beside_minio:
         os.environ[minio_drives.SETTING] = ",".join(map(os.path.abspath, drives))
     if len(drives) > 1:
-        named = [*(one.path for one in layout.folders), *listed_disks()]
+        named = [*(folder.path for folder in layout.folders), *listed_disks()]
         os.environ["RS3GW_BODY_DIRS"] = ",".join(dict.fromkeys(named))
     os.environ["RS3GW_DATA_DIR"] = layout.data_dir.path
     return layout

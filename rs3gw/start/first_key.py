@@ -155,12 +155,14 @@ def _region_keys_message() -> str:
     if not cluster_conf.is_enabled() or not has_others:
         return ""
     region = settings.RS3GW_REGION
-    known = dict(AccessKey.objects.values_list("access_key_id", "is_enabled"))
-    if not known:
+    is_enabled_by_key = dict(AccessKey.objects.values_list("access_key_id", "is_enabled"))
+    if not is_enabled_by_key:
         registers = copy_on_join.fetch_registers(accounts_users.KEY_SCOPE, seeds)
-        known = {name: bool(value and value["is_enabled"]) for name, value in registers.items()}
-    if known:
-        usable = [name for name, is_enabled in known.items() if is_enabled]
+        is_enabled_by_key = {
+            name: bool(value and value["is_enabled"]) for name, value in registers.items()
+        }
+    if is_enabled_by_key:
+        usable = [name for name, is_enabled in is_enabled_by_key.items() if is_enabled]
         shown = ", ".join(sorted(usable)[:KEYS_SHOWN_MAX]) or "none is enabled"
         more = f" and {len(usable) - KEYS_SHOWN_MAX} more" if len(usable) > KEYS_SHOWN_MAX else ""
         return f"The access keys of the region {region} work on this node too: {shown}{more}."

@@ -100,7 +100,7 @@ def take(data_dir: str, drives: Sequence[str], purpose: str, seconds_max: float)
         lock = partial(_lock_and_report, senders)
         outcomes = [lock(data_dir)] if data_dir in senders else []
         if Outcome.IN_USE not in outcomes:
-            others = [one for one in senders if one != data_dir]
+            others = [path for path in senders if path != data_dir]
             outcomes += silent_drives.ask_each(others, lock, seconds_max)
     if Outcome.IN_USE in outcomes:
         release_all()

@@ -38,10 +38,10 @@ def look_at_node(
     within `seconds_max` is returned as `Reach.SILENT`.
     """
     look_at = partial(look, own_folders=[data_dir, *drives])
-    others = [one for one in drives if one != data_dir]
+    others = [drive for drive in drives if drive != data_dir]
     answers = [look_at(data_dir), *silent_drives.ask_each(others, look_at, seconds_max)]
-    found = {one.path: one for one in answers}
-    return answers[0], tuple(found.get(str(one)) or silent(one) for one in drives)
+    by_path = {folder.path: folder for folder in answers}
+    return answers[0], tuple(by_path.get(str(drive)) or silent(drive) for drive in drives)
 
 
 def silent(path: Path) -> Folder:
@@ -132,11 +132,11 @@ def _read_json(file: Path) -> dict[str, Any] | None:
 def _lacks_mount(path: Path) -> bool:
     """Return whether /etc/fstab puts this folder on a file system that is not mounted."""
     real = Path(os.path.realpath(path))
-    wanted = [one for one in _mount_points(FSTAB) if real.is_relative_to(one)]
+    wanted = [point for point in _mount_points(FSTAB) if real.is_relative_to(point)]
     if not wanted or not (mounted := _mount_points(MOUNTS)):
         return False
     # In a chroot, the root is not listed as a mount.
-    return max(wanted, key=lambda one: len(one.parts)) not in {*mounted, Path("/")}
+    return max(wanted, key=lambda point: len(point.parts)) not in {*mounted, Path("/")}
 
 
 def _mount_points(table: Path) -> list[Path]:
@@ -147,4 +147,6 @@ def _mount_points(table: Path) -> list[Path]:
         return []
     names = [row[1] for row in rows if len(row) > 1 and not row[0].startswith("#")]
     # A space in a path is written as its octal code.
-    return [Path(re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), one)) for one in names]
+    return [
+        Path(re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), name)) for name in names
+    ]

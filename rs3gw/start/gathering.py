@@ -69,7 +69,7 @@ def read_files(way: Way) -> Evidence:
     evidence = Evidence(
         way=way,
         data_dir=data_dir,
-        drives=tuple(replace(one, is_expected=expected[one.path]) for one in drives),
+        drives=tuple(replace(drive, is_expected=expected[drive.path]) for drive in drives),
         database=Database(
             contents=Contents.UNKNOWN,
             is_named=env.is_set("RS3GW_DATABASE_URL"),
@@ -136,7 +136,7 @@ def _read_settings(evidence: Evidence) -> Settings:
             identity.load()
     except identity.IdentityError as error:
         name_problem = error.message
-    own = [one.path for one in (evidence.data_dir, *evidence.drives) if not one.is_unknown]
+    own = [folder.path for folder in (evidence.data_dir, *evidence.drives) if not folder.is_unknown]
     has_secret = cluster_conf.is_enabled() and settings.RS3GW_CLUSTER_SECRET
     # A node that has joined by token needs no cluster secret in its settings: it keeps the secret
     # in an encrypted file, the join grant.
@@ -175,7 +175,7 @@ def _other_volume_of_minio(own_folders: list[str]) -> str:
     named = map(Path, minio_drives.expand(os.environ.get("MINIO_VOLUMES", "").split()))
     volumes = [*filter(os.path.isdir, of_image), *filter(minio_drives.may_be_of_minio, named)]
     for volume in map(os.path.realpath, volumes):
-        if not any(Path(os.path.realpath(one)).is_relative_to(volume) for one in own_folders):
+        if not any(Path(os.path.realpath(folder)).is_relative_to(volume) for folder in own_folders):
             return volume
     return ""
 
@@ -185,10 +185,10 @@ def _read_peers() -> Peers:
     if settings.RS3GW_JOIN_TOKEN and not settings.RS3GW_CLUSTER_SECRET:
         return Peers.AWAITED
     if not cluster_conf.is_enabled():
-        is_open = not env.is_set("RS3GW_CLUSTER_ENABLED") and any(
+        is_undecided = not env.is_set("RS3GW_CLUSTER_ENABLED") and any(
             map(env.is_set, CLUSTER_ADDRESSES)
         )
-        return Peers.UNDECIDED if is_open else Peers.NONE
+        return Peers.UNDECIDED if is_undecided else Peers.NONE
     seeds = set(settings.RS3GW_CLUSTER_SEED_NODES) - {settings.RS3GW_CLUSTER_ADVERTISE_ADDR}
     has_others = seeds or last_members.addresses() or join_grant.exists(settings.RS3GW_DATA_DIR)
     return Peers.UNKNOWN if has_others else Peers.NONE
@@ -219,7 +219,7 @@ def _read_database(evidence: Evidence) -> Database:
             return replace(database, tables=Tables.NEWER, problem=error.message)
     if not evidence.drives:
         return database
-    paths = silent_drives.leave_out(one.path for one in evidence.compared_drives)
+    paths = silent_drives.leave_out(drive.path for drive in evidence.compared_drives)
     return replace(
         database,
         newer_index=newer_index.describe_if_newer(state, paths),
@@ -260,7 +260,9 @@ def _add_stamps(evidence: Evidence) -> Evidence:
     if evidence.data_dir.holder:
         return evidence
     data_dir = replace(evidence.data_dir, age=disk_stamps.age_of_data_directory())
-    stamps = disk_stamps.ages(leave_out=silent_drives.among(one.path for one in evidence.drives))
+    stamps = disk_stamps.ages(
+        leave_out=silent_drives.among(drive.path for drive in evidence.drives)
+    )
 
     def with_age(drive: Folder) -> Folder:
         age, was_alone = stamps.get(drive.path, (None, False))

@@ -30,14 +30,18 @@ class OwnedDisks:
         # If the list of disks cannot be read, other code reports that, and the next call tries
         # again.
         with suppress(OSError, Rs3gwError):
-            now = _ids_in_use()
-            if now != self._ids:
-                before = now | self._ids
+            current = _ids_in_use()
+            if current != self._ids:
+                before = current | self._ids
                 released = [
-                    path for path in before if not now.get(path) or before[path] != now[path]
+                    path
+                    for path in before
+                    if not current.get(path) or before[path] != current[path]
                 ]
-                folder_locks.change(released=released, kept=[path for path in now if now[path]])
-                self._ids = now
+                folder_locks.change(
+                    released=released, kept=[path for path in current if current[path]]
+                )
+                self._ids = current
 
 
 def _ids_in_use() -> dict[str, str]:

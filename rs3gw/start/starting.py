@@ -117,7 +117,7 @@ def _wait_for_verdict(way: Way, say: Say, run: Runner) -> tuple[Evidence, Verdic
         evidence = gathering.read_files(way)
         # Do not open the database of a running node. A second server waits for the locks, whatever
         # the database contains.
-        if not (way.serves and any(one.holder for one in evidence.own_folders)):
+        if not (way.serves and any(folder.holder for folder in evidence.own_folders)):
             evidence = run(partial(_add_database, evidence, is_quiet=bool(waited_for)))
         verdict = decide(evidence)
         if verdict.action is not Action.WAIT or clock.monotonic() - began > verdict.wait_seconds:
@@ -164,10 +164,10 @@ def _take_folders(evidence: Evidence) -> bool:
     # folder is then an empty mount point. Nor does it get one before a restore. The first of
     # `own_folders` is the data directory.
     drives = [
-        one.path
-        for one in evidence.own_folders[1:]
-        if one.reach is Reach.PRESENT
-        and (one.disk_of is not None or not (one.is_expected or is_restore))
+        folder.path
+        for folder in evidence.own_folders[1:]
+        if folder.reach is Reach.PRESENT
+        and (folder.disk_of is not None or not (folder.is_expected or is_restore))
     ]
     return folder_locks.take(
         "" if is_restore and evidence.is_new else data_dir.path,

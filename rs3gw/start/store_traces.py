@@ -58,7 +58,7 @@ def find(folder: Path, own_folders: Collection[Path]) -> Trace | None:
             top = folder / file.relative_to(folder).parts[0]
             if top in tops and top not in own_folders:
                 return Trace(store=OUR_STORE, file=str(file))
-    for top in [one for one in tops if one not in own_folders][:TOP_FOLDERS_MAX]:
+    for top in [path for path in tops if path not in own_folders][:TOP_FOLDERS_MAX]:
         for below, names in islice(_walk(top), FOLDERS_BELOW_EACH_MAX):
             if trace := _trace_among(below, names):
                 return trace
@@ -77,11 +77,11 @@ def _walk(top: Path) -> Iterator[tuple[Path, list[str]]]:
 
 def _list(folder: Path) -> tuple[list[str], list[Path]]:
     """Return the first names in a folder and the subfolders to search; nothing after an error."""
-    with suppress(OSError), os.scandir(folder) as found:
-        entries = list(islice(found, NAMES_IN_FOLDER_MAX))
-        folders = [one.name for one in entries if one.is_dir(follow_symlinks=False)]
+    with suppress(OSError), os.scandir(folder) as scan:
+        entries = list(islice(scan, NAMES_IN_FOLDER_MAX))
+        folders = [entry.name for entry in entries if entry.is_dir(follow_symlinks=False)]
         searched = [folder / name for name in sorted(folders) if not _is_of_system(name)]
-        return [one.name for one in entries], searched
+        return [entry.name for entry in entries], searched
     return [], []
 
 
@@ -91,5 +91,5 @@ def _is_of_system(name: str) -> bool:
 
 def _trace_among(folder: Path, names: Collection[str]) -> Trace | None:
     """Return a `Trace` if one of the `names` in `folder` identifies a store; otherwise None."""
-    name = next((one for one in _STORE_BY_NAME if one in names), None)
+    name = next((known for known in _STORE_BY_NAME if known in names), None)
     return Trace(store=_STORE_BY_NAME[name], file=str(folder / name)) if name else None

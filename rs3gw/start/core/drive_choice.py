@@ -51,24 +51,26 @@ class Layout:
     @property
     def has_node(self) -> bool:
         """Whether a node has used any of the folders."""
-        return any(one.name is not None for one in self.folders)
+        return any(folder.name is not None for folder in self.folders)
 
     @property
     def is_of_another_store(self) -> bool:
         """Whether the folders have no node, but the data of another program."""
-        traces = [one.trace for one in self.folders if one.trace]
-        return not self.has_node and any(one.store != OUR_STORE for one in traces)
+        traces = [folder.trace for folder in self.folders if folder.trace]
+        return not self.has_node and any(trace.store != OUR_STORE for trace in traces)
 
     @property
     def older_indexes(self) -> list[str]:
         """The paths of this node's other folders that have been its data directory before."""
-        others = (one for one in self.folders if one != self.data_dir and one.node is not None)
-        return [one.path for one in others if one.path not in self.strangers]
+        others = (
+            folder for folder in self.folders if folder != self.data_dir and folder.node is not None
+        )
+        return [folder.path for folder in others if folder.path not in self.strangers]
 
     @property
     def must_wait(self) -> bool:
         """Whether the start must wait for a hanging drive, which may have the only index."""
-        is_silent = any(one.reach is Reach.SILENT for one in self.folders)
+        is_silent = any(folder.reach is Reach.SILENT for folder in self.folders)
         is_before_takeover = self.is_beside_minio and not self.has_node
         return is_silent and self.index is None and not is_before_takeover
 
@@ -84,36 +86,42 @@ def choose(drives: Sequence[Drive], *, may_recover: bool, failed: str = "") -> L
     # First vote: the top folders or the hidden folders. If a single drive has a node in both, the
     # node at the top was there before MinIO, and is preferred.
     prefers_top = len(drives) == 1
-    voters, tie = _majority(drives, lambda one: _is_beside_minio(one, prefers_top=prefers_top))
+    voters, tie = _majority(drives, lambda drive: _is_beside_minio(drive, prefers_top=prefers_top))
     is_beside_minio = bool(voters and _is_beside_minio(voters[0], prefers_top=prefers_top))
 
     def folder_of(drive: Drive) -> Folder:
         return drive.hidden if is_beside_minio else drive.top
 
     # Second vote, among the winners of the first: the name of the node.
-    winners, tie_of_names = _majority(voters, lambda one: _voting_name(folder_of(one)))
-    own_names = {None, "", *(folder_of(one).name for one in winners)}
+    winners, tie_of_names = _majority(voters, lambda drive: _voting_name(folder_of(drive)))
+    own_names = {None, "", *(folder_of(drive).name for drive in winners)}
     strangers = [
-        one
-        for one in drives
-        if (one not in voters and one.top.name is not None)
-        or (winners and folder_of(one).name not in own_names)
+        drive
+        for drive in drives
+        if (drive not in voters and drive.top.name is not None)
+        or (winners and folder_of(drive).name not in own_names)
     ]
-    if not tie and all(folder_of(one).name is None for one in voters):
+    if not tie and all(folder_of(drive).name is None for drive in voters):
         # The winning drives have no node, but an outvoted drive that is really mounted may have
         # one. Report that as a tie, so that adding MinIO's drives never replaces an existing node.
-        tie = next(((one.top.path, voters[0].top.path) for one in strangers if one.top.device), ())
-    usable = [one for one in drives if one not in strangers and not one.top.is_unknown] or drives
-    index = _choose_index([folder_of(one) for one in usable], failed, may_recover=may_recover)
+        tie = next(
+            ((drive.top.path, voters[0].top.path) for drive in strangers if drive.top.device), ()
+        )
+    usable = [
+        drive for drive in drives if drive not in strangers and not drive.top.is_unknown
+    ] or drives
+    index = _choose_index([folder_of(drive) for drive in usable], failed, may_recover=may_recover)
     # A new node beside MinIO prefers a drive with MinIO's files, because a folder without them may
     # be the empty mount point of an unmounted drive.
-    first = next((one for one in usable if one.top.has_minio or not is_beside_minio), usable[0])
+    first = next(
+        (drive for drive in usable if drive.top.has_minio or not is_beside_minio), usable[0]
+    )
     return Layout(
         is_beside_minio=is_beside_minio,
         folders=tuple(map(folder_of, drives)),
         index=index,
         data_dir=index or folder_of(first),
-        strangers=tuple(one.top.path for one in strangers),
+        strangers=tuple(drive.top.path for drive in strangers),
         tie=tie or tie_of_names,
     )
 
@@ -152,7 +160,7 @@ def _majority(
             sides[vote].append(drive)
 
     def weight(side: list[Drive]) -> tuple[int, int]:
-        return len({one.top.device for one in side} - {0}), len(side)
+        return len({drive.top.device for drive in side} - {0}), len(side)
 
     ranked = sorted(sides.values(), key=weight, reverse=True)
     is_tie = len(ranked) > 1 and weight(ranked[0]) == weight(ranked[1])
@@ -165,10 +173,10 @@ def _choose_index(folders: Sequence[Folder], failed: str, *, may_recover: bool) 
 
     Returns None if no folder has an index and none can recover one.
     """
-    folders = [one for one in folders if one.path != failed]
-    working = [one for one in folders if one.disk_of is not None and one.is_writable]
-    if not (may_recover and working and any(one.has_backup for one in folders)):
-        working = [one for one in folders if one.node is not None]
+    folders = [folder for folder in folders if folder.path != failed]
+    working = [folder for folder in folders if folder.disk_of is not None and folder.is_writable]
+    if not (may_recover and working and any(folder.has_backup for folder in folders)):
+        working = [folder for folder in folders if folder.node is not None]
     return max(working, key=_rank, default=None)
 
 

@@ -255,7 +255,7 @@ class Evidence:
     def own_folders(self) -> tuple[Folder, ...]:
         """The data directory, and the drives except those that are marked as another node's."""
         own_names = (None, "", self.data_dir.node)
-        drives = (one for one in self.drives if self.is_new or one.disk_of in own_names)
+        drives = (drive for drive in self.drives if self.is_new or drive.disk_of in own_names)
         return (self.data_dir, *drives)
 
     @property
@@ -266,6 +266,6 @@ class Evidence:
         node's, all drives are compared.
         """
         name = self.data_dir.name
-        if name is None or all(one.disk_of != name for one in self.drives):
+        if name is None or all(drive.disk_of != name for drive in self.drives):
             return self.drives
-        return tuple(one for one in self.drives if one.disk_of in (None, name))
+        return tuple(drive for drive in self.drives if drive.disk_of in (None, name))

@@ -81,8 +81,8 @@ def why_no_room(data_dir: Folder) -> str:
 
 def _why_not_over_former_node(data_dir: Folder, drives: Sequence[Folder], cluster_id: str) -> str:
     """Return the refusal for folders that have an earlier node's backup or files; otherwise ""."""
-    if with_backup := [one for one in drives if one.has_backup]:
-        paths = shlex.quote(",".join(one.path for one in drives))
+    if with_backup := [drive for drive in drives if drive.has_backup]:
+        paths = shlex.quote(",".join(drive.path for drive in drives))
         return (
             f"{with_backup[0].path} has the objects of a node, and a backup of its index. If that "
             "node's data directory is only not mounted, mount it. If it is lost, bring the node "
@@ -117,8 +117,8 @@ def _describe_trace(folder: Folder, trace: Trace) -> str:
             f"{found} A new node would show none of it. Use an empty folder, and copy the objects "
             f"by S3 (docs/reference/import-a-bucket.md):\n  {elsewhere}"
         )
-    volume, is_whole, _ = trace.file.rpartition("/.minio.sys")
-    if is_whole:
+    volume, has_system_folder, _ = trace.file.rpartition("/.minio.sys")
+    if has_system_folder:
         return (
             f"{found} A new node would show none of it. To take that volume over, name it:\n"
             f"  rs3gw server {shlex.quote(volume)}\nFor a new node, use an empty folder."

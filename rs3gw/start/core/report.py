@@ -16,7 +16,7 @@ def facts(evidence: Evidence) -> list[tuple[str, str]]:
     return [
         ("data directory", _describe_folder(evidence.data_dir)),
         ("database", _describe_database(evidence.database)),
-        *(("drive", _describe_folder(one)) for one in evidence.drives),
+        *(("drive", _describe_folder(drive)) for drive in evidence.drives),
         ("peers", f"The node {evidence.peers}."),
     ]
 

@@ -144,7 +144,7 @@ def _folders_in_use(evidence: Evidence) -> Verdict | None:
     run beside the node that holds their own data directory, but a second server or a restore may
     not.
     """
-    taken = next((one for one in evidence.own_folders if one.holder), None)
+    taken = next((folder for folder in evidence.own_folders if folder.holder), None)
     if taken is None or evidence.way is Way.COMMAND:
         return None
     if evidence.data_dir.holder and not evidence.way.serves and evidence.way is not Way.RESTORE:
@@ -243,9 +243,11 @@ def _lost_index(evidence: Evidence) -> Verdict | None:
         return None
     # An unconfirmed node overwrites no backup, so it may start. The operator is warned of the newer
     # index before confirming the node.
-    is_held = database.contents is Contents.OWN and bool(history.is_marked or history.copy_reason)
+    is_unconfirmed = database.contents is Contents.OWN and bool(
+        history.is_marked or history.copy_reason
+    )
     lacks_drives = database.contents is not Contents.OWN and database.expects_backups
-    is_behind = not is_held and bool(database.newer_index or lacks_drives)
+    is_behind = not is_unconfirmed and bool(database.newer_index or lacks_drives)
     if _recovers_unasked(evidence, is_behind=is_behind):
         return Verdict(Action.RECOVER, "The index is lost or old, and the drives have a backup.")
     if not is_behind:
@@ -271,7 +273,7 @@ def _recovers_unasked(evidence: Evidence, *, is_behind: bool) -> bool:
     Args:
         is_behind: Whether the drives have, or should have, a newer index than the database.
     """
-    has_backup = any(one.has_backup for one in evidence.drives)
+    has_backup = any(drive.has_backup for drive in evidence.drives)
     if not (evidence.way is Way.SERVE_DRIVES and evidence.database.is_sqlite and has_backup):
         return False
     if evidence.is_new or evidence.history.was_interrupted:
@@ -298,7 +300,7 @@ def _new_node(evidence: Evidence) -> Verdict | None:
         return _refuse(reason)
     if not evidence.way.initialises and evidence.way is not Way.MIGRATE:
         return _refuse(f"{data_dir.path} has no node. This creates one:\n  rs3gw init-node")
-    unknown = next((one for one in evidence.drives if one.is_unknown), None)
+    unknown = next((drive for drive in evidence.drives if drive.is_unknown), None)
     if unknown and not is_member and not evidence.settings.takes_over:
         # The drive that could not be examined may hold all that is left of an earlier node.
         may_return = unknown.reach is Reach.SILENT and evidence.way.serves
@@ -427,5 +429,5 @@ def _drives_ahead_of_lone_node(drives: tuple[Folder, ...]) -> list[str]:
     The list is empty if any of these drives was last written by a member of a cluster, because the
     other members then have the changes that the database lacks.
     """
-    newer = [one for one in drives if one.age is Age.NEWER]
-    return [one.path for one in newer] if all(one.was_alone for one in newer) else []
+    newer = [drive for drive in drives if drive.age is Age.NEWER]
+    return [drive.path for drive in newer] if all(drive.was_alone for drive in newer) else []
