@@ -1,4 +1,12 @@
-"""The admin pages of a restored or copied node: its confirmation, and its unknown files."""
+"""The admin pages for a restored or copied node: its confirmation, and its unknown files.
+
+Such a node is unconfirmed: it deletes and sends nothing until an operator confirms that it replaces
+the original. Unknown files are object files on the node's disks that its database does not know,
+usually because they were written after the restored backup.
+
+Any node may serve these pages. `with_node_values` collects a value from each node of the region for
+a page, and `needs_named_node` makes sure that a change runs on the node that it is meant for.
+"""
 
 from dataclasses import dataclass
 
@@ -32,7 +40,7 @@ from rs3gw.people.core.roles import CONFIRM_NODE
 
 @page("confirmation/", "confirmation")
 def confirmation(request: HttpRequest) -> HttpResponse:
-    """Show what the confirmation of a node would start; POST confirms."""
+    """Show what the confirmation of a node would start; a POST confirms the node."""
     if request.method != "POST":
         return _confirmation_page(request)
     return _confirm(request)
@@ -40,6 +48,7 @@ def confirmation(request: HttpRequest) -> HttpResponse:
 
 @needs_named_node
 def _confirm(request: HttpRequest) -> HttpResponse:
+    """Confirm this node, and redirect to the overview; after an error, back to the form."""
     if not request.user.has_perm(CONFIRM_NODE):
         raise PermissionDenied
     with errors_as_messages(request):
@@ -59,11 +68,13 @@ class NodeConfirmation:
 
 
 def _own_confirmation(request: HttpRequest) -> NodeConfirmation:
+    """Return this node's part of the confirmation page."""
     return NodeConfirmation(confirming.status(), not node_confirmation.why_not_confirmable())
 
 
 @with_node_values(NodeConfirmation, _own_confirmation)
 def _confirmation_page(request: HttpRequest, nodes: NodeValues[NodeConfirmation]) -> HttpResponse:
+    """Render the confirmation page, with the status of each node in `nodes`."""
     context = {
         "title": "Confirm this node" if is_for_one_node(request) else "Confirm a node",
         "nodes": nodes,
@@ -82,6 +93,7 @@ def unknown_files(request: HttpRequest) -> HttpResponse:
 
 @needs_named_node
 def _delete_unknown_files(request: HttpRequest) -> HttpResponse:
+    """Begin to delete this node's unknown files; the form says how many the user has seen."""
     if not request.user.has_perm(CONFIRM_NODE):
         raise PermissionDenied
     with errors_as_messages(request):
@@ -94,6 +106,7 @@ def _delete_unknown_files(request: HttpRequest) -> HttpResponse:
 @permission_required("cluster.view_node", raise_exception=True)
 @with_node_values(UnknownFiles, lambda request: unknown_report.report())
 def _unknown_files_page(request: HttpRequest, nodes: NodeValues[UnknownFiles]) -> HttpResponse:
+    """Render the page of unknown files, with the report of each node in `nodes`."""
     may_delete = request.user.has_perm(CONFIRM_NODE)
     context = {"title": "Unknown files", "nodes": nodes, "may_delete": may_delete}
     return respond(request, "console/unknown_files.html", context)

@@ -97,7 +97,7 @@ def forget_garbage(written_at: Mapping[str, float]) -> None:
 
 
 def recover_from_trash() -> None:
-    """Bring back the files of objects that were deleted after the backup."""
+    """Move files back from the disks' trash, if the restored index refers to them again."""
     disks = (disk for disk in disk_list.all_disks() if disk.can_be_listed)
     for folder in (data_folder(), *map(disk_folder, disks)):
         with suppress(OSError):
@@ -121,7 +121,7 @@ def entries_without_files() -> Iterator[Entry]:
 
 
 def can_read_alone(sha256: str) -> bool:
-    """Return whether this node's tables have a body, or enough pieces on readable disks."""
+    """Return whether this node can read a body without peers: whole, or from enough pieces."""
     if body_reads.has_body(sha256):
         return True
     files = body_locations.search_pieces(sha256).items()

@@ -22,7 +22,9 @@ from rs3gw.storage.disks import disk_list, disk_reserve, shared_space, unused_bo
 READ_BYTES = 1024 * 1024
 SPACE_CHECK_BYTES = 8 * 1024 * 1024
 UNFINISHED = ".partial"
-# Even a backup that frees room leaves so many reserves on a disk to which the node writes too.
+# The space that even a backup which frees room leaves free on a disk that the node writes to as
+# well, as a multiple of the disk's reserve. It is more than 1, so that the node can still store
+# objects.
 SHARED_DISK_RESERVES = 1.5
 _NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
 # Delays the bytes that are written; it may raise to end the write.
@@ -182,6 +184,7 @@ class FolderDestination:
             self._reserves = usual
 
     def _shares_disk_with_node(self) -> bool:
+        """Return whether the node keeps objects or its database on this folder's file system."""
         with self._explained():
             device = shared_space.space_at(self._path).device
         used = {disk.device for disk in disk_list.all_disks()}
@@ -272,7 +275,10 @@ def _is_private_to_service(path: Path) -> bool:
 
 
 def using_reserve(destination: Destination) -> AbstractContextManager[None]:
-    """For the writes that free room. A bucket has no reserve."""
+    """Return a context in which writes may use the space that backups otherwise leave free.
+
+    This is meant for writes that free room afterwards. It has no effect on an S3 bucket.
+    """
     if isinstance(destination, FolderDestination):
         return destination.using_reserve()
     return nullcontext()

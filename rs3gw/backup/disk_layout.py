@@ -9,7 +9,7 @@ FOLDER = "index"
 STORE_ID = "00000000"
 # The name of an empty file, before a `serial`: backups up to that are out of date.
 ENDED = "ended-"
-# The name of a folder with segments, before the ID of their key.
+# The prefix of a folder with the journal's files. The ID of their encryption key follows it.
 JOURNAL = "journal-"
 HEADS = "*.rs3gw-region"
 

@@ -101,17 +101,22 @@ class SurvivingFiles:
         if _is_intact(body_locations.search_unindexed(sha256), sha256):
             return True
         found = self._pieces_of(sha256)
-        # Without a goal, nothing repairs pieces.
+        # Without a protection goal, nothing would repair pieces later, so they do not count.
         if not found or protection_goal.read_uncached() is None:
             return False
         return sha256 in body_search.readable_from(n for n in found if _is_intact(found[n], n))
 
     def disks_of(self, sha256: str) -> dict[Piece, str]:
-        """Return where files of a body lie, intact or not."""
+        """Return the ID of the disk that has each copy or piece of a body, intact or not."""
         found = {**self._pieces_of(sha256), sha256: body_locations.search_unindexed(sha256)}
         return {pieces.piece_of(name): folder.id for name, folder in found.items() if folder}
 
     def _pieces_of(self, sha256: str) -> dict[str, Folder]:
+        """Return the folder of each piece of a body, by the piece's file name.
+
+        The pieces of all bodies with the same first two digits are listed at once and cached,
+        because a restore asks in the order of the hashes.
+        """
         if self._prefix != sha256[:2]:
             self._prefix, self._pieces = sha256[:2], _list_pieces(sha256[:2])
         return self._pieces.get(sha256, {})

@@ -1,7 +1,10 @@
-"""Lists the backups at a destination, for `rs3gw backup list`.
+"""Lists the backups at a destination, a folder or an S3 bucket, for `rs3gw backup list`.
+
+There are two kinds of backups. A node's backup is a single file. A region's backup is a small file,
+its head, whose contents lie in pack files in a folder beside the head.
 
 The names of the files are enough for the list. With the backup key, the list also shows which
-backups began during an import.
+backups began while a bucket was being imported from another store, and so are incomplete.
 """
 
 from collections.abc import Iterator
@@ -26,7 +29,10 @@ class Listed:
     """A backup at a destination.
 
     Attributes:
-        packs: The folder that has the contents of a region's backup.
+        instance: The ID of the installation that has made the backup, from the file's name.
+        packs: The folder that has the contents of a region's backup; "" for a node's backup.
+        is_deleted: Whether the file is hidden by a delete marker in a versioned bucket.
+        problem: Why the backup cannot be restored; "" if the names show no problem.
         importing_buckets: The buckets that lack objects which an import had not copied yet; None
             unless the backup was opened with its key.
     """
@@ -41,8 +47,11 @@ class Listed:
 
 
 def backups_in(destination: Destination, place: str) -> list[Listed]:
+    """Return the backups at a destination, sorted by name. `place` is its path or URL to show."""
+
     @cache
     def problem_of(folder: str) -> str:
+        """Return why a head with this folder of packs cannot be restored, or ""."""
         if not folder:
             return "it opens only under the name that it was written with"
         if any(name.endswith(PACK_SUFFIX) for name, _ in destination.walk(folder)) or any(
@@ -81,6 +90,7 @@ def with_imports(backup: Listed, location: finding.Location) -> Listed:
 
 
 def lines(backups: list[Listed]) -> Iterator[str]:
+    """Yield one line of text for each backup, and a second line if the backup is incomplete."""
     has_lines = any(one.instance for one in backups)
     for one in backups:
         facts = [

@@ -1,7 +1,14 @@
-"""Finds out whether the index on the disks is newer than this node's database.
+"""Finds out whether the index on a node's disks is newer than the node's database.
 
-A node that went on with that database would replace it. So its start is refused, unless it is
-unconfirmed; then its confirmation warns.
+The index is the metadata of all objects, which lives in the database. A node without enough peers
+also keeps a backup of the index on its object disks, with a journal of the later changes. If an old
+or empty database is put in place, a node that ran with it would overwrite that better backup. So
+the start is refused. An unconfirmed (restored or copied) node may start, because it overwrites
+nothing, but the operator is warned before confirming it.
+
+Two things are compared. Each backup has a serial, which is also written into its disk's stamp file,
+and the database remembers the serials that it has issued for each disk (`Expected`). And each
+record of the journal has a position, which the database must have reached too.
 """
 
 import shlex
@@ -39,13 +46,21 @@ class Database(Enum):
     OWN = auto()
     EMPTY = auto()
     DAMAGED = auto()
-    # The data directory has had another writer id, and the database still has that one.
+    # The database has a writer ID that this data directory had earlier, but has replaced since.
     FORMER = auto()
     FOREIGN = auto()
 
 
 class Backup(NamedTuple):
-    """A backup of the index. Its `serial` is the generation that its disk got for it."""
+    """A backup of the index on one disk.
+
+    Attributes:
+        serial: The generation that the disk's stamp got for this backup, about its Unix time.
+        path: The path of the disk.
+        has_stamp: Whether the disk has a stamp file, which disks of older releases lack.
+        is_of_member: Whether the stamp says that the node had peers.
+        last_record: The newest record of the journal on the disk, if it was read and has any.
+    """
 
     serial: int
     path: str
@@ -56,29 +71,36 @@ class Backup(NamedTuple):
     last_record: Span | None = None
 
     def describe(self) -> str:
+        """Return "from DATE TIME UTC", with the time of the newest change in backup or journal."""
         at_ms = max(1000 * self.serial, self.last_record.written_ms if self.last_record else 0)
         return f"from {clock.from_ms(at_ms):%F %T} UTC"
 
 
 def describe_if_newer(database: Database, paths: Sequence[str]) -> str:
-    """Say from when the index on these disks is, if it has more than the database; else ""."""
+    """Return "from DATE TIME UTC" if these disks have a newer index than the database; else ""."""
     has_copies = bool(index_copies.load().copies)
     newer = [
         one
         for one, known, lacks_records in _compare(database, paths)
         if one.serial > known.highest or (lacks_records and has_copies)
-        # A member that joins again takes its disks back once it has the index of the others.
+        # Ignore a member's backup on a disk that is not listed. A member that joins again takes its
+        # disks back once it has the index from the other members.
         if not one.is_of_member or disk_list.find(one.disk_id)
     ]
     return _describe_newest(newer) if newer else ""
 
 
 def _describe_newest(backups: Iterable[Backup]) -> str:
+    """Return the description of the newest backup. The descriptions sort by their time."""
     return max(one.describe() for one in backups)
 
 
 def why_not_added(path: str) -> str:
-    """Return "" unless a disk of this node's name has a backup that the database does not know."""
+    """Return why the disk at this path must not be added to the node; "" if it may be.
+
+    A disk is refused if it has a backup of an index that this database does not know, because that
+    backup may be all that is left of a lost node.
+    """
     folder = disk_folder(disk_probes.new_disk(path))
     expected, state = disk_stamps.expectations(), index_copies.load()
     ended = folder.run(partial(ended_serial, [path]))
@@ -95,7 +117,7 @@ def why_not_added(path: str) -> str:
 
 
 def recovery_command() -> str:
-    """Return what recovers this node with its own settings and key."""
+    """Return the shell command that recovers this node with its own settings and key."""
     file = Path(settings.RS3GW_ENV_FILE).absolute()
     if file == systemd_node.SETTINGS:
         return "rs3gw setup --recover --systemd"
@@ -118,6 +140,7 @@ def find() -> list[Backup]:
 
 
 def warnings() -> Iterator[str]:
+    """Yield the warning that confirming this node gives up a newer index, if the disks have one."""
     if newer := find():
         yield (
             f"Warning: the disks have a newer index, {_describe_newest(newer)}. Confirming the "
@@ -127,7 +150,13 @@ def warnings() -> Iterator[str]:
 
 
 def note_restore(created_at: str) -> None:
-    """`created_at` is that of the backup; "" if it has no index."""
+    """Record that the database was restored from a backup, and which serial the disks have now.
+
+    The node may then start although its disks are newer.
+
+    Args:
+        created_at: The backup's time in ISO format; "" if the backup has no index.
+    """
     restored = int(datetime.fromisoformat(created_at).timestamp()) if created_at else 0
     disk_stamps.note_restore(restored=restored, found=_newest_serial())
 
@@ -139,14 +168,18 @@ def note_recovery() -> None:
 
 
 def own_paths() -> list[str]:
+    """Return the paths of the node's disks, from its list of disks and from its settings."""
     known = (disk.path for disk in disk_list.all_disks() if disk.path)
     return list(dict.fromkeys([*known, *settings.RS3GW_BODY_DIRS]))
 
 
 def database_state() -> Database:
-    """Look at a database that may lack tables or migrations."""
+    """Return whose the database is, by comparing its writer ID with the data directory's.
+
+    This also works on a database that lacks tables or migrations.
+    """
     is_sqlite = connection.vendor == "sqlite"
-    # Beside a missing file, SQLite would delete the log that belongs to it.
+    # Do not open a missing file, because SQLite would then delete its write-ahead log.
     is_unopened = is_sqlite and connection.connection is None
     if is_unopened and not Path(connection.settings_dict["NAME"]).exists():
         return Database.EMPTY
@@ -159,7 +192,8 @@ def database_state() -> Database:
         return Database.DAMAGED
     if actor is None:
         return Database.EMPTY
-    # In this order, because another process may be adopting the proposed identity right now.
+    # A restore first proposes an identity and then adopts it. Read the proposed identity first,
+    # because another process may be adopting it right now.
     proposed = identity.load_proposed()
     identity.load.cache_clear()
     own = identity.load() if identity.path().exists() else None, proposed
@@ -173,8 +207,14 @@ def _has_table(name: str) -> bool:
 
 
 def _compare(database: Database, paths: Sequence[str]) -> Iterator[tuple[Backup, Expected, bool]]:
-    """Yield each backup, what the database knows of its disk, and whether it lacks records."""
-    # First, because a running node's database is never behind records that were read before.
+    """Compare each of the node's backups on these disks with the database.
+
+    Yields:
+        The backup, what the database expects of its disk's stamp, and whether the journal on that
+        disk has records that the database lacks.
+    """
+    # Read the disks before the database. A running node's database is then never behind the
+    # records.
     backups = list(map(_with_last_record, _own_backups(paths)))
     has_notes = database is Database.OWN and _has_table(JournalNote._meta.db_table)
     position = notes.last_position() if has_notes else 0
@@ -183,7 +223,8 @@ def _compare(database: Database, paths: Sequence[str]) -> Iterator[tuple[Backup,
     for backup in backups:
         known = expected[backup.disk_id]
         if database is Database.OWN and not backup.has_stamp and not known.highest:
-            # Stored up to 6287348a: no stamps, and only the data directory counts the backups.
+            # Builds up to commit 6287348a wrote no stamps. Only a file in the data directory has
+            # the serials of their backups.
             state = index_copies.load()
             issued = 0 if backup.serial == state.newer_serial else state.serial
             known = Expected(issued=issued, noticed=max(state.serial, state.newer_serial))
@@ -191,6 +232,7 @@ def _compare(database: Database, paths: Sequence[str]) -> Iterator[tuple[Backup,
 
 
 def _with_last_record(backup: Backup) -> Backup:
+    """Return the backup with the newest journal record on its disk, if that can be read."""
     try:
         records = segments.read_disk(backup.path, [backup.key_id]).records
     except OSError:
@@ -200,18 +242,24 @@ def _with_last_record(backup: Backup) -> Backup:
 
 
 def _is_newer(record: Span | None, position: int, known: Expected) -> bool:
+    """Return whether a journal record is newer than the database, which is at `position`."""
     if record is None:
         return False
-    # A restored database has no position, but the time of its backup.
+    # A restored database has no position, so the time of its backup is compared instead.
     return record.last > position if position else record.written_ms // 1000 > known.issued
 
 
 def _newest_serial() -> int:
+    """Return the highest serial of this node's backups on its disks; 0 without any."""
     return max((one.serial for one in _own_backups(own_paths())), default=0)
 
 
 def _own_backups(paths: Sequence[str]) -> list[Backup]:
-    """Leave out those of other nodes, and those that were ended."""
+    """Return this node's backups on these disks.
+
+    Backups of other nodes are left out, and so are backups that the node has declared obsolete
+    ("ended") when it stopped keeping its index on its disks.
+    """
     found, ended = list[Backup](), 0
     for path in paths:
         # A disk that hangs now is compared when it returns.
@@ -220,12 +268,14 @@ def _own_backups(paths: Sequence[str]) -> list[Backup]:
             found += folder.run(partial(_backups_on, path))
             ended = max(ended, folder.run(partial(ended_serial, [path])))
     keys = {key_id(index_copies.key(secret), STORE_ID) for secret in secretbox.node_secrets()}
-    # An old system disk may have a former key.
+    # A backup with an unknown key counts too if its disk is listed, because a data directory that
+    # was put back from an old copy may have only a former key.
     own = (b for b in found if b.key_id in keys or (b.has_stamp and disk_list.find(b.disk_id)))
     return [backup for backup in own if backup.serial > ended]
 
 
 def _backups_on(path: str) -> list[Backup]:
+    """List all backups on one disk, by the names of their head files. This may hang."""
     return [
         Backup(
             serial=int(name.made_at.timestamp()),

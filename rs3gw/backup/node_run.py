@@ -112,6 +112,7 @@ class NodeRun(Run):
         )
 
     def _finish(self, destination: Destination, stream: services.BackupStream) -> None:
+        """Delete the expired backups, and report the new backup with its notes and problems."""
         size_bytes, damaged = self.report.total_bytes, len(stream.left_out)
         notes = [*self._limits(stream), *self._delete_expired(destination, self.report.file)]
         problem = ""

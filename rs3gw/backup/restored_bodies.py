@@ -1,7 +1,12 @@
-"""Stores the bodies of a backup file, while the database of this node is being replaced.
+"""Writes the object contents from a backup file to the disks, during the restore of a node.
 
-The placer needs a running node. So this plans and writes the files as that does, but records none:
-the backup's tables are not migrated yet, and the disks are indexed at the end.
+A body is the content of an object, named by its SHA-256. A small body is stored in the database. A
+large body is stored as whole files or as erasure-coded pieces, of which any `k` give the body. The
+region's protection goal determines a `Plan`, which says which files each body should have.
+
+A running node has other code for this, the placer, which cannot be used while the database is being
+replaced. This module plans and writes the files in the same way, but does not record their
+locations: the backup's tables are not migrated yet, and the restore scans the disks at its end.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -32,22 +37,28 @@ from rs3gw.storage.models import ObjectVersion
 
 
 class RestoredBodies:
-    """Takes the bodies in the order of their hashes, after all rows."""
+    """Stores the bodies of one restore. They must come after all rows, sorted by their hashes."""
 
     def __init__(self, node_id: str) -> None:
         self._node_id, self._surviving = node_id, SurvivingFiles()
 
     def is_on_disks(self, sha256: str) -> bool:
+        """Return whether the disks still have this body intact, so that it need not be stored."""
         return self._surviving.can_read(sha256)
 
     def store(self, sha256: str, chunks: Iterable[bytes]) -> None:
-        """Raises `StorageFull`. If `chunks` raises, nothing of the body stays."""
+        """Store one body from its chunks. If iterating over `chunks` raises, nothing of it stays.
+
+        Raises:
+            StorageFull: The disks cannot take the body.
+        """
         files = _Files(self._plan, self._node_id, sha256, self._surviving.disks_of(sha256))
         try:
             body = blobs.stage_raw(chunks, sink=files.receive)
             if body.inline is not None:
                 rows.upsert_inline(sha256, body.inline)
-            # The original may still use its S3 body store, so nothing is written there yet.
+            # A body that the S3 body store has needs no file. Any other body goes to the disks,
+            # because the original node may still use that store, so nothing is written there yet.
             elif not _is_in_s3_body_store(sha256):
                 files.install(body.sha256_hex)
         finally:
@@ -55,10 +66,11 @@ class RestoredBodies:
 
     @cached_property
     def _plan(self) -> Plan | None:
-        """Return None if each body is to have one whole copy, which the queue then protects.
+        """The plan for the files of each body; None if each body is to get one whole copy.
 
-        A member cannot reach the others before it has started. And where the protected files would
-        not fit, it is better to have all objects than to protect some.
+        With None, background repair adds the protection later. That is the case on a member of a
+        cluster, which cannot reach its peers before it has started. It is also the case if the
+        protected files would not fit, because having all objects is better than protecting some.
         """
         goal = protection_goal.read_uncached()
         if goal is None or settings.RS3GW_BODY_STORE == "s3" or cluster.has_other_members():
@@ -69,6 +81,7 @@ class RestoredBodies:
 
 
 def _has_room_for_all(plan: PiecePlan) -> bool:
+    """Return whether this node's disks can take all restored objects, coded by this plan."""
     is_large = Q(size_bytes__gte=CODED_BYTES_MIN)
     is_in_file = Q(size_bytes__gt=settings.RS3GW_INLINE_BODY_MAX_BYTES)
     sizes = ObjectVersion._base_manager.aggregate(
@@ -82,6 +95,7 @@ def _has_room_for_all(plan: PiecePlan) -> bool:
 
 
 def _is_in_s3_body_store(sha256: str) -> bool:
+    """Return whether the node keeps bodies at an S3 endpoint, and this body is intact there."""
     try:
         return settings.RS3GW_BODY_STORE == "s3" and s3_bodies.is_intact(sha256)
     except BodyStoreDown:
@@ -89,7 +103,15 @@ def _is_in_s3_body_store(sha256: str) -> bool:
 
 
 class _Files:
-    """The files of one body. They replace its damaged ones, on the disks in `damaged`."""
+    """Writes the copies or pieces of one body as temporary files, and then moves them into place.
+
+    The incoming chunks are gathered into segments, and each segment is cut into one part for each
+    file.
+
+    Args:
+        damaged: The ID of the disk on which each damaged file of the body lies. The new file is
+            written to the same disk, and so replaces the damaged file.
+    """
 
     def __init__(
         self, plan: Plan | None, node_id: str, sha256: str, damaged: Mapping[Piece, str]
@@ -101,11 +123,13 @@ class _Files:
         self._temporary: Mapping[Piece, TemporaryFile] = {}
 
     def receive(self, chunks: Iterator[bytes]) -> None:
+        """Write each full segment of these chunks to the temporary files."""
         for chunk in chunks:
             for some in self._gatherer.add(chunk):
                 self._write(some)
 
     def install(self, sha256: str) -> None:
+        """Write the last segment, and give the temporary files their final names."""
         self._write(self._gatherer.rest, sha256)
         try:
             for piece, file in self._temporary.items():
@@ -117,9 +141,15 @@ class _Files:
         self._temporary = {}
 
     def discard(self) -> None:
+        """Delete the temporary files, unless `install` has moved them."""
         segment_writes.discard(self._temporary.values())
 
     def _write(self, chunks: Sequence[Block], sha256: str = "") -> None:
+        """Append one segment to the temporary files, which the first segment creates.
+
+        `sha256` is given with the last segment only. `StorageFull` is raised if fewer files could
+        be written than are needed to read the body.
+        """
         if self._cutter is None:
             self._cutter = cutter = Cutter(self._wanted(), self._terms.name, 0)
             segment = cutter.cut(chunks, sha256)
@@ -133,7 +163,11 @@ class _Files:
             raise StorageFull.because("The body cannot be written", error)
 
     def _wanted(self) -> Sequence[Piece]:
-        """The first segment shows whether the body is large enough to be coded."""
+        """Return the copies or pieces to write for this body.
+
+        This is called with the first segment, which shows whether the body is large enough to be
+        coded.
+        """
         if self._plan is None:
             return [WHOLE]
         size_bytes = self._gatherer.size_bytes

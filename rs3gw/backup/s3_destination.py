@@ -32,7 +32,7 @@ _PATH_REFUSALS = frozenset({"SecondLevelDomainForbidden", "PathStyleDomainForbid
 # A lock is extended by so much more than it must be, so that not each backup renews all.
 LOCK_MARGIN_SHARE = 0.25
 _NO_VERSIONS = frozenset({"AccessDenied", "NotImplemented", "MethodNotAllowed"})
-# Providers have many codes for a full bucket.
+# Matches the errors by which S3 providers say that a bucket is full. They have no common code.
 _FULL = re.compile("quota|storagefull|is full|insufficient|cap.?exceeded", re.IGNORECASE)
 _ADVICE = {
     "SlowDown": "The provider is busy. Try again later.",

@@ -104,16 +104,18 @@ class Run(threading.Thread, ABC):
             folder_mounts.require_usual_disk(self.schedule)
 
     def _note_lines(self, names: list[str]) -> bool:
-        """Note who else has backups there; return whether this instance has none yet.
+        """Record which installations have backups among `names`; return whether this one has none.
 
-        Call this before deleting any backup.
+        A line is the series of backups of one installation. Call this before deleting any backup.
         """
         self._note_unknown(names)
         self._update(last_of_lines=other_instances.last_of_lines(names))
         return other_instances.own_line() not in map(backup_lines.line_of, names)
 
     def _note_unknown(self, names: list[str]) -> None:
-        # Members make the region's backups in turn, and bring an old database up to date.
+        """Record a backup among `names` that is newer than the database, so that it is kept."""
+        # In a cluster, an unknown backup is no sign of an old database: the members make the
+        # region's backups in turn, and they bring an old database up to date.
         if self.schedule.is_regional and len(node_backups.node_ids()) > 1:
             return
         line, now = other_instances.own_line(), clock.now()
@@ -161,6 +163,7 @@ class Run(threading.Thread, ABC):
         self._end(BackupState.DONE, f"{of_imports} {problem}".strip())
 
     def _lasting_lines(self) -> Iterator[str]:
+        """Yield the notes that explain why some backups are kept beyond the schedule's limit."""
         if backup_states.kept_through(self.schedule, self.report):
             yield (
                 f"{self.report.unknown_file} was newer than this node's database, and may have "

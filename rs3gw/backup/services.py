@@ -464,13 +464,20 @@ def replace_database(
     reason: str = node_confirmation.RESTORED,
     saves_room: bool = False,
 ) -> tuple[Summary, Mapping[str, float]]:
-    """Do the first part of `restore_from`; also return the garbage that the backup names.
+    """Replace the node's database and identity by those of a backup, as the first part of a restore.
 
-    The node gets a new writer id: other nodes may know changes that it made after the backup, under
-    the numbers that it would use again. In a region it joins as with a new disk.
+    The node is marked as unconfirmed, and gets a new writer ID. Other nodes may know changes that
+    it made after the backup, under the numbers that it would otherwise use again. In a region, it
+    then joins like a node with a new disk.
 
     Args:
+        reader: Passes the backup's contents to the `Restorer` that it is given.
+        is_replacing: Whether an existing node may be overwritten.
+        reason: The text that tells the operator why the node is unconfirmed.
         saves_room: Whether SQLite writes the index only once, for a disk that may be nearly full.
+
+    Returns:
+        The summary of the backup, and the bodies that the backup lists as garbage.
     """
     require_stopped()
     if identity.path().exists() and not is_replacing:

@@ -23,6 +23,7 @@ from rs3gw.backup.core.backup_format import ROWS_BYTES, BackupDamaged, Writer
 from rs3gw.common import database, process_state
 
 CHUNK_ROWS = 1000
+# The number of rows that one DELETE statement names.
 DELETED_ROWS = 512
 LOAD_CACHE_KIB = 256 * 1024
 Model = type[models.Model]
@@ -116,7 +117,7 @@ _WITH_INDEX = frozenset(
         "notifications.notification",
     }
 )
-# Work on the files of one node, which begins anew after a restore.
+# The tables that track work on the files of one node. That work begins anew after a restore.
 _WORK_ON_FILES = frozenset(
     {
         *(f"replication.{n}" for n in ("healingitem", "healingjob", "damagedbody", "dropmark")),
@@ -124,13 +125,14 @@ _WORK_ON_FILES = frozenset(
         "cluster.leaverun",
     }
 )
-# These rows are of use only beside the node's own disks.
+# The tables whose rows are of use only together with the node's own disks.
 _WITH_DISKS = frozenset(
     f"storage.{name}" for name in ("multipartupload", "uploadpart", "diskstamp", "unknownfile")
 )
 
 
 def backed_up_models(*, has_index: bool, models_of: Apps = apps) -> dict[str, Model]:
+    """Return the tables of a node's backup file, with or without the index of objects."""
     left_out = _NOT_BACKED_UP if has_index else _NOT_BACKED_UP | _WITH_INDEX
     return _models_except(left_out, models_of)
 
@@ -146,6 +148,7 @@ def journaled_models() -> dict[str, Model]:
 
 
 def _models_except(left_out: Collection[str], models_of: Apps = apps) -> dict[str, Model]:
+    """Return all managed models by their labels, except those whose label is in `left_out`."""
     return {
         model._meta.label_lower: model
         for model in models_of.get_models(include_auto_created=True)
@@ -167,7 +170,7 @@ def last_migrations() -> list[list[str]]:
 @process_state.resettable
 @cache
 def _leaf_migrations() -> list[tuple[str, str]]:
-    # Without a connection, which would create a missing database.
+    # The loader gets no connection, because connecting would create a missing database.
     return list(MigrationLoader(None).graph.leaf_nodes())
 
 
@@ -265,6 +268,7 @@ class Loader:
         self._tables = _models_except(left_out, models_of)
 
     def model(self, table: str) -> Model:
+        """Return the model of a table in the backup; raise `BackupDamaged` for an unknown table."""
         if table not in self._tables:
             raise _unknown_table(table)
         return self._tables[table]
@@ -300,7 +304,7 @@ class Loader:
             cursor.executemany(statement, values)
 
     def delete_rows(self, table: str, keys: Iterable[Any]) -> None:
-        """Delete rows by their primary keys, and none that refer to them."""
+        """Delete rows by their primary keys, without cascading to the rows that refer to them."""
         meta = self.model(table)._meta
         rows = f"{_quote_name(meta.db_table)} WHERE {_quote_name(str(meta.pk.column))} IN"
         for some in stream_batches.by_count(keys, DELETED_ROWS):

@@ -62,11 +62,12 @@ def back_up_index(**_: object) -> NextRun:
     elif index_copies.is_ended():
         copy_upkeep.end(state)
     else:
-        # The disks keep what they have.
+        # No backups are wanted just now, but they have not ended either. Stop updating them, and
+        # leave the files on the disks.
         opening.give_up_backups()
         opening.end()
         spare_drives.keep_room(())
-    # A disk fails without a commit.
+    # The task never goes idle, because a disk can fail without a commit that would wake the task.
     return AGAIN
 
 

@@ -56,7 +56,7 @@ class UnknownFiles:
 
 
 def plan_search() -> None:
-    """Note what the index may have missed, before the node changes anything."""
+    """Schedule the search for files that the index may have missed. Call this before any write."""
     # Members share the storage classes, and have seen what was moved while this one was down.
     is_covered = cluster.has_other_members() and node_confirmation.is_confirmed()
     location_fill.plan_after_gap(

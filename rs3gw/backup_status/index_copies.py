@@ -1,6 +1,12 @@
-"""What a node knows of its index on its object disks: a backup, and the journal since then.
+"""Keeps the node's record of the backups of its index on its object disks, and reports on them.
 
-It is in a file: a row would be a change that needs the next backup.
+The index is the metadata of all objects, in the database. If the region has too few nodes to keep
+enough copies of the index, each node keeps a backup on several of its own disks, with a journal of
+the later changes. `rs3gw.backup.on_disks` writes those backups. This module has the light parts
+that requests and status pages need too.
+
+The record (`State`) is a JSON file in the data directory. It cannot be a row in the database,
+because saving that row would be a change that calls for the next backup.
 """
 
 import json
@@ -22,22 +28,29 @@ from rs3gw.common.private_file import write_durably
 from rs3gw.storage.core.disk_states import MARKER_NAME, Disk
 from rs3gw.storage.disks import disk_list
 
+# The file with the `State`, and the file with a fingerprint of the key that was last shown to an
+# operator.
 FILE_NAME, SHOWN_KEY_FILE_NAME = "index-copies.json", "disk-key-shown"
+# How long a backup may be due before the status reports that as a problem.
 LATE_SECONDS = 600.0
 KEY_COMMAND = "rs3gw backup disk-key"
 
 
 @dataclass(slots=True, kw_only=True)
 class Copy:
-    """The backup on one disk.
+    """The record of the backup on one disk.
 
     Attributes:
-        made_at: It has all changes before this time; 0 until it is complete.
-        position: Where the journal continues it; 0 if none does.
-        mark: Differs from that of the index once that has changed; "" without a catalog.
-        basis: Differs once something has changed that the journal does not have.
-        failures: In a row.
-        returned_ms: That of the disk when the backup began there.
+        made_at: The Unix time before which the backup has all changes; 0 until it is complete.
+        position: The journal's position at which the journal continues the backup; 0 without one.
+        mark: The fingerprint of the index at the backup, which differs from the current one once
+            the index has changed; "" until the node has a catalog of this disk's backup.
+        basis: The fingerprint of the facts that the journal does not record, such as the secrets.
+        tried_at: The Unix time of the last attempt.
+        failures: The number of failed attempts in a row.
+        problem: The error of the last attempt; "" after a success.
+        returned_ms: The disk's `returned_ms` when its backups began. If the disk has another value
+            now, it has been away since, and its backup cannot be trusted.
     """
 
     made_at: float = 0.0
@@ -52,13 +65,15 @@ class Copy:
 
 @dataclass(slots=True, kw_only=True)
 class State:
-    """`copies` are by the ID of the disk.
+    """The record of all backups on this node's disks.
 
     Attributes:
-        behind_since: Since when a backup is due; else 0.
-        serial: The time in the name of the newest backup. It grows whatever the clock does.
-        key_ids: Those of the keys that this node has used; empty if it keeps no backup.
-        newer_serial: Stored up to 6287348a: that of a backup that a restore has passed over.
+        copies: The backup on each disk, by the disk's ID.
+        behind_since: The Unix time since which a backup has been due; 0 if none is due.
+        serial: The time in the name of the newest backup. It grows even if the clock is set back.
+        key_ids: The IDs of the keys that this node has used; empty if it keeps no backup.
+        newer_serial: The serial of a backup that a restore has passed over. Only builds up to
+            commit 6287348a have stored it.
     """
 
     copies: dict[str, Copy] = field(default_factory=dict)
@@ -70,12 +85,14 @@ class State:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IndexBackup:
-    """A node's index on its object disks.
+    """The status of the index on the disks, for commands, the admin and the REST API.
 
     Attributes:
-        disks: Those that have every change that the node has answered.
-        made_at: The time of their oldest backup.
-        is_current: No disk that should have the index lacks a part of it.
+        disks: The paths of the disks that have every change that the node has acknowledged.
+        made_at: The time of the oldest backup on those disks; None if there is none.
+        is_current: Whether each disk that should have the index has all of it.
+        problem: Why a disk lacks a part of the index; "" if no reason is known.
+        was_key_shown: Whether an operator has been given the current key of the backups.
     """
 
     made_at: datetime | None
@@ -86,6 +103,7 @@ class IndexBackup:
     key_command: str = KEY_COMMAND
 
     def not_covered(self) -> Iterator[str]:
+        """Yield a sentence for each risk against which these backups do not protect."""
         where = ""
         if self.made_at is None:
             yield f"The index, with the smallest objects: it is on no disk yet. {self._why_not()}"
@@ -105,26 +123,36 @@ class IndexBackup:
             yield f"The index, if all of those disks fail with the database. {self._why_not()}"
 
     def _why_not(self) -> str:
+        """Return a sentence that says why a disk lacks the index."""
         if not node_confirmation.is_confirmed():
             return "An unconfirmed node does not write it there."
         return self.problem or "The node is writing it."
 
 
 def wanted_count() -> int:
-    """Return on how many disks this node should keep its index."""
+    """Return on how many disks this node should keep its index: one more than may fail, or 0."""
     goal = protection_goal.current()
     return goal.disks + 1 if goal and disk_list.all_disks() and not is_ended() else 0
 
 
 def is_ended() -> bool:
-    """Return whether the nodes alone have enough copies. A missing goal or disk ends nothing."""
+    """Return whether the other nodes have enough copies of the index, so that the disks need none.
+
+    A missing protection goal or a missing disk does not end the backups.
+    """
     goal = protection_goal.current()
     others = sum(one.is_counted and not one.is_self for one in cluster.snapshot().members)
     return goal is not None and others >= goal.disks
 
 
 def may_have_journal() -> bool:
-    """Every answer asks this, so it only reads memory once the node has started."""
+    """Return False if the journal is known to be off, so that an answer need not wait for it.
+
+    This is called for every answer, so it only reads memory once the node has started.
+
+    Raises:
+        OperationalError: The node has backups, but the journal's state file cannot be used.
+    """
     try:
         state = journal_state.shared()
     except OSError as error:
@@ -154,6 +182,7 @@ def current_disks(state: State) -> list[Disk]:
 
 
 def _holders() -> dict[str, Holder]:
+    """Return the disks that get the journal, by ID; none on an unconfirmed node or an error."""
     try:
         return journal_state.shared().holders() if node_confirmation.is_confirmed() else {}
     except OSError:
@@ -161,7 +190,7 @@ def _holders() -> dict[str, Holder]:
 
 
 def status() -> IndexBackup | None:
-    """Return None on a node that does not keep its index on its disks."""
+    """Return the status of the index on the disks; None if the node keeps none there."""
     if not (count := wanted_count()):
         return None
     state = load()
@@ -178,6 +207,7 @@ def status() -> IndexBackup | None:
 
 
 def _problems(state: State, disks: list[Disk]) -> Iterator[str]:
+    """Yield the known problems with the backups and the journal on these disks."""
     holders = _holders()
     for disk in disks:
         if problem := state.copies[disk.id].problem:
@@ -189,20 +219,30 @@ def _problems(state: State, disks: list[Disk]) -> Iterator[str]:
 
 
 def is_key_on_disks() -> bool:
-    """Return whether the node has nothing but its disks, so that they need its key."""
+    """Return whether the node copies its secret key to the disks that have a backup.
+
+    It does so if it has generated the key itself, and its data directory is one of its disks.
+    Otherwise the key would be lost together with that disk.
+    """
     return settings.RS3GW_HAS_OWN_KEY and _path(MARKER_NAME).exists()
 
 
 def key(secret_key: str = "") -> str:
-    """It follows from the secret key, so a restore of any backup leaves it the same."""
+    """Return the key that encrypts the backups, derived from `secret_key` or the node's own.
+
+    As the key is derived and not random, it stays the same when the node is restored from any
+    backup.
+    """
     return derive_key(secret_key or settings.SECRET_KEY, "index-on-disks").hex()
 
 
 def key_fingerprint() -> str:
+    """Return a short text that identifies the backups' key without revealing it."""
     return derive_key(key(), "fingerprint")[:8].hex()
 
 
 def note_key_shown() -> None:
+    """Record that an operator has been given the current key of the backups."""
     write_durably(_path(SHOWN_KEY_FILE_NAME), key_fingerprint(), mode=0o644)
 
 
@@ -212,6 +252,7 @@ def has_key_changed() -> bool:
 
 
 def load() -> State:
+    """Read the state from its file; return an empty state if the file is absent or damaged."""
     if not (text := _read(FILE_NAME)):
         return State()
     try:
@@ -221,11 +262,13 @@ def load() -> State:
 
 
 def save(state: State) -> None:
+    """Write the state durably, unless it is unchanged."""
     if state != load():
         write_durably(_path(FILE_NAME), json.dumps(json_codec.encode(state)))
 
 
 def _read(name: str) -> str:
+    """Return the text of a file in the data directory; "" if the file is absent."""
     try:
         return unchanged_files.read_bytes(_path(name)).decode("latin-1")
     except FileNotFoundError:

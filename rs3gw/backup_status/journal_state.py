@@ -1,6 +1,11 @@
-"""How far the journal is written, and to which disks: a small file that all processes map.
+"""Shares among a node's processes how far the journal is written, and to which disks.
 
-It is never synced. A node that starts reads the journal on its disks instead.
+The journal is a log of changed database rows, which a node writes to several of its object disks so
+that it can recover a lost database. Each change has a position, a number that only grows. Each
+process appends to files of its own, called segments.
+
+The shared state is a small file that all processes map into memory. It is never synced, because a
+node that starts rebuilds the state from the journal on its disks.
 """
 
 import fcntl
@@ -20,12 +25,14 @@ from django.conf import settings
 from rs3gw.common import data_location, process_state
 
 FILE_NAME = "journal.state"
+# The size of the file, and of the four 64-bit numbers at its start. The holders follow as JSON.
 FILE_BYTES, NUMBERS_BYTES = 8192, 32
+# The index of each of the four numbers. The last is the length of the JSON text.
 _PHASE, _POSITION, _WRITTEN_BYTES, _HOLDERS_BYTES = range(4)
 
 
 class Phase(IntEnum):
-    """`UNKNOWN` until a process has compared the database with the disks."""
+    """Whether the journal is written; `UNKNOWN` until database and disks have been compared."""
 
     UNKNOWN = 0
     OFF = 1
@@ -34,13 +41,14 @@ class Phase(IntEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Holder:
-    """A disk that gets the records.
+    """A disk that gets the records of the journal.
 
     Attributes:
-        since: It has all records behind this position.
-        cut: Changes when a backup begins there. Each process then begins a new segment.
-        cut_bytes: `written_bytes` at that time.
-        problem: Why it was passed over; it then gets no more records.
+        since: The disk has all records after this position.
+        cut: A token that changes when a backup begins on the disk. Each process then begins a new
+            segment, so that the older segments can be deleted after the backup.
+        cut_bytes: The state's `written_bytes` at that time.
+        problem: Why the disk gets no more records; "" while it does get them.
     """
 
     since: int
@@ -50,7 +58,7 @@ class Holder:
 
 
 class JournalState:
-    """Change it only while it is `locked`."""
+    """The mapped state file. Anybody may read it, but it may only be changed while `locked`."""
 
     def __init__(self, path: Path) -> None:
         self._lock = threading.Lock()
@@ -66,6 +74,7 @@ class JournalState:
 
     @contextmanager
     def locked(self) -> Iterator[None]:
+        """Hold the lock against both the other threads and the other processes of the node."""
         with self._lock:
             fcntl.flock(self._file, fcntl.LOCK_EX)
             try:
@@ -75,27 +84,35 @@ class JournalState:
 
     @property
     def phase(self) -> int:
+        """The value of the current `Phase`."""
         return self._numbers[_PHASE]
 
     @property
     def position(self) -> int:
+        """The position up to which the journal is written."""
         return self._numbers[_POSITION]
 
     @property
     def written_bytes(self) -> int:
+        """The bytes of all records that were written since the last `reset`."""
         return self._numbers[_WRITTEN_BYTES]
 
     def reset(self, phase: Phase, position: int = 0) -> None:
+        """Set phase and position, and forget the holders and the written bytes."""
         self._numbers[_PHASE], self._numbers[_POSITION] = phase, position
         self._numbers[_WRITTEN_BYTES] = 0
         self.set_holders({})
 
     def advance(self, position: int, size_bytes: int) -> None:
+        """Record that a record of this size, which ends at `position`, was written."""
         self._numbers[_POSITION] = position
         self._numbers[_WRITTEN_BYTES] += size_bytes
 
     def holders(self) -> dict[str, Holder]:
-        """Return them by the ID of the disk. Without the lock, it may miss them during a change."""
+        """Return the holders by the ID of their disk.
+
+        A caller without the lock may get an empty result while another process changes them.
+        """
         text = self._memory[NUMBERS_BYTES:][: self._numbers[_HOLDERS_BYTES]]
         try:
             return msgspec.json.decode(text, type=dict[str, Holder])
@@ -109,7 +126,7 @@ class JournalState:
 
 
 _by_directory: dict[Path, JournalState] = process_state.resettable({})
-# A child would share its parent's lock.
+# A forked child opens the file again, because it would otherwise share its parent's `flock`.
 os.register_at_fork(after_in_child=_by_directory.clear)
 
 
@@ -119,7 +136,8 @@ def shared() -> JournalState:
     if (state := _by_directory.get(directory)) is None:
         state = JournalState(directory / FILE_NAME)
         if state.phase != Phase.UNKNOWN and not data_location.may_be_in_use():
-            # The power may have failed since, or the database may be another one.
+            # No other process runs, so the state is from an earlier run. The power may have failed
+            # since, or the database may have been replaced.
             with state.locked():
                 state.reset(Phase.UNKNOWN)
         state = _by_directory.setdefault(directory, state)

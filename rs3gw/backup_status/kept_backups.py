@@ -113,6 +113,7 @@ def _describe(source: Source, found: Verdict, *, is_up: bool) -> KeptBackup:
 
 
 def _problem(found: Verdict) -> str:
+    """Return the sentences about a backup's damage and unfinished imports; "" if it has neither."""
     of_imports = import_notices.describe(found.importing, found.importing_count)
     return f"{_damage(found)} {of_imports}".strip()
 

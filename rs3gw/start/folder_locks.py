@@ -123,7 +123,7 @@ def change(*, released: Sequence[str], kept: Sequence[str]) -> None:
 
 
 def holder_of(folder: Path) -> str:
-    """Describe the other process that has locked a folder; "" if there is none or that is unknown."""
+    """Describe the other process that has locked a folder; "" if none is known to have."""
     try:
         with (folder / FILE_NAME).open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)

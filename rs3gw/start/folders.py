@@ -80,7 +80,7 @@ def require_working(folder: Path) -> None:
 
 
 def can_map(file: Path) -> bool:
-    """Return False if this file's file system lacks the shared memory mappings that SQLite needs."""
+    """Return False if the file's file system lacks the shared memory mappings that SQLite needs."""
     try:
         with file.open("rb") as opened, mmap.mmap(opened.fileno(), 1, prot=mmap.PROT_READ):
             return True

@@ -1,7 +1,14 @@
-"""The records of the journal, and which of them follow each other.
+"""Encodes and decodes the records of the journal, and finds the records that follow each other.
 
-A record has the rows that changed between two positions. It counts only behind a record or a
-backup that ends exactly where it begins, so records of several files and disks can be mixed.
+A node without enough peers backs its database up to its object disks. The journal is an append-only
+log, on the same disks, of the rows that have changed since that backup. Each change has a position,
+a number that only grows. A record has the rows that changed between two positions.
+
+A record is usable only after a record or a backup that ends exactly where the record begins.
+Therefore records from several files and disks can be mixed to fill each other's gaps.
+
+On disk, a record is a header, a nonce, the rows (MessagePack, encrypted with AES-GCM), and a CRC-32
+of all that. The CRC lets a reader without the key find the intact records.
 """
 
 import struct
@@ -16,32 +23,40 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from rs3gw.backup.core.backup_format import DamagedFile
 
+# The bytes with which each record begins, so that a reader finds the next record after damage.
 MAGIC = b"\xa7rj1"
 NONCE_BYTES = 12
+# The size of a disk block. Each append is padded with zeros to whole blocks.
 BLOCK_BYTES = 4096
-# The magic, the four fields of `Span`, and the size of the sealed rows.
+# The header: the magic, the four fields of `Span`, and the size of nonce and encrypted rows.
 _HEADER = struct.Struct("<4sqqq?I")
 _CHECKSUM = struct.Struct("<I")
 
 
 class TableChanges(msgspec.Struct, array_like=True):
-    """The keys of a table's changed rows, and those of these rows that exist."""
+    """The changes of one table. A key that has no row in `rows` stands for a deleted row.
+
+    Attributes:
+        keys: The primary keys of all rows that were inserted, updated or deleted.
+        rows: The current values of the rows that still exist.
+    """
 
     keys: list[Any]
     rows: list[Any]
 
 
-# By the name of the table.
+# The contents of one record: the changes of each table, by the table's name.
 Changes = dict[str, TableChanges]
 
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """The positions that a record covers: those above `after`, up to `last`.
+    """The positions that a record covers: those above `after`, up to and including `last`.
 
     Attributes:
-        is_consistent: The rows up to here are a state that the database has had. Otherwise there
-            were too many changes for one record, and the next one has the rest.
+        written_ms: When the record was written, in Unix milliseconds.
+        is_consistent: Whether the rows up to this record are a state that the database has had.
+            If not, there were too many changes for one record, and the next record has the rest.
     """
 
     after: int
@@ -52,7 +67,7 @@ class Span:
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """An intact record, and where it lies."""
+    """The location of an intact record in a file, and the positions that it covers."""
 
     span: Span
     file: str
@@ -61,7 +76,9 @@ class Record:
 
 
 def seal(span: Span, changes: Changes, key: bytes, nonce: bytes) -> bytes:
+    """Encrypt the changes, and return the bytes of a complete record."""
     plain = msgspec.msgpack.encode(changes)
+    # AES-GCM appends an authentication tag of 16 bytes.
     size_bytes = len(nonce) + len(plain) + 16
     header = _HEADER.pack(
         MAGIC, span.after, span.last, span.written_ms, span.is_consistent, size_bytes
@@ -71,11 +88,12 @@ def seal(span: Span, changes: Changes, key: bytes, nonce: bytes) -> bytes:
 
 
 def padded(records: bytes) -> bytes:
-    """Fill the last block, so that a later append that is torn cannot damage these records."""
+    """Pad records with zeros to whole blocks, so that a torn later append cannot damage them."""
     return records + bytes(-len(records) % BLOCK_BYTES)
 
 
 def unseal(record: Record, stored: bytes, key: bytes) -> Changes:
+    """Decrypt `stored`, the bytes of a record; raise `DamagedFile` for a wrong key or bytes."""
     header, sealed = stored[: _HEADER.size], stored[_HEADER.size : -_CHECKSUM.size]
     try:
         plain = AESGCM(key).decrypt(sealed[:NONCE_BYTES], sealed[NONCE_BYTES:], header)
@@ -85,9 +103,10 @@ def unseal(record: Record, stored: bytes, key: bytes) -> Changes:
 
 
 def scan(file: str, data: bytes) -> tuple[list[Record], bool]:
-    """Return the intact records of a file, and whether it is damaged before the last of them.
+    """Return the intact records in a file's `data`, and whether there is damage between them.
 
-    A crash may have torn a record behind that.
+    Bytes after the last intact record do not count as damage, because a crash may have torn an
+    append there.
     """
     records, end = list[Record](), 0
     is_damaged, offset = False, data.find(MAGIC)
@@ -101,6 +120,7 @@ def scan(file: str, data: bytes) -> tuple[list[Record], bool]:
 
 
 def _record_at(file: str, data: memoryview, offset: int) -> Record | None:
+    """Return the record that begins at `offset`; None if it is cut off or its CRC is wrong."""
     try:
         _, after, last, written_ms, is_consistent, size_bytes = _HEADER.unpack_from(data, offset)
         end = offset + _HEADER.size + size_bytes
@@ -114,24 +134,30 @@ def _record_at(file: str, data: memoryview, offset: int) -> Record | None:
 
 
 class Chains:
-    """All positions to which some records lead from a backup's position."""
+    """Finds the positions that an unbroken chain of records reaches from the position `start`.
+
+    `start` is the position of a backup. The records may come from several disks, with duplicates
+    and gaps.
+    """
 
     def __init__(self, start: int, records: Iterable[Record]) -> None:
+        # For each reachable position, `_leading_to` has one record that ends there.
         self._start, self._leading_to = start, dict[int, Record]()
         for record in sorted(records, key=lambda one: one.span.after):
             if self.reaches(record.span.after):
                 self._leading_to.setdefault(record.span.last, record)
 
     def reaches(self, position: int) -> bool:
+        """Return whether an unbroken chain of records leads from the start to this position."""
         return position == self._start or position in self._leading_to
 
     def end(self) -> int:
-        """Return the highest position at which the rows are consistent."""
+        """Return the highest reachable position at which the rows are consistent, or the start."""
         ends = (last for last, one in self._leading_to.items() if one.span.is_consistent)
         return max(ends, default=self._start)
 
     def records_up_to(self, position: int) -> list[Record]:
-        """Return the records that lead to a position that it `reaches`, the oldest first."""
+        """Return the chain of records that leads to a reachable position, the oldest first."""
         records = []
         while position != self._start:
             records.append(self._leading_to[position])

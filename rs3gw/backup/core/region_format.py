@@ -20,11 +20,12 @@ from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import PartInfo
 
 MAGIC = b"rs3gw region backup 2\n"
-# Stored up to 0.4.0: heads without lists of packs, subfolders or dropped rows.
+# The magic of heads that were stored up to 0.4.0. Those have no lists of packs, no subfolders and
+# no dropped rows.
 PLAIN_MAGIC = b"rs3gw region backup 1\n"
 HEAD_SUFFIX = ".rs3gw-region"
 NONCE_BYTES = 12
-# So many bytes at its start tell a head from one that has replaced it.
+# The number of bytes at the start of a head that distinguish it from a head that has replaced it.
 STAMP_BYTES = len(MAGIC) + NONCE_BYTES
 VERSIONS, BUCKETS = "storage.objectversion", "storage.bucket"
 KEPT_BODIES = "storage.keptbody"
@@ -167,6 +168,7 @@ class Head:
 
 
 def seal_head(head: Head, name: str, key: bytes, nonce: bytes) -> bytes:
+    """Compress and encrypt a head. The result can only be opened under the same file `name`."""
     plain = compress(json.dumps(json_codec.encode(head)).encode())
     return MAGIC + nonce + AESGCM(key).encrypt(nonce, plain, name.encode())
 

@@ -1,7 +1,11 @@
 """Reads from a backup which buckets were still being imported when the backup began.
 
-The manifest names those buckets. A backup from a release before 0.6.0 lacks that field, so the
-buckets are derived from the import jobs in the backup's index.
+An import copies a bucket from another S3 store or from MinIO's drives. A backup that begins during
+an import lacks the objects that were not copied yet, and the operator must be told so.
+
+The backup's manifest, its table of contents, names those buckets. A backup from a release before
+0.6.0 lacks that field, so the buckets are derived from the import jobs among the backup's database
+rows (its index).
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -12,7 +16,9 @@ from replication.core import import_gaps
 from rs3gw.backup.core.backup_format import Consumer
 from rs3gw.backup.core.region_format import BUCKETS, IMPORTING, Row
 
+# The name under which a backup stores the table of copy jobs, which includes the imports.
 JOBS = "replication.copyjob"
+# The states of a bucket that clients can use, as opposed to a deleted bucket.
 _SERVED_STATES = ("live", "delete_conflict")
 
 
@@ -34,6 +40,7 @@ def buckets_by_rows(jobs: Iterable[Row], buckets: Iterable[Row]) -> list[str]:
 
 
 def _progress_of(job: Row) -> import_gaps.ImportProgress:
+    """Convert the backed-up row of an import job into the job's progress."""
     return import_gaps.ImportProgress(
         bucket=job["bucket"],
         state=job["state"],

@@ -1,4 +1,9 @@
-"""What the manifest of a backup on a disk says about the journal that continues it."""
+"""Links a backup on a node's disk to the journal that continues the backup.
+
+A node can keep a backup of its database on its object disks, and a journal of the later changes.
+Each change has a position, a number that only grows. The link is stored in the backup's manifest
+(its table of contents), and tells a recovery from which position to replay the journal.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -10,13 +15,19 @@ from rs3gw.storage.disks.blind_periods import Period
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JournalLink:
-    """The defaults stand for a backup up to 6287348a, which no journal continues.
+    """The section "journal" of a backup's manifest.
+
+    A backup from a build up to commit 6287348a has no journal, and gets the default values.
 
     Attributes:
-        after: The backup has all changes up to this position,
-        until: and some up to this one.
-        copy_count: So many of the `working_disks` have the journal, though not always the same.
-        blind_periods: The places that had yet to be searched for unknown files.
+        after: The backup has all changes up to this position, so the replay begins after it.
+        until: The backup may also have changes up to this position, which were made while it was
+            written. A replay must get at least this far to give a consistent database.
+        copy_count: The number of disks that get the journal. They are among `working_disks`, but
+            may not always be the same disks.
+        working_disks: The IDs of all disks that worked when the backup was made.
+        blind_periods: For each place of storage that had yet to be searched for files which the
+            database does not know, the time span in which such files may have been written.
     """
 
     after: int = 0
@@ -27,7 +38,9 @@ class JournalLink:
 
     @classmethod
     def of(cls, manifest: Mapping[str, Any]) -> Self:
+        """Read the link from a backup's manifest."""
         return json_codec.decode(cls, manifest.get("journal", {}))
 
     def as_manifest(self) -> dict[str, Any]:
+        """Return the link as a dictionary to be merged into a manifest."""
         return {"journal": json_codec.encode(self)}

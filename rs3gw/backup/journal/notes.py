@@ -1,7 +1,15 @@
-"""Has the database note each changed row, and reads those rows for the journal.
+"""Records which rows of the database have changed, and reads those rows for the journal.
 
-The ID of a note is its position in the journal. PostgreSQL commits rows in another order than that
-of their IDs, so its triggers give negative ones, and the reader numbers the committed notes.
+The journal is a log of changed rows that a node writes to its object disks, so that it can recover
+a lost database. Triggers insert a note, with the table's name and the row's primary key, into the
+table `storage_journalnote` for each insert, update and delete. The journal's writer calls
+`read_after` to get the current values of the noted rows.
+
+The ID of a note is its position in the journal. The note at the journal's current position is
+always kept: if it is missing, the database was replaced by another.
+
+In SQLite, IDs are in the order of the commits. In PostgreSQL they would not be, so its triggers
+assign negative IDs, and the reader gives positive IDs to the notes that it finds committed.
 """
 
 import os
@@ -22,12 +30,17 @@ from rs3gw.storage import commit
 from rs3gw.storage.disks import body_references
 from rs3gw.storage.models import JournalNote
 
+# The table with the contents of small objects, which are stored in the database itself.
 SMALL_BODIES = "storage.inlinebody"
+# The most notes whose rows go into one record of the journal.
 NOTES_PER_RECORD = 900
+# The most notes that one transaction deletes, so that the write lock is held only briefly.
 NOTES_PER_DELETE = 5000
+# The label that tells the journal's triggers from other triggers on the same tables.
 _PURPOSE = "journal"
 _LAST = "SELECT MAX(id) FROM storage_journalnote WHERE id > 0 AND id <= %s"
 _AFTER = "SELECT id, source, row_key FROM storage_journalnote WHERE id >= %s ORDER BY id LIMIT %s"
+# For PostgreSQL: replaces the committed notes with negative IDs by notes with the next positions.
 _NUMBER = """
 SET LOCAL synchronous_commit = on;
 WITH new AS (DELETE FROM storage_journalnote WHERE id < 0 RETURNING source, row_key)
@@ -39,13 +52,19 @@ _DELETE_SOME = (
     "DELETE FROM storage_journalnote WHERE id IN "
     "(SELECT id FROM storage_journalnote WHERE id > 0 AND id < %s ORDER BY id LIMIT %s)"
 )
-# By the name of the database. A caller's own connection may be in a transaction.
+# The reader's own connection, by the name of the database. The calling thread's connection cannot
+# be used, because it may be inside a transaction.
 _readers: dict[str, BaseDatabaseWrapper] = {}
 os.register_at_fork(after_in_child=_readers.clear)
 
 
 class Batch(NamedTuple):
-    """The rows that have changed up to the position `last`; `is_all` unless more notes follow."""
+    """The changed rows for one record of the journal.
+
+    Attributes:
+        last: The position of the last note that the batch covers.
+        is_all: False if more notes were waiting than fit into the batch.
+    """
 
     last: int
     changes: Changes
@@ -53,17 +72,24 @@ class Batch(NamedTuple):
 
 
 def install_triggers(*, is_serving: bool) -> None:
-    """Raise `OperationalError` if the node `is_serving`, and a table stays busy."""
-    # Each connection to SQLite reads the schema again after a commit that has changed it.
+    """Create the triggers that insert a note for each changed row.
+
+    Raises:
+        OperationalError: The node `is_serving`, and a table stays too busy to be locked.
+    """
+    # Use one transaction for SQLite, because each commit that changes the schema makes every
+    # connection read the schema again.
     with transaction.atomic() if connection.vendor == "sqlite" else nullcontext():
         triggers.install(_triggers(), lambda: None, is_serving=is_serving)
 
 
 def has_triggers() -> bool:
+    """Return whether all of the journal's triggers exist."""
     return len(triggers.existing(_PURPOSE)) == len(list(_triggers()))
 
 
 def has_any_trigger() -> bool:
+    """Return whether at least one of the journal's triggers exists."""
     return bool(triggers.existing(_PURPOSE))
 
 
@@ -72,6 +98,7 @@ def remove_triggers() -> None:
 
 
 def _triggers() -> Iterator[triggers.Trigger]:
+    """Yield the definitions of the triggers for all tables that the journal covers."""
     for name, model in tables.journaled_models().items():
         table, key = model._meta.db_table, f'"{model._meta.pk.column}"'
         insert = "INSERT INTO storage_journalnote"
@@ -88,7 +115,10 @@ def _triggers() -> Iterator[triggers.Trigger]:
 
 
 def set_positions(*positions: int) -> None:
-    """Replace all notes by ones without a row. The next change comes behind the highest."""
+    """Delete all notes, and insert placeholders that name no row at these positions.
+
+    The next change gets a position above the highest placeholder. A position of 0 is skipped.
+    """
 
     def write() -> None:
         JournalNote.objects.all().delete()
@@ -100,30 +130,35 @@ def set_positions(*positions: int) -> None:
 
 
 def last_position(highest: int = 2**63 - 1) -> int:
-    """Return the last position up to `highest` that the database has a note of; else 0."""
+    """Return the highest position, up to `highest`, that has a note; 0 if there is none."""
     return int(database.fetch_all(_LAST, (highest,))[0][0] or 0)
 
 
 def has_backlog(position: int) -> bool:
-    """Return whether more notes wait than fit into a record."""
+    """Return whether more notes wait after this position than fit into one record."""
     waiting = JournalNote.objects.filter(pk__gt=position), JournalNote.objects.filter(pk__lt=0)
     return any(some.order_by("pk")[NOTES_PER_RECORD:].exists() for some in waiting)
 
 
 def trim(position: int) -> None:
-    """Delete the notes before a position, once there are many. An idle node writes nothing."""
+    """Delete the notes before a position, which the journal has already.
+
+    Up to `NOTES_PER_RECORD` old notes are left, so that an idle node does not write to its disk.
+    """
     older = JournalNote.objects.filter(pk__gt=0, pk__lt=position).order_by("pk")
     while older[NOTES_PER_RECORD:].exists():
         commit.run(partial(database.execute, _DELETE_SOME, (position, NOTES_PER_DELETE)))
 
 
 def read_after(position: int) -> Batch | None:
-    """Return the next changed rows, as they are now. Only one thread of the node may ask at a time.
+    """Return the rows that have changed after a position, with their current values.
 
-    What it returns is durable in the database, so the journal never gets ahead of that.
+    Only one thread of the whole node may call this at a time. The returned rows are durable in the
+    database, so the journal never gets ahead of the database.
 
     Returns:
-        None if the database has no note of that position, because it was replaced.
+        The next batch, whose `last` is `position` if nothing has changed. None if the database has
+        no note at that position, which means that the database was replaced.
     """
     try:
         return _read_after(_reader(), position)
@@ -134,7 +169,10 @@ def read_after(position: int) -> Batch | None:
 
 
 def _read_after(reader: Any, position: int) -> Batch | None:
+    """Do the work of `read_after` in one snapshot of the connection `reader`."""
     with reader.wrap_database_errors, _snapshot(reader):
+        # Read two notes more than a record takes: the note at `position` itself, and one that shows
+        # whether more notes follow.
         found = _fetch(reader, _AFTER, (position, NOTES_PER_RECORD + 2))
         if not found or found[0][0] != position:
             return None
@@ -147,6 +185,7 @@ def _read_after(reader: Any, position: int) -> Batch | None:
 
 @contextmanager
 def _snapshot(reader: Any) -> Iterator[None]:
+    """Run the block in one transaction; in PostgreSQL, first give the new notes their positions."""
     run = reader.connection.execute
     try:
         if reader.vendor == "sqlite":
@@ -161,6 +200,7 @@ def _snapshot(reader: Any) -> Iterator[None]:
 
 
 def _changes(reader: Any, notes: Sequence[database.Row]) -> Changes:
+    """Read the rows that these notes name, and the small bodies that those rows refer to."""
     keys = defaultdict[str, set[Any]](set)
     for _, table, key in notes:
         if table:
@@ -169,7 +209,8 @@ def _changes(reader: Any, notes: Sequence[database.Row]) -> Changes:
     for table, some in keys.items():
         changes[table] = TableChanges(list(some), _rows(reader, table, some))
         if table in body_references.TABLES:
-            # A backup lacks the bodies that no row needed at its time.
+            # Add the body of each changed row even if the body has not changed, because the backup
+            # lacks the bodies that no row referred to at its time.
             at = _query_of(table).columns.index("sha256")
             bodies.update(row[at] for row in changes[table].rows if row[at])
     if bodies:
@@ -178,6 +219,13 @@ def _changes(reader: Any, notes: Sequence[database.Row]) -> Changes:
 
 
 class _Query(NamedTuple):
+    """The query for the rows of one table.
+
+    Attributes:
+        text: A SELECT that ends with "IN", to which the list of primary keys is appended.
+        key_type: Converts the key in a note into the type of the table's primary key.
+    """
+
     text: str
     columns: list[str]
     key_type: type
@@ -185,6 +233,7 @@ class _Query(NamedTuple):
 
 @cache
 def _query_of(table: str) -> _Query:
+    """Return the query for the rows of the table with this model label."""
     meta = tables.journaled_models()[table]._meta
     columns = [str(field.column) for field in meta.concrete_fields]
     names = ", ".join(f'"{one}"' for one in columns)
@@ -193,10 +242,12 @@ def _query_of(table: str) -> _Query:
 
 
 def _rows(reader: Any, table: str, keys: Collection[Any]) -> list[database.Row]:
+    """Return the rows of a table that have these primary keys."""
     return _fetch(reader, *database.where_in(_query_of(table).text, (), list(keys)))
 
 
 def _fetch(reader: Any, query: str, parameters: Sequence[Any]) -> list[database.Row]:
+    """Run a query on the driver's connection below `reader`, and return all rows."""
     raw = reader.connection
     if reader.vendor != "sqlite":
         return list(raw.execute(query, parameters).fetchall())
@@ -204,21 +255,25 @@ def _fetch(reader: Any, query: str, parameters: Sequence[Any]) -> list[database.
     try:
         return list(raw.execute(query, parameters).fetchall())
     except sqlite3.OperationalError:
-        # A row with damaged text must not stop the journal. Its checksum still shows the damage.
+        # Retry with lenient decoding, because a row with invalid UTF-8 must not stop the journal.
+        # The row's checksum still shows the damage.
         raw.text_factory = partial(bytes.decode, errors="replace")
         return list(raw.execute(query, parameters).fetchall())
 
 
 def _reader() -> BaseDatabaseWrapper:
+    """Return this process's separate connection for reading notes, and open it at first use."""
     own = database.thread_connection()
     if (reader := _readers.get(own.settings_dict["NAME"])) is None:
         reader = own.copy()
-        # Those who wait for the journal may hold all connections of the pool.
+        # Bypass the pool, because the requests that wait for the journal may hold all of its
+        # connections.
         reader.settings_dict["OPTIONS"].pop("pool", None)
         reader.inc_thread_sharing()
         reader.ensure_connection()
         if reader.vendor == "sqlite":
-            # SQLite maps the file again after each commit of another connection.
+            # Turn memory mapping off, because SQLite would map the file again after each commit of
+            # another connection.
             reader.connection.execute("PRAGMA mmap_size=0")
         _readers[own.settings_dict["NAME"]] = reader
     return reader
@@ -226,5 +281,6 @@ def _reader() -> BaseDatabaseWrapper:
 
 @process_state.on_reset
 def close_reader() -> None:
+    """Close the reader's connection. The next read opens a new one."""
     while _readers:
         _readers.popitem()[1].close()

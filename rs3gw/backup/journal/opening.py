@@ -1,4 +1,13 @@
-"""Begins the journal, resumes it after a start, and ends it."""
+"""Turns the journal on and off, and resumes it after a node has started.
+
+A node without enough peers keeps a backup of its database on some of its object disks, and on the
+same disks a journal of the rows that have changed since. Each change has a position, a number that
+only grows. Triggers record each change in the database as a note, and the writer turns notes into
+records on the disks. A holder is a disk that currently gets the records.
+
+The node's processes share a `JournalState`. Its phase is UNKNOWN after a start, until `resume` has
+compared the database with the disks; then it is ON or OFF.
+"""
 
 import logging
 from collections.abc import Iterable
@@ -21,17 +30,28 @@ from rs3gw.storage.disks import disk_list
 from rs3gw.storage.disks.body_folders import disk_folder
 
 logger = logging.getLogger(__name__)
-# More than a node changes in a second, or ever leaves out of its journal.
+# A new journal begins at the Unix time multiplied by this number. It is more changes than a node
+# makes in a second, and more than a database is ever ahead of its journal.
 POSITIONS_PER_SECOND = 2**24
 
 
 def position_after(highest: int) -> int:
-    """Return a position that no earlier database of this node has reached, even on a lost disk."""
+    """Return a position far above `highest`, which no earlier database of this node has reached.
+
+    The result also depends on the clock, because a lost disk may have positions above `highest`.
+    """
     return max(highest + POSITIONS_PER_SECOND, int(clock.now()) * POSITIONS_PER_SECOND)
 
 
 def begin_if_off() -> None:
-    """Begin a journal that continues no other. A disk joins it with its next backup."""
+    """Turn the journal on at a fresh position, unless it is on or the node is unconfirmed.
+
+    The new journal continues no earlier one, and has no holders yet. A disk becomes a holder with
+    its next backup.
+
+    Raises:
+        BackupError: The database is too busy to install the triggers.
+    """
     if journal_state.shared().phase == Phase.ON or not node_confirmation.is_confirmed():
         return
     _set_phase(Phase.OFF)
@@ -46,31 +66,41 @@ def begin_if_off() -> None:
 
 
 def end() -> None:
-    """Note no more changes. The database keeps its last position."""
+    """Turn the journal off, and remove its triggers. The database keeps its last position."""
     if notes.has_any_trigger():
         _set_phase(Phase.OFF)
         notes.remove_triggers()
 
 
 def give_up_backups() -> None:
-    """Let the journal begin anew, because the database may not be the one that the disks follow."""
+    """Forget the backups on the disks, and turn the journal off. No file on the disks is deleted.
+
+    Call this if the database may not be the one that those backups and their journal belong to.
+    """
     if (state := index_copies.load()).copies:
         index_copies.save(replace(state, copies={}))
         _set_phase(Phase.OFF)
 
 
 def resume_at_next_use() -> None:
+    """Make the next write of the journal call `resume` first."""
     _set_phase(Phase.UNKNOWN)
 
 
 def _set_phase(phase: Phase, position: int = 0) -> None:
+    """Lock the shared state, and reset it to this phase and position, without holders."""
     state = journal_state.shared()
     with state.locked():
         state.reset(phase, position)
 
 
 def resume(state: JournalState) -> None:
-    """Go on where the disks end. The caller holds the lock of the state."""
+    """Find out from the disks where the journal ends, and set the shared state to continue there.
+
+    A disk becomes a holder if it has, or can be given, all records since its backup. The journal
+    stays off if there are no backups or triggers, or if the disks are ahead of the database. The
+    caller must hold the lock of `state`.
+    """
     copies = index_copies.load().copies
     if not copies or not notes.has_triggers():
         state.reset(Phase.OFF)
@@ -81,7 +111,8 @@ def resume(state: JournalState) -> None:
     if newest > notes.last_position():
         stop_at_older_database(state)
         return
-    # If the disks with the newest records are away, the notes before those may be gone.
+    # If the disks with the newest records are away, the notes at `newest` may have been trimmed
+    # already. The journal then continues at the database's last position.
     position = notes.last_position(newest) or notes.last_position()
     records = [record for one in found.values() for record in one.records]
     holders = {
@@ -95,10 +126,16 @@ def resume(state: JournalState) -> None:
 
 
 def _fill_gaps(disk: Disk, own: OnDisk, chains: Chains, position: int) -> bool:
-    """Give a disk the records that only others have, as after a crash between two appends.
+    """Copy to a disk the records that only other disks have, as after a crash between two appends.
+
+    At most one segment's worth of records is copied.
+
+    Args:
+        own: What the disk has of the journal.
+        chains: The records of all disks that continue this disk's backup.
 
     Returns:
-        Whether it has all records from its backup up to the position.
+        Whether the disk now has all records from its backup up to `position`.
     """
     if not chains.reaches(position):
         return False
@@ -115,12 +152,13 @@ def _fill_gaps(disk: Disk, own: OnDisk, chains: Chains, position: int) -> bool:
 
 
 def _copy(records: Iterable[Record], disk: Disk) -> None:
+    """Read these records from their files, and append them to a new segment on `disk`."""
     segment = Segment(disk_folder(disk), journal_keys.current().id)
     segment.append(b"".join(map(segments.read_record, records)))
 
 
 def _read(disks: Iterable[Disk]) -> dict[Disk, OnDisk]:
-    """Leave out the disks that do not answer."""
+    """Read the journal from each working disk. A disk that does not answer is left out."""
     found = {}
     for disk in (one for one in disks if one.is_working):
         with suppress(OSError):
@@ -129,7 +167,11 @@ def _read(disks: Iterable[Disk]) -> dict[Disk, OnDisk]:
 
 
 def stop_at_older_database(state: JournalState) -> None:
-    """Leave the journal as it is, for a recovery. The caller holds the lock of the state."""
+    """Turn the journal off and mark the node as unconfirmed, because its database is out of date.
+
+    An unconfirmed node deletes and sends nothing until an operator confirms it. The files of the
+    journal stay as they are, for a recovery. The caller must hold the lock of `state`.
+    """
     state.reset(Phase.OFF)
     reason = (
         "Its database is older than the journal on its disks. Stop the node, and put the right "

@@ -1,4 +1,11 @@
-"""Brings the rows of a restored backup to the end of the journal."""
+"""Applies the journal to a restored backup, so that a recovery also gets the latest changes.
+
+A node without enough peers keeps a backup of its database on some of its object disks, and on the
+same disks a journal. Each record of the journal has the rows that changed between two positions,
+which are numbers that only grow. When the database is lost, `FoundJournal` reads the records from
+all disks that are left, works out how far they continue each backup without a gap, and loads their
+rows on top of the restored backup.
+"""
 
 import json
 from collections import defaultdict
@@ -19,7 +26,9 @@ from rs3gw.backup.journal.notes import SMALL_BODIES
 from rs3gw.common import clock, database
 from rs3gw.storage.rows import matches_hash
 
+# The number of rows that are held in memory and inserted together.
 BATCH_ROWS = 500
+# The most damaged files that a message names.
 DAMAGED_FILES_SHOWN = 3
 
 
@@ -28,8 +37,10 @@ class Continuation:
     """What the journal adds to one backup.
 
     Attributes:
-        end: The position that the two reach together; 0 if the backup has none.
-        doubt: Why the node may have answered later changes; "" if it has not.
+        records: The records to replay, the oldest first.
+        end: The position that backup and records reach together; 0 if the backup has no position.
+        doubt: A message that says why the node may have acknowledged changes after `end`; "" if it
+            provably has not.
     """
 
     records: Sequence[Record] = ()
@@ -38,10 +49,12 @@ class Continuation:
 
 
 class FoundJournal:
-    """The records on some disks. A disk that lacks one is helped out by the others.
+    """The journal's records on a set of disks. A record that one disk lacks may come from another.
 
     Args:
-        backed_up: For each disk with a backup, the position up to which that has the changes.
+        disks: The paths of the disks. A disk that cannot be read is skipped.
+        disk_keys: The keys to try. Records that none of them opens count as missing.
+        backed_up: For the path of each disk with a backup, the last position in that backup.
     """
 
     def __init__(
@@ -56,9 +69,11 @@ class FoundJournal:
         self._backed_up = backed_up
 
     def last_position(self) -> int:
+        """Return the highest position in any backup or record, even beyond a gap; 0 without any."""
         return max([0, *self._backed_up.values(), *(one.span.last for one in self._records)])
 
     def continuation(self, link: JournalLink) -> Continuation:
+        """Return the records that continue the backup with this link, and whether any are lost."""
         after, until = link.after, link.until
         if not after:
             return Continuation(doubt="The release that made this backup kept no journal.")
@@ -66,8 +81,11 @@ class FoundJournal:
         chains = Chains(after, readable)
         end = chains.end()
         if end < until:
-            # Older rows would be mixed with the backup's newer ones.
+            # The backup has some rows as new as `until`. A replay that ends earlier would mix older
+            # rows with those, so nothing is replayed.
             return Continuation(end=after, doubt=self._describe_gap(after))
+        # Look for proof of later changes: a newer backup, or a later record that lies beyond a gap
+        # or cannot be decrypted.
         has_later = max(self._backed_up.values()) > end or any(
             one.span.last > end
             and not (chains.reaches(one.span.last) and segments.key_id_of(one) in self._keys)
@@ -77,6 +95,7 @@ class FoundJournal:
         return Continuation(records=chains.records_up_to(end), end=end, doubt=doubt)
 
     def _doubt_about_end(self, end: int) -> str:
+        """Return "" if a disk proves that the journal really ends at `end`; else a warning."""
         for disk, own in self._on_disks.items():
             has_end = self._backed_up.get(disk) == end or own.last_position() >= end
             if has_end and not own.may_lack_end:
@@ -84,6 +103,7 @@ class FoundJournal:
         return "The node may have gone on while these disks were full or did not answer."
 
     def _describe_gap(self, end: int) -> str:
+        """Return the warning that records after the position `end` are missing or damaged."""
         times = [one.span.written_ms for one in self._records if one.span.last > end]
         text = "These disks lack a part of the journal"
         if times:
@@ -94,10 +114,14 @@ class FoundJournal:
     def replay(
         self, records: Sequence[Record], loader: tables.Loader, columns: Mapping[str, list[str]]
     ) -> None:
-        """Give each row its last state in the records; `columns` are those of the backup.
+        """Give each row that the records mention its last state, through `loader`.
 
-        All old states go first. A backup has some rows that are newer than the first records, so
-        states in between could break a unique constraint.
+        All those rows are deleted first, and then only their final states are inserted. Applying
+        the records one by one could break a unique constraint, because the backup has some rows
+        that are newer than the first records.
+
+        Args:
+            columns: The names of each table's columns, as the backup lists them.
         """
         pending = defaultdict[str, set[Any]](set)
         for table, changes in self._newest_first(records):
@@ -120,9 +144,15 @@ class FoundJournal:
         pending: Mapping[str, set[Any]],
         readers: Mapping[str, "_RowReader"],
     ) -> Iterator[tuple[str, list[Any]]]:
+        """Yield table and values for the newest state of each pending row, unless it was deleted.
+
+        `pending` has the primary keys of each table. A key is removed from it once its newest
+        record has been seen.
+        """
         for table, changes in self._newest_first(records):
             keys, reader = pending[table], readers[table]
-            # An earlier record may have a body as it was before the database damaged it.
+            # Skip the content of a small object if it does not match its hash. An earlier record
+            # may have that content as it was before the database damaged it.
             damaged = {r[0] for r in changes.rows if table == SMALL_BODIES and not _is_intact(r)}
             for row in changes.rows:
                 if row[reader.key_at] in keys and row[reader.key_at] not in damaged:
@@ -130,6 +160,7 @@ class FoundJournal:
             keys -= set(changes.keys) - damaged
 
     def _newest_first(self, records: Sequence[Record]) -> Iterator[tuple[str, TableChanges]]:
+        """Read and decrypt the records, the newest first, and yield each table's changes."""
         for record in reversed(records):
             try:
                 stored = segments.read_record(record)
@@ -140,12 +171,17 @@ class FoundJournal:
 
 
 def _is_intact(body_row: Sequence[Any]) -> bool:
+    """Return whether the content in a row of the table of small objects matches its hash."""
     sha256, data, *_ = body_row
     return isinstance(data, bytes) and matches_hash(sha256, data)
 
 
 class _RowReader:
-    """Turns the values of either database's driver into those of a backup."""
+    """Converts a row from the raw values of SQLite's or PostgreSQL's driver to Python's types.
+
+    Attributes:
+        key_at: The index of the primary key within a row.
+    """
 
     def __init__(self, model: tables.Model, columns: Sequence[str]) -> None:
         by_name = {field.attname: field for field in model._meta.concrete_fields}
@@ -158,6 +194,7 @@ class _RowReader:
         ]
 
     def values(self, row: list[Any]) -> list[Any]:
+        """Convert the JSON and time columns of a row in place, and return the row."""
         for at, convert in self._conversions:
             if row[at] is not None:
                 row[at] = convert(row[at])
@@ -165,7 +202,7 @@ class _RowReader:
 
 
 def _from_json(stored: Any) -> Any:
-    """Like Django, it takes damaged JSON as text."""
+    """Parse a JSON column. A value that cannot be parsed is returned as it is, as in Django."""
     try:
         return json.loads(stored)
     except (ValueError, TypeError):

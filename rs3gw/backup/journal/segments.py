@@ -1,6 +1,11 @@
-"""The files of the journal on one disk. Each process appends to a segment of its own.
+"""Writes and reads the files of the journal on one disk.
 
-A segment is never continued after a failure, so only its end can be torn.
+The journal is a log of changed database rows, which a node writes to several of its object disks so
+that it can recover a lost database. Its files are called segments. Each process appends to a
+segment of its own, in a folder that is named after the ID of the encryption key. Segments have
+random names, because the records carry their own order.
+
+A segment is never continued after a failed write, so only its end can be torn.
 """
 
 import errno
@@ -21,24 +26,32 @@ from rs3gw.storage.disks import disk_probes, disk_reserve
 from rs3gw.storage.disks.body_folders import Folder, disk_folder
 
 SUFFIX = ".segment"
-# An empty file that says that the node has gone on without this disk.
+# The suffix of an empty marker file, which says that the journal has gone on without this disk.
 PASSED_OVER_SUFFIX = ".passed-over"
+# The size at which a process begins a new segment. A reader holds a whole segment in memory.
 SEGMENT_BYTES = 16 * 2**20
-# The journal leaves this part of a disk's reserve free, so it outlasts objects and backups.
+# The fraction of a disk's reserved space that the journal leaves free. Objects and backups must
+# leave more, so the journal can still be written on a disk that is full for them.
 RESERVE_KEPT = 0.25
+# The number of bytes that may be appended before the disk's free space is checked again.
 UNCHECKED_BYTES = 128 * 1024
 
 
 def folder_name(key_id: str) -> str:
+    """Return the name of the folder for the segments that are encrypted with this key."""
     return f"{JOURNAL}{key_id}"
 
 
 def key_id_of(record: Record) -> str:
+    """Return the ID of the key that has encrypted a record, from the name of its folder."""
     return Path(record.file).parent.name.removeprefix(JOURNAL)
 
 
 class Segment:
-    """A new file. Call `append` in a thread that may hang."""
+    """A new file of the journal, which the first `append` creates.
+
+    Call `append` in a thread that is allowed to hang, because the disk may hang.
+    """
 
     def __init__(self, folder: Folder, key_id: str) -> None:
         self._folder, self._path = folder, _new_path(folder, key_id, SUFFIX)
@@ -49,7 +62,10 @@ class Segment:
         return self._size_bytes >= SEGMENT_BYTES
 
     def append(self, records: bytes) -> None:
-        """Return when they are durable. The file is not kept open, so its disk can go."""
+        """Append encoded records, and return when they are durable; raise `OSError` otherwise.
+
+        The file is not kept open between appends, so that its disk can be unmounted.
+        """
         is_new, data = not self._size_bytes, journal_format.padded(records)
         if self._size_bytes + len(data) > self._room_bytes:
             self._require_room(len(data))
@@ -68,12 +84,14 @@ class Segment:
         self._size_bytes += len(data)
 
     def _require_room(self, size_bytes: int) -> None:
+        """Raise `OSError` if this many bytes would take the space that the journal leaves free."""
         disk = shutil.disk_usage(self._folder.root)
         if disk.free - size_bytes < RESERVE_KEPT * disk_reserve.reserve_bytes(disk.total):
             raise OSError(errno.ENOSPC, "Its disk is full")
 
 
 def mark_passed_over(folder: Folder, key_id: str) -> None:
+    """Leave a marker on a disk, which tells a recovery that later records may be missing there."""
     path = _new_path(folder, key_id, PASSED_OVER_SUFFIX)
     folder.make_directory(path.parent)
     path.touch(0o600)
@@ -81,6 +99,7 @@ def mark_passed_over(folder: Folder, key_id: str) -> None:
 
 
 def _new_path(folder: Folder, key_id: str, suffix: str) -> Path:
+    """Return a path with a random name in the journal's folder on a disk."""
     return Path(folder.root, FOLDER, folder_name(key_id), secrets.token_hex(8) + suffix)
 
 
@@ -89,8 +108,10 @@ class OnDisk:
     """What one disk has of the journal.
 
     Attributes:
-        damaged: The files that cannot be read, or are damaged before their end.
-        may_lack_end: The node has gone on without this disk, or a file cannot be read.
+        records: The intact records of all segments, in no particular order.
+        damaged: The paths of the files that cannot be read, or are damaged before their end.
+        may_lack_end: Whether the newest records may be missing here, because the journal has gone
+            on without this disk, or a file cannot be read at all.
     """
 
     records: list[Record] = field(default_factory=list)
@@ -98,11 +119,16 @@ class OnDisk:
     may_lack_end: bool = False
 
     def last_position(self) -> int:
+        """Return the position at which the newest record ends; 0 without records."""
         return max((one.span.last for one in self.records), default=0)
 
 
 def read_disk(path: str, key_ids: Iterable[str] = ("*",)) -> OnDisk:
-    """Read the segments with these keys; raise `OSError` if the disk does not answer."""
+    """Scan the segments on the disk at `path`: those of the given keys, or by default all.
+
+    Raises:
+        OSError: The disk does not answer.
+    """
     found, run = OnDisk(), disk_folder(disk_probes.new_disk(path)).run
     for key_id in key_ids:
         for file in run(partial(files_on, path, f"{folder_name(key_id)}/*")):
@@ -116,8 +142,9 @@ def read_disk(path: str, key_ids: Iterable[str] = ("*",)) -> OnDisk:
 
 
 def _scan(file: Path) -> tuple[list[Record], bool]:
+    """Return a segment's intact records, and whether the file is damaged or unreadable."""
     try:
-        # A backup may have cut the journal meanwhile.
+        # A new backup may have deleted the segment meanwhile, which is no damage.
         with suppress(FileNotFoundError):
             return journal_format.scan(str(file), file.read_bytes())
     except OSError:
@@ -126,5 +153,6 @@ def _scan(file: Path) -> tuple[list[Record], bool]:
 
 
 def read_record(record: Record) -> bytes:
+    """Return the stored, still encrypted bytes of a record."""
     with open(record.file, "rb", buffering=0) as file:  # noqa: PTH123  (a `Path` costs too much)
         return os.pread(file.fileno(), record.size_bytes, record.offset)

@@ -1,6 +1,13 @@
-"""Appends the changed rows to the journal on all its disks, before the node answers.
+"""Appends the changed database rows to the journal on the disks, before the node answers a request.
 
-One thread of the node writes at a time, and its record has the changes of all who wait.
+A node without enough peers keeps a backup of its database on some of its object disks, and on the
+same disks a journal of the rows that have changed since. Triggers record each change in the
+database as a note with a growing position. `write_pending` turns the new notes into a record, and
+appends the record to a file (a segment) on each holder, which is a disk that gets the journal.
+
+Only one thread of the whole node writes at a time, and its record has the changes of all requests
+that wait, as in a group commit. A disk that fails or is too slow is passed over: the journal goes
+on without that disk until the disk has a new backup.
 """
 
 import logging
@@ -27,28 +34,41 @@ from rs3gw.storage.disks.body_folders import BYTES_PER_SECOND_MIN, SLOW_SECONDS,
 from rs3gw.storage.disks.disk_threads import Call, DiskTimeout, threads_of
 
 logger = logging.getLogger(__name__)
+# How long a request waits for another thread's write of the journal before the request fails.
 WAIT_SECONDS_MAX = 60.0
-# One late disk is passed over after `SLOW_SECONDS`. If several are late, the machine is more likely
-# busy than broken, and they get this long.
+# The further wait if several disks, or all, are late. A single late disk is passed over after
+# `SLOW_SECONDS`, but with several the machine is more likely busy than broken.
 SEVERAL_LATE_SECONDS = 10.0
-# A disk that is only full has its mark before the node answers.
+# How long to wait for the marker on a disk that is passed over. A disk that is only full gets its
+# marker within this time, and so before the node answers; a disk that hangs delays little.
 MARK_SECONDS = 0.25
+# The longest error text that is kept for a disk, because the shared state has a fixed size.
 PROBLEM_CHARS_MAX = 120
-# This process's segment on each disk, and the `cut` that it belongs to.
+# This process's open segment for each disk ID, with a text that names the cut, path and key that
+# the segment belongs to. When that text changes, a new segment is begun.
 _segments: dict[str, tuple[str, Segment]] = process_state.resettable({})
 
 
 class _Rounds:
-    """Lets the threads of a process share a round that begins after all of them have asked."""
+    """Lets the threads of one process share writes of the journal, which are called rounds.
+
+    A thread needs a round that begins after it has asked, because a running round may have read the
+    notes before the thread's commit.
+    """
 
     def __init__(self) -> None:
         self._changed = threading.Condition()
+        # The numbers of the last round that has begun, and of the last that has succeeded.
         self._begun = self._ended = 0
         self._is_running = False
-        # The marker of the database before the last round.
+        # The database's commit marker, which changes with each commit, from before the last round.
         self._written: object = None
 
     def take_part(self) -> None:
+        """Return once a round has written all that is committed now; run that round if none runs.
+
+        This returns at once if nothing was committed since the last round began.
+        """
         if (marker := commit_detection.marker()) is not None and marker == self._written:
             return
         with self._changed:
@@ -74,21 +94,31 @@ class _Rounds:
 @process_state.resettable
 @cache
 def _rounds_of(_data_dir: object) -> _Rounds:
+    """Return this process's `_Rounds`. The argument only serves as the key of the cache."""
     return _Rounds()
 
 
 def write_pending() -> None:
-    """Return when all that is committed is on each disk of the journal that works.
+    """Write all committed changes to the journal, and return when each working holder has them.
+
+    An unconfirmed node, which is a restored or copied one, writes no journal.
 
     Raises:
-        OperationalError: The database fails.
+        OperationalError: The database fails, or the journal has not been written for a minute.
     """
     if node_confirmation.is_confirmed():
         _rounds_of(settings.RS3GW_DATA_DIR).take_part()
 
 
 def cut(disk: Disk) -> int:
-    """Let a disk get all further records, in new segments; return the position before them."""
+    """Make a disk a holder, and have all further records go into new segments there.
+
+    A backup to the disk calls this before its snapshot, so that the older segments can be deleted
+    once the backup is complete.
+
+    Returns:
+        The position after which the new segments begin.
+    """
     state = journal_state.shared()
     with state.locked():
         _write_pending(state)
@@ -104,7 +134,11 @@ def cut(disk: Disk) -> int:
 
 
 def position_on(disk: Disk, after: int) -> int:
-    """Write what is committed; raise `BackupError` unless a disk has all since `after`."""
+    """Write all committed changes, and return the journal's position.
+
+    Raises:
+        BackupError: The disk does not have all records after the position `after`.
+    """
     state = journal_state.shared()
     with state.locked():
         _write_pending(state)
@@ -116,7 +150,11 @@ def position_on(disk: Disk, after: int) -> int:
 
 
 def keep_notes_few() -> None:
-    """What the worker changes waits for the next answer, so an idle node leaves its disks alone."""
+    """Write the journal if many notes are waiting, and delete old notes from the database.
+
+    The worker calls this periodically. A few changes of background tasks are left to wait for the
+    next request, so that an idle node does not wake its disks.
+    """
     if not index_copies.may_have_journal():
         return
     state = journal_state.shared()
@@ -127,7 +165,7 @@ def keep_notes_few() -> None:
 
 
 def keep_holders(disk_ids: set[str]) -> None:
-    """Write to no other disks from now on."""
+    """Stop writing the journal to all disks except those with these IDs."""
     state = journal_state.shared()
     if state.holders().keys() - disk_ids:
         with state.locked():
@@ -136,6 +174,7 @@ def keep_holders(disk_ids: set[str]) -> None:
 
 
 def _write_pending(state: JournalState) -> None:
+    """Append records until no note is waiting. The caller must hold the lock of `state`."""
     if state.phase == Phase.UNKNOWN:
         opening.resume(state)
     while state.phase == Phase.ON:
@@ -154,6 +193,7 @@ def _write_pending(state: JournalState) -> None:
 
 
 def _append_everywhere(state: JournalState, record: bytes, key_id: str) -> None:
+    """Append a record to all holders in parallel, and pass over those that fail or are late."""
     holders, disks = state.holders(), {disk.id: disk for disk in disk_list.all_disks()}
     calls, problems = dict[Disk, Call[None]](), dict[str, str]()
     for disk_id in (one for one in holders if not holders[one].problem):
@@ -174,16 +214,17 @@ def _append_everywhere(state: JournalState, record: bytes, key_id: str) -> None:
 
 
 def _start_append(disk: Disk, cut_name: str, record: bytes, key_id: str) -> Call[None]:
+    """Begin to append a record to one disk in another thread, and return the running call."""
     place, known = f"{cut_name} {disk.path} {key_id}", _segments.get(disk.id)
     if known is None or known[0] != place or known[1].is_full:
         known = _segments[disk.id] = place, Segment(disk_folder(disk), key_id)
-    # Threads of its own, so that it never waits behind the files of objects.
+    # The journal has threads of its own, so that it never waits behind the files of objects.
     threads = threads_of(f"journal {disk.id}")
     return threads.submit(partial(known[1].append, record), len(record) / BYTES_PER_SECOND_MIN)
 
 
 def _problem(disk: Disk, call: Call[None]) -> str:
-    """Return "" if the record is on the disk."""
+    """Return why an append has failed, and report that to the disk's state; "" after a success."""
     if not call.is_done:
         disk_folder(disk).report(DiskState.SLOW, "It has not written the journal in time.")
         return "It has not answered in time."
@@ -196,7 +237,11 @@ def _problem(disk: Disk, call: Call[None]) -> str:
 
 
 def _pass_over(disk: Disk, problem: str, key_id: str) -> None:
-    """Its next backup takes the disk in again. Until then, a recovery must not trust its end."""
+    """Log that the journal goes on without a disk, and try to leave a marker on that disk.
+
+    The marker tells a recovery not to trust the end of the journal there. The disk's next backup
+    makes the disk a holder again.
+    """
     logger.warning("the journal goes on without %s: %s", disk.path or disk.id, problem)
     _segments.pop(disk.id, None)
     if disk.path:

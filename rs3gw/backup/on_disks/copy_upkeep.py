@@ -1,4 +1,13 @@
-"""Chooses the disks for the index, keeps its backup and its journal there, and removes them."""
+"""Chooses the disks that get a backup of the index, keeps those backups current, and removes them.
+
+The index is the metadata of all objects, which lives in the node's database. A node without enough
+peers keeps a backup of the index on several of its object disks, each with a journal of the later
+changes, so that it can recover a lost database. A background task calls `take_turn` periodically,
+and `end` once the region has enough nodes.
+
+`State` is the node's record of these backups, with one `Copy` for each disk. A catalog is a local
+cache of what one disk's backup contains, with which the next backup writes only the changes.
+"""
 
 import logging
 import math
@@ -18,12 +27,17 @@ from rs3gw.storage.disks import disk_devices, disk_list, disk_reserve, disk_stam
 from rs3gw.storage.disks.body_folders import disk_folder
 
 logger = logging.getLogger(__name__)
-# A disk that needs the whole index lets the others have their turn this often.
+# How long one round may spend on a disk that needs its first, whole backup while other disks have
+# backups to keep current. The next round continues the interrupted backup.
 TURN_SECONDS = 60.0
 
 
 def take_turn(count: int) -> None:
-    """Make the backups that are due on so many disks. If none is, no disk is touched."""
+    """Choose up to `count` disks, and make the backups that are due on them.
+
+    Once all chosen disks are up to date, the backups on other disks and those with former keys are
+    erased. If no backup is due, no disk is touched.
+    """
     writing.keep_notes_few()
     state, key_id = index_copies.load(), journal_keys.current().id
     chosen = spare_drives.keep_room(_choose(state, count))
@@ -36,7 +50,8 @@ def take_turn(count: int) -> None:
     ]
     if key_id not in state.key_ids:
         state.key_ids.append(key_id)
-        # What was made with the former key stays until it is replaced.
+        # The key has changed. Backups with the former key stay until new backups have replaced
+        # them.
         state.behind_since = clock.now()
     if due or not chosen:
         state.behind_since = min(state.behind_since or math.inf, clock.now())
@@ -52,7 +67,10 @@ def take_turn(count: int) -> None:
 
 
 def end(state: State) -> None:
-    """Remove an index that nothing keeps current any more."""
+    """Turn the journal off and erase the backups, because the node no longer keeps them current.
+
+    Each disk also gets a marker, so that a recovery ignores an old backup on a disk that is away.
+    """
     for disk in _compared_disks():
         with suppress(BackupError):
             copy_writing.mark_ended(disk, state.serial)
@@ -63,13 +81,15 @@ def end(state: State) -> None:
 
 
 def _choose(state: State, count: int) -> list[Disk]:
-    """A backup stays on its disk as long as that works, unless the database is there too.
+    """Return the best `count` disks for the backups, at most one on each device.
 
-    A backup also moves if only another disk has the room to recover the index.
+    A backup stays on its disk as long as the disk works, unless the database is on that disk too. A
+    backup also moves if only another disk has the room to recover the index.
     """
     beside_index, successor = disk_devices.beside_data_directory(), spare_drives.successor()
 
     def rank(disk: Disk) -> tuple[object, ...]:
+        """Return a sort key by which the best disk comes first. Each item is a drawback."""
         copy = state.copies.get(disk.id)
         return (
             copy.failures // FAILURES_MAX if copy else 0,
@@ -90,7 +110,11 @@ def _choose(state: State, count: int) -> list[Disk]:
 
 
 def _copy_on(disk: Disk, state: State) -> Copy:
-    """A disk that has returned may have any backup or none, so its catalog is made again."""
+    """Return the state's `Copy` for a disk, and add an empty one if the disk has none.
+
+    A disk that was away and has returned may have any backup or none, so it begins again with an
+    empty `Copy` and without a catalog.
+    """
     copy = state.copies.get(disk.id)
     if copy is None or copy.returned_ms != disk.returned_ms:
         copy_writing.delete_catalogs(disk.id)
@@ -99,6 +123,11 @@ def _copy_on(disk: Disk, state: State) -> Copy:
 
 
 def _write(state: State, disk: Disk, copy_count: int) -> None:
+    """Make one backup on a disk, and record the success or the failure in `state`.
+
+    Args:
+        copy_count: The number of disks that get a backup and the journal.
+    """
     copy, began_at = state.copies[disk.id], clock.now()
     mark, basis = index_changes.mark(), index_changes.basis(copy_count)
     takes_turns = not copy.made_at and any(one.made_at for one in state.copies.values())
@@ -110,7 +139,8 @@ def _write(state: State, disk: Disk, copy_count: int) -> None:
         run = copy_writing.CopyRun(disk, TURN_SECONDS if takes_turns else math.inf)
         copy.position = run.write(state.serial, copy_count, is_first=not copy.mark)
         copy.made_at = began_at
-        # After a crash, the journal must not be looked for behind the former position.
+        # Save the new position before the older journal is deleted. Otherwise a start after a crash
+        # would look for records that are gone.
         index_copies.save(state)
         run.delete_older_journal()
     except TransferInterrupted:
@@ -125,7 +155,10 @@ def _write(state: State, disk: Disk, copy_count: int) -> None:
 
 
 def _erase_others(state: State, chosen: list[Disk], key_id: str) -> None:
-    """A disk that is away now is erased with the first backup after its return."""
+    """Erase the backups on all disks that are not chosen, and those with another key than `key_id`.
+
+    A disk that is away now is erased with the first backup after its return.
+    """
     state.copies = {disk.id: state.copies[disk.id] for disk in chosen}
     index_copies.save(state)
     writing.keep_holders(set(state.copies))
@@ -139,7 +172,7 @@ def _erase_others(state: State, chosen: list[Disk], key_id: str) -> None:
 
 
 def _compared_disks() -> list[Disk]:
-    """Return the working disks; none if one of them turns out to be newer than the index."""
+    """Return the working disks, or no disks if any turns out to be newer than the database."""
     disks = [disk for disk in disk_stamps.compare() if disk.is_working]
     return disks if node_confirmation.is_confirmed() else []
 

@@ -1,4 +1,13 @@
-"""Writes and erases the backup on one disk: a store like a region's, with one head."""
+"""Writes and erases the backup of the index on one of the node's object disks.
+
+The index is the metadata of all objects, which lives in the database. Its backup on a disk has the
+same incremental format as a region's backup: pack files hold the rows and the contents (bodies) of
+small objects, and a small head file names the packs. Each disk keeps only its newest head. Large
+bodies are not copied, because they are on the disks already.
+
+A catalog is an SQLite file in the data directory that caches what a disk's packs contain. The
+journal, beside the backup, has the changes after the backup, numbered by positions.
+"""
 
 import math
 from collections.abc import Collection
@@ -30,16 +39,17 @@ from rs3gw.common import clock, stopping
 from rs3gw.storage.core.disk_states import Disk, DiskUse
 from rs3gw.storage.disks import blind_periods, collector_lock, disk_list
 
-# Each backup checks so much of the older files, in turn, and writes again what they have lost.
+# How many of the older files each backup checks, and how many bytes of them it reads. Successive
+# backups take the files in turn, and write again whatever has been lost.
 CHECKED_FILES, CHECKED_BYTES = 500, 2**18
 
 
 class CopyRun:
-    """One backup to one disk. The last one stays whole until this one is durable.
+    """Makes one backup on one disk. The previous backup stays whole until the new one is durable.
 
     Args:
-        seconds_max: If it has not come to its snapshot by then, it raises `TransferInterrupted`.
-            The next run goes on from there.
+        seconds_max: The time limit for each of the preparations before the snapshot. After it,
+            `write` raises `TransferInterrupted`, and the next run continues from there.
     """
 
     def __init__(self, disk: Disk, seconds_max: float) -> None:
@@ -48,10 +58,12 @@ class CopyRun:
         self._older_journal: list[str] = []
 
     def write(self, serial: int, copy_count: int, *, is_first: bool) -> int:
-        """Return the position at which the journal continues it.
+        """Write the backup, delete the previous one, and return the position where the journal goes on.
 
         Args:
+            serial: The time, in Unix seconds, that goes into the name of the new head.
             copy_count: How many disks have the journal.
+            is_first: Whether the disk has no catalog yet, so that its existing packs must be read.
         """
         store, place = self._store, self._store.destination
         name = store.name_at(clock.from_ms(1000 * serial))
@@ -75,11 +87,16 @@ class CopyRun:
         return JournalLink.of(head.manifest).after
 
     def delete_older_journal(self) -> None:
+        """Delete the journal's files from before the backup that `write` has just made."""
         for file in self._older_journal:
             self._store.destination.delete(file)
 
     def _read_earlier_packs(self, inventory: Inventory) -> None:
-        """A disk that was away or recovered from may have damaged ones, which must not be used."""
+        """Read and check the packs on the disk that the catalog does not know yet.
+
+        A disk that was away, or from which the node was recovered, may have damaged packs. The new
+        backup must not rely on those.
+        """
         self._ends_at = clock.monotonic() + self._seconds_max
         inventory.list_files()
         for pack, _ in self._store.walk():
@@ -88,6 +105,11 @@ class CopyRun:
         self._ends_at = math.inf
 
     def _fill(self, packs: PackSet, copy_count: int) -> Head:
+        """Put the rows and the small bodies into packs, and return the head of the new backup.
+
+        Most rows are copied first, without a snapshot. Then the journal begins new files, and a
+        snapshot adds the rows that have changed meanwhile.
+        """
         index = IndexCopy(packs, index_changes.follower(self._disk.id), clock.sleep, InlineRows)
         self._ends_at = clock.monotonic() + self._seconds_max
         index.prepare()
@@ -99,7 +121,8 @@ class CopyRun:
         after = writing.cut(self._disk)
         _catch_up(packs, index)
         if packs.catalog.uses.wanted_amount()[0]:
-            # A small body may have been deleted right after the snapshot.
+            # Some bodies are missing, as they were deleted right after the snapshot. Take another
+            # snapshot while nothing is deleted.
             with collector_lock.pause_collection():
                 _catch_up(packs, index)
         link = JournalLink(
@@ -116,17 +139,20 @@ class CopyRun:
         return head
 
     def _go_on(self, _read_bytes: int) -> None:
+        """Raise `TransferInterrupted` if the process is stopping or the time limit has passed."""
         if stopping.is_stopping() or clock.monotonic() > self._ends_at:
             raise TransferInterrupted
 
 
 def _catch_up(packs: PackSet, index: IndexCopy) -> None:
+    """Update the backup to a new snapshot of the database, and pack the bodies that it needs."""
     index.take_snapshot()
     packs.settle()
     body_sending.send_wanted(packs)
 
 
 def _manifest() -> dict[str, object]:
+    """Return the backup's manifest: the node's name, secrets, disks and other facts to recover."""
     manifest = services.with_secrets(services.new_manifest(has_bodies=False, has_index=True))
     used = (DiskUse.IN_USE, DiskUse.DRAINING)
     paths = {disk.id: disk.path for disk in disk_list.all_disks() if disk.use in used}
@@ -140,11 +166,15 @@ def _manifest() -> dict[str, object]:
 
 
 def _journal_files(place: Destination, key_id: str) -> list[str]:
+    """Return the names of the journal's files with this key on a disk."""
     return [file for file, _ in place.walk(f"{segments.folder_name(key_id)}/")]
 
 
 def erase(disk: Disk, key_ids: Collection[str]) -> None:
-    """Delete the index with these keys. Any other may be all that is left of an earlier node."""
+    """Delete from a disk the backups and the journal that are encrypted with these keys.
+
+    Files with any other key stay, because they may be all that is left of an earlier node.
+    """
     place = DiskDestination(disk)
     if key_ids and place.exists():
         for name in HeadName.among(place.sizes()):
@@ -158,7 +188,10 @@ def erase(disk: Disk, key_ids: Collection[str]) -> None:
 
 
 def mark_ended(disk: Disk, serial: int) -> None:
-    """Tell a recovery not to use the backup on a disk that is away now."""
+    """Write a marker to a disk which declares all backups up to `serial` obsolete.
+
+    A recovery then ignores such a backup on another disk, which is away and cannot be erased now.
+    """
     place, name = DiskDestination(disk), f"{ENDED}{serial}"
     place.prepare()
     place.discard_unfinished(name)
@@ -166,15 +199,18 @@ def mark_ended(disk: Disk, serial: int) -> None:
 
 
 def keep_catalogs(disk_ids: Collection[str], key_id: str) -> None:
+    """Delete all catalogs except those of these disks with this key."""
     for path in _catalogs().glob("*.sqlite3"):
         if path.stem not in {f"{one}-{key_id}" for one in disk_ids}:
             catalog_file.delete(path)
 
 
 def delete_catalogs(disk_id: str) -> None:
+    """Delete the catalogs of one disk, for all keys."""
     for path in _catalogs().glob(f"{disk_id}-*.sqlite3"):
         catalog_file.delete(path)
 
 
 def _catalogs() -> Path:
+    """Return the folder of the catalogs."""
     return Path(settings.RS3GW_DATA_DIR, "index-catalogs")

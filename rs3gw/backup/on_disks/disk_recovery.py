@@ -1,4 +1,13 @@
-"""Finds the index on a lost node's disks, and restores it: the best backup, then the journal."""
+"""Recovers a node's lost database from its object disks: first the best backup, then the journal.
+
+The database has the index, the metadata of all objects. A node without enough peers keeps an
+encrypted backup of the index on several of its disks, with a journal of the later changes. A backup
+is found by its head file, which has the manifest (facts about the node) and names the rest.
+
+If the disks prove that no acknowledged write is missing, the recovered node simply goes on.
+Otherwise there is a doubt, and the node is left unconfirmed: it deletes and sends nothing until an
+operator confirms it.
+"""
 
 import logging
 import os
@@ -34,11 +43,11 @@ READABLE_STATES = frozenset({*WORKING_STATES, DiskState.READ_ONLY})
 
 
 class MayBeBehind(BackupError):
-    """The disks do not prove that they have all that their node has answered."""
+    """The disks do not prove that they have every write that their node has acknowledged."""
 
 
 class _Source(NamedTuple):
-    """The backup on one disk, and what the journal on all of them adds to it."""
+    """The backup on the disk at the path `disk`, and what the journal on all disks adds to it."""
 
     disk: str
     backup: RegionBackup
@@ -47,20 +56,26 @@ class _Source(NamedTuple):
 
 
 class Recovery:
-    """Looks at the disks without changing them; raises `BackupError` if they bring nothing back.
+    """The backups and the journal on a set of disks, from which `restore` recovers the node.
+
+    The constructor reads the disks without changing them, and raises `BackupError` if it can open
+    no backup.
 
     Args:
-        preferred: Disks whose backups come first, because an old database has made the others.
+        disks: The paths of the disks.
+        keys: The keys to try. Each may be the disks' key, or the node's secret key.
+        preferred: The disks whose backups come first, because an outdated database has made the
+            backups on the other disks.
 
     Attributes:
-        backups: One of each disk that has one. The first leads to the newest state.
+        backups: The backups that were opened. The first leads to the newest state.
     """
 
     def __init__(
         self, disks: Sequence[str], *keys: BackupKey, preferred: Collection[str] = ()
     ) -> None:
         self._disks, self._paths_by_id = disks, {_id_of(path): path for path in disks}
-        # The node's secret key will do too.
+        # Try each text as the disks' key, and as a secret key from which that key is derived.
         texts = [one.secret for key in keys for one in key.candidates()]
         disk_keys = [*texts, *map(index_copies.key, texts)]
         found = [(d, b, JournalLink.of(b.head.manifest)) for d, b in _open_all(disks, disk_keys)]
@@ -73,7 +88,7 @@ class Recovery:
         self.backups = [one.backup for one in self._sources]
 
     def describe(self) -> dict[str, Any]:
-        """Return what `rs3gw setup` needs, like `finding.describe`."""
+        """Describe the best backup for `rs3gw setup`, with the fields of `finding.describe`."""
         manifest = self.backups[0].head.manifest
         made_at = manifest["created_at"][:19].replace("T", " ")
         more = ", and the journal since then" if self._sources[0].continuation.records else ""
@@ -87,6 +102,7 @@ class Recovery:
         }
 
     def _missing_disks(self) -> Iterator[str]:
+        """Yield a sentence that names the backup's disks which are neither here nor replaced."""
         paths = self.backups[0].head.manifest["disk_paths"]
         replaced = {path for one, path in self._paths_by_id.items() if one and one not in paths}
         if missing := sorted({paths[one] for one in paths.keys() - self._paths_by_id} - replaced):
@@ -94,10 +110,11 @@ class Recovery:
 
     @cached_property
     def _intact(self) -> _Source | None:
+        """The best source whose backup passes a full check; None if all are damaged."""
         return next((one for one in self._sources if _is_intact(one.backup)), None)
 
     def doubt(self) -> str:
-        """Return why the node may have answered changes that these disks lack; else ""."""
+        """Return why the node may have acknowledged changes that these disks lack; else ""."""
         if (source := self._intact) is None:
             return "Each backup on these disks is damaged."
         if source.continuation.doubt:
@@ -111,7 +128,15 @@ class Recovery:
     def restore(
         self, *, is_replacing: bool, allows_damage: bool, must_be_whole: bool = False
     ) -> services.Summary:
-        """Leave the node unconfirmed unless it provably has all that it has answered."""
+        """Replace the node's database by the best intact backup and its journal.
+
+        The node is left unconfirmed, unless it provably has every write that it has acknowledged.
+
+        Args:
+            is_replacing: Whether an existing node may be overwritten.
+            allows_damage: Whether to restore a damaged backup as far as possible.
+            must_be_whole: Whether to raise `MayBeBehind` instead of leaving the node unconfirmed.
+        """
         own = newer_index.own_paths()
         listed = set(map(os.path.realpath, silent_drives.leave_out(own)))
         if not all(disk in own or os.path.realpath(disk) in listed for disk in self._disks):
@@ -124,6 +149,7 @@ class Recovery:
         source, doubt = self._intact or self._sources[0], self.doubt()
 
         def read(restorer: services.Restorer) -> Totals:
+            """Load backup and journal, inside the transaction that replaces the database."""
             nonlocal doubt
             totals = self._load(source, restorer, allows_damage=allows_damage)
             if not doubt and disk_stamps.has_newer_disk():
@@ -139,7 +165,8 @@ class Recovery:
             read, is_replacing=is_replacing, reason=reason, saves_room=True
         )
         recovered_takeover.adopt(source.backup.head.manifest)
-        # The new machine's clock may be behind.
+        # Continue from the newest serial, because this machine's clock may be behind that of the
+        # lost one.
         newest = max(one.name for one in self.backups)
         state = State(serial=_serial(newest), key_ids=[newest.key_id])
         if doubt:
@@ -150,6 +177,8 @@ class Recovery:
         return summary
 
     def _load(self, source: _Source, restorer: services.Restorer, *, allows_damage: bool) -> Totals:
+        """Pass the backup's rows to `restorer`, replay the journal, and load the small objects."""
+
         def replay() -> None:
             columns = source.backup.head.index.columns
             self._journal.replay(source.continuation.records, restorer.loader, columns)
@@ -159,7 +188,10 @@ class Recovery:
             return load(restorer, allows_damage=allows_damage, after_index=replay, may_fill=True)
 
     def _copies(self) -> dict[str, Copy]:
-        """Return those that the journal may go on with, until they are checked and replaced."""
+        """Return, by disk ID, the backups that the journal can continue until new ones are made.
+
+        Backups that were found damaged, and those without a journal, are left out.
+        """
         ids = {path: disk_id for disk_id, path in self._paths_by_id.items()}
         unchecked = self._sources[self._sources.index(self._intact) :] if self._intact else []
         return {
@@ -170,6 +202,7 @@ class Recovery:
 
 
 def _id_of(disk: str) -> str:
+    """Return the ID of the disk at a path, or "" if it has none; raise if it is unreadable."""
     probe = disk_probes.probe_path(disk)
     if probe.state not in READABLE_STATES:
         raise BackupError(
@@ -179,7 +212,7 @@ def _id_of(disk: str) -> str:
 
 
 def _open_all(disks: Sequence[str], disk_keys: Sequence[str]) -> list[tuple[str, RegionBackup]]:
-    """Return each backup with its disk, the newest first."""
+    """Open each backup that one of the keys fits; return disk and backup, the newest first."""
     by_id = {key_id(one, STORE_ID): one for one in disk_keys}
     heads = [one for one in _current_heads(disks) if one[0].key_id in by_id]
     if not heads:
@@ -201,6 +234,13 @@ def _open_all(disks: Sequence[str], disk_keys: Sequence[str]) -> list[tuple[str,
 
 
 def _current_heads(disks: Sequence[str]) -> list[tuple[HeadName, Path, str]]:
+    """Return name, folder and disk of each backup's head, the newest first.
+
+    Backups that the node has declared obsolete ("ended") are left out.
+
+    Raises:
+        BackupError: No backup is left.
+    """
     ended = ended_serial(disks)
     heads = [
         (name, file.parent, disk)
@@ -224,10 +264,12 @@ def _current_heads(disks: Sequence[str]) -> list[tuple[HeadName, Path, str]]:
 
 
 def _serial(name: HeadName) -> int:
+    """Return a backup's serial, which is the time in its name, in Unix seconds."""
     return int(name.made_at.timestamp())
 
 
 def _is_intact(backup: RegionBackup) -> bool:
+    """Check a whole backup and return whether it is intact; log a warning if it is not."""
     try:
         backup.verify()
     except BackupError as error:

@@ -1,4 +1,10 @@
-"""Decides when a disk gets its next backup of the index, which cuts the journal there."""
+"""Decides when one of a node's disks gets its next backup of the index.
+
+The index is the metadata of all objects, in the database. A node without enough peers keeps a
+backup of the index on several of its disks, and a journal of the later changes. The journal already
+protects each write, so a new backup is mostly needed to let the journal's older files be deleted.
+`Copy` is the node's record of the backup on one disk.
+"""
 
 import math
 
@@ -10,23 +16,32 @@ from rs3gw.storage.core.disk_states import Disk
 from rs3gw.storage.disks import unused_bodies
 from rs3gw.storage.disks.body_folders import disk_folder
 
+# `PAUSE_SECONDS` is the usual least time between two backups on a disk, and also the time without
+# changes after which a node counts as quiet. `RETRY_SECONDS` is the pause after a first failure.
 PAUSE_SECONDS, RETRY_SECONDS = 60.0, 15.0
-# A busy node has a backup this often, or when the journal takes a few seconds to replay.
+# A node that is never quiet makes a backup after `BUSY_SECONDS`, or as soon as the journal exceeds
+# `JOURNAL_BYTES_MAX`, which takes a few seconds to replay.
 BUSY_SECONDS, JOURNAL_BYTES_MAX = 900.0, 64 * 2**20
-# Then another disk is tried, which costs a whole backup.
+# The number of failed backups in a row after which another disk is preferred. One failure is not
+# enough, because another disk needs a whole new backup.
 FAILURES_MAX = 2
 
 
 def is_due(disk: Disk, copy: Copy, *, is_sufficient: bool) -> bool:
-    """`is_sufficient` is whether the backup and the journal there would bring the node back."""
+    """Return whether a disk should get a new backup now.
+
+    Args:
+        is_sufficient: Whether the backup and the journal on that disk could recover the node.
+    """
     if not is_sufficient or copy.failures:
         return True
     if (age_seconds := _seconds_since(copy.made_at)) < PAUSE_SECONDS:
         return False
     if _journal_bytes(disk) > JOURNAL_BYTES_MAX:
         return True
+    # The marks differ if the index has changed since the backup.
     return copy.mark != index_changes.mark() and (
-        # The writes have ended, and the disk has not fallen asleep yet.
+        # The writes have ended, and the disk has not spun down yet.
         _seconds_since(index_changes.newest_at()) >= PAUSE_SECONDS
         or age_seconds >= BUSY_SECONDS
         or unused_bodies.is_nearly_full(disk_folder(disk))
@@ -34,16 +49,19 @@ def is_due(disk: Disk, copy: Copy, *, is_sufficient: bool) -> bool:
 
 
 def may_try(copy: Copy) -> bool:
+    """Return whether enough time has passed since the last attempt on this disk."""
     pause_seconds = RETRY_SECONDS if copy.failures < FAILURES_MAX else PAUSE_SECONDS
     return _seconds_since(copy.tried_at) >= pause_seconds
 
 
 def _seconds_since(moment: float) -> float:
+    """Return the seconds since a Unix time; infinity if the clock was set back before it."""
     seconds = clock.now() - moment
     return seconds if seconds >= 0 else math.inf
 
 
 def _journal_bytes(disk: Disk) -> int:
+    """Return how many bytes of journal were written since the disk's last backup began."""
     state = journal_state.shared()
     holder = state.holders().get(disk.id)
     return state.written_bytes - holder.cut_bytes if holder else 0

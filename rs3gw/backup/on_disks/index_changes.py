@@ -1,4 +1,10 @@
-"""Tells whether the index has changed since its backups on the disks."""
+"""Detects whether the index has changed since its backups on the node's disks were made.
+
+The index is the metadata of all objects, in the database. Each backup remembers two fingerprints,
+`mark` and `basis`, which are compared with their current values. A changed mark means that a backup
+should follow some time, since the journal of changed rows covers the gap. A changed basis means
+that a backup is needed at once.
+"""
 
 import hashlib
 
@@ -13,19 +19,22 @@ from rs3gw.storage.disks import disk_list
 
 @cached_while_quiet
 def mark() -> str:
-    """Return a text that changes with objects and settings, but not with a backup."""
+    """Return a fingerprint that changes with objects and settings, but not with a backup."""
     log = database.fetch_all("SELECT actor, position FROM storage_clockshard ORDER BY shard", ())
     return _digest(log, row_changes.progress())
 
 
 def newest_at() -> float:
-    """Return the time of the last change of an object or a setting."""
+    """Return the Unix time of the last change of an object or a setting."""
     [(stamp,)] = database.fetch_all("SELECT MAX(hlc) FROM storage_clockshard", ())
     return hlc.physical_ms(stamp or 0) / 1000
 
 
 def basis(copy_count: int) -> str:
-    """Return a text that changes with what only the manifest of a backup has."""
+    """Return a fingerprint of the facts that only a backup's manifest records, and no journal.
+
+    These are the secrets, the working disks, the number of backups and the database's schema.
+    """
     secrets = settings.SECRET_KEY, settings.RS3GW_CLUSTER_SECRET, settings.RS3GW_KEYRING
     disks = sorted((one.id, one.path, one.use) for one in disk_list.all_disks() if one.is_working)
     return _digest(secrets, disks, copy_count, tables.last_migrations(), settings.RS3GW_HAS_OWN_KEY)
@@ -36,8 +45,10 @@ def _digest(*values: object) -> str:
 
 
 def follower(disk_id: str) -> str:
+    """Return the name under which a disk's backup follows the log of changed rows."""
     return f"disk-{disk_id}"
 
 
 def followers() -> list[str]:
+    """Return those names for all disks with a backup, so that the log is kept for them."""
     return list(map(follower, index_copies.load().copies))

@@ -32,9 +32,10 @@ class InlineRows(TableRows):
         return _without_files(super().between(after, last, is_snapshot=is_snapshot))
 
     def needs(self, values: Sequence[Any]) -> tuple[bytes, str | None]:
+        """Return the small bodies that a row refers to, encoded, and the ARN of its key or None."""
         if self._table != "storage.uploadpart":
             return super().needs(values)
-        # The row has the part's size before encryption.
+        # Look the stored size up, because the row has the part's size before encryption.
         sha256 = values[self.columns.index("sha256")]
         found = database.fetch_one(_INLINE_SIZE, (sha256,))
         return BODY.pack(bytes.fromhex(sha256), found[0]) if found and found[0] else b"", None

@@ -1,6 +1,11 @@
-"""Keeps the node's key beside each copy of its index, if the node has nothing but its disks.
+"""Keeps a copy of the node's secret key on each disk that has a backup of the node's database.
 
-The file has the name that it has in a data directory, because that folder may become one.
+The backups are encrypted with a key derived from the secret key. A node that has generated its key,
+and whose data directory is itself one of its disks, would lose the key together with the database.
+Only such a node copies its key to the other disks.
+
+The file has the same name as in a data directory, because a recovery may make that disk the new
+data directory.
 """
 
 from collections.abc import Callable
@@ -19,6 +24,8 @@ from rs3gw.storage.disks.body_folders import disk_folder
 
 
 def renew(disk: Disk) -> None:
+    """Write the current key to a disk if this node keeps its key there; otherwise remove it."""
+
     def write(folder: Path) -> None:
         if generated_key.read(folder) != settings.SECRET_KEY:
             write_durably(folder / generated_key.FILE_NAME, f"{settings.SECRET_KEY}\n")
@@ -30,6 +37,8 @@ def renew(disk: Disk) -> None:
 
 
 def remove(disk: Disk) -> None:
+    """Delete this node's key from a disk, unless the disk is or was a data directory."""
+
     def delete(folder: Path) -> None:
         is_data_dir = (folder / identity.FILE_NAME).exists()
         if not is_data_dir and generated_key.read(folder) in secretbox.node_secrets():
@@ -39,6 +48,8 @@ def remove(disk: Disk) -> None:
 
 
 def _change(disk: Disk, change: Callable[[Path], None]) -> None:
+    """Call `change` with a mounted disk's path, in the disk's thread; raise `BackupError`."""
+
     def run() -> None:
         disk_folder(disk).require_mounted()
         change(Path(disk.path))

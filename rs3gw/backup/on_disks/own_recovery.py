@@ -1,4 +1,10 @@
-"""Recovers a node that still has its settings and its key, and so needs no arguments."""
+"""Recovers the database of a node that still has its settings and its secret key.
+
+A node without enough peers keeps a backup of its index (the database with the metadata of all
+objects) on its object disks. This module finds those disks by the node's settings, moves the old
+database aside, and lets `Recovery` restore the backup. It serves `rs3gw backup restore
+--from-disks` without further arguments, and the automatic recovery of `rs3gw server`.
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -27,7 +33,17 @@ def recover(
     allows_damage: bool = False,
     must_be_whole: bool = False,
 ) -> services.Summary:
-    """Replace the database by the newer index on the disks; raises `BackupError` without one."""
+    """Replace the database by the newer index on the disks.
+
+    Args:
+        key: The key of the backups; None to try the node's own secret keys.
+        say: Shows one line to the operator.
+        allows_damage: Whether to restore a damaged backup as far as possible.
+        must_be_whole: Whether to raise `MayBeBehind` if the disks may lack acknowledged writes.
+
+    Raises:
+        BackupError: The node runs, or the disks have no usable index that is newer.
+    """
     services.require_stopped()
     database, newer = newer_index.database_state(), newer_index.find()
     if database is Database.OWN and not newer and not node_confirmation.was_recovery_interrupted():
@@ -56,8 +72,8 @@ def recover(
 def _present_disks() -> dict[str, str]:
     """Return the paths of this node's readable disks, by their IDs.
 
-    The mount point of a disk that is not mounted may show the files of another node. That one is
-    left out, unless no disk has the name that the data directory has.
+    The mount point of an unmounted disk may show the files of another node. Therefore disks whose
+    marker names another node are left out, unless no disk names this node.
     """
     probes = {path: disk_probes.probe_path(path) for path in newer_index.own_paths()}
     markers = {
@@ -74,12 +90,17 @@ def _present_disks() -> dict[str, str]:
 
 
 def _list_disks(paths: Mapping[str, str], present: Mapping[str, str]) -> None:
-    """Give an old or lost list the disks of the backup. Both arguments have paths by the ID.
+    """Complete the node's list of disks, which may be old or lost, with the disks of the backup.
 
     A dead disk is listed too, or its empty mount point would be taken for a new disk.
+
+    Args:
+        paths: The path of each disk, by its ID, when the backup was made.
+        present: The path of each disk, by its ID, that is readable now.
     """
 
     def complete(disks: tuple[Disk, ...]) -> list[Disk]:
+        """Return the new list, with one disk for each path. A present disk wins its path."""
         by_id = {one: Disk(id=one, path=path, use=DiskUse.IN_USE) for one, path in paths.items()}
         by_id |= {disk.id: disk for disk in disks if disk.has_marker and disk.path}
         by_path: dict[str, Disk] = {}
@@ -95,7 +116,10 @@ def _list_disks(paths: Mapping[str, str], present: Mapping[str, str]) -> None:
 
 
 def _move_database_aside() -> Path | None:
-    """Keep SQLite's files, which may have writes that no backup has; return their new folder."""
+    """Move SQLite's files into a new folder and return it; None if there is nothing to keep.
+
+    The files are kept because they may have writes that no backup has.
+    """
     if connection.vendor != "sqlite":
         return None
     connection.close()

@@ -1,4 +1,13 @@
-"""The end of a recovery: the node goes on where it stopped, or waits for a confirmation."""
+"""Finishes the recovery of a node's database from the backup and the journal on its disks.
+
+The journal is the log of the rows that changed after the backup, numbered by positions. If the
+recovery provably has every acknowledged write, it calls `continue_journal` and then `go_on`.
+Otherwise it calls `await_confirmation`, and the node deletes and sends nothing until an operator
+confirms it.
+
+In both cases a search is scheduled for object files that the recovered database does not know. A
+blind period is a time span in which such files may have been written to a disk.
+"""
 
 from cluster import selectors as cluster
 from rs3gw.backup import newer_index, unknown_report
@@ -14,13 +23,22 @@ from rs3gw.storage.models import DiskStamp
 
 
 def continue_journal(end: int) -> None:
-    """Call it in the transaction of the restore. The former database is then known to be older."""
+    """Set the restored database up to continue the journal after the position `end`.
+
+    Call this inside the transaction of the restore. The next position lies far ahead of any that
+    the former database has reached, so that database is recognised as older if it is ever put back.
+    """
     notes.install_triggers(is_serving=False)
     notes.set_positions(end, opening.position_after(end))
 
 
 def go_on(state: State, link: JournalLink) -> None:
-    """The node has all that it has answered, so it is confirmed, and protected at once."""
+    """Let a fully recovered node run as confirmed, protected at once by its existing backups.
+
+    Args:
+        state: The record of the backups on the disks, which is saved here.
+        link: What the restored backup says about its journal and the disks of its time.
+    """
     _forget_joining_nodes()
     for disk in disk_list.all_disks():
         copy_writing.delete_catalogs(disk.id)
@@ -37,7 +55,14 @@ def go_on(state: State, link: JournalLink) -> None:
 
 
 def await_confirmation(state: State, doubt: str, last_position: int) -> None:
-    """`last_position` is that of the journal, of which the node has got all that it can."""
+    """Mark a node that may lack its last writes as unconfirmed, and record the recovery.
+
+    Args:
+        state: The record of the backups on the disks, which is saved here.
+        doubt: The sentence that tells the operator why writes may be missing.
+        last_position: The highest position on the disks. The database takes it over, so that the
+            next start does not find the journal newer than the database.
+    """
     DiskStamp.objects.all().delete()
     notes.set_positions(last_position)
     newer_index.note_recovery()
@@ -49,6 +74,7 @@ def await_confirmation(state: State, doubt: str, last_position: int) -> None:
 
 
 def _forget_joining_nodes() -> None:
+    """Remove the other nodes from the table of members, if none of them is a full member."""
     cluster.invalidate_cache()
     if not cluster.has_other_members():
         first_node.remove_former_members()

@@ -1,6 +1,11 @@
-"""Lets the takeover of MinIO's drives go on after a recovery has lost the node's settings.
+"""Lets the takeover of MinIO's drives continue after a node was recovered without its settings.
 
-MinIO's own variables are not kept on the disks, because they have its keys.
+In a takeover, a node runs on the drives of a former MinIO server, keeps its own files in a hidden
+folder on each drive, and copies MinIO's objects in the background. Until that is done, it needs the
+settings that name MinIO's drives. So the backup of the database on the node's disks carries those
+settings in its manifest, and a recovery restores them.
+
+MinIO's own variables are not kept on the disks, because they contain MinIO's keys.
 """
 
 import os
@@ -15,8 +20,10 @@ from rs3gw.common.environment import env, minio_drives, restored_settings
 from rs3gw.importing.drives import takeover_status
 from rs3gw.storage.disks import disk_list
 
+# The name of the manifest's field with the settings.
 FIELD = "takeover_settings"
-# These are read before the data directory is known, so a file there cannot set them.
+# These settings are read before the data directory is known, so the file of restored settings in
+# that directory cannot set them. The operator is told to set them again.
 _READ_EARLY = ("RS3GW_CORS_ORIGINS", "RS3GW_ACCEPT_ANY_REGION", "RS3GW_ENCRYPT_NEW_OBJECTS")
 _SETTINGS = (minio_drives.SETTING, "RS3GW_MINIO_IS_SILO", "RS3GW_MINIO_RANDOM_ETAGS", *_READ_EARLY)
 
@@ -28,7 +35,10 @@ def for_manifest() -> dict[str, dict[str, str]]:
 
 
 def adopt(manifest: Mapping[str, Any]) -> None:
-    """Make the settings of the takeover the defaults of the next start, unless they are set."""
+    """Save the takeover's settings from a manifest as the defaults of the next start.
+
+    Nothing is saved if the environment names MinIO's drives already, or if there was no takeover.
+    """
     if env.is_set(minio_drives.SETTING):
         return
     values = dict(manifest[FIELD] if FIELD in manifest else _settings_of_older_backup(manifest))
@@ -37,31 +47,41 @@ def adopt(manifest: Mapping[str, Any]) -> None:
     drives = values[minio_drives.SETTING].split(",")
     values[minio_drives.SETTING] = ",".join(_at_present_paths(drives, manifest["disk_paths"]))
     if any(job.is_open for job in takeover_status.jobs()):
-        # Other nodes could not read the objects that are still to be copied.
+        # Keep clustering off, because other nodes could not read the objects that are still only in
+        # MinIO's files.
         values["RS3GW_CLUSTER_ENABLED"] = "false"
     folder = settings.RS3GW_DATA_DIR
     restored_settings.save(folder, restored_settings.load(folder) | values)
 
 
 def _settings_of_older_backup(manifest: Mapping[str, Any]) -> dict[str, str]:
-    """Find MinIO's drives by the disks of a backup that was stored before 0.6.0."""
+    """Derive the setting with MinIO's drives from the disks in a manifest from before 0.6.0."""
     drives = list(filter(None, map(_drive_of, manifest["disk_paths"].values())))
     has_jobs = any(job.node in ("", identity.load().node_id) for job in takeover_status.jobs())
     return {minio_drives.SETTING: ",".join(drives)} if drives and has_jobs else {}
 
 
 def _at_present_paths(drives: Sequence[str], former_paths: Mapping[str, str]) -> list[str]:
-    """Follow the drives that are mounted elsewhere now. A dead drive keeps a place in the list."""
+    """Return MinIO's drives with the paths at which they are mounted now.
+
+    The result has as many entries as `drives`: a dead drive keeps a place in the list.
+
+    Args:
+        former_paths: The path of each of the node's disks, by its ID, when the backup was made.
+    """
     moves = {
         _drive_of(former_paths.get(disk.id, "")): _drive_of(disk.path)
         for disk in disk_list.all_disks()
         if disk.is_working
     }
     moved = [moves.get(drive.strip()) or drive.strip() for drive in drives]
+    # If a drive has moved to a dead drive's path, that path occurs twice. A former path then fills
+    # the list up.
     return list(dict.fromkeys([*moved, *drives]))[: len(drives)]
 
 
 def _drive_of(disk_path: str) -> str:
+    """Return the drive of MinIO whose hidden folder a disk is; "" for any other disk."""
     path = Path(disk_path)
     return str(path.parent) if path.name == minio_drives.OWN_FOLDER else ""
 

@@ -1,7 +1,11 @@
-"""Compacts the only backup at a full destination in steps, each of which makes room for the next.
+"""Compacts the only backup at a full destination, in steps that each make room for the next.
 
-A step copies what the backup uses of some packs, replaces the head, and then deletes those packs.
-So the backup can be restored at any moment.
+A region's backup consists of immutable pack files, and a small head file that names them. When
+objects are deleted, parts of the packs are no longer used. The catalog is the node's local record
+of which parts are used.
+
+A step copies the used parts of some packs into new packs, replaces the head, and then deletes the
+old packs. So the backup can be restored at any moment.
 """
 
 from itertools import accumulate
@@ -11,9 +15,13 @@ from rs3gw.backup.packs.pack_set import COMPACTED_PER_STEP, PackSet
 
 
 def shrink(packs: PackSet, name: HeadName, head: Head) -> None:
-    """`head` must be the last one that was made with this catalog."""
+    """Compact the backup `name` until no pack is worth it, or until it is no longer the only one.
+
+    `head` must be the last head that was made with the catalog of `packs`.
+    """
     freed_bytes = 0
-    # Another backup would keep the old packs, so the copies would only take room.
+    # Stop if there is another backup. It would keep the old packs, so the copies would only take
+    # room.
     while packs.inventory.store.heads() == [name] and (step := _next_step(packs, freed_bytes)):
         smaller = packs.finish(head, compacted=step)
         lacking_count, _ = packs.catalog.uses.wanted_amount()
@@ -29,7 +37,11 @@ def shrink(packs: PackSet, name: HeadName, head: Head) -> None:
 
 
 def _next_step(packs: PackSet, room_bytes: int) -> dict[str, int]:
-    """Return the packs whose copies fit into the room, at least one, with what each frees."""
+    """Choose the packs to compact next, and return for each how many bytes that frees.
+
+    These are the emptiest packs whose used parts together fit into `room_bytes`, but at least one
+    pack. The result is empty if no pack has enough unused space.
+    """
     found = packs.catalog.uses.emptiest_packs(COMPACTED_PER_STEP)
     totals = accumulate(used_bytes for _, used_bytes, _ in found)
     count = max(1, sum(total <= room_bytes for total in totals))

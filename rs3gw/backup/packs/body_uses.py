@@ -150,7 +150,10 @@ class BodyUses:
         return self._file.column(f"{query} AND used > 0 AND 2 * used - size < 0", "")
 
     def emptiest_packs(self, count_max: int) -> list[tuple[str, int, int]]:
-        """Return name, used bytes and size of packs of which a tenth and 64 KiB are unused."""
+        """Return name, used bytes and size of the packs that are worth compacting, least used first.
+
+        A pack counts if more than a tenth of it, and more than 64 KiB, are unused.
+        """
         query = (
             "SELECT name, used, size FROM pack WHERE used > 0 "
             "AND size - used > MAX(size / 10, 65536) ORDER BY used LIMIT ?"
@@ -158,7 +161,7 @@ class BodyUses:
         return self._file.execute(query, (count_max,)).fetchall()
 
     def unused_bytes(self) -> int:
-        """Return how much of the kept backups' packs the next backup does not need."""
+        """Return how many bytes in the kept backups' packs the next backup does not need."""
         query = (
             "SELECT TOTAL(pack.size - used) FROM pack JOIN file USING (name) "
             "WHERE needs > 0 AND is_whole"

@@ -31,7 +31,7 @@ RETIRED_PER_STEP = 10_000
 # Release 0.3.0 does not see the backups of a restored region, and would delete their packs. It
 # takes this file for a claim that never gets old.
 LASTING_CLAIM = f"ffffffffffff-restored{CLAIM}"
-# Says which of the packs that no backup names are to be deleted.
+# A function that chooses which of the packs that no backup names are to be deleted.
 PackFilter = Callable[[Store, FileState], bool]
 
 
@@ -89,12 +89,15 @@ class Claim:
         self._store.replace_head(name, head)
 
     def commit_compacted(self, name: HeadName, head: Head) -> None:
-        """Let the newest backup name the packs that have replaced some of its own."""
+        """Replace the newest backup's head by one that names the compacted packs instead."""
         self._require_whole()
         self._store.replace_head(name, head)
 
     def delete_unused_packs(self, only: PackFilter | None = None) -> None:
-        """It deletes none while another backup runs."""
+        """Delete the packs that no backup names, or only those of them that `only` accepts.
+
+        Nothing is deleted while another node is making a backup, which may come to use these packs.
+        """
         while (unused := self._unused(only)) and not self._has_rivals():
             is_retired = self._try_to_retire(unused)
             if self._has_rivals():

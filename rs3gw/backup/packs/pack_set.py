@@ -111,7 +111,10 @@ class PackSet:
             self._uses.release(pack)
 
     def _compact(self, names: Iterable[str]) -> None:
-        """Copy the pieces in use out of these packs. None merge, so twins stay apart."""
+        """Copy the parts that are still in use out of these packs, into new packs.
+
+        Packs are never merged, so that the two copies (twins) of a block stay in different packs.
+        """
         for packs in stream_batches.by_count(names, COMPACTED_PER_STEP):
             with self.packer.replacing():
                 for pack in packs:

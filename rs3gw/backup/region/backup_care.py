@@ -117,7 +117,12 @@ class Care:
             self.delete_unused_packs(lambda store, pack: store.is_older(pack.name, before))
 
     def discard_attempt(self, compacted_at: float | None) -> None:
-        """Delete what a backup that did not fit has written, except the bodies that it needs."""
+        """Delete the packs of a backup that did not fit, except those with bodies that it needs.
+
+        Args:
+            compacted_at: When the attempt began to compact packs; None if it did not get that far.
+                Packs from that time on hold only copies, and are deleted too.
+        """
         may_delete_older = not self._awaits_missing_backup()
 
         def is_spare(store: Store, pack: FileState) -> bool:
@@ -127,7 +132,7 @@ class Care:
         self.delete_unused_packs(is_spare)
 
     def is_only_one_kept(self, new: HeadName) -> bool:
-        """Return whether all present backups expire once this one is made."""
+        """Return whether all present backups will expire once the backup `new` is made."""
         names = set(map(str, self.store.heads()))
         return names <= set(expired_backups.among(self._schedule.id, names, str(new)))
 
@@ -138,7 +143,7 @@ class Care:
                 backup_shrinking.shrink(packs, name, head)
                 return packs.catalog.uses.amounts().pack_bytes
         finally:
-            # A step that did not fit has left its copies.
+            # A step of the compaction that did not fit has left unused packs behind.
             self.delete_unused_packs()
 
     def delete_expired(self, last: HeadName, spared: Collection[str] = ()) -> None:
@@ -170,9 +175,12 @@ class Care:
                     pack_locks.extend_locks(inventory, lock)
 
     def _awaits_missing_backup(self) -> bool:
-        """The packs of a missing backup stay until a person accepts its loss or lowers `keep`."""
+        """Return whether a backup is missing whose loss nobody has accepted yet.
+
+        The packs of such a backup stay until a person accepts the loss or lowers `keep`.
+        """
         missing = (one.name for one in self._verdicts() if one.health is BackupHealth.MISSING)
-        # A name has whole seconds.
+        # Round down, because the time in a backup's name has only whole seconds.
         released_at = math.floor(self._schedule.released_at)
         return any(name.made_at.timestamp() >= released_at for name in HeadName.among(missing))
 

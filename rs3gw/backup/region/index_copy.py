@@ -19,7 +19,7 @@ from rs3gw.backup.row_changes import Marks
 from rs3gw.bodies.errors import TransferInterrupted
 from rs3gw.common import identity
 
-# They go into packs.
+# The table with the contents of small objects. These go into packs, and are not copied as rows.
 _SMALL_BODIES = "storage.inlinebody"
 
 
@@ -40,6 +40,7 @@ class IndexCopy:
         self.columns = {name: rows.columns for name, rows in self._tables.items()}
 
     def prepare(self) -> None:
+        """Copy the changed rows without a snapshot, so that the later snapshot can be short."""
         self._begin()
         marks = row_changes.settled_marks(self._pause)
         with self._copying():

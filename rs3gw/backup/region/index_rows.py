@@ -45,7 +45,7 @@ class TableRows:
 
     @staticmethod
     def models() -> dict[str, tables.Model]:
-        """Return the tables that this kind of backup has."""
+        """Return the models, by their labels, whose tables this kind of backup contains."""
         return tables.regional_models()
 
     def numbered(self) -> Iterator[IndexRow]:
@@ -92,6 +92,7 @@ class TableRows:
         return self._read_by_django(**same)
 
     def _read_by_django(self, **test: Any) -> list[IndexRow]:
+        """Read the rows that match the filter `test` through the ORM, in the order of their keys."""
         found = self._model._base_manager.filter(**test).order_by("pk").values_list(*self.columns)
         at, rows = self.columns.index("id"), list(found)
         database.wait_for_local_sync()
@@ -133,7 +134,7 @@ class TableRows:
         return f"json_array({', '.join(values)})"
 
     def needs(self, values: Sequence[Any]) -> tuple[bytes, str | None]:
-        """Return the bodies of a row, and the ARN of its key."""
+        """Return the bodies that a row refers to, encoded, and the ARN of its key or None."""
         if self._table not in (VERSIONS, KEPT_BODIES):
             return b"", None
         row, arn = dict(zip(self.columns, values, strict=True)), None

@@ -46,8 +46,13 @@ class RegionRun(Run):
         self._importing: set[str] = set()
 
     def _back_up(self, destination: Destination, key: str) -> None:
+        """Check the older backups, write the new backup, expire old ones, and report the result.
+
+        If the destination is full, this frees what it can and tries once more.
+        """
         self._note_imports()
-        # However often a backup fails, all its attempts read less than two shares.
+        # The budget for reading older backups shrinks with each attempt, so that all attempts
+        # together read less than twice the budget of one backup.
         budget_bytes = read_budget.bytes_per_backup(self.schedule) / self.report.attempts**2
         care = Care(self.schedule, destination, self._count, budget_bytes)
         self._check_and_prepare(care)
@@ -153,10 +158,10 @@ class RegionRun(Run):
         return [*filter(None, [self.report.mended]), *notes], problems
 
     def _write(self, care: Care) -> tuple[HeadName, Head, int, int]:
-        """Make the backup; also return the size of all its packs, and of the new ones.
+        """Write the backup, and return its name, its head, the size of all its packs and of the new.
 
-        Only a new backup lets an old one go. So where room is short, it compacts no packs, and its
-        index may use the reserve.
+        An old backup can only expire once a new one exists. So if room is short, the new backup
+        compacts no packs, and its index may use the destination's reserved space.
         """
         with care.writing() as packs:
             name, head = self._collect(care, packs)
@@ -167,9 +172,11 @@ class RegionRun(Run):
                 return name, head, *packs.commit(name, head)
 
     def _collect(self, care: Care, packs: PackSet) -> tuple[HeadName, Head]:
-        """Members go on freeing space. If a body is gone, the backup moves on to a later moment.
+        """Copy the index and the bodies that it needs into packs; return the backup's name and head.
 
-        Only when such rounds get no shorter do the members keep all bodies, for a last one.
+        The nodes keep deleting unused bodies meanwhile. If a needed body is gone, another round
+        moves the backup on to a later snapshot. Only when the rounds stop getting shorter are the
+        nodes asked to keep all bodies, for one last round.
         """
         index = IndexCopy(packs, self.schedule.id, self._pause)
         before_bytes = math.inf

@@ -83,9 +83,12 @@ class RegionBackup:
         after_index: Callable[[], None] = lambda: None,
         may_fill: bool = False,
     ) -> Totals:
-        """Give a restore the rows, and then the small bodies that the database needs.
+        """Pass the backup's rows to `consumer`, and then store the small bodies in the database.
 
         Args:
+            catalog_path: Where to keep the file that lists the contents of the packs.
+            allows_damage: Whether to go on although some packs are damaged or missing.
+            after_index: Is called after the rows, and before the small bodies.
             may_fill: Whether to try even if the index may not fit, or may take the disk's reserve.
                 A node whose other drives are full has no better place.
         """

@@ -99,6 +99,8 @@ class Report:
     last_of_lines: tuple[str, ...] = ()
     mended: str = ""
     holds_bodies: bool = True
+    # The name of a backup at the destination that was newer than the node's database, and below,
+    # when that backup was found.
     unknown_file: str = ""
     unknown_found_at: float = 0.0
 
@@ -128,7 +130,15 @@ def promises(schedule: Schedule, order: Order | None) -> tuple[Promise, ...]:
 def newest_unknown(
     plan: Plan, before: Report, names: Collection[str], line: str, now: float
 ) -> str:
-    """Return the newest backup of a line if it is later than all that a report knows; else ""."""
+    """Return the name of this installation's newest backup, if `before` does not know it; else "".
+
+    Such a backup shows that the node's database, which stores the report, is an old copy.
+
+    Args:
+        before: The node's report from before this run.
+        names: The names of the backups at the destination.
+        line: The ID of this installation, as it appears in the names of its backups.
+    """
     known = [*before.last_of_lines, *([before.last.file] if before.last else [])]
     times = [time_of(name) for name in known if line_of(name) == line]
     if before.is_running:
@@ -140,9 +150,10 @@ def newest_unknown(
 
 
 def kept_through(schedule: Schedule, report: Report | None) -> float:
-    """Return up to when all backups stay because the database was older than they; 0 if none do.
+    """Return the time up to which no backup may expire, because the database was older; else 0.
 
-    They may have the only copies of objects, and a lost change of the schedule may have kept them.
+    Those backups may have the only copies of objects, and a change of the schedule that the old
+    database lacks may have ordered them kept. They stay until an operator releases them.
     """
     if report is None or report.unknown_found_at <= schedule.released_at:
         return 0.0

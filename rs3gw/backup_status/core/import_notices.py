@@ -1,7 +1,12 @@
-"""Builds the notice that a backup lacks objects because an import had not copied them yet."""
+"""Builds the notice that a backup lacks objects because an import had not copied them yet.
+
+An import copies a bucket from another S3 store or from MinIO's drives. Commands, the admin and the
+REST API show this notice for a backup that began during an import.
+"""
 
 from collections.abc import Sequence
 
+# The most buckets that the notice names. The rest are counted.
 NAMES_SHOWN = 5
 BACK_UP_AGAIN = "Keep the import's source, and back up again when the import has copied everything."
 AFTER_RESTORE = "Keep the import's source, which has those objects, or use a later backup."

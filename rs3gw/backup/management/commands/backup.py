@@ -156,6 +156,7 @@ class Command(ReportCommand):
             self._handle_backup(_given_key(options), options)
 
     def _handle_disks(self, options: dict[str, Any]) -> None:
+        """Run an action with `--from-disks`: write the secrets, or recover the node."""
         if options["at"] or options.get("rehearsal"):
             raise CommandError("--from-disks takes neither --at nor --rehearsal.")
         if options["action"] == "secrets":
@@ -258,6 +259,7 @@ class Command(ReportCommand):
         self.show({"files": paths, **more}, [f"RS3GW_{p.name.upper()}_FILE={p}" for p in paths])
 
     def _list(self, options: dict[str, Any]) -> None:
+        """Print the backups at a destination; with a key, also which of them are incomplete."""
         place = options["file"].rstrip("/") or "/"
         found = listed_backups.backups_in(_destination(place, options), place)
         if options["key_file"] or options["passphrase_file"]:
@@ -331,10 +333,12 @@ class Command(ReportCommand):
 
 
 def _given_key(options: dict[str, Any]) -> BackupKey:
+    """Read the backup key from the file that `--key-file` or `--passphrase-file` names."""
     return read_key(options["key_file"], options["passphrase_file"])
 
 
 def _named_disks(options: dict[str, Any]) -> Recovery:
+    """Open the backups on the disks that the argument lists, separated by commas."""
     disks = [one.strip() for one in options["file"].split(",") if one.strip()]
     return Recovery(list(map(disk_changes.folder_on, disks)), _given_key(options))
 
