@@ -60,20 +60,20 @@ def backups_in(destination: Destination, place: str) -> list[Listed]:
             return ""
         return f"its packs are missing. Copy the folder {folder} too"
 
-    found, there = [], destination.sizes()
+    backups, present = [], destination.sizes()
     for name, size_bytes in sorted(finding.readable_files(destination).items()):
         if name.endswith((SUFFIX, HEAD_SUFFIX)):
             packs = "".join(pack_folder(n.schedule_id, n.key_id) for n in HeadName.among([name]))
-            one = Listed(
+            backup = Listed(
                 file=f"{place}/{name}",
                 size_bytes=size_bytes,
                 instance=line_of(name),
                 packs=packs,
-                is_deleted=name not in there,
+                is_deleted=name not in present,
                 problem=problem_of(packs) if name.endswith(HEAD_SUFFIX) else "",
             )
-            found.append(one)
-    return found
+            backups.append(backup)
+    return backups
 
 
 def with_imports(backup: Listed, location: finding.Location) -> Listed:
@@ -91,14 +91,18 @@ def with_imports(backup: Listed, location: finding.Location) -> Listed:
 
 def lines(backups: list[Listed]) -> Iterator[str]:
     """Yield one line of text for each backup, and a second line if the backup is incomplete."""
-    has_lines = any(one.instance for one in backups)
-    for one in backups:
+    names_instances = any(backup.instance for backup in backups)
+    for backup in backups:
         facts = [
-            f"the whole region, with {one.packs}" if one.packs else format_bytes(one.size_bytes)
+            f"the whole region, with {backup.packs}"
+            if backup.packs
+            else format_bytes(backup.size_bytes)
         ]
-        facts += [finding.made_by(one.file)] * has_lines
-        facts += ["behind a delete marker"] * one.is_deleted
-        text = f"cannot be restored: {one.problem}" if one.problem else ", ".join(facts)
-        yield f"{printable(one.file)}  {text}"
-        if one.importing_buckets:
-            yield f"  {import_notices.describe(one.importing_buckets)}"
+        if names_instances:
+            facts.append(finding.made_by(backup.file))
+        if backup.is_deleted:
+            facts.append("behind a delete marker")
+        text = f"cannot be restored: {backup.problem}" if backup.problem else ", ".join(facts)
+        yield f"{printable(backup.file)}  {text}"
+        if backup.importing_buckets:
+            yield f"  {import_notices.describe(backup.importing_buckets)}"

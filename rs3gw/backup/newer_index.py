@@ -80,19 +80,19 @@ def describe_if_newer(database: Database, paths: Sequence[str]) -> str:
     """Return "from DATE TIME UTC" if these disks have a newer index than the database; else ""."""
     has_copies = bool(index_copies.load().copies)
     newer = [
-        one
-        for one, known, lacks_records in _compare(database, paths)
-        if one.serial > known.highest or (lacks_records and has_copies)
+        backup
+        for backup, known, lacks_records in _compare(database, paths)
+        if backup.serial > known.highest or (lacks_records and has_copies)
         # Ignore a member's backup on a disk that is not listed. A member that joins again takes its
         # disks back once it has the index from the other members.
-        if not one.is_of_member or disk_list.find(one.disk_id)
+        if not backup.is_of_member or disk_list.find(backup.disk_id)
     ]
     return _describe_newest(newer) if newer else ""
 
 
 def _describe_newest(backups: Iterable[Backup]) -> str:
     """Return the description of the newest backup. The descriptions sort by their time."""
-    return max(one.describe() for one in backups)
+    return max(backup.describe() for backup in backups)
 
 
 def why_not_added(path: str) -> str:
@@ -123,7 +123,9 @@ def recovery_command() -> str:
         return "rs3gw setup --recover --systemd"
     if file.name == folder_node.SETTINGS and file.with_name(folder_node.SECRETS).exists():
         is_here = file.parent.resolve() == Path.cwd()
-        return "rs3gw setup --recover" + f" --dir {shlex.quote(str(file.parent))}" * (not is_here)
+        if is_here:
+            return "rs3gw setup --recover"
+        return f"rs3gw setup --recover --dir {shlex.quote(str(file.parent))}"
     name, path = "RS3GW_DATA_DIR", settings.RS3GW_DATA_DIR
     if str(path) in settings.RS3GW_BODY_DIRS and not settings.RS3GW_ENV_FILE:
         disks = shlex.quote(",".join(settings.RS3GW_BODY_DIRS))
@@ -136,7 +138,11 @@ def recovery_command() -> str:
 def find() -> list[Backup]:
     """Return the backups that are newer than the database."""
     compared = _compare(database_state(), own_paths())
-    return [one for one, known, lacks in compared if one.serial > known.issued or lacks]
+    return [
+        backup
+        for backup, known, lacks_records in compared
+        if backup.serial > known.issued or lacks_records
+    ]
 
 
 def warnings() -> Iterator[str]:
@@ -197,7 +203,7 @@ def database_state() -> Database:
     proposed = identity.load_proposed()
     identity.load.cache_clear()
     own = identity.load() if identity.path().exists() else None, proposed
-    if any(one and one.actor == actor for one in own):
+    if any(candidate and candidate.actor == actor for candidate in own):
         return Database.OWN
     return Database.FORMER if actor in identity.former_actors() else Database.FOREIGN
 
@@ -237,8 +243,8 @@ def _with_last_record(backup: Backup) -> Backup:
         records = segments.read_disk(backup.path, [backup.key_id]).records
     except OSError:
         return backup
-    spans = (one.span for one in records)
-    return backup._replace(last_record=max(spans, key=lambda one: one.last, default=None))
+    spans = (record.span for record in records)
+    return backup._replace(last_record=max(spans, key=lambda span: span.last, default=None))
 
 
 def _is_newer(record: Span | None, position: int, known: Expected) -> bool:
@@ -251,7 +257,7 @@ def _is_newer(record: Span | None, position: int, known: Expected) -> bool:
 
 def _newest_serial() -> int:
     """Return the highest serial of this node's backups on its disks; 0 without any."""
-    return max((one.serial for one in _own_backups(own_paths())), default=0)
+    return max((backup.serial for backup in _own_backups(own_paths())), default=0)
 
 
 def _own_backups(paths: Sequence[str]) -> list[Backup]:
@@ -270,7 +276,11 @@ def _own_backups(paths: Sequence[str]) -> list[Backup]:
     keys = {key_id(index_copies.key(secret), STORE_ID) for secret in secretbox.node_secrets()}
     # A backup with an unknown key counts too if its disk is listed, because a data directory that
     # was put back from an old copy may have only a former key.
-    own = (b for b in found if b.key_id in keys or (b.has_stamp and disk_list.find(b.disk_id)))
+    own = (
+        backup
+        for backup in found
+        if backup.key_id in keys or (backup.has_stamp and disk_list.find(backup.disk_id))
+    )
     return [backup for backup in own if backup.serial > ended]
 
 

@@ -125,8 +125,8 @@ class _Files:
     def receive(self, chunks: Iterator[bytes]) -> None:
         """Write each full segment of these chunks to the temporary files."""
         for chunk in chunks:
-            for some in self._gatherer.add(chunk):
-                self._write(some)
+            for segment_chunks in self._gatherer.add(chunk):
+                self._write(segment_chunks)
 
     def install(self, sha256: str) -> None:
         """Write the last segment, and give the temporary files their final names."""

@@ -141,7 +141,7 @@ def is_ended() -> bool:
     A missing protection goal or a missing disk does not end the backups.
     """
     goal = protection_goal.current()
-    others = sum(one.is_counted and not one.is_self for one in cluster.snapshot().members)
+    others = sum(member.is_counted and not member.is_self for member in cluster.snapshot().members)
     return goal is not None and others >= goal.disks
 
 
@@ -195,7 +195,7 @@ def status() -> IndexBackup | None:
         return None
     state = load()
     disks = current_disks(state)
-    chosen = [one for one in disk_list.all_disks() if one.is_working and one.id in state.copies]
+    chosen = [disk for disk in disk_list.all_disks() if disk.is_working and disk.id in state.copies]
     made_at = min((state.copies[disk.id].made_at for disk in disks), default=0.0)
     return IndexBackup(
         made_at=clock.from_ms(int(1000 * made_at)) if disks else None,

@@ -60,10 +60,12 @@ def import_notice(name: str, bucket: str = "") -> str:
         name: The file name of the backup.
         bucket: If given, the notice is returned only if this bucket may be incomplete.
     """
-    for one in of_region():
-        may_be_unnamed = one.importing_count > len(one.importing_buckets)
-        if one.name == name and (not bucket or bucket in one.importing_buckets or may_be_unnamed):
-            return import_notices.describe(one.importing_buckets, one.importing_count)
+    for backup in of_region():
+        may_be_unnamed = backup.importing_count > len(backup.importing_buckets)
+        if backup.name == name and (
+            not bucket or bucket in backup.importing_buckets or may_be_unnamed
+        ):
+            return import_notices.describe(backup.importing_buckets, backup.importing_count)
     return ""
 
 

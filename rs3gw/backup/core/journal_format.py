@@ -113,7 +113,10 @@ def scan(file: str, data: bytes) -> tuple[list[Record], bool]:
     while offset >= 0:
         if record := _record_at(file, memoryview(data), offset):
             records.append(record)
-            is_damaged |= data.count(0, end, offset) != offset - end or offset - end >= BLOCK_BYTES
+            # Only padding may lie between two records: less than a block, and all zeros.
+            gap_bytes = offset - end
+            if gap_bytes >= BLOCK_BYTES or data.count(0, end, offset) != gap_bytes:
+                is_damaged = True
             end = offset + record.size_bytes
         offset = data.find(MAGIC, max(end, offset + 1))
     return records, is_damaged
@@ -143,7 +146,7 @@ class Chains:
     def __init__(self, start: int, records: Iterable[Record]) -> None:
         # For each reachable position, `_leading_to` has one record that ends there.
         self._start, self._leading_to = start, dict[int, Record]()
-        for record in sorted(records, key=lambda one: one.span.after):
+        for record in sorted(records, key=lambda record: record.span.after):
             if self.reaches(record.span.after):
                 self._leading_to.setdefault(record.span.last, record)
 
@@ -153,7 +156,7 @@ class Chains:
 
     def end(self) -> int:
         """Return the highest reachable position at which the rows are consistent, or the start."""
-        ends = (last for last, one in self._leading_to.items() if one.span.is_consistent)
+        ends = (last for last, record in self._leading_to.items() if record.span.is_consistent)
         return max(ends, default=self._start)
 
     def records_up_to(self, position: int) -> list[Record]:

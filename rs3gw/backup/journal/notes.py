@@ -124,7 +124,9 @@ def set_positions(*positions: int) -> None:
         JournalNote.objects.all().delete()
         if connection.vendor == "sqlite":
             database.execute("DELETE FROM sqlite_sequence WHERE name = 'storage_journalnote'", ())
-        JournalNote.objects.bulk_create(JournalNote(pk=one) for one in positions if one)
+        JournalNote.objects.bulk_create(
+            JournalNote(pk=position) for position in positions if position
+        )
 
     commit.run(write)
 
@@ -137,7 +139,7 @@ def last_position(highest: int = 2**63 - 1) -> int:
 def has_backlog(position: int) -> bool:
     """Return whether more notes wait after this position than fit into one record."""
     waiting = JournalNote.objects.filter(pk__gt=position), JournalNote.objects.filter(pk__lt=0)
-    return any(some.order_by("pk")[NOTES_PER_RECORD:].exists() for some in waiting)
+    return any(notes.order_by("pk")[NOTES_PER_RECORD:].exists() for notes in waiting)
 
 
 def trim(position: int) -> None:
@@ -206,13 +208,13 @@ def _changes(reader: Any, notes: Sequence[database.Row]) -> Changes:
         if table:
             keys[table].add(_query_of(table).key_type(key))
     bodies, changes = keys.pop(SMALL_BODIES, set()), Changes()
-    for table, some in keys.items():
-        changes[table] = TableChanges(list(some), _rows(reader, table, some))
+    for table, row_keys in keys.items():
+        changes[table] = TableChanges(list(row_keys), _rows(reader, table, row_keys))
         if table in body_references.TABLES:
             # Add the body of each changed row even if the body has not changed, because the backup
             # lacks the bodies that no row referred to at its time.
-            at = _query_of(table).columns.index("sha256")
-            bodies.update(row[at] for row in changes[table].rows if row[at])
+            hash_column = _query_of(table).columns.index("sha256")
+            bodies.update(row[hash_column] for row in changes[table].rows if row[hash_column])
     if bodies:
         changes[SMALL_BODIES] = TableChanges(list(bodies), _rows(reader, SMALL_BODIES, bodies))
     return changes
@@ -236,7 +238,7 @@ def _query_of(table: str) -> _Query:
     """Return the query for the rows of the table with this model label."""
     meta = tables.journaled_models()[table]._meta
     columns = [str(field.column) for field in meta.concrete_fields]
-    names = ", ".join(f'"{one}"' for one in columns)
+    names = ", ".join(f'"{column}"' for column in columns)
     text = f'SELECT {names} FROM "{meta.db_table}" WHERE "{meta.pk.column}" IN'  # noqa: S608
     return _Query(text, columns, int if isinstance(meta.pk, models.IntegerField) else str)
 

@@ -114,12 +114,12 @@ def resume(state: JournalState) -> None:
     # If the disks with the newest records are away, the notes at `newest` may have been trimmed
     # already. The journal then continues at the database's last position.
     position = notes.last_position(newest) or notes.last_position()
-    records = [record for one in found.values() for record in one.records]
+    records = [record for journal in found.values() for record in journal.records]
     holders = {
         disk.id: Holder(since=copies[disk.id].position, cut=f"start {clock.now_ms()}")
-        for disk, own in found.items()
-        if not own.may_lack_end
-        and _fill_gaps(disk, own, Chains(copies[disk.id].position, records), position)
+        for disk, on_disk in found.items()
+        if not on_disk.may_lack_end
+        and _fill_gaps(disk, on_disk, Chains(copies[disk.id].position, records), position)
     }
     state.reset(Phase.ON if position else Phase.OFF, position)
     state.set_holders(holders)
@@ -160,7 +160,7 @@ def _copy(records: Iterable[Record], disk: Disk) -> None:
 def _read(disks: Iterable[Disk]) -> dict[Disk, OnDisk]:
     """Read the journal from each working disk. A disk that does not answer is left out."""
     found = {}
-    for disk in (one for one in disks if one.is_working):
+    for disk in (disk for disk in disks if disk.is_working):
         with suppress(OSError):
             found[disk] = segments.read_disk(disk.path, [journal_keys.current().id])
     return found

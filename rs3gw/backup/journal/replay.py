@@ -65,19 +65,21 @@ class FoundJournal:
         for disk in disks:
             with suppress(OSError):
                 self._on_disks[disk] = segments.read_disk(disk)
-        self._records = [record for one in self._on_disks.values() for record in one.records]
+        self._records = [
+            record for on_disk in self._on_disks.values() for record in on_disk.records
+        ]
         self._backed_up = backed_up
 
     def last_position(self) -> int:
         """Return the highest position in any backup or record, even beyond a gap; 0 without any."""
-        return max([0, *self._backed_up.values(), *(one.span.last for one in self._records)])
+        return max([0, *self._backed_up.values(), *(record.span.last for record in self._records)])
 
     def continuation(self, link: JournalLink) -> Continuation:
         """Return the records that continue the backup with this link, and whether any are lost."""
         after, until = link.after, link.until
         if not after:
             return Continuation(doubt="The release that made this backup kept no journal.")
-        readable = (one for one in self._records if segments.key_id_of(one) in self._keys)
+        readable = (record for record in self._records if segments.key_id_of(record) in self._keys)
         chains = Chains(after, readable)
         end = chains.end()
         if end < until:
@@ -87,29 +89,31 @@ class FoundJournal:
         # Look for proof of later changes: a newer backup, or a later record that lies beyond a gap
         # or cannot be decrypted.
         has_later = max(self._backed_up.values()) > end or any(
-            one.span.last > end
-            and not (chains.reaches(one.span.last) and segments.key_id_of(one) in self._keys)
-            for one in self._records
+            record.span.last > end
+            and not (chains.reaches(record.span.last) and segments.key_id_of(record) in self._keys)
+            for record in self._records
         )
         doubt = self._describe_gap(end) if has_later else self._doubt_about_end(end)
         return Continuation(records=chains.records_up_to(end), end=end, doubt=doubt)
 
     def _doubt_about_end(self, end: int) -> str:
         """Return "" if a disk proves that the journal really ends at `end`; else a warning."""
-        for disk, own in self._on_disks.items():
-            has_end = self._backed_up.get(disk) == end or own.last_position() >= end
-            if has_end and not own.may_lack_end:
+        for disk, on_disk in self._on_disks.items():
+            has_end = self._backed_up.get(disk) == end or on_disk.last_position() >= end
+            if has_end and not on_disk.may_lack_end:
                 return ""
         return "The node may have gone on while these disks were full or did not answer."
 
     def _describe_gap(self, end: int) -> str:
         """Return the warning that records after the position `end` are missing or damaged."""
-        times = [one.span.written_ms for one in self._records if one.span.last > end]
+        times = [record.span.written_ms for record in self._records if record.span.last > end]
         text = "These disks lack a part of the journal"
         if times:
             text += f", so the changes up to {clock.from_ms(max(times)):%F %T} UTC are not all back"
-        damaged = [file for one in self._on_disks.values() for file in one.damaged]
-        return f"{text}." + f" Damaged: {', '.join(damaged[:DAMAGED_FILES_SHOWN])}." * bool(damaged)
+        damaged = [file for on_disk in self._on_disks.values() for file in on_disk.damaged]
+        if damaged:
+            text += f". Damaged: {', '.join(damaged[:DAMAGED_FILES_SHOWN])}"
+        return f"{text}."
 
     def replay(
         self, records: Sequence[Record], loader: tables.Loader, columns: Mapping[str, list[str]]
@@ -153,7 +157,9 @@ class FoundJournal:
             keys, reader = pending[table], readers[table]
             # Skip the content of a small object if it does not match its hash. An earlier record
             # may have that content as it was before the database damaged it.
-            damaged = {r[0] for r in changes.rows if table == SMALL_BODIES and not _is_intact(r)}
+            damaged = {
+                row[0] for row in changes.rows if table == SMALL_BODIES and not _is_intact(row)
+            }
             for row in changes.rows:
                 if row[reader.key_at] in keys and row[reader.key_at] not in damaged:
                     yield table, reader.values(row)

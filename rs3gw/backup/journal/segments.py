@@ -72,7 +72,8 @@ class Segment:
             self._room_bytes = self._size_bytes + len(data) + UNCHECKED_BYTES
         if is_new:
             self._folder.make_directory(self._path.parent)
-        file = os.open(self._path, os.O_WRONLY | (os.O_CREAT | os.O_EXCL) * is_new, 0o600)
+        flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL if is_new else os.O_WRONLY
+        file = os.open(self._path, flags, 0o600)
         try:
             if os.pwrite(file, data, self._size_bytes) < len(data):
                 raise OSError(errno.ENOSPC, "Its disk is full")
@@ -120,7 +121,7 @@ class OnDisk:
 
     def last_position(self) -> int:
         """Return the position at which the newest record ends; 0 without records."""
-        return max((one.span.last for one in self.records), default=0)
+        return max((record.span.last for record in self.records), default=0)
 
 
 def read_disk(path: str, key_ids: Iterable[str] = ("*",)) -> OnDisk:
@@ -129,16 +130,17 @@ def read_disk(path: str, key_ids: Iterable[str] = ("*",)) -> OnDisk:
     Raises:
         OSError: The disk does not answer.
     """
-    found, run = OnDisk(), disk_folder(disk_probes.new_disk(path)).run
+    on_disk, run = OnDisk(), disk_folder(disk_probes.new_disk(path)).run
     for key_id in key_ids:
         for file in run(partial(files_on, path, f"{folder_name(key_id)}/*")):
-            found.may_lack_end |= file.suffix == PASSED_OVER_SUFFIX
+            on_disk.may_lack_end |= file.suffix == PASSED_OVER_SUFFIX
             if file.suffix == SUFFIX:
                 records, is_damaged = run(partial(_scan, file), size_bytes=SEGMENT_BYTES)
-                found.records += records
-                found.damaged += [str(file)] * is_damaged
-                found.may_lack_end |= is_damaged and not records
-    return found
+                on_disk.records += records
+                if is_damaged:
+                    on_disk.damaged.append(str(file))
+                on_disk.may_lack_end |= is_damaged and not records
+    return on_disk
 
 
 def _scan(file: Path) -> tuple[list[Record], bool]:

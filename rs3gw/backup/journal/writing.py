@@ -170,7 +170,9 @@ def keep_holders(disk_ids: set[str]) -> None:
     if state.holders().keys() - disk_ids:
         with state.locked():
             holders = state.holders()
-            state.set_holders({one: holders[one] for one in holders.keys() & disk_ids})
+            state.set_holders(
+                {holder_id: holders[holder_id] for holder_id in holders.keys() & disk_ids}
+            )
 
 
 def _write_pending(state: JournalState) -> None:
@@ -196,7 +198,7 @@ def _append_everywhere(state: JournalState, record: bytes, key_id: str) -> None:
     """Append a record to all holders in parallel, and pass over those that fail or are late."""
     holders, disks = state.holders(), {disk.id: disk for disk in disk_list.all_disks()}
     calls, problems = dict[Disk, Call[None]](), dict[str, str]()
-    for disk_id in (one for one in holders if not holders[one].problem):
+    for disk_id in (holder_id for holder_id in holders if not holders[holder_id].problem):
         if (disk := disks.get(disk_id)) and disk.is_working:
             calls[disk] = _start_append(disk, holders[disk_id].cut, record, key_id)
         else:
@@ -208,7 +210,13 @@ def _append_everywhere(state: JournalState, record: bytes, key_id: str) -> None:
             call.wait(min(SEVERAL_LATE_SECONDS, timeout_seconds))
     problems |= {disk.id: why for disk, call in calls.items() if (why := _problem(disk, call))}
     if problems:
-        state.set_holders(holders | {d: replace(holders[d], problem=problems[d]) for d in problems})
+        state.set_holders(
+            holders
+            | {
+                failed_id: replace(holders[failed_id], problem=problems[failed_id])
+                for failed_id in problems
+            }
+        )
     for disk in filter(None, map(disks.get, problems)):
         _pass_over(disk, problems[disk.id], key_id)
 

@@ -59,8 +59,10 @@ def take_turn(count: int) -> None:
     for disk in due:
         if due_copies.may_try(copies[disk]):
             _write(state, disk, len(chosen))
-    waits = any(copies[one].failures or copies[one].made_at < state.behind_since for one in due)
-    if chosen and not waits and (state.behind_since or len(state.copies) > len(chosen)):
+    is_waiting = any(
+        copies[disk].failures or copies[disk].made_at < state.behind_since for disk in due
+    )
+    if chosen and not is_waiting and (state.behind_since or len(state.copies) > len(chosen)):
         _erase_others(state, chosen, key_id)
         state.behind_since = 0.0
         index_copies.save(state)
@@ -130,7 +132,7 @@ def _write(state: State, disk: Disk, copy_count: int) -> None:
     """
     copy, began_at = state.copies[disk.id], clock.now()
     mark, basis = index_changes.mark(), index_changes.basis(copy_count)
-    takes_turns = not copy.made_at and any(one.made_at for one in state.copies.values())
+    takes_turns = not copy.made_at and any(other.made_at for other in state.copies.values())
     try:
         opening.begin_if_off()
         state.serial = disk_stamps.renew(disk, above=state.serial)

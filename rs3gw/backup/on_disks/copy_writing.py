@@ -79,7 +79,7 @@ class CopyRun:
             packs = PackSet(inventory, stack, owner="node")
             head = self._fill(packs, copy_count)
             packs.commit(name, head)
-            older = {str(one) for one in store.heads() if one != name}
+            older = {str(head_name) for head_name in store.heads() if head_name != name}
             for file in place.sizes():
                 if file in older or file.endswith(UNFINISHED):
                     place.delete(file)
@@ -129,7 +129,7 @@ class CopyRun:
             after=after,
             until=writing.position_on(self._disk, after),
             copy_count=copy_count,
-            working_disks=[one.id for one in disk_list.all_disks() if one.is_working],
+            working_disks=[disk.id for disk in disk_list.all_disks() if disk.is_working],
             blind_periods=blind_periods.open_periods(),
         )
         manifest |= link.as_manifest()
@@ -201,7 +201,7 @@ def mark_ended(disk: Disk, serial: int) -> None:
 def keep_catalogs(disk_ids: Collection[str], key_id: str) -> None:
     """Delete all catalogs except those of these disks with this key."""
     for path in _catalogs().glob("*.sqlite3"):
-        if path.stem not in {f"{one}-{key_id}" for one in disk_ids}:
+        if path.stem not in {f"{disk_id}-{key_id}" for disk_id in disk_ids}:
             catalog_file.delete(path)
 
 

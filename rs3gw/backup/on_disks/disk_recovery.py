@@ -76,16 +76,22 @@ class Recovery:
     ) -> None:
         self._disks, self._paths_by_id = disks, {_id_of(path): path for path in disks}
         # Try each text as the disks' key, and as a secret key from which that key is derived.
-        texts = [one.secret for key in keys for one in key.candidates()]
+        texts = [candidate.secret for key in keys for candidate in key.candidates()]
         disk_keys = [*texts, *map(index_copies.key, texts)]
-        found = [(d, b, JournalLink.of(b.head.manifest)) for d, b in _open_all(disks, disk_keys)]
+        found = [
+            (disk, backup, JournalLink.of(backup.head.manifest))
+            for disk, backup in _open_all(disks, disk_keys)
+        ]
         ends = {disk: link.until for disk, _, link in reversed(found)}
         self._journal = FoundJournal(disks, disk_keys, ends)
         self._sources = sorted(
-            (_Source(*one, self._journal.continuation(one[2])) for one in found),
-            key=lambda one: (one.disk not in preferred, -one.continuation.end),
+            (
+                _Source(disk, backup, link, self._journal.continuation(link))
+                for disk, backup, link in found
+            ),
+            key=lambda source: (source.disk not in preferred, -source.continuation.end),
         )
-        self.backups = [one.backup for one in self._sources]
+        self.backups = [source.backup for source in self._sources]
 
     def describe(self) -> dict[str, Any]:
         """Describe the best backup for `rs3gw setup`, with the fields of `finding.describe`."""
@@ -104,14 +110,18 @@ class Recovery:
     def _missing_disks(self) -> Iterator[str]:
         """Yield a sentence that names the backup's disks which are neither here nor replaced."""
         paths = self.backups[0].head.manifest["disk_paths"]
-        replaced = {path for one, path in self._paths_by_id.items() if one and one not in paths}
-        if missing := sorted({paths[one] for one in paths.keys() - self._paths_by_id} - replaced):
+        replaced = {
+            path for disk_id, path in self._paths_by_id.items() if disk_id and disk_id not in paths
+        }
+        if missing := sorted(
+            {paths[disk_id] for disk_id in paths.keys() - self._paths_by_id} - replaced
+        ):
             yield f"Of its {len(paths)} disks, those that were at {', '.join(missing)} are missing."
 
     @cached_property
     def _intact(self) -> _Source | None:
         """The best source whose backup passes a full check; None if all are damaged."""
-        return next((one for one in self._sources if _is_intact(one.backup)), None)
+        return next((source for source in self._sources if _is_intact(source.backup)), None)
 
     def doubt(self) -> str:
         """Return why the node may have acknowledged changes that these disks lack; else ""."""
@@ -167,7 +177,7 @@ class Recovery:
         recovered_takeover.adopt(source.backup.head.manifest)
         # Continue from the newest serial, because this machine's clock may be behind that of the
         # lost one.
-        newest = max(one.name for one in self.backups)
+        newest = max(backup.name for backup in self.backups)
         state = State(serial=_serial(newest), key_ids=[newest.key_id])
         if doubt:
             recovered_node.await_confirmation(state, doubt, self._journal.last_position())
@@ -195,9 +205,9 @@ class Recovery:
         ids = {path: disk_id for disk_id, path in self._paths_by_id.items()}
         unchecked = self._sources[self._sources.index(self._intact) :] if self._intact else []
         return {
-            ids[one.disk]: Copy(made_at=_serial(one.backup.name), position=one.link.after)
-            for one in reversed(unchecked)
-            if one.link.after
+            ids[source.disk]: Copy(made_at=_serial(source.backup.name), position=source.link.after)
+            for source in reversed(unchecked)
+            if source.link.after
         }
 
 
@@ -213,8 +223,10 @@ def _id_of(disk: str) -> str:
 
 def _open_all(disks: Sequence[str], disk_keys: Sequence[str]) -> list[tuple[str, RegionBackup]]:
     """Open each backup that one of the keys fits; return disk and backup, the newest first."""
-    by_id = {key_id(one, STORE_ID): one for one in disk_keys}
-    heads = [one for one in _current_heads(disks) if one[0].key_id in by_id]
+    by_id = {key_id(disk_key, STORE_ID): disk_key for disk_key in disk_keys}
+    heads = [
+        (name, folder, disk) for name, folder, disk in _current_heads(disks) if name.key_id in by_id
+    ]
     if not heads:
         raise WrongKey(
             "The key is wrong. These disks need the one that "
@@ -248,7 +260,7 @@ def _current_heads(disks: Sequence[str]) -> list[tuple[HeadName, Path, str]]:
         for file in files_on(disk, HEADS)
         for name in HeadName.among([file.name])
     ]
-    if current := [one for one in heads if _serial(one[0]) > ended]:
+    if current := [(name, folder, disk) for name, folder, disk in heads if _serial(name) > ended]:
         return sorted(current, reverse=True)
     if ended:
         raise BackupError(

@@ -36,7 +36,9 @@ def basis(copy_count: int) -> str:
     These are the secrets, the working disks, the number of backups and the database's schema.
     """
     secrets = settings.SECRET_KEY, settings.RS3GW_CLUSTER_SECRET, settings.RS3GW_KEYRING
-    disks = sorted((one.id, one.path, one.use) for one in disk_list.all_disks() if one.is_working)
+    disks = sorted(
+        (disk.id, disk.path, disk.use) for disk in disk_list.all_disks() if disk.is_working
+    )
     return _digest(secrets, disks, copy_count, tables.last_migrations(), settings.RS3GW_HAS_OWN_KEY)
 
 

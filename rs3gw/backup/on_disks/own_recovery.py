@@ -56,8 +56,8 @@ def recover(
     present = _present_disks()
     if not present:
         raise BackupError("No disk of this node was found. Mount them, and set RS3GW_BODY_DIRS.")
-    keys = [key] if key else [BackupKey(one, False) for one in secretbox.node_secrets()]
-    recovery = Recovery(list(present.values()), *keys, preferred={one.path for one in newer})
+    keys = [key] if key else [BackupKey(secret, False) for secret in secretbox.node_secrets()]
+    recovery = Recovery(list(present.values()), *keys, preferred={backup.path for backup in newer})
     say(recovery.describe()["description"])
     if must_be_whole and (doubt := recovery.doubt()):
         raise MayBeBehind(doubt)
@@ -101,7 +101,10 @@ def _list_disks(paths: Mapping[str, str], present: Mapping[str, str]) -> None:
 
     def complete(disks: tuple[Disk, ...]) -> list[Disk]:
         """Return the new list, with one disk for each path. A present disk wins its path."""
-        by_id = {one: Disk(id=one, path=path, use=DiskUse.IN_USE) for one, path in paths.items()}
+        by_id = {
+            disk_id: Disk(id=disk_id, path=path, use=DiskUse.IN_USE)
+            for disk_id, path in paths.items()
+        }
         by_id |= {disk.id: disk for disk in disks if disk.has_marker and disk.path}
         by_path: dict[str, Disk] = {}
         for disk in by_id.values():

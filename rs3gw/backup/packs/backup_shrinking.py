@@ -42,7 +42,7 @@ def _next_step(packs: PackSet, room_bytes: int) -> dict[str, int]:
     These are the emptiest packs whose used parts together fit into `room_bytes`, but at least one
     pack. The result is empty if no pack has enough unused space.
     """
-    found = packs.catalog.uses.emptiest_packs(COMPACTED_PER_STEP)
-    totals = accumulate(used_bytes for _, used_bytes, _ in found)
+    emptiest = packs.catalog.uses.emptiest_packs(COMPACTED_PER_STEP)
+    totals = accumulate(used_bytes for _, used_bytes, _ in emptiest)
     count = max(1, sum(total <= room_bytes for total in totals))
-    return {pack: size_bytes - used_bytes for pack, used_bytes, size_bytes in found[:count]}
+    return {pack: size_bytes - used_bytes for pack, used_bytes, size_bytes in emptiest[:count]}

@@ -261,15 +261,15 @@ class Command(ReportCommand):
     def _list(self, options: dict[str, Any]) -> None:
         """Print the backups at a destination; with a key, also which of them are incomplete."""
         place = options["file"].rstrip("/") or "/"
-        found = listed_backups.backups_in(_destination(place, options), place)
+        backups = listed_backups.backups_in(_destination(place, options), place)
         if options["key_file"] or options["passphrase_file"]:
             location = _location(place, _given_key(options), options)
-            found = [listed_backups.with_imports(one, location) for one in found]
+            backups = [listed_backups.with_imports(backup, location) for backup in backups]
         self.show(
-            {"backups": list(map(asdict, found))},
-            list(listed_backups.lines(found)) or [f"There are no backups in {place}."],
+            {"backups": list(map(asdict, backups))},
+            list(listed_backups.lines(backups)) or [f"There are no backups in {place}."],
         )
-        if any(one.importing_buckets is None for one in found):
+        if any(backup.importing_buckets is None for backup in backups):
             self.stderr.write(NOT_OPENED, style_func=str)
 
     def _create(self, key: BackupKey, options: dict[str, Any]) -> None:
@@ -339,7 +339,7 @@ def _given_key(options: dict[str, Any]) -> BackupKey:
 
 def _named_disks(options: dict[str, Any]) -> Recovery:
     """Open the backups on the disks that the argument lists, separated by commas."""
-    disks = [one.strip() for one in options["file"].split(",") if one.strip()]
+    disks = [path.strip() for path in options["file"].split(",") if path.strip()]
     return Recovery(list(map(disk_changes.folder_on, disks)), _given_key(options))
 
 
