@@ -155,9 +155,10 @@ SOCIALACCOUNT_OPENID_CONNECT_URL_PREFIX = ""
 
 
 def cookie_suffix(*, cluster_secret: str, region: str, bind_address: str) -> str:
-    """Return the end of the cookies' names: the same in a region, and different in any other.
+    """Return the suffix of the cookies' names, which is the same on all nodes of one region only.
 
-    One host may serve several regions on several ports, and cookies do not know ports.
+    One host may serve several regions on different ports, and browsers share cookies between the
+    ports of a host. A node without a cluster uses its port as the suffix.
     """
     if not cluster_secret:
         return bind_address.rpartition(":")[2]

@@ -1,4 +1,9 @@
-"""Lets a Python program of your own use the packages `cluster` and `replication` on a node."""
+"""Lets a Python program of your own use the packages `cluster` and `replication` on a node.
+
+Those packages need Django, configured with the settings of a node. `setup` finds these settings as
+the command `rs3gw shell` does: in the environment, the current folder, the demo, or the system
+service.
+"""
 
 import os
 import sys
@@ -9,11 +14,12 @@ from django.apps import apps
 from rs3gw.common.environment import folder_node, systemd_node
 from rs3gw.server.devcluster import demo_node
 
+# The command as which the program passes while the settings are found and read.
 _COMMAND = "shell"
 
 
 def setup() -> None:
-    """Load Django with the node that `rs3gw shell` would use here. In that shell, do nothing.
+    """Load Django with the node that `rs3gw shell` would use here; do nothing if Django is loaded.
 
     Call this before you import anything that reads the node's database.
 
@@ -36,4 +42,5 @@ def setup() -> None:
         sys.argv[1:] = arguments
     from rs3gw.common import identity
 
+    # This raises an error if the data directory has no node.
     identity.load()

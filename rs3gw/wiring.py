@@ -274,13 +274,14 @@ def _connect_membership() -> None:
 
 
 def _describe_removal(node_id: str) -> dict[str, str]:
-    # Few processes ever remove a node.
+    # Imported late, because few processes ever remove a node.
     from replication.regions.outages import node_removal
 
     return node_removal.describe_removal(node_id)
 
 
 def _define_report() -> None:
+    """Declare the sections of the status reports that a node sends to members and to regions."""
     for_members: list[Section[Any]] = [
         removal.SECTION,
         reachability.SECTION,
@@ -376,19 +377,21 @@ def _connect_backups() -> None:
 
 
 def _write_journal() -> None:
+    """Write the committed changes to the journal on the disks, if this node may keep one."""
     if index_copies.may_have_journal():
         _journal_writer()()
 
 
 @cache
 def _journal_writer() -> Callable[[], None]:
-    # A node without a journal never loads its code.
+    """Import and return the journal's writer, so that a node without a journal never loads it."""
     from rs3gw.backup.journal import writing
 
     return writing.write_pending
 
 
 def _why_disk_is_for_recovery(path: str) -> str:
+    """Return why a disk with the backup of an unknown index must not be added; otherwise ""."""
     from rs3gw.backup import newer_index
 
     return newer_index.why_not_added(path)
@@ -446,6 +449,7 @@ def _overview_metrics() -> Iterable[Metric]:
 
 
 def _check_deletion(bucket: Bucket) -> None:
+    """Raise an error if shared logins or an import still need this bucket."""
     shared_login_checks.check_deletion(bucket)
     import_jobs.check_deletion(bucket)
 

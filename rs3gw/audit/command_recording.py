@@ -24,7 +24,7 @@ def system_user() -> str:
 
 
 def author() -> str:
-    """Return who runs this command, also through sudo."""
+    """Return the name of the system user who runs this command; under sudo, the calling user."""
     return os.environ.get("SUDO_USER") or system_user()
 
 
@@ -47,8 +47,9 @@ def audit_command(arguments: Sequence[str]) -> Iterator[None]:
 
 
 def record_command(name: str, changes: list[audit_trail.Change]) -> None:
+    """Write a command's changes to the audit log, and wait until the entry is durable."""
     from rs3gw.audit import services
 
-    # Only the command's name: what follows it may be a secret.
+    # Record only the command's name, because its arguments may contain a secret.
     services.record(services.Action(who=author(), via="command", action=name, changes=changes))
     database.wait_for_sync()

@@ -36,6 +36,7 @@ def leave_entry_to_owner(request: HttpRequest) -> None:
 
 
 def is_left_to_owner(request: HttpRequest) -> bool:
+    """Return whether the request was relayed to another node, which has recorded it."""
     return _LEFT_TO_OWNER in request.META
 
 
@@ -112,6 +113,7 @@ def _action_of(request: HttpRequest) -> str:
 
 
 def _way_in(request: HttpRequest) -> str:
+    """Return how a request has come in, for the audit log: "command", "api" or "page"."""
     if command_recording.is_command(request.user):
         return "command"
     return "api" if request.path.startswith("/api/") else "page"

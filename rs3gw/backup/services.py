@@ -430,7 +430,8 @@ class Restorer(Consumer):
             self.loader.insert_rows(table, columns, rows)
 
     def on_body(self, sha256: str, chunks: Iterable[bytes]) -> None:
-        # Stored before 807d75d1: a backup may have the files of deleted objects too.
+        # Skip the bodies that no row refers to. Backups from builds before commit 807d75d1 may have
+        # the files of deleted objects too.
         if body_references.is_referenced(sha256) and not self._bodies.is_on_disks(sha256):
             self._bodies.store(sha256, chunks)
         else:
@@ -464,7 +465,7 @@ def replace_database(
     reason: str = node_confirmation.RESTORED,
     saves_room: bool = False,
 ) -> tuple[Summary, Mapping[str, float]]:
-    """Replace the node's database and identity by those of a backup, as the first part of a restore.
+    """Replace the node's database and identity by a backup's, as the first part of a restore.
 
     The node is marked as unconfirmed, and gets a new writer ID. Other nodes may know changes that
     it made after the backup, under the numbers that it would otherwise use again. In a region, it

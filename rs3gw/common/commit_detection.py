@@ -62,7 +62,7 @@ _last_recheck = process_state.resettable(_LastChange())
 
 
 def is_marker_in_memory() -> bool:
-    """Return whether `marker` is free, and cannot block."""
+    """Return whether `marker` only reads memory, so that it is cheap and cannot block."""
     return database.thread_connection().settings_dict["NAME"] in wal_index.opened
 
 

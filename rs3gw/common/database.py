@@ -22,7 +22,8 @@ from rs3gw.common.sql_statements import only_reads
 Row = tuple[Any, ...]
 # The SQLite driver's error for invalid UTF-8.
 _INVALID_UTF8 = "Could not decode to UTF-8"
-# Returns when all commits are in the journal on the node's disks; at once if it keeps none.
+# Waits until all commits are in the journal, the log of changed rows on the node's object disks. It
+# returns at once on a node that keeps no journal.
 write_journal: Slot[[], None] = Slot()
 
 
@@ -66,9 +67,9 @@ def release_while_waiting() -> None:
 
 
 def wait_for_sync() -> None:
-    """Wait until all that was read so far survives a loss of power, and that of the database.
+    """Wait until all commits so far would survive a power cut, and with a journal a lost database.
 
-    Call it before anything leaves the node or is deleted because of what the database says.
+    Call this before anything leaves the node, or is deleted, because of what the database says.
 
     Raises:
         OperationalError: The disk fails.
@@ -78,14 +79,20 @@ def wait_for_sync() -> None:
 
 
 def wait_for_local_sync() -> None:
-    """Like `wait_for_sync`, without the journal: SQLite shows some commits before their sync."""
+    """Wait until all commits so far are synced in the database, without writing the journal.
+
+    This is needed because SQLite shows some commits to other connections before they are synced.
+    """
     wrapper: Any = _own.wrapper or thread_connection()
     if wrapper.vendor == "sqlite":
         wrapper.wait_for_sync()
 
 
 def begin_answer() -> None:
-    """Call it before the view of a request, and `wait_before_answer` after it."""
+    """Mark the current response as depending on the database, so that it waits for the sync.
+
+    Call this before the view of a request, and `wait_before_answer` after the view.
+    """
     wrapper: Any = _own.wrapper or thread_connection()
     wrapper.has_read = wrapper.may_have_written = True
 
@@ -97,10 +104,14 @@ def answer_without_sync() -> None:
 
 
 def wait_before_answer(*, is_read_of_client: bool) -> None:
-    """Wait until the current response may leave; raise `OperationalError` if it must not.
+    """Wait until the commits that the current response may depend on are durable.
 
-    A client's read promises nothing. It waits for no journal, and goes on while the disk fails.
-    Other nodes could keep changes that this node then loses.
+    A client's read promises nothing, so it waits for no journal, and is answered even while the
+    disk fails. That does not apply to a read by another node, which could keep changes that this
+    node then loses.
+
+    Raises:
+        OperationalError: The commits cannot be made durable, so the response must not be sent.
     """
     wrapper: Any = _own.wrapper or thread_connection()
     if wrapper.has_read and wrapper.vendor == "sqlite":

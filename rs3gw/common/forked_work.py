@@ -1,4 +1,8 @@
-"""Computes in several processes at once, where threads would wait for Python's global lock."""
+"""Runs a function on several items in parallel, each in a forked process.
+
+This is for computing work, for which threads would only wait for Python's global interpreter lock.
+The children inherit the function and the items, so only the results must be picklable.
+"""
 
 import os
 import sys
@@ -9,6 +13,7 @@ from typing import TypeVar
 
 from rs3gw.common import clock
 
+# How long to wait for a child to exit after it has sent its result, and how often to look.
 EXIT_SECONDS_MAX = 1.0
 POLL_SECONDS = 0.001
 Item = TypeVar("Item")
@@ -16,7 +21,9 @@ Result = TypeVar("Result")
 
 
 def map_in_forks(work: Callable[[Item], Result], items: Sequence[Item]) -> list[Result]:
-    """Give each item a process. `work` may use no database and no lock of another thread.
+    """Return `work(item)` for each item, in order, each computed in a process of its own.
+
+    `work` must use neither the database nor a lock that another thread may hold at the fork.
 
     Raises:
         ChildProcessError: A process has failed, or was killed.
@@ -34,13 +41,14 @@ def map_in_forks(work: Callable[[Item], Result], items: Sequence[Item]) -> list[
 
 
 def _wait_briefly(child: int) -> None:
-    """Wait for the end of a child, unless a thread that hangs on a drive keeps it alive."""
+    """Reap a child, but give up after a moment: a thread that hangs on a drive keeps it alive."""
     deadline = clock.monotonic() + EXIT_SECONDS_MAX
     while not os.waitpid(child, os.WNOHANG)[0] and clock.monotonic() < deadline:
         clock.sleep(POLL_SECONDS)
 
 
 def _start(work: Callable[[Item], Result], item: Item) -> tuple[int, Connection]:
+    """Fork a child that sends back `work(item)`; return its process ID and the pipe to read."""
     ours, theirs = Pipe(duplex=False)
     if not (child := os.fork()):
         try:

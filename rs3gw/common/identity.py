@@ -18,6 +18,7 @@ from rs3gw.common.private_file import sync_directory, write_durably
 
 FILE_NAME = "identity.json"
 NEXT_SUFFIX = ".next"
+# The file that lists the writer ids which this data directory has had before, one on each line.
 FORMER_FILE_NAME = "former-writers"
 
 
@@ -115,6 +116,7 @@ def former_actors() -> list[int]:
 
 
 def record_former_actor(actor: int) -> None:
+    """Add a writer id to the list of those that this data directory has replaced."""
     lines = (f"{one}\n" for one in (*former_actors(), actor))
     write_durably(path().with_name(FORMER_FILE_NAME), "".join(lines))
 

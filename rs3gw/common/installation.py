@@ -10,17 +10,18 @@ from typing import NoReturn
 
 _PACKAGE = Path(__file__).resolve().parents[1]
 IS_INSTALLED = (_PACKAGE / "templates").is_dir()
+# The folder with the templates and documents: the package if installed, or else the checkout.
 HOME = _PACKAGE if IS_INSTALLED else _PACKAGE.parent
 
 
 def management_command_line(*words: str) -> list[str]:
-    """Return the command line of a management command."""
+    """Return the program and arguments that run a management command in a new process."""
     start = ["-P", "-m", "rs3gw"] if IS_INSTALLED else [str(HOME / "manage.py")]
     return [sys.executable, *start, *words]
 
 
 def restart_process(*words: str) -> NoReturn:
-    """Run the command again in this process, with more words. It reads its settings anew."""
+    """Replace this process by a new run of its command, with `words` as further arguments."""
     sys.stdout.flush()
     sys.stderr.flush()
     os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:], *words])  # noqa: S606

@@ -83,6 +83,7 @@ class ReportCommand(NodeCommand):
     # Only checks of settings: Django's own import every page, a third of a command's start.
     requires_system_checks = ["cluster", "server", "storage"]
     is_json = False
+    # True for a command that must write nothing, not even the mark on a copied data directory.
     changes_nothing = False
 
     def add_arguments(self, parser: CommandParser) -> None:

@@ -29,6 +29,7 @@ from rs3gw.common.private_file import locked_directory, sync_directory, write_du
 logger = logging.getLogger(__name__)
 FILE_NAME = rehearsal_mark.UNCONFIRMED_FILE_NAME
 FRESH_SECONDS = 1.0
+# Two of the reasons why a node is unconfirmed, as they are stored and shown to the operator.
 RESTORED = "It was restored from a backup."
 INTERRUPTED = "Its recovery from the disks was interrupted."
 HOW_TO_CONFIRM = "If it replaces the original, confirm it in the admin or with `rs3gw confirm`."

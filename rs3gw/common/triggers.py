@@ -55,7 +55,7 @@ def install(
 
 
 def existing(purpose: str = "") -> set[str]:
-    """Return the names of all triggers, or of those with a purpose."""
+    """Return the names of all triggers, or of those whose name ends in `_<purpose>_<event>`."""
     names = (name for (name,) in fetch_all(_EXISTING[connection.vendor], ()))
     return {name for name in names if not purpose or name.split("_")[-2:-1] == [purpose]}
 
@@ -63,7 +63,8 @@ def existing(purpose: str = "") -> set[str]:
 def remove(purpose: str) -> None:
     """Drop the triggers with a purpose; raise `OperationalError` if a table stays busy."""
     names, is_sqlite = sorted(existing(purpose)), connection.vendor == "sqlite"
-    # PostgreSQL keeps each table locked until the commit.
+    # PostgreSQL keeps each table locked until the commit, so it gets one transaction for each
+    # trigger. SQLite drops all triggers in one.
     for some in [names] * bool(names) if is_sqlite else ([name] for name in names):
         with transaction.atomic(), connection.cursor() as cursor:
             if not is_sqlite:

@@ -131,7 +131,7 @@ class _StreamedBody(_ResponseBody):
 
 
 def _wait_until_durable(environ: dict[str, Any]) -> bool:
-    """Wait until the data in a response is on the disks; return whether it may be sent."""
+    """Wait until the data behind a response is durable; return False if it must not be sent."""
     is_read = environ["REQUEST_METHOD"] in ("GET", "HEAD")
     try:
         database.wait_before_answer(

@@ -1,4 +1,9 @@
-"""Prepares a process for background work, under `rs3gw worker` or under `celery`."""
+"""Prepares a process for background work, under `rs3gw worker` or under `celery`.
+
+A node's web process creates and upgrades the node, and its worker runs the background tasks. So a
+worker first waits for the web process. It then starts a message broker of its own, an embedded
+Redis server, unless RS3GW_BROKER_URL names another broker.
+"""
 
 import sys
 from functools import cache
@@ -20,12 +25,17 @@ from rs3gw.start.core.evidence import Way
 
 @cache
 def prepare() -> EmbeddedBroker | None:
-    """Wait until the node has joined and is migrated; start and return its embedded broker.
+    """Wait until the node is ready, start the worker's helpers, and start the embedded broker.
+
+    Only the first call in a process does anything.
+
+    Returns:
+        The running broker; None if the settings name a broker, or no Redis program was found.
 
     Raises:
         Rs3gwError: The web process has not prepared the node in time, or cannot.
     """
-    # A supervisor has started the node before it forked this worker.
+    # Under `rs3gw serve`, the main process has started the node before it forked this worker.
     if not shared_state.has_supervisor():
         starting.start(Way.WORK)
     member_streams.enabled.set()
@@ -41,9 +51,10 @@ def prepare() -> EmbeddedBroker | None:
 
 
 def _check_takeover_of_another_node() -> None:
-    """Check the objects from MinIO's drives if the node that took them over is gone.
+    """Start the check of the objects that another node has imported from MinIO's drives, if needed.
 
-    A node that has the drives starts that check itself, before it serves.
+    The node that took those drives over may be gone. A node that has the drives starts that check
+    itself, before it serves.
     """
     imports = CopyJob.objects.filter(kind=CopyKind.IMPORT, region="")
     if not settings.RS3GW_MINIO_DRIVES and imports.exists():
@@ -60,7 +71,7 @@ def connect_celery_signals() -> None:
 
 
 def prepare_or_exit() -> None:
-    """Like `prepare`, for the `celery` command, which would log a refusal and then go on."""
+    """Call `prepare`, and exit if it fails. Celery would only log the error and go on."""
     try:
         prepare()
     except Rs3gwError as error:
@@ -68,9 +79,11 @@ def prepare_or_exit() -> None:
 
 
 def _prepare_worker(**_: Any) -> None:
+    """Prepare a Celery worker at its start, and open the socket that reports its status."""
     prepare_or_exit()
     status_socket.serve(status_socket.Role.CONSUMER)
 
 
 def _stop(**_: Any) -> None:
+    """Tell the running tasks that the process is shutting down."""
     stopping.begin()

@@ -1,4 +1,8 @@
-"""A process that has the node of `manage.py runserver` restarted when a source file changes."""
+"""Restarts the development server when a source file changes.
+
+Under `manage.py runserver`, the node's main process (the supervisor) forks a child that calls
+`run`. The child polls the files' modification times, and asks the supervisor for the restart.
+"""
 
 import logging
 import sys
@@ -10,11 +14,12 @@ from rs3gw.common.installation import HOME
 from rs3gw.server import supervisor
 
 logger = logging.getLogger(__name__)
+# The pause between two checks of the files.
 CHECK_SECONDS = 1.0
 
 
 def run() -> None:
-    """Watch the project's modules that the node has loaded, until one of them changes."""
+    """Wait until a loaded module of this project changes, and then ask for a restart."""
     supervisor.unblock_signals()
     names = (getattr(module, "__file__", None) or "" for module in list(sys.modules.values()))
     homes = [HOME / package for package in ("rs3gw", "cluster", "replication")]
@@ -28,6 +33,7 @@ def run() -> None:
 
 
 def _change_times(files: list[Path]) -> dict[Path, int]:
+    """Return each file's modification time in nanoseconds. Missing files are left out."""
     times = {}
     for file in files:
         with suppress(OSError):

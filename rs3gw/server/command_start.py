@@ -51,11 +51,15 @@ def run_on_machine(args: list[str]) -> None:
 
 
 def _prepare_data_volume(folder: Path) -> None:
-    """Exit if the data directory hangs or cannot be written; the settings would fail on it."""
+    """Make the data directory usable, or exit with advice if it hangs or cannot be written.
+
+    This runs before the settings are read, because they would hang or fail on such a folder.
+    """
     [found] = silent_drives.ask_each([folder], folders.look) or [folders.silent(folder)]
     if found.reach in {Reach.SILENT, Reach.UNMOUNTED}:
         sys.exit(f"rs3gw: {new_nodes.why_unknown(found)}")
-    # The start refuses another store's folder, whose files keep their owner.
+    # Leave a folder with another store's data alone, so that its files keep their owner. The start
+    # refuses that folder later.
     if found.trace is None or found.trace.store == new_nodes.OUR_STORE:
         data_volume.prepare(folder)
 
@@ -127,7 +131,10 @@ def _open_local_api(command: str, *, is_demo_shell: bool) -> "LocalNode":
 
 
 def _way_of_lower_command(args: list[str]) -> Way | None:
-    """Return the start that `join` or `backup restore` needs, and cannot import."""
+    """Return the kind of start that `join` or `backup restore` needs; None for other commands.
+
+    These two commands live in packages that may not import `rs3gw.start`, so they are started here.
+    """
     if offline_commands.is_offline(args):
         return None
     if args[:1] == ["join"]:
@@ -136,7 +143,7 @@ def _way_of_lower_command(args: list[str]) -> Way | None:
 
 
 def _ask_for_start(way: Way) -> None:
-    """Raise `Rs3gwError` if a command may not act on these stores."""
+    """Load Django and run the start; raise `Rs3gwError` if the start is refused."""
     import django
     from django.apps import apps
 

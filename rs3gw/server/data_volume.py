@@ -1,6 +1,13 @@
-"""Checks the data directory before the settings are read, and gives up root's rights in an image.
+"""Makes sure that the node can write to its data directory, and drops root's rights in a container.
 
-This is no entry script, because compose files often replace `entrypoint:` with a shell.
+This runs before the settings are read. If the process is root and RS3GW_VOLUME_USER is set, as in
+the container image, it gives the node's folders to an ordinary user and runs the same command again
+as that user. This is not done in an entry script, because compose files often replace `entrypoint:`
+with a shell.
+
+On a drive (a volume) that was taken over from MinIO, the node's folder is the hidden `.rs3gw`
+beside MinIO's files. MinIO's files always keep their owner. An `owner` here is a pair of user ID
+and group ID.
 """
 
 import os
@@ -15,6 +22,7 @@ from rs3gw.common.environment import env, held_certificate, minio_drives
 from rs3gw.common.errors import SettingError
 from rs3gw.start import minio_root_key
 
+# The beginning of the advice on how to change the owner of a container's volume.
 _ON_HOST = (
     "For a container, run this on its host, with the container's volume and image:\n"
     "  docker run --rm --user 0 --volume VOLUME:/v --entrypoint"
@@ -22,7 +30,13 @@ _ON_HOST = (
 
 
 def prepare(folder: Path, disks: Sequence[Path] = ()) -> None:
-    """Exit unless the node can write to the folder. May run the command again as another user."""
+    """Create the data directory `folder`, and exit with advice unless the node can write to it.
+
+    If root's rights are dropped, this does not return, but runs the command again as another user.
+
+    Args:
+        disks: The folders of the node's disks, which that user must be able to use too.
+    """
     with suppress(OSError):
         folder.mkdir(mode=0o700, parents=True)
     for disk in disks:
@@ -41,7 +55,7 @@ def prepare(folder: Path, disks: Sequence[Path] = ()) -> None:
             why = f"The node cannot give up root's rights for {folder}: {error.strerror}."
             advice = _advice(folder, user)
             sys.exit(f"rs3gw: {why} Start the container with `user: '{user}'`. {advice}")
-    # A node reports by itself that its disk has turned read-only.
+    # An existing node whose disk has turned read-only may start, and reports the problem itself.
     has_failed = _is_read_only(folder) and os.access(folder / "identity.json", os.R_OK)
     if not has_failed and not os.access(f"{folder}/.", os.R_OK | os.W_OK):
         why = f"The user {os.geteuid()} cannot write to the folder {folder}."
@@ -49,6 +63,7 @@ def prepare(folder: Path, disks: Sequence[Path] = ()) -> None:
 
 
 def _is_read_only(folder: Path) -> bool:
+    """Return whether the folder exists on a file system that is mounted read-only."""
     return os.access(folder, os.F_OK) and bool(os.statvfs(folder).f_flag & os.ST_RDONLY)
 
 
@@ -82,11 +97,16 @@ def _advice(folder: Path, user: int) -> str:
 
 
 def _volume_of(folder: Path) -> Path:
+    """Return the drive's top folder for a hidden folder beside MinIO; otherwise the folder."""
     return folder.parent if folder.name == minio_drives.OWN_FOLDER else folder
 
 
 def _is_closed(folder: Path, user: int, group: int | None = None) -> bool:
-    """Return whether the mode of a folder keeps a user out; by default, in our own groups."""
+    """Return whether the permissions of a folder keep a user from entering it.
+
+    The user is taken to be in `group`, by default this process's group, and in this process's
+    supplementary groups except root's.
+    """
     try:
         status = folder.stat()
     except OSError:
@@ -97,7 +117,11 @@ def _is_closed(folder: Path, user: int, group: int | None = None) -> bool:
 
 
 def _take_from_root(folder: Path, disks: Sequence[Path], user: int) -> tuple[int, int]:
-    """Give root's files to the folder's owner, or to `user` if that is root; return the owner."""
+    """Choose the user that the node will run as, give it root's files in `folder`, and return it.
+
+    That is the folder's owner; or else, beside MinIO, the owner of MinIO's files or of the drives.
+    If root owns all of these, it is `user`.
+    """
     candidates = [folder]
     if folder.name == minio_drives.OWN_FOLDER:
         own_folders = [folder, *(one for one in disks if one.name == minio_drives.OWN_FOLDER)]
@@ -111,6 +135,10 @@ def _take_from_root(folder: Path, disks: Sequence[Path], user: int) -> tuple[int
 
 
 def _owner_unless_root(path: Path) -> tuple[int, int] | None:
+    """Return the owner of a path; None if that is root, or if the path cannot be examined.
+
+    Root's group is replaced by the group with the user's own number.
+    """
     try:
         status = path.stat()
     except OSError:
@@ -119,7 +147,10 @@ def _owner_unless_root(path: Path) -> tuple[int, int] | None:
 
 
 def _take_back_if_unusable(own_folders: Sequence[Path]) -> None:
-    """Take empty folders from a user who cannot reach them all, as a start of 0.5.0 left them."""
+    """Give the hidden folders back to root, if all are empty and an owner cannot reach one.
+
+    A start of release 0.5.0 could leave them in that state. Afterwards a new owner can be chosen.
+    """
     owners = {one: owner for one in own_folders if (owner := _owner_unless_root(one))}
     with suppress(OSError):
         is_unreachable = any(_is_closed(one.parent, *owner) for one, owner in owners.items())
@@ -137,15 +168,23 @@ def _open_volumes(folders: Iterable[Path], owner: tuple[int, int]) -> None:
 
 
 def _give_new_disks(disks: Iterable[Path], owner: tuple[int, int]) -> None:
+    """Give to `owner` the top folder of each disk that still belongs to root."""
     for disk in disks:
-        # The node starts without a disk that does not work, and reports it.
+        # Errors are ignored, because the node starts without a disk that does not work, and reports
+        # it.
         with suppress(OSError):
             if disk.stat().st_uid == 0:
                 os.chown(disk, *owner)
 
 
 def _give(name: str, owner: tuple[int, int], parent: int | None) -> None:
-    """Change the owner of what root has in a folder, then of the folder. It follows no link."""
+    """Give a folder and everything in it that belongs to root to `owner`, recursively.
+
+    Symbolic links are never followed, and the folder itself is changed last.
+
+    Args:
+        parent: The descriptor of the folder that `name` is relative to; None for a full path.
+    """
     folder = os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
     try:
         for entry in list(os.scandir(folder)):
@@ -163,6 +202,10 @@ def _give(name: str, owner: tuple[int, int], parent: int | None) -> None:
 
 
 def _restart_as(uid: int, gid: int, *, home: Path) -> None:
+    """Drop root's rights, and run the same command again as this user. This does not return.
+
+    Secrets and certificates that only root can read are read first, and passed on in memory.
+    """
     minio_root_key.move_files_to_variables()
     certificate = held_certificate.read_as_root()
     os.setgroups([group for group in os.getgroups() if group])
@@ -170,5 +213,5 @@ def _restart_as(uid: int, gid: int, *, home: Path) -> None:
     os.setuid(uid)
     held_certificate.hold(certificate)
     os.environ["HOME"] = str(home.resolve())
-    # Otherwise /proc would keep this process's files for root.
+    # Without an exec, this process's files in /proc would still belong to root.
     os.execv(sys.executable, sys.orig_argv)  # noqa: S606

@@ -177,7 +177,7 @@ class Listener(ListenerState):
         self._socket.close()
 
     def release(self) -> None:
-        """Free the port, even if another process that has it open hangs in the kernel."""
+        """Stop listening on the port, even if another process that has it open hangs."""
         self._socket.shutdown(socket.SHUT_RDWR)
 
     def _close_unserved(self) -> None:
@@ -502,6 +502,7 @@ class HttpServer:
             listener.close()
 
     def release(self) -> None:
+        """Stop listening on all ports, so that a restarted node can open them again."""
         for listener in self.listeners:
             listener.release()
 

@@ -1,6 +1,12 @@
-"""A process that has the node restarted when the drive of its index fails.
+"""Restarts the node when the drive with its database fails, so that it recovers on another drive.
 
-It does that only if other drives have the index. Otherwise the node goes on with what it can read.
+Under `rs3gw server` with several drives, one drive has the data directory with the index, which is
+the SQLite database of all objects' metadata. Other drives have a backup of the index and a journal
+of its later changes. The node's main process (the supervisor) forks a child that calls `run`. After
+the restart, the start recovers the index onto a working drive.
+
+The restart is requested only if another drive has the whole index. Otherwise the node goes on with
+what it can still read.
 """
 
 import fcntl
@@ -20,13 +26,19 @@ from rs3gw.storage.disks import disk_devices
 from rs3gw.storage.errors import NO_ROOM_ERRORS, DiskError
 
 logger = logging.getLogger(__name__)
+# The pause between two checks of the drive.
 CHECK_SECONDS = 1.0
-# After so many checks in a row that find the database busy, the drive must pass a real write.
+# After this many checks in a row have found the database's write or sync lock held, a test file is
+# written, to tell a busy database from a drive that no longer completes writes.
 BUSY_CHECKS_MAX = 3
 
 
 def check_at_start() -> bool:
-    """Resume the journal, as the first answer would; return whether the index is elsewhere."""
+    """Return whether another drive has the whole index, before the node begins to serve.
+
+    This first resumes the journal, as the first request would, because only then is it known which
+    drives are up to date.
+    """
     try:
         database.wait_for_sync()
         return _is_index_elsewhere()
@@ -35,13 +47,18 @@ def check_at_start() -> bool:
 
 
 def _is_index_elsewhere() -> bool:
-    """Return whether a drive other than that of the index has all of it."""
+    """Return whether a drive other than the data directory's has a current backup and journal."""
     disks = set(index_copies.current_disks(index_copies.load()))
     return bool(disks.difference(disk_devices.beside_data_directory()))
 
 
 def run(*, is_elsewhere_at_start: bool) -> None:
-    """The answer from the start counts if the drive fails before the first check."""
+    """Wait until the drive of the index fails while another has the index; then ask for a restart.
+
+    Args:
+        is_elsewhere_at_start: The result of `check_at_start`, which is used if the drive fails
+            before the first check.
+    """
     supervisor.unblock_signals()
     watch = _Watch(is_index_elsewhere=is_elsewhere_at_start)
     threading.Thread(target=watch.check_forever, daemon=True).start()
@@ -52,13 +69,21 @@ def run(*, is_elsewhere_at_start: bool) -> None:
 
 
 class _Watch:
-    """While the node is idle, it asks only the kernel's caches, so the drive can sleep."""
+    """Checks the data directory's drive in one thread, while another thread reads the result.
+
+    Two threads are needed because a check can hang on the drive. While the node is idle, the checks
+    are answered from the kernel's caches, so the drive can spin down.
+
+    Attributes:
+        is_index_elsewhere: Whether another drive had the whole index at the last good check.
+    """
 
     def __init__(self, *, is_index_elsewhere: bool) -> None:
         self.is_index_elsewhere, self._errors = is_index_elsewhere, list[str]()
         self._checks = self._checks_seen = self._stuck_count = self._busy_count = 0
 
     def check_forever(self) -> None:
+        """Run the checks, count them, and keep the errors of the last two if they failed."""
         while True:
             try:
                 self._check()
@@ -71,11 +96,14 @@ class _Watch:
             clock.sleep(CHECK_SECONDS)
 
     def _check(self) -> None:
+        """Raise `OSError` if the drive has failed; otherwise update `is_index_elsewhere`."""
         folder, index_file = settings.RS3GW_DATA_DIR, connection.settings_dict["NAME"]
         is_elsewhere = _is_index_elsewhere()
-        # What a failed drive says about the others does not count.
+        # That answer was read from the watched drive, so it is kept only if the drive passes the
+        # next two tests.
         folders.require_working(folder)
-        # Where the drive was unmounted, the worker may have taken the empty folder for a new disk.
+        # The disk marker alone proves nothing: if the drive was unmounted, the worker may have
+        # marked the empty mount point as a new disk.
         (folder / folders.IDENTITY).stat()
         self.is_index_elsewhere = is_elsewhere
         is_busy = any(_is_locked(Path(f"{index_file}.{end}")) for end in ("lock", "sync"))
@@ -85,7 +113,12 @@ class _Watch:
             self._busy_count = 0
 
     def problem(self) -> str:
-        """Checks are counted, not timed: a machine that was paused has no stuck drive."""
+        """Return why the drive counts as failed, or "". Call this once every `CHECK_SECONDS`.
+
+        The drive has failed if two checks in a row raised an error, or if a check hangs. A hang is
+        measured in calls of this method and not by the clock, so that a machine which was paused
+        does not seem to have a stuck drive.
+        """
         self._stuck_count = self._stuck_count + 1 if self._checks == self._checks_seen else 0
         self._checks_seen = self._checks
         if self._stuck_count * CHECK_SECONDS > settings.RS3GW_DISK_TIMEOUT_SECONDS:
@@ -94,6 +127,7 @@ class _Watch:
 
 
 def _is_locked(path: Path) -> bool:
+    """Return whether a process holds an exclusive `flock` on this file."""
     try:
         with path.open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
@@ -103,6 +137,7 @@ def _is_locked(path: Path) -> bool:
 
 
 def _write_test_file(folder: Path) -> None:
+    """Write and sync a small file; raise `OSError` if that fails for any reason but lack of room."""
     try:
         write_durably(folder / "write-test", "x")
     except OSError as error:

@@ -9,7 +9,7 @@ from replication.repair.healing import scrub
 from rs3gw.backup.rehearsal import object_check
 from rs3gw.common import data_location
 
-# The command shows its progress after each turn.
+# How long one turn of the removal of MinIO's files runs. The command shows its progress after each.
 REMOVAL_TURN_SECONDS = 5.0
 
 

@@ -1,4 +1,9 @@
-"""`rs3gw server /data`: takes MinIO's command line and variables, and runs `serve` with them."""
+"""`rs3gw server /data`: translates MinIO's command line and variables into `rs3gw serve`.
+
+This lets rs3gw replace MinIO in a compose file without other changes. `translate` runs before
+Django reads the settings, and passes its results on as RS3GW_ environment variables. Each folder on
+the command line is a drive. One of them also holds the index, the node's database.
+"""
 
 import argparse
 import os
@@ -26,17 +31,20 @@ from rs3gw.start.core.drive_choice import Layout
 from rs3gw.storage.core.bucket_name_rules import check_new_bucket_name
 from rs3gw.storage.core.pieces import PARITY_MAX
 
-# A node in place of MinIO often shares its machine, and each process takes memory.
+# The most web processes by default. A node that replaces MinIO often shares its machine, and each
+# process takes memory.
 WEB_PROCESSES_MAX = 4
-# Silo is a fork of MinIO.
+# The command may also begin with the program's name. Silo is a fork of MinIO.
 _WITH_PROGRAM = (["minio", "server"], ["silo", "server"])
 _REGION_VARIABLES = ("MINIO_SITE_REGION", "MINIO_REGION", "MINIO_REGION_NAME")
+# The variables that give a new node its first access key.
 _KEY_VARIABLES = (*minio_drives.ROOT_KEY, "RS3GW_INIT_ACCESS_KEY", "RS3GW_INIT_SECRET_KEY")
-# Each counts only if the variable on the right is not set.
+# MinIO's variables, each with the setting for which it is the default.
 _EQUIVALENTS = {
     **dict.fromkeys(_REGION_VARIABLES, "RS3GW_REGION"),
     "MINIO_API_CORS_ALLOW_ORIGIN": "RS3GW_CORS_ORIGINS",
 }
+# The other variables of MinIO that have an effect. The start names all the rest as ignored.
 _OTHERS_IN_USE = (
     *(name + ending for name in minio_drives.ROOT_KEY for ending in ("", "_FILE")),
     "MINIO_ACCESS_KEY",
@@ -51,7 +59,11 @@ _OTHERS_IN_USE = (
 
 
 def translate(words: Sequence[str]) -> list[str]:
-    """Return our command for MinIO's, and set its variables; any other command stays as it is."""
+    """Return the `serve` command for MinIO's command, and set its environment variables.
+
+    Any other command is returned unchanged. The process exits with a message if the arguments or
+    the drives cannot be used.
+    """
     if "server" not in words[:1] and list(words[:2]) not in _WITH_PROGRAM:
         return list(words)
     options = _parser().parse_intermixed_args(words[words.index("server") + 1 :])
@@ -80,7 +92,8 @@ def translate(words: Sequence[str]) -> list[str]:
 def _use_drives(drives: Sequence[Path], failed: str) -> Layout:
     """Find the node's folders on the drives, make them usable, and say what was chosen."""
     layout = drive_layout.use(drives, failed)
-    # The start refuses those drives, and their files keep their owner.
+    # Leave drives with another store's data alone, so that their files keep their owner. The start
+    # refuses those drives later.
     if layout.is_of_another_store:
         return layout
     paths = [one.path for one in layout.folders]
@@ -111,6 +124,7 @@ def _read_variables(*, is_silo: bool) -> None:
 
 
 def _parity() -> str:
+    """Return the N of MinIO's storage class "EC:N", how many drives may fail; "" without one."""
     found = re.fullmatch("EC:([0-9]{1,2})", os.environ.get("MINIO_STORAGE_CLASS_STANDARD", ""))
     return str(min(int(found[1]), PARITY_MAX)) if found else ""
 
@@ -131,13 +145,16 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _use_certificate(certs_dir: str | None) -> None:
-    """Serve HTTPS with MinIO's certificate, unless the settings name another one."""
+    """Set the variables for HTTPS with MinIO's certificate, unless the settings name another one.
+
+    The certificate is looked for in `certs_dir`, or else in MinIO's default folder.
+    """
     folder = certs_dir or os.path.expanduser("~/.minio/certs")  # noqa: PTH111  (there may be no home)
     cert, key = (Path(folder, name).absolute() for name in ("public.crt", "private.key"))
     is_named = env.is_set("RS3GW_TLS_CERT") or held_certificate.named_file("RS3GW_TLS_CERT")
     if is_named or not (certs_dir or os.access(cert, os.F_OK)):
         return
-    # Without the files, clients would silently lose TLS.
+    # Refuse to start without the files, because clients would otherwise silently lose TLS.
     if unreadable := [str(file) for file in (cert, key) if not os.access(file, os.R_OK)]:
         _refuse(
             f"The user {os.geteuid()} cannot read {' and '.join(unreadable)}. For HTTPS, mount "
@@ -149,6 +166,7 @@ def _use_certificate(certs_dir: str | None) -> None:
 
 
 def _drives(words: Sequence[str]) -> list[Path]:
+    """Return the folders that the arguments name, with ranges expanded; exit if they are invalid."""
     if not words:
         _refuse("Name a folder, as in `rs3gw server /data`, or run `rs3gw serve`.")
     if any("://" in word for word in words):
@@ -162,7 +180,11 @@ def _drives(words: Sequence[str]) -> list[Path]:
 
 
 def _set_defaults_of_minio() -> None:
-    """Allow all origins and regions, and start few processes, unless a setting says otherwise."""
+    """Set defaults that match MinIO's behaviour, where no setting says otherwise.
+
+    All CORS origins are allowed. Signatures for any region are accepted, unless MinIO's variables
+    name a region. And only a few web processes are started.
+    """
     named = env_file.names_in_use()
     is_any = "false" if any(map(os.environ.get, _REGION_VARIABLES)) else "true"
     for name, value in (("RS3GW_CORS_ORIGINS", "*"), ("RS3GW_ACCEPT_ANY_REGION", is_any)):
@@ -174,10 +196,15 @@ def _set_defaults_of_minio() -> None:
 
 
 def _is_new(folder: Path) -> bool:
+    """Return whether no node has used this folder: it has only subfolders and hidden files."""
     return all(path.is_dir() or path.name.startswith(".") for path in folder.iterdir())
 
 
 def _set_first_buckets(folder: Path) -> None:
+    """Set RS3GW_INIT_BUCKETS from MINIO_DEFAULT_BUCKETS and from a new node's subfolders.
+
+    A name that is not valid for a bucket is left out, with a message.
+    """
     items = os.environ.get("MINIO_DEFAULT_BUCKETS", "").replace(";", ",").split(",")
     names = [name for item in items for name in item.partition(":")[0].split()]
     if _is_new(folder):
@@ -197,6 +224,10 @@ def _set_first_buckets(folder: Path) -> None:
 
 
 def _ask_for_root_user(folder: Path) -> None:
+    """Tell the operator to set MinIO's root user, if a new node is given no access key.
+
+    A marker file lets a later start still take that user as an access key.
+    """
     mark = folder / minio_root_key.AWAITED_MARK
     if not any(map(env.is_set, _KEY_VARIABLES)) and (mark.exists() or _is_new(folder)):
         mark.touch()
@@ -209,6 +240,7 @@ def _ask_for_root_user(folder: Path) -> None:
 
 
 def _notes(*, has_console: bool) -> Iterator[str]:
+    """Yield a note for each of MinIO's options and variables that works differently or not at all."""
     if has_console or "MINIO_CONSOLE_ADDRESS" in os.environ:
         yield "There is no console port. The admin is at /admin/ on the port of S3."
     if ":" in os.environ.get("MINIO_DEFAULT_BUCKETS", ""):
@@ -223,6 +255,7 @@ def _notes(*, has_console: bool) -> Iterator[str]:
 
 
 def _set_default(name: str, value: str) -> None:
+    """Set an environment variable, unless `value` is empty or the setting is given already."""
     if value and not env.is_set(name.removesuffix("_FILE")):
         os.environ[name] = value
 

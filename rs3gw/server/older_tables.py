@@ -1,4 +1,9 @@
-"""Lets the models of this release read the tables of an older one, before any migration has run."""
+"""Lets this release's Django models read the tables of an older release, without migrating them.
+
+`rs3gw check --upgrade` uses this to examine a node before its upgrade. A table that the old
+database lacks, or that lacks columns, is shadowed in each query by a common table expression of the
+same name, which supplies what is missing.
+"""
 
 import re
 from collections.abc import Callable
@@ -9,13 +14,14 @@ from django.apps import apps
 from django.db import connection
 from django.db.models import Field, Model
 
+# Matches the start of a query: the place before SELECT, or an existing WITH, which is group 1.
 _QUERY_START = re.compile(r"\s*(?:(?=SELECT\b)|(WITH(?: RECURSIVE)?\b))")
 
 
 def as_migrated() -> AbstractContextManager[None]:
-    """Show this thread missing tables as empty, and missing columns with their defaults.
+    """Return a context in which missing tables read as empty, and missing columns as their defaults.
 
-    Its queries get a WITH clause in the name of each such table, so nothing is written.
+    It affects only the reading queries of this thread, and writes nothing to the database.
     """
     tables = set(connection.introspection.table_names())
     clauses = {
@@ -25,6 +31,7 @@ def as_migrated() -> AbstractContextManager[None]:
     }
 
     def complete(execute: Callable[..., Any], statement: str, *rest: Any) -> Any:
+        """Put a WITH clause for each incomplete table in the statement before it, and run it."""
         needed = ", ".join(clause for table, clause in clauses.items() if table in statement)
         if needed and (start := _QUERY_START.match(statement)):
             head = f"{start[1]} {needed}," if start[1] else f"WITH {needed}"
@@ -35,11 +42,11 @@ def as_migrated() -> AbstractContextManager[None]:
 
 
 def _completing_query(model: type[Model], tables: set[str]) -> str:
-    """Return "" if the model's table has all its columns."""
+    """Return a SELECT that has all of a model's columns; "" if its table has them already."""
     table, fields = model._meta.db_table, model._meta.concrete_fields
     if table not in tables:
         return f"SELECT {', '.join(_column(one, None) for one in fields)} WHERE FALSE"
-    # SQLite would take the bare name for that of the clause.
+    # SQLite needs the schema's name here, or the WITH clause would refer to itself.
     stored = f'main."{table}"' if connection.vendor == "sqlite" else f'"{table}"'
     with connection.cursor() as cursor:
         cursor.execute(f"SELECT * FROM {stored} LIMIT 0")  # noqa: S608
@@ -49,5 +56,6 @@ def _completing_query(model: type[Model], tables: set[str]) -> str:
 
 
 def _column(field: "Field[Any, Any]", value: object) -> str:
+    """Return the SQL for a constant `value` with the type and the name of a field's column."""
     literal = connection.schema_editor().quote_value(field.get_db_prep_save(value, connection))
     return f'CAST({literal} AS {field.cast_db_type(connection)}) AS "{field.column}"'

@@ -26,7 +26,9 @@ WORKER_MODULES = (
 )
 # The admin and the API take a second and 25 MiB to import. More processes than this share them.
 LAZY_PROCESSES_MAX = 2
-# In a cluster every process imports them sooner or later, because the admin of any node asks all.
+# Up to this many web processes of a cluster's node load the admin and the REST API only when
+# needed. With more, the code is loaded before the fork, because every process needs it sooner or
+# later: the admin of any node sends requests to all nodes.
 LAZY_PROCESSES_MAX_IN_CLUSTER = 1
 
 

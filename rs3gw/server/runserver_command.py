@@ -1,6 +1,7 @@
-"""`manage.py runserver`: takes Django's command line, and runs `serve` with it.
+"""`manage.py runserver`: translates Django's command line into `rs3gw serve`.
 
-Django's own server would have neither S3 nor the cluster port.
+Django's own development server would serve neither the S3 API nor the port for other nodes.
+`translate` runs before the settings are read, and passes the address on in an environment variable.
 """
 
 import argparse
@@ -10,6 +11,7 @@ from collections.abc import Sequence
 
 from rs3gw.common.environment import env_file
 
+# The default port of Django's `runserver`.
 DJANGOS_PORT = 8000
 
 
@@ -23,7 +25,7 @@ def translate(words: Sequence[str]) -> list[str]:
     if found is None:
         parser.error(f"{options.addrport} is neither a port nor ADDRESS:PORT")
     if options.addrport or "RS3GW_BIND_ADDR" not in env_file.names_in_use():
-        # Django takes 0 for all addresses.
+        # As in Django, the address 0 means all addresses.
         usual = "[::1]" if options.ipv6 else "127.0.0.1"
         host = "0.0.0.0" if found[1] == "0" else found[1] or usual  # noqa: S104
         os.environ["RS3GW_BIND_ADDR"] = f"{host}:{found[2]}"

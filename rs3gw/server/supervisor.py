@@ -53,7 +53,7 @@ def unblock_signals() -> None:
 
 
 def ask_for_restart() -> None:
-    """Let the supervisor kill all its children, this one too, and return from `run`."""
+    """From a child, ask the supervisor to kill all children and to restart the node."""
     os.kill(os.getppid(), _RESTART)
 
 
@@ -89,7 +89,7 @@ class Supervisor:
         # Otherwise the garbage collector of each child writes to the pages that they share.
         gc.freeze()
         free_memory.release()
-        # Nobody has waited for the children that prepared the start.
+        # Collect the exit status of the children that ran the start, for which nobody has waited.
         self._reap()
         while not is_node_stopping() and not self.must_restart:
             for child in self._children:

@@ -46,7 +46,11 @@ class Certificate:
     """The certificate of a port, as two PEM files that are read again when they were renewed."""
 
     def __init__(self, cert_file: str, key_file: str) -> None:
-        """Read both files, or raise `SettingError`."""
+        """Load the certificate and its key, or raise `SettingError`.
+
+        If only root can read the files, the copies that were made before root's rights were dropped
+        are loaded instead.
+        """
         self._files = (cert_file, key_file)
         held = held_certificate.path_of(CERT), held_certificate.path_of(KEY)
         self._is_held = all(held)

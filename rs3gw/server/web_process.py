@@ -85,7 +85,8 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
     declarations.load_all()
     clock_jumps.start_watching()
     process_metrics.create_wakeup_fds(settings.RS3GW_WEB_PROCESSES)
-    # Two ports, and the files and outgoing connections of their requests.
+    # Allow for the connections of two ports, and for the files and outgoing connections that their
+    # requests open.
     _raise_open_file_limit(6 * settings.RS3GW_CONNECTIONS_MAX + 4096)
     warn_of_task_limit()
     limits = ServerLimits(connections_max=settings.RS3GW_CONNECTIONS_MAX)
@@ -129,6 +130,7 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
 
 
 def _cluster_listener(s3: ListenerConfig, address: Address) -> ListenerConfig:
+    """Return the configuration of the port for other nodes, based on that of the S3 port."""
     return replace(
         s3,
         host=address.host,

@@ -100,6 +100,7 @@ def setup(*, systemd: bool, folder: str | None, **flags: Any) -> None:
 
 
 def _recover(files: NodeFiles, choices: Choices, flags: dict[str, Any]) -> None:
+    """Recover a node that still has its settings from its disks, start it, and say what is next."""
     key = found_backup.read_secret(flags["key_file"]) if flags["key_file"] else ""
     if files.is_service:
         node_processes.install_service()
@@ -161,6 +162,7 @@ def main(argv: list[str]) -> int:
 
 
 def _start_service(files: NodeFiles, outcome: Outcome) -> None:
+    """Install and start the systemd service, if the node is to run as one."""
     if files.is_service:
         node_processes.install_service()  # Again, so that it may write to the disks.
         _say(["Waiting for the service."])

@@ -70,7 +70,10 @@ def raise_to(files: NodeFiles, disks: int) -> list[str]:
 
 
 def _disk_count(choices: Choices) -> int:
-    """A folder that does not exist yet will be on the file system of its parent."""
+    """Return on how many separate drives the chosen folders lie, at least 1.
+
+    A folder that does not exist yet will be on the file system of its nearest existing parent.
+    """
     paths = (next(filter(Path.exists, (disk, *disk.parents))) for disk in map(Path, choices.disks))
     working = Disk(id="", path="", use=DiskUse.IN_USE, state=DiskState.OK)
     disks = [replace(working, **shared_space.space_at(path)._asdict()) for path in paths]

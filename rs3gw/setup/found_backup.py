@@ -49,6 +49,7 @@ class FoundBackup:
         return settings | {"RS3GW_CLUSTER_SECRET_FILE": "", "RS3GW_CLUSTER_ENABLED": "false"}
 
     def restore(self, files: NodeFiles, *, is_replacing: bool) -> None:
+        """Restore this backup into the node; `is_replacing` allows overwriting an existing node."""
         words = [self.file, *self.options, *["--replace"] * is_replacing]
         run_restore(files, words, self.key, self.variables)
 
@@ -56,8 +57,14 @@ class FoundBackup:
 def run_restore(
     files: NodeFiles, words: Sequence[str], key: str, variables: Mapping[str, str]
 ) -> None:
-    """Run `rs3gw backup restore` with the draft of the settings."""
-    # The node's user may be unable to read the operator's file.
+    """Run `rs3gw backup restore` as the node's user, with the draft of the new settings.
+
+    Args:
+        words: The command's arguments.
+        key: The backup's key, which is passed in a temporary file; "" to pass none.
+        variables: Further environment variables.
+    """
+    # The key is copied, because the node's user may be unable to read the operator's file.
     key_file = files.secrets / "key_of_restore"
     try:
         if key:

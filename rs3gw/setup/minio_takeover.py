@@ -1,4 +1,10 @@
-"""Changes the choices of a setup whose disks are the drives of a stopped MinIO."""
+"""Adapts `rs3gw setup` to disks that are the drives of a stopped MinIO server.
+
+In a takeover, the node keeps its own files in a hidden folder on each drive, serves MinIO's objects
+from MinIO's files, and copies them in the background. `Choices` are what the operator has given to
+`rs3gw setup`. This module redirects their disks to the hidden folders, and adds the settings and
+MinIO's variables that a takeover needs.
+"""
 
 import os
 from collections.abc import Mapping
@@ -10,17 +16,27 @@ from rs3gw.importing.minio.core import known_settings
 from rs3gw.setup.core.choices import Choices, SetupError
 from rs3gw.start import drive_layout
 
+# The default settings of a node that begins with a takeover.
 _OF_NEW_NODE = {
     # Other nodes could not read the objects that are still to be copied.
     "RS3GW_CLUSTER_ENABLED": "false",
-    # MinIO's clients rely on these.
+    # MinIO allows all origins and regions by default, and its clients rely on that.
     "RS3GW_CORS_ORIGINS": "*",
     "RS3GW_ACCEPT_ANY_REGION": "true",
 }
 
 
 def adapt(choices: Choices, survived_disks: int | None, *, is_new: bool) -> Choices:
-    """Put the node into a hidden folder on MinIO's drives; refuse one that MinIO could erase."""
+    """Return the choices, adapted to MinIO's drives if the disks are such drives.
+
+    Args:
+        survived_disks: How many disks may fail, if the operator has said so.
+        is_new: Whether a new node is being created. Only then does a takeover begin.
+
+    Raises:
+        SetupError: A drive hangs, MinIO could erase a chosen folder, or a takeover is asked for
+            with a join token or without MinIO's root user.
+    """
     drives = list(map(Path, choices.disks))
     if silent := silent_drives.find(choices.disks, silent_drives.try_writing):
         raise SetupError(
@@ -70,16 +86,18 @@ def after_recovery(data_dir: Path, given: Mapping[str, str]) -> dict[str, str]:
 
 
 def _variables_of_minio() -> dict[str, str]:
-    """Return the variables that the node must have, because its takeover depends on them."""
+    """Return those of MinIO's environment variables that the node's takeover reads."""
     minio_variables.resolve()
     found = {}
     for name, value in minio_variables.current().items():
         if value and name.isidentifier() and known_settings.is_read_by_takeover(name):
-            # Only the name of an unknown variable counts, and its value may be a secret.
+            # Replace the value of an unknown variable: only its name matters, and the value may be
+            # a secret.
             is_unknown = known_settings.look_up_variable(name) is known_settings.Treatment.UNKNOWN
             found[name] = "set" if is_unknown else value
     return found
 
 
 def is_takeover(choices: Choices) -> bool:
+    """Return whether the choices, as `adapt` has returned them, take over MinIO's drives."""
     return minio_drives.SETTING in choices.settings

@@ -72,7 +72,7 @@ def start_service(files: NodeFiles, *, must_restart: bool) -> None:
 
 @contextmanager
 def service_stopped(files: NodeFiles) -> Iterator[None]:
-    """Keep systemd from starting the node meanwhile. After an error, it may try again."""
+    """Stop the node's systemd service for this block; start it again after a `SetupError`."""
     if not files.is_service:
         yield
         return

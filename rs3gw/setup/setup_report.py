@@ -53,6 +53,7 @@ def summary(files: NodeFiles, outcome: Outcome) -> Iterator[str]:
 
 
 def _used_disk_lines(listed: str, name: str) -> Iterator[str]:
+    """Yield advice on the `listed` disks that have files of the node `name` or of another node."""
     owners = {disk: _owner_of(disk) for disk in filter(None, map(str.strip, listed.split(",")))}
     if own := [disk for disk, owner in owners.items() if owner == name]:
         yield (
@@ -67,6 +68,7 @@ def _used_disk_lines(listed: str, name: str) -> Iterator[str]:
 
 
 def _owner_of(disk: str) -> str:
+    """Return the node that a disk's marker file names; "" without a readable marker."""
     try:
         return str(json.loads(Path(disk, MARKER_NAME).read_bytes())["node_id"])
     except (OSError, ValueError, LookupError, TypeError):
@@ -82,6 +84,7 @@ def warnings(choices: Choices) -> Iterator[str]:
 
 
 def after_recovery(files: NodeFiles) -> Iterator[str]:
+    """Yield the further steps for the operator, if the recovered node is still unconfirmed."""
     if setup_steps.is_unconfirmed(files):
         yield "Then confirm it. Until you do, its index is not on its disks:\n  rs3gw confirm"
         yield "The files of objects that are newer than the index stay: see `rs3gw unknown-files`."

@@ -37,6 +37,11 @@ class Outcome(Enum):
 
 
 def configure(files: NodeFiles, choices: Choices) -> Outcome:
+    """Change the settings of the existing node, or create a node that begins or joins a region.
+
+    Raises:
+        SetupError: The folders have an interrupted restore, or data that must not be overwritten.
+    """
     present = files.values()
     data_dir = _data_dir(files, present or choices.settings)
     name = stored_name(data_dir)
@@ -118,6 +123,7 @@ def restore(files: NodeFiles, choices: Choices, backup: FoundBackup) -> Outcome:
 
 
 def _keep_takeover(files: NodeFiles, choices: Choices, data_dir: Path) -> None:
+    """Add the settings of a recovered node's takeover from MinIO to the draft of its settings."""
     if changes := minio_takeover.after_recovery(data_dir, choices.settings):
         files.write(files.draft, with_values(files.draft.read_text("utf-8"), changes))
 
@@ -133,7 +139,10 @@ def can_recover_itself(files: NodeFiles, *, has_key_file: bool) -> bool:
 
 
 def recover(files: NodeFiles, choices: Choices, key: str, *, allows_damage: bool) -> None:
-    """Give a node that `can_recover_itself` the index on its disks; `key` may be empty."""
+    """Recover the database of a node that `can_recover_itself` from the backup on its disks.
+
+    An empty `key` stands for the node's own secret key.
+    """
     present = files.values()
     name = present.get(NAME) or stored_name(_data_dir(files, present))
     # Unlike other changes, this one may name another database and leave out dead disks.
@@ -150,6 +159,7 @@ def recover(files: NodeFiles, choices: Choices, key: str, *, allows_damage: bool
 
 
 def is_unconfirmed(files: NodeFiles) -> bool:
+    """Return whether the node is marked as restored or copied, and awaits a confirmation."""
     return (_data_dir(files, files.values()) / rehearsal_mark.UNCONFIRMED_FILE_NAME).exists()
 
 

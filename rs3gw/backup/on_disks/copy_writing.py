@@ -58,7 +58,7 @@ class CopyRun:
         self._older_journal: list[str] = []
 
     def write(self, serial: int, copy_count: int, *, is_first: bool) -> int:
-        """Write the backup, delete the previous one, and return the position where the journal goes on.
+        """Write the backup, delete the older one, and return its position in the journal.
 
         Args:
             serial: The time, in Unix seconds, that goes into the name of the new head.

@@ -74,7 +74,7 @@ def await_confirmation(state: State, doubt: str, last_position: int) -> None:
 
 
 def _forget_joining_nodes() -> None:
-    """Remove the other nodes from the table of members, if none of them is a full member."""
+    """Clear the remains of former members, such as their addresses, if no other node is left."""
     cluster.invalidate_cache()
     if not cluster.has_other_members():
         first_node.remove_former_members()

@@ -150,7 +150,7 @@ class BodyUses:
         return self._file.column(f"{query} AND used > 0 AND 2 * used - size < 0", "")
 
     def emptiest_packs(self, count_max: int) -> list[tuple[str, int, int]]:
-        """Return name, used bytes and size of the packs that are worth compacting, least used first.
+        """Return name, used bytes and size of the packs worth compacting, the least used first.
 
         A pack counts if more than a tenth of it, and more than 64 KiB, are unused.
         """

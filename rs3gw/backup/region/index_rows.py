@@ -92,7 +92,7 @@ class TableRows:
         return self._read_by_django(**same)
 
     def _read_by_django(self, **test: Any) -> list[IndexRow]:
-        """Read the rows that match the filter `test` through the ORM, in the order of their keys."""
+        """Read the rows that match the filter `test` through the ORM, ordered by primary key."""
         found = self._model._base_manager.filter(**test).order_by("pk").values_list(*self.columns)
         at, rows = self.columns.index("id"), list(found)
         database.wait_for_local_sync()

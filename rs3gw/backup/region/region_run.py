@@ -158,7 +158,7 @@ class RegionRun(Run):
         return [*filter(None, [self.report.mended]), *notes], problems
 
     def _write(self, care: Care) -> tuple[HeadName, Head, int, int]:
-        """Write the backup, and return its name, its head, the size of all its packs and of the new.
+        """Write the backup; return its name, its head, and the bytes of all and of new packs.
 
         An old backup can only expire once a new one exists. So if room is short, the new backup
         compacts no packs, and its index may use the destination's reserved space.
@@ -172,7 +172,7 @@ class RegionRun(Run):
                 return name, head, *packs.commit(name, head)
 
     def _collect(self, care: Care, packs: PackSet) -> tuple[HeadName, Head]:
-        """Copy the index and the bodies that it needs into packs; return the backup's name and head.
+        """Copy the index and the bodies that it needs into packs; return the name and the head.
 
         The nodes keep deleting unused bodies meanwhile. If a needed body is gone, another round
         moves the backup on to a later snapshot. Only when the rounds stop getting shorter are the

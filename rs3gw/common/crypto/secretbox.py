@@ -1,7 +1,13 @@
-"""Sealing of secrets at rest and between nodes (AES-256-GCM, keys derived by HKDF-SHA256).
+"""Encrypts ("seals") the secrets that are stored in the database or sent between nodes.
 
-A sealed text is `v1.` and base64url of nonce and ciphertext; `purpose` is bound in as associated
-data and into the key, so that a value sealed for one place cannot be moved to another.
+The cipher is AES-256-GCM, with keys that HKDF-SHA256 derives from a master secret. A sealed text is
+`v1.` followed by base64url of nonce and ciphertext. `purpose` goes into the key and into the
+associated data, so that a value sealed for one place cannot be moved to another.
+
+There are two master secrets: RS3GW_SECRET_KEY for what stays on this node, and RS3GW_CLUSTER_SECRET
+for what all nodes of the region must read. A node without a cluster secret uses its secret key for
+both. If it later gets peers, it hands them the derived keys for the shared purposes, but never the
+secret key itself.
 """
 
 import base64
@@ -21,7 +27,8 @@ from rs3gw.common.slots import Slot
 
 PREFIX = "v1."
 NONCE_BYTES = 12
-# What a node without a cluster secret seals with its own secret key, although other nodes need it.
+# The purposes of the secrets that other nodes need, although a node without a cluster secret has
+# sealed them with its own secret key.
 SHARED_PURPOSES = (
     "access-key",
     "alert-channel",
@@ -36,7 +43,7 @@ SHARED_PURPOSES = (
 # The keys that are derived from one secret, by purpose.
 KeySet = Mapping[str, bytes]
 
-# The `shared_keys_of` the secret keys of the region's nodes, which they have handed over.
+# Returns the key sets, made by `shared_keys_of`, that the region's nodes have handed over.
 handed_key_sets: Slot[[], Sequence[KeySet]] = Slot()
 
 
@@ -131,11 +138,14 @@ def unseal_with_any(masters: Sequence[str], token: str, *, purpose: str) -> byte
 
 
 def _cluster_master_secret() -> str:
-    # A node without a cluster still logs its changes; it hands over the keys for them later.
+    """Return the cluster secret, or the secret key on a node that has no cluster secret."""
+    # A node without a cluster also seals secrets for future peers, in its log of changes. It hands
+    # over the keys for them later.
     return settings.RS3GW_CLUSTER_SECRET or settings.SECRET_KEY
 
 
 def seal_with(master: str, plaintext: bytes, *, purpose: str) -> str:
+    """Encrypt with the key that is derived from `master` for this purpose, and return the text."""
     nonce = secrets.token_bytes(NONCE_BYTES)
     sealed = AESGCM(derive_key(master, purpose)).encrypt(nonce, plaintext, purpose.encode())
     return PREFIX + base64.urlsafe_b64encode(nonce + sealed).decode()
@@ -147,6 +157,7 @@ def unseal_with(master: str, token: str, *, purpose: str) -> bytes:
 
 
 def _unseal_with_key(key: bytes, token: str, purpose: str) -> bytes:
+    """Decrypt a sealed text with an already derived key, or raise `SealError`."""
     try:
         raw = base64.urlsafe_b64decode(token.removeprefix(PREFIX))
         return AESGCM(key).decrypt(raw[:NONCE_BYTES], raw[NONCE_BYTES:], purpose.encode())

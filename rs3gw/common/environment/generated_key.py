@@ -1,4 +1,8 @@
-"""The secret key that a node generates in its data directory if none is configured."""
+"""Reads and stores the secret key that a node generates if RS3GW_SECRET_KEY is not set.
+
+The key is a file in the node's data directory. The settings read it at every start, and the start
+that creates the node stores it.
+"""
 
 from pathlib import Path
 
@@ -17,7 +21,10 @@ def read(data_dir: Path) -> str:
 
 
 def store(data_dir: Path, key: str) -> str:
-    """Store the key of a new node, unless the folder has one; return the stored key."""
+    """Store the key of a new node unless the folder has one, and return the key that is stored.
+
+    The result differs from `key` if another process was quicker.
+    """
     with locked_directory(data_dir):
         if not read(data_dir):
             write_durably(data_dir / FILE_NAME, f"{key}\n")
@@ -25,7 +32,7 @@ def store(data_dir: Path, key: str) -> str:
 
 
 def read_for_settings(data_dir: Path) -> str:
-    """Like `read`, but raise `SettingError` if the file cannot be read."""
+    """Return the generated key or ""; raise `SettingError` if its file cannot be read."""
     try:
         return read(data_dir)
     except (OSError, UnicodeDecodeError) as error:

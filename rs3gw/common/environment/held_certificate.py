@@ -1,8 +1,12 @@
-"""Keeps the certificate of the S3 port in memory when the node gives up root's rights.
+"""Keeps the TLS certificate and its key readable after the node has dropped root's rights.
 
-MinIO ran as root, so its private key is often for root alone. The copies are anonymous files, which
-outlast `exec` and are gone with the node's processes. So no key is written to a disk, and the
-original keeps its owner and its mode.
+In a container, the node starts as root and then runs itself again as an ordinary user. MinIO, which
+the node may replace, ran as root, so its private key is often readable by root alone. The node
+therefore calls `read_as_root` before it changes its user, and `hold` afterwards. The new process
+finds the copies with `path_of`.
+
+The copies are anonymous files in memory, which outlast `exec` and are gone with the node's
+processes. So no key is written to a disk, and the original keeps its owner and its mode.
 """
 
 import ctypes
@@ -14,13 +18,14 @@ from pathlib import Path
 from rs3gw.common.environment import env, env_file
 from rs3gw.common.errors import SettingError
 
+# The names of the settings with the paths of the two files. They also name the anonymous files.
 CERT, KEY = "RS3GW_TLS_CERT", "RS3GW_TLS_KEY"
 _OPEN_FILES = Path("/proc/self/fd")
 
 
 def named_file(setting: str) -> str:
-    """Return the path in `CERT` or `KEY` before the settings are read; "" if there is none."""
-    # The settings report a file that cannot be used.
+    """Return the path in the setting `CERT` or `KEY`, without Django's settings; "" if unset."""
+    # If the file of settings cannot be used, that is reported later, when the settings are read.
     with suppress(SettingError):
         if path := env.raw_value(setting):
             return path
@@ -38,7 +43,7 @@ def read_as_root() -> dict[str, bytes]:
 
 
 def hold(contents: Mapping[str, bytes]) -> None:
-    """Keep what `read_as_root` has returned, unless the present user can read both files too."""
+    """Put the result of `read_as_root` into anonymous files, unless the originals are readable."""
     if all(os.access(named_file(setting), os.R_OK) for setting in contents):
         return
     for setting, data in contents.items():

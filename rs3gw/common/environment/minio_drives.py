@@ -1,4 +1,9 @@
-"""Where a node keeps its files on drives that MinIO has, or had. It needs no settings."""
+"""Names the folders and variables that a node uses on drives which MinIO has, or had.
+
+A node that takes over from MinIO runs on the same drives, and keeps its own files in a hidden
+folder beside MinIO's. These helpers are used before Django's settings are read, so this module must
+not need the settings.
+"""
 
 import os
 import re
@@ -10,24 +15,35 @@ from pathlib import Path
 from rs3gw.common.errors import SettingError
 from rs3gw.common.text_files import decode_text
 
+# The folder that MinIO makes at the top of each of its drives.
 SYSTEM_FOLDER = ".minio.sys"
-# MinIO takes every folder for a bucket, unless its name begins with a dot.
+# The node's folder on such a drive. MinIO takes every folder for a bucket, unless its name begins
+# with a dot.
 OWN_FOLDER = ".rs3gw"
+# The setting that lists the drives to take over, and MinIO's variables for its two kinds of keys.
 SETTING = "RS3GW_MINIO_DRIVES"
 ROOT_KEY = ("MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD")
 MASTER_KEY = "MINIO_KMS_SECRET_KEY"
-# Where MinIO looks for a file that is named without a folder.
+# The folder of a container's secrets, where MinIO looks for a file that is named without a folder.
 SECRETS = Path("/run/secrets")
+# The most drives that one command may name. It keeps a mistyped range from giving millions of
+# paths.
 FOLDERS_MAX = 256
+# Matches MinIO's notation for a range of numbers in a path, such as `{1...4}`.
 RANGE = re.compile(r"\{([0-9]{1,9})\.\.\.([0-9]{1,9})\}")
 
 
 def expand(words: Iterable[str]) -> list[str]:
-    """Return the names of ranges such as `disk{01...12}`; at most one more than `FOLDERS_MAX`."""
+    """Return the words with each range, such as `disk{01...12}`, replaced by the names it stands for.
+
+    The result is cut off after `FOLDERS_MAX` + 1 names, so that the caller can see that there are
+    too many.
+    """
     return list(islice(chain.from_iterable(map(_expanded, words)), FOLDERS_MAX + 1))
 
 
 def _expanded(word: str) -> Iterator[str]:
+    """Yield the names for one word, which may have several ranges. Leading zeros are kept."""
     found = RANGE.search(word)
     if found is None or int(found[1]) > int(found[2]):
         yield word
@@ -37,25 +53,29 @@ def _expanded(word: str) -> Iterator[str]:
 
 
 def may_be_of_minio(drive: Path) -> bool:
-    """Return whether a drive has MinIO's system folder, or a node's folder from beside that."""
+    """Return whether a drive has MinIO's system folder, or the hidden folder of a node."""
     return any(os.access(drive / name, os.F_OK) for name in (SYSTEM_FOLDER, OWN_FOLDER))
 
 
 def disk_paths_for(name: str) -> tuple[str, str]:
-    """Return the paths that a disk may have if a person names this folder or mount point."""
+    """Return the two paths that a disk on this drive may have: the top and the hidden folder."""
     return str(Path(name)), str(Path(name, OWN_FOLDER))
 
 
 def make_own_folder(folder: Path) -> None:
-    """Create `OWN_FOLDER` on a drive that exists. Whoever uses the folder reports a failure."""
-    # On a frozen file system, even the creation of an existing folder would wait.
+    """Create `folder` if it is the hidden folder on an existing drive; otherwise do nothing.
+
+    Errors are ignored, because the code that uses the folder reports them.
+    """
+    # Check first, because on a frozen file system even the creation of an existing folder would
+    # hang.
     if folder.name == OWN_FOLDER and not os.access(folder, os.F_OK):
         with suppress(OSError):
             folder.mkdir(mode=0o700)
 
 
 def why_unsafe(folder: str | Path) -> str:
-    """Return "" unless MinIO would show what is in this folder as a bucket, and could erase it."""
+    """Return a warning if MinIO would take this folder for a bucket and could erase it; else ""."""
     path = Path(os.path.realpath(folder))
     drive = next((p for p in (path, *path.parents) if os.access(p / SYSTEM_FOLDER, os.F_OK)), None)
     if drive is None or "".join(path.relative_to(drive).parts[:1]).startswith("."):
@@ -72,7 +92,11 @@ def why_any_is_unsafe(folders: Iterable[str | Path]) -> list[str]:
 
 
 def variable(name: str) -> str:
-    """Return a variable of MinIO, or raise `SettingError`. The file in `NAME_FILE` wins."""
+    """Return the value of one of MinIO's variables, or "". A file named in `NAME_FILE` wins.
+
+    Raises:
+        SettingError: That file cannot be read, unless it is only absent and the variable is set.
+    """
     value, file_name = os.environ.get(name, ""), os.environ.get(f"{name}_FILE")
     if not file_name:
         return value

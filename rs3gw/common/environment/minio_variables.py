@@ -28,6 +28,7 @@ _DEFAULTS_OF_IMAGE = {
     "MINIO_ROOT_PASSWORD_FILE": "secret_key",
     "MINIO_KMS_SECRET_KEY_FILE": "kms_master_key",
 }
+# The former names of the root user's variables, each with its current name.
 _OLDER_NAMES = {"MINIO_ACCESS_KEY": "MINIO_ROOT_USER", "MINIO_SECRET_KEY": "MINIO_ROOT_PASSWORD"}
 # MinIO evaluates these variables before it reads `MINIO_CONFIG_ENV_FILE`, so they have no effect in
 # that file.
@@ -83,6 +84,7 @@ def _apply(values: dict[str, str]) -> None:
 
 
 def _read_file(name: str) -> dict[str, str]:
+    """Return the variables in MinIO's file, or none if it is absent; raise `SettingError`."""
     try:
         return parse(decode_text(Path(name).read_bytes()))
     except FileNotFoundError:

@@ -1,8 +1,11 @@
-"""Finds the drives that hang when a node starts, so that the start can go on without them.
+"""Finds the drives that hang ("are silent") when a node starts, so that it can start without them.
 
-A call into a file system cannot be interrupted, and a thread that hangs keeps its process from
-ending. So a child process makes the calls for each drive. This module needs no settings. Once the
-node runs, the probes of its disks decide which ones hang.
+A call into a file system cannot be interrupted, and a thread that hangs in one keeps its process
+from ending. So a child process makes the calls for each drive. A drive that has not answered in
+time is remembered for the rest of the start.
+
+This module needs no Django settings. Once the node runs, other code probes its disks and decides
+which of them hang.
 """
 
 import os
@@ -15,8 +18,9 @@ from typing import TypeVar
 
 from rs3gw.common import clock, process_state
 
-# A drive may have to spin up.
+# How long a drive has to answer by default. It is this long because a drive may have to spin up.
 ANSWER_SECONDS = 20.0
+# The name of a folder that does not exist, which `try_writing` tries to remove.
 _ABSENT_NAME = ".rs3gw-absent"
 Place = TypeVar("Place", str, Path)
 Answer = TypeVar("Answer")
@@ -25,13 +29,13 @@ _silent: set[str] = process_state.resettable(set())
 
 
 def try_reading(drive: str | Path) -> None:
-    """Block while a drive does not answer reads. An error is an answer too."""
+    """Make a read on the drive, which blocks while the drive hangs. An error counts as an answer."""
     with suppress(OSError):
         os.statvfs(drive)
 
 
 def try_writing(drive: str | Path) -> None:
-    """Block while a drive does not answer writes, without changing anything on it.
+    """Make a call that blocks while the drive does not accept writes, but changes nothing.
 
     A frozen file system answers reads, but it holds back even the removal of an absent folder.
     """
@@ -86,7 +90,7 @@ def ask_each(
 
 
 def start_each(folders: Sequence[Place], work: Callable[[Place], object]) -> None:
-    """Call `work` for each folder in a child process, and do not wait. The caller reaps those."""
+    """Call `work` for each folder in a child process, without waiting. The caller reaps them."""
     for folder in folders:
         if not os.fork():
             try:
@@ -96,6 +100,7 @@ def start_each(folders: Sequence[Place], work: Callable[[Place], object]) -> Non
 
 
 def _start_child(folder: Place, ask: Callable[[Place], object]) -> tuple[int, Connection]:
+    """Fork a child that sends back `ask(folder)`; return its process ID and the pipe to read."""
     ours, theirs = Pipe(duplex=False)
     if not (child := os.fork()):
         try:
@@ -107,5 +112,6 @@ def _start_child(folder: Place, ask: Callable[[Place], object]) -> tuple[int, Co
 
 
 def _is_silent(folder: str | Path) -> bool:
+    """Return whether a folder is, or lies inside, a path that has not answered."""
     path = Path(os.path.abspath(folder))  # noqa: PTH100  (`resolve` could hang)
     return any(map(path.is_relative_to, _silent))

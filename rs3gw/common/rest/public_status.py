@@ -1,9 +1,14 @@
-"""The status URLs that `RS3GW_PUBLIC_STATUS` opens to callers without a login."""
+"""Decides which REST requests `RS3GW_PUBLIC_STATUS` admits without a login.
+
+With that setting, monitoring tools can read a few status URLs without credentials. The views of
+those URLs inherit from `PublicStatus`, and leave sensitive values out of a public answer.
+"""
 
 from typing import Any
 
 from django.conf import settings
 
+# The advice in the error for a request to a status URL without a login.
 HOW_TO_OPEN = (
     "Or log in with a password, as `curl -u admin` does. RS3GW_PUBLIC_STATUS=true opens just "
     "/api/cluster/status, /api/cluster/nodes, /api/cluster/replication and /metrics to everybody."
@@ -19,7 +24,7 @@ class PublicStatus:
 
 
 def is_open(view: object, method: str | None) -> bool:
-    """Return whether a request needs no login."""
+    """Return whether a request needs no login: it reads a status URL, and the setting is on."""
     is_read = method in ("GET", "HEAD")
     return bool(settings.RS3GW_PUBLIC_STATUS and is_read and isinstance(view, PublicStatus))
 

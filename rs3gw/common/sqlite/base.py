@@ -59,9 +59,10 @@ def _checkpoint_pages(path: str) -> int:
 
 
 def _untouched(name: str) -> str:
-    """Return the URI that opens a database without writing to it or to its log.
+    """Return the URI that opens a database without writing to it or to its write-ahead log.
 
-    Even a connection that only reads would create a missing log, and move an old one into the file.
+    An ordinary connection, even if it only reads, would create a missing log, and would checkpoint
+    an existing log into the database file.
     """
     if not Path(name).exists():
         return name

@@ -1,4 +1,7 @@
-"""Lets one large transaction write straight into an SQLite database, without its log."""
+"""Lets one large transaction write straight into an SQLite file, bypassing the write-ahead log.
+
+A recovery uses this to load a whole database onto a disk that may be nearly full.
+"""
 
 import sqlite3
 from collections.abc import Iterator
@@ -27,6 +30,7 @@ def is_disk_full(error: BaseException) -> bool:
 
 
 def _set_journal_mode(connection: BaseDatabaseWrapper, mode: str) -> None:
+    """Set SQLite's journal mode if that is possible now; do nothing on PostgreSQL."""
     if connection.vendor == "sqlite":
         connection.ensure_connection()
         with suppress(sqlite3.OperationalError):

@@ -1,16 +1,25 @@
-"""The header of a SQLite database's `-shm` file, mapped into memory. Each commit changes it."""
+"""Maps the header of an SQLite database's WAL index, the `-shm` file, into memory.
+
+SQLite changes that header with each commit of any process. So reading the mapped header shows,
+without a query or a system call, whether anything was committed since the last look. See
+https://www.sqlite.org/walformat.html for the layout.
+"""
 
 import mmap
 import os
 import sqlite3
 import threading
 
-# Both copies of the header. The first ends with its checksum.
+# The size of the header, which SQLite stores twice, and the place of the first copy's checksum.
 _HEADER_BYTES, _CHECKSUM = 96, slice(40, 48)
 
 
 class WalIndex:
-    """Closing that file would release all locks of this process on it, so it is never closed."""
+    """The mapped `header` of one database's `-shm` file.
+
+    The file is never closed, because closing any descriptor of a file releases all POSIX locks that
+    this process has on the file, including SQLite's.
+    """
 
     def __init__(self, path: str) -> None:
         # While a connection is open, SQLite neither deletes nor truncates the file.
@@ -25,16 +34,18 @@ class WalIndex:
 
 
 _opening = threading.Lock()
+# The headers that this process has mapped, by the path of their database.
 opened: dict[str, WalIndex] = {}
 
 
 def open_once(path: str) -> None:
+    """Map the header of the database at `path`, unless this process has done so already."""
     with _opening:
         if path not in opened:
             opened[path] = WalIndex(str(path))
 
 
 def checksum(path: str) -> int:
-    """Return a number for the last commit; 0 unless this process has opened the header."""
+    """Return the header's checksum, which changes with each commit; 0 if it is not mapped."""
     index = opened.get(path)
     return int.from_bytes(index.header[_CHECKSUM], signed=True) if index else 0

@@ -64,7 +64,10 @@ class WalSync:
             self._lock.release()
 
     def sync_all(self) -> None:
-        """Like `sync`, also for the commits of the worker, which have no numbers."""
+        """Sync the log up to the last commit of any process, unless that is synced already.
+
+        Unlike `sync`, this also covers the worker's commits, which get no numbers.
+        """
         checksum = wal_index.checksum(self._database)
         if not checksum or checksum != self.numbers[SYNCED_CHECKSUM]:
             self.sync(self.numbers[BEGUN] + 1)

@@ -142,7 +142,7 @@ class CappedPaginator(_Paginator):
 
 
 class RowList(ChangeList):
-    """A list whose links name its rows by `row_ids`."""
+    """A list in the admin whose links name its rows by `row_ids`, which all nodes understand."""
 
     def url_for_result(self, result: Model) -> str:
         if not row_ids.is_shared(self.model):
@@ -152,7 +152,11 @@ class RowList(ChangeList):
 
 
 class Rs3gwModelAdmin(_ModelAdmin):
-    """The base of our pages: plain titles, no counting of whole tables, and `row_ids`."""
+    """The base of our model pages, with plain titles and without counts of whole tables.
+
+    Addresses and forms name a row that all nodes share by its id from `row_ids`, because its
+    primary key differs from node to node.
+    """
 
     show_full_result_count = False
     # Counts beside filters would cost a query each.
@@ -177,6 +181,7 @@ class Rs3gwModelAdmin(_ModelAdmin):
         return self.nouns[1] if self.nouns else str(self.opts.verbose_name_plural)
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: Any = None) -> Any:
+        """Return the row that an address names by its row id or primary key, or None."""
         if not row_ids.is_shared(self.model):
             return super().get_object(request, object_id, from_field)
         is_change = request.method == "POST"
@@ -186,6 +191,7 @@ class Rs3gwModelAdmin(_ModelAdmin):
         return RowList
 
     def action_checkbox(self, obj: Any) -> SafeString:
+        """Render a row's checkbox for bulk actions, with the row id as its value."""
         label = f"Select this object for an action - {obj}"
         checkbox = forms.CheckboxInput(
             {"class": "action-select", "aria-label": label}, lambda _: False
@@ -257,7 +263,7 @@ class Rs3gwModelAdmin(_ModelAdmin):
     def changelist_view(
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
-        """Use the plural name of the model as the title."""
+        """Show the list under the model's plural name; for a bulk action, resolve the row ids."""
         is_action = request.method == "POST" and row_ids.is_shared(self.model)
         if is_action and self.has_view_or_change_permission(request):
             self._number_ticked_rows(request)

@@ -1,4 +1,9 @@
-"""A select field whose values are `row_ids`, so that any node can take the form."""
+"""A select field for rows whose values mean the same on every node.
+
+Each node of a region has its own database with its own primary keys, and behind a load balancer a
+form may be submitted to another node than the one that rendered it. So the options carry the ids
+from `row_ids`, which are made of fields that are equal on all nodes.
+"""
 
 from typing import TYPE_CHECKING, Any
 
@@ -7,6 +12,7 @@ from django.db.models import Model
 
 from rs3gw.common.web import row_ids
 
+# Django's class is generic only in the type stubs.
 if TYPE_CHECKING:
     _ModelChoiceField = forms.ModelChoiceField[Any]
 else:
@@ -14,13 +20,16 @@ else:
 
 
 class RowChoiceField(_ModelChoiceField):
+    """A `ModelChoiceField` that names its rows by their row ids instead of primary keys."""
+
     def prepare_value(self, value: Any) -> Any:
-        """Return the id of a row. A form's initial value is the row's primary key."""
+        """Return the row id to render for a row, or for the primary key of an initial value."""
         if str(value).isdigit() and not isinstance(value, Model):
             value = self._find(value, is_change=False) or value
         return row_ids.id_of(value) if isinstance(value, Model) else value
 
     def to_python(self, value: Any) -> Model | None:
+        """Return the row that a submitted id names; raise `ValidationError` if there is none."""
         if value in self.empty_values:
             return None
         row = value if isinstance(value, Model) else self._find(value, is_change=True)
@@ -29,8 +38,10 @@ class RowChoiceField(_ModelChoiceField):
         return row
 
     def has_changed(self, initial: Any, data: Any) -> bool:
+        """Return whether the submitted value names another row than the initial value."""
         return super().has_changed(initial, self.prepare_value(data))
 
     def _find(self, value: object, *, is_change: bool) -> Model | None:
+        """Return the row among the field's choices that an id names, or None."""
         assert self.queryset is not None
         return row_ids.find(self.queryset, str(value), is_change=is_change)

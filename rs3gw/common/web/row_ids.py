@@ -1,8 +1,12 @@
-"""The ids by which the admin's addresses and forms name the rows that a region shares.
+"""Makes and resolves the ids by which the admin's addresses and forms name database rows.
 
-Each node numbers its rows by itself, and behind a balancer the next request goes to another node.
-So an id is made of fields that are the same on all nodes. It is never only digits: those are the
-primary keys of former addresses.
+The nodes of a region replicate rows such as buckets and users, but each node has its own database
+and assigns its own primary keys. Behind a load balancer, the next request may go to another node.
+So the id of such a shared row is made of fields that are the same on all nodes, joined by commas,
+with unsafe characters written as `~` and two hex digits.
+
+An id never consists only of digits. Digits are taken for a primary key, as in the addresses of
+older releases.
 """
 
 import re
@@ -19,7 +23,8 @@ from rs3gw.common.slots import Slot
 from rs3gw.common.units import parse_count
 
 Row = TypeVar("Row", bound=Model)
-# By the label of a model. Rows that belong to one node are addressed by that node instead.
+# For the label of each shared model, the fields that make up a row's id. Other models keep their
+# primary keys, and their addresses name the node that has the row.
 ID_FIELDS = {
     "auth.user": ("username",),
     "cluster.jointoken": ("token_id",),
@@ -44,18 +49,21 @@ ID_FIELDS = {
     "storage.multipartupload": ("upload_id",),
     "storage.objectversion": ("actor", "seq"),
 }
-# An id has only the beginning of these fields, so that pages do not show a token's whole hash.
+# How many characters of these fields go into an id, so that pages do not show a token's whole hash.
 _SHORTENED_FIELDS = {"digest": 16}
 _SEPARATOR, _ESCAPE = ",", "~"
-# Django reads "_" and two hex digits as an escape of its own. Browsers remove "." and ".." from
-# addresses.
+# The characters to escape: those that are unsafe in an address; "_" before two hex digits, which
+# Django's admin reads as an escape of its own; and a leading ".", because browsers remove "." and
+# ".." from addresses.
 _TO_ESCAPE = re.compile(r"[^A-Za-z0-9_.:@-]|_(?=[0-9A-F]{2})|^\.")
+# Returns whether the region has other nodes. A `Slot` is a function that a higher layer provides.
 has_other_nodes: Slot[[], bool] = Slot()
 # Returns this node's name for a row of a shared model that only this node has, and otherwise "".
 sole_node_of: Slot[[Model], str] = Slot()
 
 
 def is_shared(model: type[Model]) -> bool:
+    """Return whether the rows of this model are named by ids instead of primary keys."""
     return model._meta.label_lower in ID_FIELDS
 
 
@@ -68,7 +76,8 @@ def id_of(row: Model) -> str:
         str(reduce(getattr, name.split("__"), row))[: _SHORTENED_FIELDS.get(name)]
         for name in fields
     ]
-    # Another node may have a different row with the same values.
+    # The id of a row that only this node has ends with the node's name, because another node may
+    # have a different row with the same values.
     return id_from([*values, node_id] if (node_id := sole_node_of(row)) else values)
 
 
@@ -79,15 +88,16 @@ def id_from(values: Iterable[str]) -> str:
 
 
 def _escaped(character: str) -> str:
+    """Return the escape sequence for a character: `~` and two hex digits for each UTF-8 byte."""
     return "".join(f"{_ESCAPE}{byte:02X}" for byte in character.encode())
 
 
 def find(rows: QuerySet[Row], row_id: str, *, is_change: bool) -> Row | None:
-    """Return the row with an id, or None.
+    """Return the row among `rows` that an id or a primary key names, or None.
 
     Args:
-        is_change: Whether the row is about to be changed. A primary key then names no row if the
-            region has other nodes, because it may have come from one of them.
+        is_change: Whether the row is about to be changed. A primary key then names no shared row
+            if the region has other nodes, because the key may have come from another node.
     """
     fields = ID_FIELDS.get(rows.model._meta.label_lower)
     if fields is None or row_id.isdigit():
@@ -104,6 +114,8 @@ def find(rows: QuerySet[Row], row_id: str, *, is_change: bool) -> Row | None:
     # A text that the field's type cannot hold names no row.
     with suppress(ValueError, ValidationError):
         for row in rows.filter(**lookups)[:1]:
+            # The ids must be equal, including the name of a row's sole node. That name may be left
+            # out only if the row is just being shown.
             is_only_shown = not is_change and len(values) == len(fields) and sole_node_of(row)
             return row if is_only_shown or id_of(row) == id_from(values) else None
     return None

@@ -1,4 +1,9 @@
-"""`manage.py check`: Django's checks, and what a start or an upgrade would do."""
+"""`manage.py check`: runs Django's checks, and shows what a start or an upgrade would do.
+
+A start collects facts about the node's folders and database (the evidence), and decides from them
+whether to create, upgrade, recover or serve the node, or to refuse (the verdict). This command runs
+those two steps, and prints the result without carrying it out.
+"""
 
 import io
 from typing import Any
@@ -32,27 +37,32 @@ class Command(ReportCommand, DjangosCheck):
         add_json_option(parser)
 
     def execute(self, *args: Any, **options: Any) -> Any:
+        """Run the command without the checks that Django runs before every command."""
         # `handle` runs all checks, so their warnings would be printed twice.
         return super().execute(*args, **options | {"skip_checks": True})
 
     def handle(self, *app_labels: Any, **options: Any) -> None:
+        """Show the upgrade, or else run Django's checks and show the verdict of a start."""
         if options["upgrade"]:
             self._show_upgrade()
             return
         stdout = self.stdout
         if self.is_json:
-            # Django's summary is no JSON. Its findings go to standard error.
+            # Discard Django's summary, which is not JSON. Its findings still go to standard error.
             self.stdout = OutputWrapper(io.StringIO())
         super().handle(*app_labels, **options)
         self.stdout = stdout
         if settings.RS3GW_TLS_CERT:
+            # Loading the certificate raises an error if its files cannot be used.
             Certificate(settings.RS3GW_TLS_CERT, settings.RS3GW_TLS_KEY)
-        # Test runners call Django's checks too, before there is a database.
+        # Show the start only for a plain `check` from the command line. Test runners call this
+        # command too, before there is a database.
         is_whole = not (app_labels or options["tags"] or options["list_tags"])
         if is_whole and self.is_from_command_line:
             self._show_start()
 
     def _show_start(self) -> None:
+        """Print the evidence and the verdict of a start; exit with 1 if it would be refused."""
         is_on_drives = str(settings.RS3GW_DATA_DIR) in settings.RS3GW_BODY_DIRS
         evidence = gathering.gather(Way.SERVE_DRIVES if is_on_drives else Way.CREATE_AND_SERVE)
         verdict = decide(evidence)
@@ -64,7 +74,8 @@ class Command(ReportCommand, DjangosCheck):
             ["The node is running, so this is what a second start would do."] if is_running else []
         )
         self.show(shown, ["", *lines, "", *note, f"verdict: {verdict.action}. {verdict.reason}"])
-        # Scripts check settings where there is neither the secret key nor the database.
+        # A missing secret key or database does not fail the command, because scripts check settings
+        # on machines that have neither.
         lacks_database = (
             evidence.database.contents is Contents.UNKNOWN and evidence.database.problem
         )
@@ -73,6 +84,7 @@ class Command(ReportCommand, DjangosCheck):
             raise SystemExit(1)
 
     def _show_upgrade(self) -> None:
+        """Print the checks before an upgrade; exit with 1 if the node should not be upgraded."""
         checks = [check.to_json() for check in upgrade.checks()]
         is_safe = worst_verdict(check["verdict"] for check in checks) is not Verdict.FAILED
         advice = "can be upgraded now" if is_safe else "should not be upgraded now"

@@ -1,4 +1,8 @@
-"""`manage.py init_node`: prepares a new node, once."""
+"""`manage.py init_node`: creates a new node without serving, and prints its credentials.
+
+The work is done by `rs3gw.start`, which creates whatever is missing: tables, identity, first admin
+and first access key. So a second run is harmless, and prints no secrets.
+"""
 
 from dataclasses import asdict
 from typing import Any

@@ -28,8 +28,9 @@ class Command(NodeCommand, migrate.Command):
     requires_system_checks = [*ReportCommand.requires_system_checks, Tags.database, Tags.models]
 
     def execute(self, *args: Any, **options: Any) -> Any:
-        # Before Django's system checks, which use the database too. A start and a restore call
-        # this command themselves, and have their verdict already.
+        """Check that the node's folders and database may be migrated, and run Django's command."""
+        # This must come before Django's system checks, which use the database too. A start or a
+        # restore that calls this command has checked the folders already.
         only_looks = options["plan"] or options["check_unapplied"]
         if self.is_from_command_line and not only_looks:
             starting.start(Way.MIGRATE)
@@ -53,7 +54,11 @@ class Command(NodeCommand, migrate.Command):
 
 
 def _end_journal(*, is_going_back: bool) -> None:
-    """Its records fit only one schema. The worker begins a new one, with a new backup."""
+    """Turn off the journal of changed rows on the disks, if the schema is about to change.
+
+    The journal's records fit only one schema. The worker later begins a new journal, with a new
+    backup.
+    """
     if notes.has_any_trigger() and (is_going_back or tables.has_pending_migrations()):
         opening.end()
 

@@ -1,4 +1,13 @@
-"""`rs3gw serve`: prepares a node and runs its web processes."""
+"""`rs3gw serve`: starts a node, opens its ports, and supervises its processes.
+
+The process of this command becomes the supervisor. It forks the web processes, which share the
+ports, and optionally the worker for background tasks and two small watchers. Because it forks, it
+must never hold a database connection or a thread. So all steps of the start that need either run in
+short-lived children, through `_run_in_child`.
+
+`rs3gw server` (MinIO's command line) and `manage.py runserver` are translated into this command,
+and set its hidden options.
+"""
 
 import argparse
 import logging.config
@@ -40,6 +49,7 @@ from rs3gw.start.core.verdict import Action
 from rs3gw.storage.disks import disk_totals
 
 logger = logging.getLogger(__name__)
+# How long the children get to end at a shutdown, in addition to RS3GW_DRAIN_SECONDS.
 STOP_SECONDS_MAX = 40.0
 Result = TypeVar("Result")
 
@@ -56,20 +66,22 @@ class Command(NodeCommand):
             "--worker", action="store_true", help="run the worker too, as a child of this process"
         )
         parser.add_argument("--on-drives", action="store_true", help=argparse.SUPPRESS)
-        # `runserver` gives these two.
+        # `runserver` passes the next two options, as `rs3gw server` passes the one above.
         parser.add_argument("--no-worker", action="store_true", help=argparse.SUPPRESS)
         parser.add_argument("--reload", action="store_true", help=argparse.SUPPRESS)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Run until SIGTERM or SIGINT; a second one ends it at once."""
+        """Start the node, and serve until SIGTERM or SIGINT. A second signal ends it at once."""
         way = way_of(options)
-        # Without any settings, this one command starts a whole node.
+        # A node that has generated its own key runs the worker too, so that without any settings
+        # this one command starts a whole node.
         has_worker = options["worker"] or (settings.RS3GW_HAS_OWN_KEY and not options["no_worker"])
         try:
             _check_environment()
             certificate = _certificate()
             started = starting.start(way, self.say, _run_in_child)
-            # The start has run in a child, whose memory the web processes and the worker lack.
+            # The start has recorded itself in a child process. Set the flag here too, so that the
+            # web processes and the worker inherit it.
             disk_totals.has_noted_start.set()
             if started.action is Action.JOIN:
                 token_startup.join(certificate, self.say)
@@ -77,7 +89,8 @@ class Command(NodeCommand):
             certificates.validate_certificates()
             server = web_process.open_ports(certificate)
             data_location.take_in_use_lock()
-            # Set-up jobs give a new node only seconds, so it saves memory from its next start on.
+            # Loading code before the fork saves memory, but takes time. A new standalone node skips
+            # it once, because jobs that set up buckets give a new node only seconds to answer.
             is_new = started.action in {Action.CREATE, Action.TAKE_OVER}
             is_preloaded = settings.RS3GW_CLUSTER_ENABLED or not is_new or options["reload"]
             preload = partial(preloading.preload, has_worker=has_worker) if is_preloaded else None
@@ -96,6 +109,8 @@ class Command(NodeCommand):
             self._show_what_runserver_serves()
         self.say(f"serving on {settings.RS3GW_BIND_ADDR}")
         main.run()
+        # A watcher has asked for a restart, because the code has changed or the database's drive
+        # has failed.
         if main.must_restart:
             server.release()
             failed = [f"--failed-drive={settings.RS3GW_DATA_DIR}"] if options["on_drives"] else []
@@ -104,6 +119,7 @@ class Command(NodeCommand):
         main.stop(settings.RS3GW_DRAIN_SECONDS + STOP_SECONDS_MAX)
 
     def _begin(self, way: Way) -> None:
+        """Log problems with the secret key, and start the node's work once its ports are open."""
         for problem in secret_key_change.check(["default"]):
             logger.warning("%s %s", problem.msg, problem.hint)
         serving_steps.begin(way, self.say)
@@ -125,6 +141,7 @@ class Command(NodeCommand):
             self.say(key.keys_of_region)
 
     def _show_what_runserver_serves(self) -> None:
+        """Tell a user of `runserver` which ports are served, and that no worker runs."""
         self.say(f"The admin is at {_admin_url()}, and S3 is on the same port.")
         if settings.RS3GW_CLUSTER_ENABLED:
             self.say("The cluster port is served too.")
@@ -185,6 +202,7 @@ def _check_environment() -> None:
 
 
 def _certificate() -> Certificate | None:
+    """Load the TLS certificate of the S3 port; return None if the port speaks plain HTTP."""
     if not settings.RS3GW_TLS_CERT:
         return None
     return Certificate(settings.RS3GW_TLS_CERT, settings.RS3GW_TLS_KEY)
@@ -193,9 +211,11 @@ def _certificate() -> Certificate | None:
 def _run_in_child(
     work: Callable[[], Result], *, meanwhile: Callable[[], None] | None = None
 ) -> Result:
-    """Do work that uses the database or threads, which the supervisor must not have.
+    """Call `work` in a forked child, and return its result, which must be picklable.
 
-    If it fails, the child reports the error as this command would, and both end.
+    This is for work that uses the database or threads, which the supervisor must not have. If
+    `work` raises, the exception travels up the child's own copy of the stack, so the child reports
+    it as this command would. The parent then exits with status 1.
 
     Args:
         meanwhile: What this process does before it waits for the child.
@@ -205,7 +225,8 @@ def _run_in_child(
         theirs.close()
         if meanwhile:
             meanwhile()
-        # A child with a thread that hangs on a drive never ends, so it sends its result.
+        # Wait for the result, and not for the child's exit: a child with a thread that hangs on a
+        # drive never ends.
         try:
             with ours:
                 result: Result = ours.recv()
@@ -221,6 +242,7 @@ def _run_in_child(
 
 
 def _index_watcher(server: HttpServer) -> Child:
+    """Return the child that has the node restarted if the drive with the database fails."""
     is_elsewhere = _run_in_child(index_watch.check_at_start)
 
     def watch() -> None:
@@ -231,6 +253,7 @@ def _index_watcher(server: HttpServer) -> Child:
 
 
 def _watch_code(server: HttpServer) -> None:
+    """Run the child that has the node restarted if a source file changes."""
     server.close()
     code_watch.run()
 
